@@ -19,6 +19,7 @@ from eraft import databases, limits
 from tests import guard
 from tests.chaos import catch_up, costly, draining, faults, measurements, moving
 from tests.chaos.disks import Disk, MemoryDisk
+from tests.chaos.jobs import command as jobs
 from tests.chaos.run import Report, run
 
 Run = Callable[[Path, int, float, list[faults.Fault]], Report]
@@ -107,6 +108,7 @@ def parse() -> argparse.Namespace:
     drain.add_argument("--job-bytes", nargs="+", type=int, default=draining.JOBS_BYTES)
     drain.add_argument("--tmpfs", action="store_true", help="disks in memory, which are faster")
     drain.set_defaults(function=show_drain)
+    jobs.add_arguments(parts.add_parser("jobs", help=jobs.HELP), new_seed())
     costly_parser = parts.add_parser(
         "costly", help="how long ordinary clients wait during costly requests"
     )

@@ -5,14 +5,11 @@ and prints the list of results. All processes have these environment variables:
 
     NODES    host:port,...
     MASTER   the name to ask these nodes for as sentinels; if empty, the first node is the Redis
-    JOURNAL  a file to which each run of a job appends its number, under a shared lock
-    RECEIPTS if not empty, the producer waits for no results and prints null. Those in Python
-             append to this file the number of each job that reaches their worker
+    JOURNAL  a file to which each run of a job appends its number
 """
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 import re
@@ -92,7 +89,6 @@ class Application(ExitStack):
             "NODES": ",".join(nodes),
             "MASTER": master,
             "JOURNAL": str(self._journal),
-            "RECEIPTS": "",
         }
 
     def __enter__(self) -> Self:
@@ -120,13 +116,10 @@ class Application(ExitStack):
     def run(self, jobs: int) -> None:
         """Enqueue so many jobs, and wait for their results; JobsFailed unless these are right."""
         numbers = list(range(self.done, self.done + jobs))
-        self._ask(numbers, [number * number for number in numbers])
-
-    def _ask(self, numbers: list[int], expected: list[int] | None) -> None:
         self._producer.stdin.write(f"{numbers}\n".encode())
         answered, _, _ = select.select([self._producer.stdout], [], [], ANSWER_S)
         line = self._producer.stdout.readline() if answered else b""
-        if not line or json.loads(line) != expected:
+        if not line or json.loads(line) != [number * number for number in numbers]:
             log = self._log.read_text()[-4000:]
             raise JobsFailed(f"the jobs from {self.done} on returned {line!r}\n{log}")
         self.done += len(numbers)
@@ -170,42 +163,3 @@ def busy(app: Application, batch: int = 10, pause_s: float = 0) -> Iterator[Call
         finally:
             stopping.set()
             producer.result()
-
-
-class Backlog(Application):
-    """An application with sentinels whose jobs are sent ahead, and whose worker is supervised."""
-
-    def __init__(self, name: str, directory: Path, nodes: Sequence[str], prefix: list[str]) -> None:
-        """`prefix` has the words before the worker's command."""
-        super().__init__(name, directory, nodes, "mymaster")
-        self.restarts = 0
-        self._programs = self._programs._replace(worker=[*prefix, *self._programs.worker])
-        self._receipts = directory / "receipts"
-        self._variables["RECEIPTS"] = str(self._receipts)
-        self._receipts.touch()
-        self._journal.touch()
-
-    def send(self, jobs: int) -> range:
-        """Enqueue so many jobs. Return their numbers."""
-        numbers = range(self.done, self.done + jobs)
-        self._ask(list(numbers), None)
-        return numbers
-
-    @contextmanager
-    def held(self) -> Iterator[None]:
-        """Let no job end."""
-        with self._journal.open() as journal:
-            fcntl.flock(journal, fcntl.LOCK_EX)
-            yield
-
-    def received(self) -> set[int]:
-        """Return the jobs that have reached the worker."""
-        return {*map(int, self._receipts.read_text().split()), *self.runs()}
-
-    def supervise(self) -> None:
-        """Start the worker again if it has exited, as systemd would."""
-        if os.waitid(os.P_PID, self._worker.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
-            end_group(self._worker)
-            self.restarts += 1
-            with self._log.open("a") as log:
-                self._worker = self._start(self._programs.worker, stdout=log, stderr=log)

@@ -1,6 +1,6 @@
 """huey."""
 
-from common import MASTER, NODES, URL, note_receipts, work
+from common import MASTER, NODES, URL, work
 from huey import RedisHuey
 from redis import Sentinel
 
@@ -10,12 +10,6 @@ if MASTER:
 else:
     huey = RedisHuey(url=URL)
 square = huey.task()(work)
-note_receipts(("BRPOP",), lambda reply: huey.deserialize_task(reply[1]).args[0])
-
-
-def send(numbers: list[int]) -> None:
-    for number in numbers:
-        square(number)
 
 
 def run(numbers: list[int]) -> list[int]:

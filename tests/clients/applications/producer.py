@@ -3,12 +3,10 @@
 import asyncio
 import inspect
 import json
-import os
 import sys
 from importlib import import_module
 
-module = import_module(sys.argv[1])
-run = module.send if os.environ["RECEIPTS"] else module.run
+run = import_module(sys.argv[1]).run
 with asyncio.Runner() as runner:
     # The event loop runs between batches too, as in a server.
     while line := runner.run(asyncio.to_thread(sys.stdin.readline)):

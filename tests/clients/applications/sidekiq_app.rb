@@ -6,17 +6,13 @@ nodes, master = ENV.fetch("NODES").split(","), ENV.fetch("MASTER")
 sentinels = nodes.map { |address| %i[host port].zip(address.split(":")).to_h }
 Sidekiq.redis = master.empty? ? {url: "redis://#{nodes.first}/0"} : {url: "redis://#{master}/0", sentinels: sentinels}
 Redis.silence_deprecations = true # Debian's redis-rb is newer than its Sidekiq
-RESULTS = ENV.fetch("RECEIPTS").empty?
 
 class Square
   include Sidekiq::Worker
 
   def perform(number)
-    File.open(ENV.fetch("JOURNAL"), "a") do |journal|
-      journal.flock(File::LOCK_SH)
-      journal.write("#{number}\n")
-    end
-    Sidekiq.redis { |redis| redis.rpush("result:#{number}", number * number) } if RESULTS
+    File.write(ENV.fetch("JOURNAL"), "#{number}\n", mode: "a")
+    Sidekiq.redis { |redis| redis.rpush("result:#{number}", number * number) }
   end
 end
 
@@ -24,7 +20,6 @@ unless Sidekiq.server?
   $stdout.sync = true
   $stdin.each_line do |line|
     numbers = JSON.parse(line).each { |number| Square.perform_async(number) }
-    next puts "null" unless RESULTS
     results = numbers.map { |number| Sidekiq.redis { |redis| redis.blpop("result:#{number}") } }
     puts JSON.generate(results.map { |_key, result| Integer(result) })
   end

@@ -1,0 +1,150 @@
+"""A producer and supervised workers, with the files and the command of a library's guide.
+
+The programs run in one directory, and append what happens to each job to its file `journal`, in
+lines of `TIME JOB EVENT`. Jobs are called job-0, job-1 and so on, and take the kinds in $KINDS in
+turn. A producer reads a count from each line of its input, and enqueues jobs until so many more are
+acknowledged. It never repeats a job that has failed to be enqueued, but its library may.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+import threading
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import NamedTuple, Self
+
+from tests.chaos.jobs.libraries import Library
+from tests.clients import guide
+from tests.clients.application import end_group
+
+PROGRAMS = Path(__file__).with_name("programs")
+WORKERS = 2
+RESTART_S = 1.0
+
+
+class Event(NamedTuple):
+    at_s: float
+    text: str
+
+
+class Journal:
+    """The events of all jobs, as far as `read` has got."""
+
+    def __init__(self, path: Path) -> None:
+        self.events: dict[str, list[Event]] = defaultdict(list)
+        self.acknowledged: list[str] = []
+        self.runs = Counter[str]()
+        self.size_bytes = 0
+        self._path = path
+        path.touch()
+
+    def read(self) -> Self:
+        with self._path.open() as file:
+            file.seek(self.size_bytes)
+            lines = [it for it in file if it.endswith("\n")]
+        for line in lines:
+            self.size_bytes += len(line)
+            at_s, job, text = line.rstrip().split(" ", 2)
+            self.events[job].append(Event(float(at_s), text))
+            if text == "acknowledged":
+                self.acknowledged.append(job)
+            elif text == "done":
+                self.runs[job] += 1
+        return self
+
+    def missing(self) -> list[str]:
+        return [it for it in self.acknowledged if not self.runs[it]]
+
+
+class Application(ExitStack):
+    """A context in which the programs run. The directory keeps their logs."""
+
+    def __init__(
+        self,
+        library: Library,
+        text: str,
+        directory: Path,
+        hosts: Mapping[str, str],
+        prefix: Sequence[str],
+    ) -> None:
+        """`text` is the guide, and `prefix` has the words before each command."""
+        super().__init__()
+        assert library.edit[0] in text, f"the guide has no {library.edit[0]!r}"
+        text = guide.with_addresses(text.replace(*library.edit), hosts)
+        shutil.copytree(PROGRAMS, directory, dirs_exist_ok=True)
+        (directory / "failed").mkdir()
+        guide.write_files(text, directory)
+        (self._worker,) = guide.workers(text)
+        self._library, self._directory, self._prefix = library, directory, prefix
+        self._variables = {
+            **os.environ,
+            **guide.install(library.guide, directory),
+            "KINDS": ",".join(library.kinds),
+            "SSL_CERT_FILE": "ca.crt",  # Python would parse all public CAs for each connection
+        }
+        self._ending = threading.Event()
+        self._workers = 0
+        self.journal = Journal(directory / "journal")
+        self.ordered = 0
+        """How many acknowledged jobs the producer was asked for."""
+        self.exits: list[int] = []
+        """The status of each worker that has exited."""
+
+    def __enter__(self) -> Self:
+        self._producer = self._start(self._library.producer, "producer", subprocess.PIPE)
+        self.enter_context(self._producer)
+        self.callback(end_group, self._producer)
+        for _ in range(WORKERS):
+            self.add_worker()
+        return self
+
+    def _start(self, command: str, name: str, stdin: int) -> subprocess.Popen[bytes]:
+        with (self._directory / f"{name}.log").open("a") as log:
+            return subprocess.Popen(
+                [*self._prefix, *guide.shell(command)],
+                bufsize=0,
+                cwd=self._directory,
+                env=self._variables,
+                process_group=0,  # workers fork
+                stdin=stdin,
+                stdout=log,
+                stderr=log,
+            )
+
+    def add_worker(self) -> None:
+        self._workers += 1
+        supervisor = threading.Thread(target=self._supervise, args=[f"worker{self._workers}"])
+        supervisor.start()
+        self.callback(supervisor.join)
+        self.callback(self._ending.set)
+
+    def _supervise(self, name: str) -> None:
+        """Run a worker as systemd would: if it exits, kill its children and start it again."""
+        while not self._ending.is_set():
+            worker = self._start(self._worker, name, subprocess.DEVNULL)
+            while not self._ending.wait(RESTART_S):
+                if end := os.waitid(os.P_PID, worker.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
+                    self.exits.append(end.si_status)
+                    break
+            end_group(worker)
+
+    def order(self, jobs: int) -> None:
+        """Let the producer begin to enqueue so many jobs."""
+        self._producer.stdin.write(b"%d\n" % jobs)
+        self.ordered += jobs
+
+    def is_producing(self) -> bool:
+        assert self._producer.poll() is None, "the producer has ended: see producer.log"
+        return len(self.journal.acknowledged) < self.ordered
+
+    def errors(self) -> int:
+        """Return how many errors of their clients the programs have logged."""
+        pattern = re.compile(f"{self._library.errors}|was not acknowledged")
+        logs = (it.read_text(errors="replace") for it in self._directory.glob("*.log"))
+        return sum(bool(pattern.search(line)) for log in logs for line in log.splitlines())

@@ -1,0 +1,49 @@
+# Plain, scheduled and retried jobs beside the guide's, and their producer; see ../application.py.
+require_relative "jobs"
+
+Redis.silence_deprecations = true # Debian's redis-rb is newer than its Sidekiq
+KINDS = ENV.fetch("KINDS").split(",")
+
+def note(job, event) = File.write("journal", format("%.3f %s %s\n", Time.now, job, event), mode: "a")
+
+def kind_of(job) = KINDS[job.delete_prefix("job-").to_i % KINDS.size]
+
+module Receipts
+  {brpop: "popped", evalsha: "taken by the scheduler"}.each do |command, event|
+    define_method(command) do |*args, **options|
+      super(*args, **options).tap { |reply| reply.to_s.match(/job-\d+/) { |job| note(job, event) } }
+    end
+  end
+end
+Redis.prepend(Receipts)
+
+class Work
+  include Sidekiq::Job
+  sidekiq_retry_in { 1 }
+
+  def perform(job)
+    sleep 0.02
+    if kind_of(job) == "retried" && !File.exist?("failed/#{job}")
+      File.write("failed/#{job}", "")
+      note(job, "failed as planned")
+      raise "as planned"
+    end
+    note(job, "done")
+  end
+end
+
+unless Sidekiq.server?
+  $stdout.sync = true
+  number = -1
+  $stdin.each_line do |line|
+    Integer(line).times do
+      job = "job-#{number += 1}"
+      kind_of(job) == "scheduled" ? Work.perform_in(1, job) : Work.perform_async(job)
+      note(job, "acknowledged")
+    rescue => error
+      puts format("%.3f %s was not acknowledged: %p", Time.now, job, error)
+      sleep 0.2
+      redo
+    end
+  end
+end

@@ -1,0 +1,90 @@
+"""The result of a run of a job library: a row of a table, and the story of each unlucky job."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from tests.chaos.jobs.application import Journal
+
+HEAD = """\
+| Library | Route | Patience | Jobs | Faults | Lost | Late | Twice | Errors seen | Worker exits |
+|-|-|-|-|-|-|-|-|-|-|"""
+
+
+class Scenario(NamedTuple):
+    library: str
+    route: str
+    patience_s: int = 0
+
+
+class Round(NamedTuple):
+    """A fault and the jobs that it has met."""
+
+    name: str
+    fault: str
+    hits_clients: bool
+    began_s: float
+    batch: slice
+    """Of the acknowledged jobs."""
+
+
+@dataclass
+class Report:
+    scenario: Scenario
+    journal: Journal
+    rounds: list[Round] = field(default_factory=list)
+    held: dict[str, str] = field(default_factory=dict)
+    """The key of each job that had to wait for its library's recovery."""
+    places: dict[str, str] = field(default_factory=dict)
+    """The key of each job that is in one at the end."""
+    without_result: dict[str, object] = field(default_factory=dict)
+    """The stored result of each job that has run, but lacks the right one."""
+    stuck: str = ""
+    errors: int = 0
+    exits: int = 0
+
+    @property
+    def lost(self) -> list[str]:
+        return self.journal.missing()
+
+    @property
+    def late(self) -> list[str]:
+        return [it for it in self.held if self.journal.runs[it]]
+
+    @property
+    def passed(self) -> bool:
+        return not self.lost and not self.stuck
+
+    def twice(self, batch: slice = slice(None)) -> list[str]:
+        return [it for it in self.journal.acknowledged[batch] if self.journal.runs[it] > 1]
+
+    def was_requeued(self, job: str) -> bool:
+        """Return whether the library has put a job back, as Celery does when it reconnects."""
+        return any("requeued" in it.text for it in self.journal.events[job])
+
+    def row(self) -> str:
+        library, route, patience_s = self.scenario
+        sizes = map(
+            len, (self.journal.acknowledged, self.rounds, self.lost, self.late, self.twice())
+        )
+        cells = (library, route, f"{patience_s} s" if patience_s else "no", *sizes)
+        return "| " + " | ".join(map(str, (*cells, self.errors, self.exits))) + " |"
+
+    def details(self) -> list[str]:
+        lines = [f"STUCK: {self.stuck}"] if self.stuck else []
+        lines += [f"LOST {self._story(it)}; in {self.places.get(it, 'no key')}" for it in self.lost]
+        lines += [f"late {self._story(it)}; from {self.held[it]}" for it in self.late]
+        for job, result in self.without_result.items():
+            lines.append(f"without its result {self._story(job)}; stored is {result!r}")
+        for it in self.rounds:
+            if twice := self.twice(it.batch):
+                lines.append(f"twice after {it.name}: {', '.join(twice)}")
+        return lines
+
+    def _story(self, job: str) -> str:
+        """Return the events of a job, with times from the beginning of its batch's fault."""
+        events, acknowledged = sorted(self.journal.events[job]), self.journal.acknowledged
+        met = next((it for it in self.rounds if job in acknowledged[it.batch]), None)
+        name, began_s = (met.name, met.began_s) if met else ("no fault", events[0].at_s)
+        return f"{job} ({name}): " + ", ".join(f"{at - began_s:+.2f} s {it}" for at, it in events)

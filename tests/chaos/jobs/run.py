@@ -1,0 +1,196 @@
+"""Stock job libraries under faults: does each job that a producer had acknowledged run?
+
+Each fault meets a batch of jobs, while the producer and the workers are busy with it. The next
+batch begins when the application has come to rest.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+import shutil
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from random import Random
+from typing import NamedTuple
+
+from tests.chaos.cluster import CLIENTS
+from tests.chaos.jobs.application import Application
+from tests.chaos.jobs.libraries import LIBRARIES, Library, jobs_in
+from tests.chaos.jobs.report import Report, Round, Scenario
+from tests.chaos.jobs.servers import Nodes, OneRedis
+from tests.cli.local import WAIT_S
+from tests.clients import guide
+
+ROUTES = ("sentinels", "balancer", "redis")
+LENGTHS_S = (0.5, 30.0)
+OWN_SHARE = 0.75
+"""Of the faults, which hit the application's busiest node."""
+QUIET_S = 3.0
+"""Without an event, after which the next batch begins although jobs are missing."""
+LAST_QUIET_S = 40.0
+"""The same before the verdict: a worker may hold a job until the guides' longest timeout ends."""
+POLL_S = 0.5
+_TIMEOUT = re.compile(
+    r'(?:socket_timeout"?(?:: | = |=)|network_timeout: )(5)\b|socketTimeout: (\d+)'
+)
+
+
+class Step(NamedTuple):
+    fault: str
+    is_own: bool
+    length_s: float
+
+
+class Stuck(Exception):
+    """The application has stopped working, although the servers have recovered."""
+
+
+def draw(seed: int, count: int, names: Sequence[str], lengths_s: Sequence[float]) -> list[Step]:
+    """Return a plan with the faults in turn. Each doubling of a length is equally likely."""
+    rng = Random(seed)
+    order = rng.sample(names, len(names))
+    lengths = [math.exp(rng.uniform(*map(math.log, lengths_s))) for _ in range(count)]
+    return [Step(order[n % len(order)], rng.random() < OWN_SHARE, lengths[n]) for n in range(count)]
+
+
+def with_patience(text: str, patience_s: int) -> str:
+    """Lengthen a guide's timeouts for commands by the nodes' patience, which they must exceed."""
+
+    def longer(found: re.Match[str]) -> str:
+        old, unit = (found[1], 1) if found[1] else (found[2], 1000)
+        return found[0].removesuffix(old) + str(int(old) + patience_s * unit)
+
+    return _TIMEOUT.sub(longer, text)
+
+
+def run(directory: Path, scenario: Scenario, plan: Sequence[Step], jobs: int, seed: int) -> Report:
+    """Let each fault of the plan meet its share of the jobs. `Missing` if a tool is missing."""
+    library, route, patience_s = LIBRARIES[scenario.library], scenario.route, scenario.patience_s
+    text = with_patience(guide.read(library.guide, route != "sentinels"), patience_s)
+    home = directory / "application"
+    servers = (
+        OneRedis(directory)
+        if route == "redis"
+        else Nodes(directory, route == "balancer", patience_s)
+    )
+    with servers:
+        with servers.connect() as client:
+            client.execute_command(*guide.rule_of_app())
+        for name, value in re.findall(r"CONFIG SET ([\w-]+) (\w+)", text):
+            servers.configure(name, value)
+        app = Application(library, text, home, servers.hosts, servers.network.prefix(CLIENTS))
+        shutil.copy(directory / "ca.crt", home)
+        with app:
+            trial = _Trial(library, servers, app, Report(scenario, app.journal), Random(seed))
+            return trial.run(plan, jobs)
+
+
+class _Trial:
+    def __init__(
+        self,
+        library: Library,
+        servers: Nodes | OneRedis,
+        app: Application,
+        report: Report,
+        rng: Random,
+    ) -> None:
+        self._library, self._servers, self._app = library, servers, app
+        self._report, self._journal, self._rng = report, app.journal, rng
+
+    def run(self, plan: Sequence[Step], jobs: int) -> Report:
+        library, report = self._library, self._report
+        try:
+            self._prove_working()
+            for number, step in enumerate(plan):
+                self._harm(step, len(range(number, jobs, len(plan))))
+            self._prove_working()
+            self._settle(LAST_QUIET_S)
+            self._recover()
+        except Stuck as why:
+            report.stuck = str(why)
+        report.places = self._jobs_in(*library.waiting, *library.recovered, *library.failed)
+        report.errors, report.exits = self._app.errors(), len(self._app.exits)
+        if library.results and (done := [*self._journal.runs]):
+            with self._servers.connect() as client:
+                results = zip(done, library.results(client, done), strict=True)
+            report.without_result = {job: it for job, it in results if it != job}
+        return report
+
+    def _prove_working(self) -> None:
+        """Wait until a new job has run."""
+        first = self._app.ordered
+        self._app.order(len(self._library.kinds))
+        self._wait(lambda: self._done_since(first), "a new job runs")
+        self._wait(lambda: not self._app.is_producing(), "the producer enqueues")
+
+    def _harm(self, step: Step, jobs: int) -> None:
+        """Begin the fault when a tenth of one kind of jobs is done: a scheduler is then at work."""
+        kinds, first = self._library.kinds, self._app.ordered
+        harm = self._servers.harm(step.fault, step.is_own, self._rng)
+        kind = self._rng.randrange(len(kinds))
+
+        def is_under_way() -> bool:
+            numbers = [int(it.removeprefix("job-")) for it in self._done_since(first)]
+            done = sum(it % len(kinds) == kind for it in numbers)
+            return done > jobs // len(kinds) // 10 or len(numbers) == jobs
+
+        self._app.order(jobs)
+        self._wait(is_under_way, "the batch is under way")
+        left, began_s = jobs - len(self._done_since(first)), time.time()
+        name = f"{step.fault} at {harm.victim}, for {step.length_s:.1f} s"
+        print(f"{name}, with {left} of {jobs} jobs left", flush=True)
+        batch = slice(first, first + jobs)
+        self._report.rounds.append(Round(name, step.fault, harm.hits_clients, began_s, batch))
+        with harm.context:
+            time.sleep(step.length_s)
+        self._servers.wait_recovered()
+        self._settle(QUIET_S)
+
+    def _recover(self) -> None:
+        """Let the library take back the jobs that it would recover after a long time."""
+        keys = self._library.recovered
+        if self._jobs_in(*keys):
+            with self._servers.connect() as client:
+                self._library.pass_time(client)
+            self._app.add_worker()
+            self._wait(lambda: not self._jobs_in(*keys), "the library recovers jobs", POLL_S)
+            self._settle(LAST_QUIET_S)
+
+    def _settle(self, quiet_s: float) -> None:
+        """Wait until no job waits. If jobs are missing, nothing may have happened for a while."""
+        journal, busy_s, size_bytes = self._journal, time.monotonic(), -1
+
+        def is_settled() -> bool:
+            nonlocal busy_s, size_bytes
+            is_busy = (
+                size_bytes != journal.size_bytes
+                or self._app.is_producing()
+                or self._servers.holds_popped_jobs()
+                or self._jobs_in(*self._library.waiting)
+            )
+            if is_busy:
+                busy_s, size_bytes = time.monotonic(), journal.size_bytes
+            return not is_busy and (not journal.missing() or time.monotonic() - busy_s > quiet_s)
+
+        self._wait(is_settled, "all jobs are enqueued and taken", POLL_S)
+        held = self._jobs_in(*self._library.recovered)
+        self._report.held |= {it: held[it] for it in journal.missing() if it in held}
+
+    def _wait(self, condition: Callable[[], object], what: str, poll_s: float = 0.01) -> None:
+        """Wait for a condition as long as jobs go on."""
+        size_bytes, deadline_s = -1, math.inf
+        while self._journal.read() and not condition():
+            if size_bytes != self._journal.size_bytes:
+                size_bytes, deadline_s = self._journal.size_bytes, time.monotonic() + WAIT_S
+            if time.monotonic() > deadline_s:
+                raise Stuck(f"no event for {WAIT_S:.0f} s while waiting until {what}")
+            time.sleep(poll_s)
+
+    def _done_since(self, first: int) -> list[str]:
+        return [it for it in self._journal.acknowledged[first:] if self._journal.runs[it]]
+
+    def _jobs_in(self, *keys: str) -> dict[str, str]:
+        with self._servers.connect() as client:
+            return jobs_in(client, keys)
