@@ -134,7 +134,8 @@ class LedgerClient:
     def _on_error(self, step: Step, error: bytes, waited_s: float) -> None:
         self.errors.append(error)
         what = f"{self._name} gets {error!r} for {step.commands}"
-        if error.startswith(_AFTER_HOLD) and waited_s < limits.HOLD_LONGEST_S - limits.TICK_S:
+        hold_s = limits.HOLD_LONGEST_S + self._conversation.client.session.patience_s
+        if error.startswith(_AFTER_HOLD) and waited_s < hold_s - limits.TICK_S:
             raise Violation(f"early error: {what} after {waited_s:.2f} s")
         if not error.startswith((*_UNKNOWN, *NOT_EXECUTED)):
             raise Violation(f"answers: {what}")

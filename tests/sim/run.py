@@ -61,6 +61,9 @@ HURRIES_EVERY = 8
 """In the other seeds the first elections wait for timeouts, and so have any winner."""
 LEASES_EVERY = 13
 """In one seed in so many leaders read by their leases, and faults aim at those."""
+PATIENCE_EVERY = 27
+"""In one seed in so many the nodes have PATIENCE_S, which some faults outlast."""
+PATIENCE_S = 3.0
 READ_US = (100, 30_000)
 REPLACE_TICKS = 1200
 KEYS_LOADED = 2
@@ -124,6 +127,7 @@ class Simulation:
         conditions = conditions_of(self.rng)
         self._choose_ways(conditions)
         conditions.hurries = seed % HURRIES_EVERY == 0
+        conditions.patience_s = PATIENCE_S if seed % PATIENCE_EVERY == 0 else 0.0
         start = replace(conditions, drop=0.0, duplicate=0.0, late=0.0, spike_chance=0.0)
         self.world = self._open(start)
         has_leases = seed % LEASES_EVERY == LEASES_EVERY - 1

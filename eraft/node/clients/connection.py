@@ -328,7 +328,7 @@ class Connection(connection_input.ConnectionInput):
 
     def is_late(self, since_s: float) -> bool:
         """Return whether a command whose turn came at `since_s` may not be held any longer."""
-        return self.turn.now_s - since_s >= self.turn.hold_s
+        return self.turn.now_s - self.session.postponed(since_s) >= self.turn.hold_s
 
     def hold_for_route(
         self, spec: CommandSpec | None, args: list[bytes], since_s: float, decision: router.Hold

@@ -159,3 +159,51 @@ def test_a_batch_that_was_executed_before_an_outage_is_not_executed_after_it() -
     world.heal()
     world.until(lambda: bool(client.received))
     assert client.received == b":1\r\n"
+
+
+def followed(world: World, client: Conversation, command: str) -> bytes:
+    """Return the reply to a cluster client's command, after any redirections."""
+    world.until(lambda: bool(client.received or client.closed))
+    if not client.received.startswith(b"-MOVED"):
+        return client.received
+    node_id = int(client.received.partition(b":")[0].rpartition(b".")[2])
+    return followed(world, sent(world, node_id, command), command)
+
+
+@pytest.mark.parametrize("length_s", outages(0.7, 0.9, 3.3, 17))
+@pytest.mark.parametrize("fault", [cut, kill_others])
+def test_cluster_clients_get_only_redirections_in_an_outage(
+    length_s: float, fault: Callable[[World, int], Mend]
+) -> None:
+    world = patient("cluster", length_s + 0.1)
+    leader = world.leader(1)
+    expected = {
+        "INCR a": b":1\r\n",
+        "INCR b": b":1\r\n",
+        "INCR c": b":1\r\n",
+        SCRIPT: b":1\r\n",
+        "EVAL \"return redis.call('EXISTS', KEYS[1])\" 1 absent": b":0\r\n",
+        "GET absent": b"$-1\r\n",
+        "BRPOP empty 0.1": b"*-1\r\n",
+    }
+    mend = fault(world, leader)
+    clients = {command: sent(world, leader, command) for command in expected}
+    wait(world, length_s / 2)
+    expected |= {"INCR held": b":1\r\n", "BRPOP held-empty 0.1": b"*-1\r\n"}
+    clients |= {it: sent(world, leader, it) for it in expected if it not in clients}
+    wait(world, length_s / 2)
+    mend()
+    mended_s = world.now_s
+    assert {it: followed(world, client, it) for it, client in clients.items()} == expected
+    assert world.now_s - mended_s < limits.HOLD_LONGEST_S
+
+
+def test_the_commands_of_a_pipeline_share_the_patience() -> None:
+    world = patient("cluster", 3)
+    follower = world.others(world.leader(1))[0]
+    world.isolate(follower)
+    client = sent(world, follower, "INCR n\r\n" * 4 + "PING")
+    wait(world, 3)
+    assert not client.received
+    wait(world, limits.HOLD_LONGEST_S + 4 * limits.HOLD_NO_LEADER_S)
+    assert client.received == b"-CLUSTERDOWN The cluster is down\r\n" * 4 + b"+PONG\r\n"
