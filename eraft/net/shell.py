@@ -14,6 +14,7 @@ from eraft import limits
 from eraft._impl import sockets, wal_writer
 from eraft.errors import StorageError
 from eraft.net.clock import Clock
+from eraft.net.stopping import Stop
 from eraft.node.node import Node
 from eraft.node.outputs import Outputs
 from eraft.node.peers import handshake
@@ -40,6 +41,8 @@ class Clients(Protocol):
     def evict(self, memory: ClientMemory) -> None: ...
 
     def resume_reading(self) -> None: ...
+
+    def count_unsent(self) -> int: ...
 
 
 class Links(Protocol):
@@ -92,24 +95,19 @@ class Shell:
         self._linger_until_s = inf
         """When the timer ends for replicas whose work can wait a little."""
         self._linger_timer: asyncio.TimerHandle | None = None
-        self._end_at = 0.0
+        self.stop: Stop | None = None
+        """Set once the node has been told to stop."""
 
     def leave(self) -> None:
-        """Hand over what the node leads, and end; when called again, end at once."""
+        """Hand over what the node leads, answer, and end; when called again, end at once."""
         if self.ended.done():
             return
-        if self.node.leadership.leaving:
+        if self.stop is not None:
             self.ended.set_result(True)
             return
-        self._end_at = self._loop.time() + limits.STOP_TRANSFER_S
         self.set_time()
-        self.node.leave()
+        self.stop = Stop(self.node, self.traffic.count_unsent)
         self.schedule()
-
-    def _end_if_left(self) -> None:
-        late = self._loop.time() >= self._end_at
-        if (self.node.left or late) and not self.ended.done():
-            self.ended.set_result(True)
 
     def fail(self, error: BaseException) -> None:
         """Stop the node at once: it must not go on after this error."""
@@ -315,12 +313,12 @@ class Shell:
                 self.node.writing.write_meanwhile()
             if traffic.full_buffers or traffic.waiting_to_read:
                 traffic.resume_reading()
+            if self.stop is not None and self.stop.advance() and not self.ended.done():
+                self.ended.set_result(True)
         except Exception as error:
             self.fail(error)
             return
         self.schedule_if_needed()
-        if self.node.leadership.leaving:
-            self._end_if_left()
 
     def answer(self) -> None:
         """Have the second half of a turn at once: there is nothing for the first one."""

@@ -65,11 +65,12 @@ class Ticker:
             node.disk_speed.measure()
             self._disk_work.tick()
             node.tick()
-            self._listeners.refuse_clients(node.refuses_connections)
+            is_ending = shell.stop is not None and not shell.stop.takes_commands
+            self._listeners.refuse_clients(node.refuses_connections or is_ending)
         except Exception as error:
             shell.fail(error)
         shell.schedule_if_needed()
-        if node.leadership.leaving:
+        if shell.stop is not None:
             shell.schedule()
         if now_s >= self._measured_s + MEASURE_INTERVAL_S:
             self._measure()

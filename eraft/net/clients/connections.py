@@ -410,6 +410,11 @@ class Traffic:
     def __iter__(self) -> Iterator[RespConnection]:
         return (it for it in (*self.clients, *self.operators) if it.open)
 
+    def count_unsent(self) -> int:
+        """Return the size of the replies that an end of the process could keep from clients."""
+        kept_bytes = sum(it.transport.get_write_buffer_size() for it in self.clients if it.open)
+        return kept_bytes + self.lingering.count_unsent()
+
     def end_all(self) -> None:
         """Send what is answered, and end all connections."""
         for connection in self:

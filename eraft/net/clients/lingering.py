@@ -7,7 +7,10 @@ error that says why the connection ended, and sends everything again.
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import socket
+import sys
+import termios
 from contextlib import suppress
 
 from eraft import limits
@@ -33,6 +36,11 @@ class Lingering:
         loop.add_reader(sock.fileno(), self._discard, sock)
         if len(self._sockets) > limits.LINGERING:
             self._end(next(iter(self._sockets)))
+
+    def count_unsent(self) -> int:
+        """Return how many bytes the kernel still has to deliver. A reset would discard them."""
+        counts = (fcntl.ioctl(it, termios.TIOCOUTQ, bytes(4)) for it in self._sockets)
+        return sum(max(int.from_bytes(it, sys.byteorder) - 1, 0) for it in counts)  # less the FIN
 
     def close(self) -> None:
         """Close all sockets."""

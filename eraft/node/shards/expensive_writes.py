@@ -89,8 +89,9 @@ class ExpensiveWrites:
         left_bytes = limits.EXPENSIVE_WRITE_BYTES
         while self.waiting:
             args, pending, client = self.waiting[0]
-            if client.closed:
+            if client.closed:  # it may still wait for its last replies
                 self.waiting.popleft()
+                pending.fail(CLUSTER_DOWN)
                 continue
             size_bytes = self.estimate_cost(args)
             if size_bytes > left_bytes < limits.EXPENSIVE_WRITE_BYTES:
