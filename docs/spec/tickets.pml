@@ -14,14 +14,19 @@
      redirects its clients.
    - The bucket moves to another group: its tickets are copied, and later those that have changed. move.pml has
      the other steps.
+   - With GRACES, a worker keeps its job only if its next command is answered, and its machine may never get the
+     reply. Clocks are right here too: a worker sends that command within a grace of getting the job, and gives up
+     only after an error, a dismissal or a stall of 3.75 s, all of which its front notices. The front has read
+     the command when a message that it began later is answered. Without GRACES, a worker keeps what was sent.
    - Left out: the order of elements, equal elements, expiry, flushes, recoveries, and other fronts.
      Nothing but BLMOVE adds to its destination, and nothing puts an element from there back: a ticket knows
      its element only by the value, so it would undo the move of another.
 
    What is checked
-   - Every element is stored once, or was sent (`Truth`). With `redeliver` as `never` it may be lost after `done`.
-   - An element is sent only while its ticket has it, and again only if an eviction or a restart has returned it
-     (`send`). With `never` it is not sent again, nor is an entry of a consumer group.
+   - Every element is stored once, or a worker keeps it (`Truth`). With `redeliver` as `never` it may be lost after
+     `done`.
+   - An element is sent only while its ticket has it, and again only if an eviction, a restart or a verdict has
+     returned it (`send`). With `never` it is not sent again, nor is an entry of a consumer group.
    - A read from `$` gets the first entry after those that it has found (`send`).
    - Between commands no ticket waits beside an element (`Truth`).
    - When the front has nothing left to do, its blocked clients and its tickets match (`Truth`).
@@ -46,6 +51,7 @@
 #define MOVES     0
 #define SCRIPTS   0     /* entries that are executed on a write set */
 #define BUDGET    9     /* tickets into which one entry puts an element */
+#define GRACES    0     /* whether a reply has a grace; only with one client */
 #endif
 
 #define SERIALS 6
@@ -77,6 +83,13 @@ Message next;
 bit in_flight, lease, renews;   /* renews: the message in flight was first sent less than 8 s ago */
 bit leads, believes;            /* whether its node is the leader, and takes itself for it */
 
+/* The last reply, until its verdict. */
+mtype = { UNACKNOWLEDGED, UNREAD, RELAYED, ENDED, PROBE_DUE, PROBE_SENT, PROBE_ANSWERED };
+byte grace, job;                /* the set of its ticket, and its element */
+mtype worker;                   /* the reply is UNACKNOWLEDGED, or else the state of the worker's next command */
+mtype probe;                    /* 0 while the grace lasts */
+bit failed;                     /* whether the front has refused clients, or has stalled, since the reply */
+
 /* On the way. */
 Message message[RESTARTS + 2];  /* the last one of each start; 0 is for an older one */
 bit answered;
@@ -106,7 +119,7 @@ byte executed, popped;
 bit joined;
 
 /* For the checks. */
-byte pushed, sent, taken;       /* taken: by a script, or out of the destination */
+byte pushed, sent, kept, taken; /* kept: by a worker. taken: by a script, or out of the destination */
 byte in_tickets, returned, risked;      /* returned: after it was sent. risked: confirmed, and not yet sent */
 byte since[SERIALS];            /* XREAD: the call that the front has first learnt for this client */
 byte calls = CALLS, restarts = RESTARTS, evicts = EVICTIONS, terms = LEADS, moves = MOVES, scripts = SCRIPTS;
@@ -350,9 +363,23 @@ inline send(s) {
     :: else ->
         assert(NEVER || element_of(s) == reply[s]);
         assert(!(sent & reply[s]) || !NEVER && COMMAND != XREADGROUP && returned & reply[s]);
-        sent = sent | reply[s]; returned = returned & ~reply[s]; risked = risked & ~reply[s]
+        sent = sent | reply[s]; returned = returned & ~reply[s]; risked = risked & ~reply[s];
+        when(!GRACES || NEVER, kept = kept | reply[s])
     fi;
     forget(s)
+}
+
+inline forget_grace() {
+    grace = 0; job = 0; worker = 0; probe = 0; failed = 0
+}
+
+inline report(is_done) {
+    printf("front: verdict on element %d; done: %d\n", job, is_done);
+    if
+    :: is_done -> next.done = next.done | grace
+    :: else -> next.back = next.back | grace; returned = returned | job
+    fi;
+    forget_grace()
 }
 
 inline clear(it) {
@@ -364,6 +391,7 @@ inline clear(it) {
 inline take_answer() {
     printf("front: answer to message %d: %d evictions, kept %d\n", flight.number, answer_count, answer_kept);
     lease = lease || renews;
+    when(probe == PROBE_SENT, probe = PROBE_ANSWERED; when(worker == UNREAD, worker = RELAYED));
     note_evictions(answer_count);
     each(i) {
         if
@@ -378,19 +406,23 @@ inline take_answer() {
 }
 
 /* Heartbeats that would tell the front nothing are left out. */
-#define message_is_due (!is_empty(next) || blocked && (!lease || seen < evictions))
+#define message_is_due (!is_empty(next) || probe == PROBE_DUE || blocked && (!lease || seen < evictions))
 #define unanswered (blocked | confirming)
 #define client_is_free (!unanswered || CLIENTS == 2 && unanswered == oldest(unanswered))
 
 active proctype Front() {
 end:
     do
-    :: d_step { calls > 0 && client_is_free && !redirects -> calls--; ask(0, 0) }
+    :: d_step { calls > 0 && client_is_free && !redirects && (!grace || worker == ENDED) ->
+        when(grace, report(!failed));       /* the next pop needs no probe */
+        calls--; ask(0, 0)
+       }
     :: d_step { !in_flight && message_is_due ->
         flight.number++;
         flight.new = next.new; flight.done = next.done; flight.back = next.back; flight.leave = next.leave;
         each(i) { flight.call[i] = next.call[i] }
         clear(next);
+        when(probe == PROBE_DUE, probe = PROBE_SENT);
         in_flight = 1; renews = 1
        }
     :: d_step { answered -> take_answer() }
@@ -414,6 +446,7 @@ end:
         printf("front: restarts\n");
         restarts--; start++;
         each(i) { forget(i) }
+        forget_grace();
         clear(next);
         serial = 0; seen = 0; lease = 0; leads = 0; believes = 0;
         in_flight = 0; renews = 0; answered = 0; answer_count = 0; answer_kept = 0
@@ -433,7 +466,12 @@ inline take_reply(c) {
     :: reply[s] < CALL && NEVER ->
         next.done = next.done | one(s); count[s] = c; risked = risked | reply[s];
         blocked = blocked & ~one(s); confirming = confirming | one(s)
-    :: reply[s] < CALL && !NEVER && lease -> send(s); next.done = next.done | one(s)
+    :: reply[s] < CALL && !NEVER && lease ->
+        if
+        :: GRACES -> grace = one(s); job = reply[s]; worker = UNACKNOWLEDGED
+        :: else -> next.done = next.done | one(s)
+        fi;
+        send(s)
     :: else
     fi
 }
@@ -456,6 +494,34 @@ end:
         printf("front: the client of ticket %d hangs up\n", s);
         next.back = next.back | one(s); forget(s)
        }
+    od
+}
+
+/* ---- The grace, and its verdict ---- */
+
+#define is_asking (worker == UNREAD || worker == RELAYED)
+
+active proctype Worker() {
+end:
+    do
+    :: d_step { worker == UNACKNOWLEDGED ->
+        printf("worker: gets element %d, and sends a command\n", job);
+        worker = UNREAD; probe = 0          /* a reply that was late gets another grace */
+       }
+    :: d_step { worker == UNREAD -> worker = RELAYED }
+    :: d_step { worker == RELAYED -> printf("worker: is answered\n"); worker = ENDED; kept = kept | job }
+    :: d_step { is_asking && failed -> printf("worker: drops element %d\n", job); worker = ENDED }
+    od
+}
+
+active proctype Verdict() {
+end:
+    do
+    :: d_step { grace && !failed -> printf("front: refuses clients, or stalls\n"); failed = 1 }
+    :: d_step { grace && !probe -> printf("front: the grace ends by time or hang-up\n"); probe = PROBE_DUE }
+    :: d_step { failed -> report(false) }
+    :: d_step { probe && worker == UNACKNOWLEDGED -> report(false) }    /* after 10 s, or the connection's end */
+    :: d_step { !failed && worker != UNACKNOWLEDGED && probe == PROBE_ANSWERED && worker != RELAYED -> report(true) }
     od
 }
 
@@ -492,15 +558,15 @@ end:
 #define is_stream (COMMAND == XREAD || COMMAND == XREADGROUP)
 #define stored_once (!(source & (target | taken | (COMMAND == BLPOP -> in_tickets : 0))))
 
-/* An element in the destination of BLMOVE that no ticket has, and no worker has got, counts as lost. */
-#define none_is_lost (!(pushed & ~(source | taken | (is_stream -> target : in_tickets | sent | risked))))
+/* An element in the destination of BLMOVE that no ticket has, and no worker keeps, counts as lost. */
+#define none_is_lost (!(pushed & ~(source | taken | (is_stream -> target : in_tickets | kept | risked))))
 
 #define waits_in_vain(s) (s < SERIALS && has(rows.waiting, s) && supply(rows.value[s]))
 #define all_are_served (!(waits_in_vain(0) || waits_in_vain(1) || waits_in_vain(2) || \
                           waits_in_vain(3) || waits_in_vain(4) || waits_in_vain(5)))
 
 /* The tickets of a front that has died are left to _EVICT. */
-#define is_at_rest (session_start == start && !in_flight && !message_is_due && !(blocked & delivered[seen]))
+#define is_at_rest (session_start == start && !grace && !in_flight && !message_is_due && !(blocked & delivered[seen]))
 #define only_waits (!(rows.filled | expired | confirming) && !(redirects && blocked))
 #define tickets_match (!is_at_rest || rows.waiting == blocked && only_waits)
 
