@@ -58,6 +58,11 @@ def is_under_way(rows: ReplicaRows, bucket: int) -> bool:
     return rows.head(codec.data_key(rows.data_prefix, CHECKPOINTS[database])) is not None
 
 
+def read_failed(checkpoint: bytes) -> tuple[list[int], bool]:
+    """Return the indexes in a failed checkpoint, and whether it has all of them."""
+    return [int(checkpoint.split()[1])], False
+
+
 def by_clock(commands: bytes) -> Iterator[tuple[int, bytes]]:
     """Yield each clock with the commands up to the next CLOCK."""
     clock_ms, start = EARLIEST_MS, 0

@@ -11,6 +11,7 @@ from typing import Any
 
 from redis import Redis
 
+from eraft.cli import admin
 from tests.cli.local import ERAFT, wait_until
 from tests.shardkv.commands.redis_server import program_of, redis_server
 
@@ -33,12 +34,30 @@ def source(directory: Path, *flags: str, version: str = "7.0") -> Iterator[str]:
     with redis_server(
         directory, cluster=False, program=SERVERS[version], flags=FLAGS + flags
     ) as it:
+        it.close()  # a cut-over would wait for it
         yield f"127.0.0.1:{it.port}"
 
 
 def call(where: str, *words: object, database: int = 0) -> Any:
     with client_of(where, database) as client:
         return client.execute_command(*words)
+
+
+@contextmanager
+def connected(where: str, *commands: str) -> Iterator[None]:
+    """Keep a client connected that has sent these commands. The last one may block."""
+    with admin.Connection(where) as client:
+        number = client.call("CLIENT", "ID")
+        client.pipeline(b"".join(admin.encode(*it.split()) for it in commands), 0)
+        name = commands[-1].split()[0].lower().encode()
+        wait_until(lambda: b"cmd=" + name in call(where, "CLIENT", "LIST", "ID", number), "it ran")
+        yield
+
+
+def outlive_backlog(where: str) -> None:
+    """Let a server without replicas free its backlog, as it does after an hour."""
+    call(where, "CONFIG", "SET", "repl-backlog-ttl", 1)
+    wait_until(lambda: b"repl_backlog_active:0" in call(where, "INFO"), "the backlog is freed")
 
 
 def work(client: Redis, rng: random.Random, *, fields_expire: bool = False) -> None:

@@ -1,8 +1,11 @@
 """`eraft import --follow` and append-only files, from real servers into a real cluster."""
 
+import json
 import random
 import signal
+import subprocess
 from collections.abc import Iterator
+from contextlib import AbstractContextManager
 from pathlib import Path
 
 import pytest
@@ -10,11 +13,13 @@ import pytest
 from eraft.cli import admin
 from eraft.cli.main import build_parser, main
 from eraft.cli.migration import target
+from eraft.cli.migration.follow import fetching
 from eraft.cli.migration.left_behind import ReportFile
 from eraft.cli.migration.replay import replayer
 from eraft.cli.migration.replay.command_stream import Write
+from eraft.cli.migration.source import parse
 from eraft.cli.nodes import all_nodes
-from tests.cli.local import WAIT_S, eraft, wait_until
+from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cli.migration.make_dumps import LIBRARY
 from tests.cli.migration.rdb_files import rdb, string
 from tests.cluster import migration
@@ -47,6 +52,11 @@ class Moving:
         return self.run(
             f"redis://{where}", "--cut-over", "--spool", self.directory / "spool", *flags
         )
+
+    def left_out(self) -> list[str]:
+        """Return the keys in the report, each after its database."""
+        lines = (self.directory / "left").read_text().splitlines()
+        return sorted(" ".join(it.split("\t")[:2]) for it in lines)
 
     def wait_for_writes(self, where: str) -> None:
         mark = b"%d" % random.getrandbits(60)
@@ -122,6 +132,65 @@ def test_a_source_that_has_lost_the_missed_writes_is_copied_anew(moving, redis) 
     )
 
 
+def test_a_source_that_has_freed_its_backlog_is_copied_anew(moving, redis) -> None:
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+    migration.outlive_backlog(redis)
+    call(redis, "RENAME", "a", "new")
+    status, said = moving.cut_over(redis)
+    assert (status, "copy starts again" in said, "without-source" in said) == (0, True, False)
+    assert sorted(call(moving.front, "KEYS", "*")) == [b"b", b"new"]
+
+
+def reboot(moving: Moving) -> None:
+    file = moving.directory / "spool" / "progress.json"
+    file.write_text(json.dumps({**json.loads(file.read_text()), "boot": "an earlier one"}))
+
+
+def test_after_a_reboot_only_a_source_that_has_all_writes_replaces_the_copy(moving, redis) -> None:
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+    reboot(moving)
+    call(redis, "SET", "later", "v")
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+    reboot(moving)
+    with source(moving.directory / "empty") as empty:
+        status, said = moving.cut_over(empty, "--follow")
+    assert (status, "It has 0 keys" in said, "cluster has 3 keys" in said) == (1, True, True), said
+    status, said = moving.cut_over(empty, "--without-source")
+    assert (status, "when this machine restarted" in said) == (1, True), said
+    assert sorted(call(moving.front, "KEYS", "*")) == [b"a", b"b", b"later"]
+
+
+def test_the_cut_over_names_a_worker_in_its_own_terminal_and_waits_for_it(moving, redis) -> None:
+    log, flags = moving.directory / "cut-over.log", ("--spool", moving.directory / "spool")
+    command = ("import", f"redis://{redis}", "--cut-over", "--dir", moving.cluster.directory)
+    with moving.follow(redis) as following, log.open("w") as output:
+        following.wait_for("caught up")
+        with migration.connected(redis, "CLIENT SETNAME mailer", "BRPOP mail 0"):
+            process = subprocess.Popen([*ERAFT, *command, *flags], stdout=output, stderr=output)
+            try:
+                wait_until(lambda: "--ignore-clients" in log.read_text(), "it names the way on")
+                assert "name mailer, user default, last command BRPOP" in log.read_text()
+                call(redis, "RPUSH", "reports", "late")
+                moving.wait_for_writes(redis)
+                assert "start the application" not in log.read_text()
+                call(redis, "CLIENT", "KILL", "TYPE", "normal")
+                assert process.wait(WAIT_S) == 0
+            finally:
+                process.kill()
+                process.wait()
+    assert call(moving.front, "LRANGE", "reports", 0, -1) == [b"late"]
+
+
+def test_clients_that_are_ignored_are_still_named(moving, redis) -> None:
+    with moving.follow(redis) as following, migration.connected(redis, "LLEN jobs"):
+        following.wait_for("caught up")
+        status, said = moving.cut_over(redis, "--ignore-clients")
+    assert (status, "1 client is still" in said, "command LLEN" in said) == (0, True, True), said
+
+
 def test_the_follower_goes_on_at_the_new_master_after_a_failover(moving, redis) -> None:
     with source(moving.directory / "replica", "--replicaof", *redis.split(":")) as replica:
         wait_until(lambda: call(replica, "DBSIZE"), "the replica has the keys")
@@ -141,12 +210,17 @@ def test_a_source_that_comes_back_empty_does_not_empty_the_copy(moving, redis) -
         following.wait_for("caught up")
     with source(moving.directory / "empty") as empty:
         status, said = moving.cut_over(empty)
-    assert (status, "--without-source" in said) == (1, True)
+    assert status == 1
+    assert said.index("eraft export") < said.index("FLUSHALL") < said.index("--without-source")
+    saved = moving.directory / "saved"
+    assert main(["export", str(saved), "--dir", str(moving.cluster.directory)]) == 0
+    assert admin.encode("SET", "a", "1") in saved.read_bytes()
     assert moving.cut_over(empty, "--without-source")[0] == 0
     assert sorted(call(moving.front, "KEYS", "*")) == [b"a", b"b"]
 
 
-def test_keys_that_eraft_cannot_follow_are_named_and_leave_no_part(moving, redis) -> None:
+@pytest.mark.parametrize("may_read", [True, False])
+def test_keys_that_eraft_cannot_follow_are_fetched_or_named(moving, redis, may_read) -> None:
     with moving.follow(redis) as following:
         following.wait_for("caught up")
         for name in ("large", "gone"):
@@ -158,10 +232,16 @@ def test_keys_that_eraft_cannot_follow_are_named_and_leave_no_part(moving, redis
     call(redis, "LMOVE", "large", "made", "LEFT", "LEFT")
     call(redis, "DEL", "gone")
     call(redis, "RPUSH", "gone", "anew")
-    assert moving.cut_over(redis)[0] == 1
-    left = sorted(it.split("\t")[:2] for it in (moving.directory / "left").read_text().splitlines())
-    assert left == [["0", '"large"'], ["0", '"made"'], ["3", '"a"']]
-    assert sorted(call(moving.front, "KEYS", "*")) == [b"b", b"gone"]
+    call(redis, "ACL", "SETUSER", "default", "+@read" if may_read else "-@read")
+    status, said = moving.cut_over(redis)
+    assert (status, "fetching has failed" in said) == (1, not may_read), said
+    if may_read:
+        assert moving.left_out() == ['0 "large"']
+        assert sorted(call(moving.front, "KEYS", "*")) == [b"b", b"gone", b"made"]
+        assert call(moving.front, "GET", "a", database=3) == b"1"
+    else:
+        assert moving.left_out() == ['0 "large"', '0 "made"', '3 "a"']
+        assert sorted(call(moving.front, "KEYS", "*")) == [b"b", b"gone"]
 
 
 @pytest.mark.parametrize(
@@ -238,17 +318,54 @@ def test_writes_that_are_replayed_in_another_form(moving, redis) -> None:
             for command in line.split(" | "):
                 call(redis, *command.split())
         status, said = moving.cut_over(redis)
-    assert (status, '"ties"' in said) == (1, True), said
-    call(redis, "DEL", "ties")
+    assert (status, '"ties"' in said) == (0, True), said
     assert migration.contents(moving.front, 0) == migration.contents(redis, 0)
+
+
+def opened(moving: Moving) -> AbstractContextManager[target.Target]:
+    args = build_parser().parse_args(["import", "-", "--dir", str(moving.cluster.directory)])
+    return target.opened(all_nodes(args), None, None, ReportFile())
+
+
+def test_a_later_process_learns_of_a_failed_write_at_its_place_in_the_stream(moving) -> None:
+    lines = ("SET k text", "COPY k before", "DEL k", "SET k text", "LPOP k", "COPY k after")
+    writes = [Write(it.encode().split(), end) for end, it in enumerate(lines, 1)]
+    losses: list[replayer.Loss] = []
+    with opened(moving) as cluster:
+        first, second = cluster.replayer(), cluster.replayer()
+        first.on_failure = lambda _failure, found: losses.extend(found)
+        first.checkpoints.begin(first.tags.values(), "run")
+        for write in writes[:-1]:
+            first.apply(write)
+        first.checkpoints.flush()
+        assert second.checkpoints.resume(second.tags.values(), "run")
+        second.recall(losses, 0)
+        for write in writes:
+            second.apply(write)
+        assert (second.end(), [*second.spoiled]) == (1, [(0, b"k"), (0, b"after")])
+
+
+def test_a_key_is_fetched_again_after_another_write_to_it(moving, redis) -> None:
+    server = parse(f"redis://{redis}")
+    call(redis, "HSET", "h", "kept", 1, "deleted", 2)
+    with opened(moving) as cluster:
+        first, second = cluster.replayer(), cluster.replayer()
+        first.checkpoints.begin(first.tags.values(), "run")
+        first.apply(Write([b"INCR", b"n"], 10))
+        first.apply(Write([b"UNKNOWN", b"h"], 20))
+        assert [fetching.fetch(server, first) for _ in range(2)] == [1, 0]
+        call(redis, "HDEL", "h", "deleted")
+        first.apply(Write([b"HDEL", b"h", b"deleted"], 30))
+        assert fetching.fetch(server, first) == 1
+        assert second.checkpoints.resume(second.tags.values(), "run")
+        second.apply(Write([b"INCR", b"n"], 10))  # the fetch has not moved the checkpoint back
+        second.end()
+    assert (call(moving.front, "HKEYS", "h"), call(moving.front, "GET", "n")) == ([b"kept"], b"1")
 
 
 def test_a_large_deletion_that_a_crash_has_interrupted_is_repeated_whole(moving) -> None:
     keys = [b"k%d" % n for n in range(3 * replayer._DELETED_KEYS)]
-    nodes = all_nodes(
-        build_parser().parse_args(["import", "-", "--dir", str(moving.cluster.directory)])
-    )
-    with target.opened(nodes, None, None, ReportFile()) as cluster:
+    with opened(moving) as cluster:
         first, second = cluster.replayer(), cluster.replayer()
         first.checkpoints.begin(first.tags.values(), "run")
         first.apply(Write([b"MSET", *(word for it in keys for word in (it, b"v"))], 100))
@@ -390,7 +507,6 @@ def test_a_flush_forgets_the_keys_that_stay_behind_only_in_its_database(moving) 
         (admin.encode("SET", "c", "3")[:-3], "truncate -s 50"),
         (admin.encode("MULTI") + admin.encode("DEL", "a"), "truncate -s 50"),
         (bytes(10), "is damaged: byte 50"),
-        (admin.encode("LPOP", "a"), 'LPOP has failed on the key "a"'),
         (admin.encode("EVAL", "return 1", 0), "the source has sent EVAL"),
     ],
     ids=lambda it: it if isinstance(it, str) else "",

@@ -90,6 +90,7 @@ def test_the_data_moves_to_eraft_and_back(terminal, tmp_path):
             try:
                 wait_until(lambda: "caught up" in log.read_text(), "the importer has caught up")
                 old.execute(b"RPUSH", b"jobs", b"meanwhile")
+                old.close()  # the application stops
                 terminal.do(cut_over)
                 assert follower.wait(WAIT_S) == 0
             finally:

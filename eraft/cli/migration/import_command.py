@@ -52,7 +52,8 @@ ssl_check_hostname and ssl_cert_reqs. With master_name, its host is a sentinel. 
 
 With --follow, your application keeps running during the import. The command copies a Redis 7
 or later, and then replays its writes like a replica. To switch over, stop the application, run
-the command with --cut-over in a second terminal, and start the application on eraft. If
+the command with --cut-over in a second terminal, and start the application on eraft. The
+cut-over names the workers and producers that are still connected, and waits for them. If
 --follow exits before the cut-over, run it again, and it resumes.
 
 Standalone mode accepts databases 0 to 15, and cluster mode only database 0. --follow and
@@ -100,6 +101,9 @@ def add_parser(commands: Commands) -> None:
         parser,
         "--cut-over",
         "finish a --follow import, after you have stopped the source's writers",
+    )
+    add_switch(
+        parser, "--ignore-clients", "with --cut-over, do not wait for the source's clients to leave"
     )
     add_switch(parser, "--without-source", "with --cut-over, finish even though the source is lost")
     add_switch(parser, "--users", "also import the users and their passwords, at the end")
@@ -161,6 +165,8 @@ def _check_flags(args: argparse.Namespace, server: Server | None, only: int | No
             )
     if args.without_source and (args.follow or args.users or not args.cut_over):
         raise ConfigError("--without-source needs --cut-over, and excludes --follow and --users")
+    if args.ignore_clients and not args.cut_over:
+        raise ConfigError("--ignore-clients needs --cut-over")
     if args.spool is not None and not (args.spool and (args.follow or args.cut_over)):
         raise ConfigError("--spool needs a directory, and --follow or --cut-over")
     with suppress(OSError):
@@ -230,7 +236,7 @@ def _follow(
             spool = Spool(path.absolute())
             earlier = spool.load()
             if args.cut_over:
-                stack.enter_context(spool.asking_for_cut_over())
+                stack.enter_context(spool.asking_for_cut_over(ignores_clients=args.ignore_clients))
             _wait_for_spool(spool, stack, may_wait=args.cut_over and not args.without_source)
             follower = Follower(server, cluster, spool, _cut_over_command(args, server), earlier)
             if args.without_source:
@@ -258,7 +264,7 @@ def _default_spool(nodes: Nodes, only: int | None) -> Path:
 
 def _wait_for_spool(spool: Spool, stack: ExitStack, *, may_wait: bool) -> None:
     """Become the follower, after the one that runs. Meanwhile show what that one does."""
-    meter = Meter("import")
+    meter, told = Meter("import"), ""
     while True:
         with ExitStack() as attempt:
             if attempt.enter_context(spool.as_follower()):
@@ -268,6 +274,9 @@ def _wait_for_spool(spool: Spool, stack: ExitStack, *, may_wait: bool) -> None:
             raise CommandFailed(
                 f"another `eraft import --follow` is using {spool.path}: stop it first"
             )
+        if (notice := spool.notice) and notice != told:
+            meter.say(notice)
+        told = notice
         meter.show(lambda: spool.status)
         time.sleep(_POLL_S)
 

@@ -25,6 +25,8 @@ from eraft.shardkv.types.pieces import Cutter, Piece
 from eraft.shardkv.types.value_types import HASH, STREAM
 
 _WRONG_TYPE: Final = "WRONGTYPE"
+_NAMES: Final = 500
+"""The keys that `copy_keys` reads with one pipeline."""
 _GONE: Final = -2
 """The answer to PTTL for a key that does not exist."""
 _FIELDS_EXPIRE: Final = ("subexpiry", "keys_with_volatile_items")
@@ -47,6 +49,16 @@ def copy(server: Server, destination: Destination, ahead_ms: int = 0) -> Meter:
     for code in sorted(libraries):
         destination.add_library(code)
     return meter
+
+
+def copy_keys(connection: admin.Connection, destination: Destination, names: list[bytes]) -> None:
+    """Copy some keys of the destination's selected database, with the source's expiry times."""
+    source.select(connection, destination.database)
+    copier = _Copier(
+        connection, destination, source.clock_ahead_ms(partial(connection.call, "TIME"))
+    )
+    for start in range(0, len(names), _NAMES):
+        copier.copy(names[start : start + _NAMES])
 
 
 def _sizes(connection: admin.Connection, info: Info) -> dict[int, int]:
@@ -111,7 +123,7 @@ class _Copier:
                     source.select(connection, database)
                 for names in source.scan(connection):
                     done += len(names)
-                    self._copy(names)
+                    self.copy(names)
                     yield done / max(total, done)
 
     def _expiry_ms(self, reply: int) -> int:
@@ -121,7 +133,8 @@ class _Copier:
         later_ms = source.now_ms() + self._ahead_ms if self._expiry == "PTTL" else self._shift_ms
         return min(max(reply + later_ms, 1), INT64_MAX)
 
-    def _copy(self, names: list[bytes]) -> None:
+    def copy(self, names: list[bytes]) -> None:
+        """Copy those of some keys of the selected database that exist."""
         for name in [it for it in names if len(it) > limits.KEY_SIZE_BYTES]:
             self._destination.leave(name, TOO_LARGE)
             names.remove(name)

@@ -9,6 +9,8 @@ from typing import Any, Final
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.migration import source
+from eraft.cli.migration.follow import clients, fetching
+from eraft.cli.migration.follow.replica_link import ReplicaLink
 from eraft.cli.migration.redis_collections import as_dict
 from eraft.cli.migration.replay.replayer import Key, Replayer
 from eraft.cli.migration.source import Info, Server
@@ -18,15 +20,21 @@ from eraft.quoting import counted, escaped, shown
 QUIET_S = 1.0  # without a client's write, after which the application counts as stopped
 _DIFFERENT_S: Final = 3.0
 """For so long the counts may differ: a source removes a key with a past time a little later."""
+_CLIENTS_AGAIN_S: Final = 0.5
+"""Between two looks at the clients, as CLIENT LIST is slow on a source that has many."""
 
 
 class CutOver:
     """Watches the writes. `reach` replays up to an offset, and returns whether it has got there."""
 
-    def __init__(self, server: Server, replayer: Replayer, reach: Callable[[Info], bool]) -> None:
-        self.clients = 0
-        """How many others were connected to the source at the last attempt."""
+    def __init__(
+        self, server: Server, link: ReplicaLink, replayer: Replayer, reach: Callable[[Info], bool]
+    ) -> None:
+        self.clients: list[str] = []
+        """The result of `clients.describe` at the last attempt."""
+        self._clients_s = 0.0
         self._server = server
+        self._link = link
         self._replayer = replayer
         self._reach = reach
         self._writes, self._written_s = replayer.writes, time.monotonic()
@@ -39,27 +47,40 @@ class CutOver:
             self._different_s = None
         return time.monotonic() - self._written_s >= QUIET_S
 
-    def attempt(self) -> str:
+    def attempt(self, *, ignores_clients: bool) -> str:
         """Return why the cut-over has to wait, "" if the cluster now has what the source has."""
         if not self.is_quiet():
             return self._still_written()
+        is_recent = time.monotonic() - self._clients_s < _CLIENTS_AGAIN_S
+        if self.clients and is_recent and not ignores_clients:
+            return self.clients[0]
         try:
-            with self._server.connect() as connection:
-                positions = dict(_positions(connection, self._replayer.claimed))
-                info = Info.read(connection.call("INFO"))  # the offset and the counts of one moment
+            return self._attempt(ignores_clients=ignores_clients)
         except (admin.Unreachable, admin.Refused) as error:
             return f"the source does not answer: {error}"
+
+    def _attempt(self, *, ignores_clients: bool) -> str:
+        replayer = self._replayer
+        with self._server.connect() as connection:
+            # The clients come first: the offset then covers the writes of those that have left.
+            found = clients.describe(self._server, connection, replayer.only, self._link.clients)
+            positions = dict(_positions(connection, replayer.claimed))
+            info = Info.read(connection.call("INFO"))  # the offset and the counts of one moment
+        self.clients, self._clients_s = found, time.monotonic()
         if info.get("master_link_status", "up") != "up":
             return "the source is a replica without a link to its master, so it may lack writes"
+        if found and not ignores_clients:
+            return found[0]
         if not self._reach(info):
             return "the last writes are still being copied"
         if not self.is_quiet():
             return self._still_written()
-        for key in self._replayer.claimed & positions.keys():
+        for key in replayer.claimed & positions.keys():
             for args in positions[key]:
-                self._replayer.correct(key[0], args)
-        self._replayer.checkpoints.flush()
-        self.clients = info.number("connected_clients") - 1
+                replayer.correct(key[0], args)
+        replayer.checkpoints.flush()
+        if count := fetching.fetch(self._server, replayer):
+            return f"checking {counted(count, 'key')} fetched from the source"
         return self._compare(info.sizes)
 
     def _still_written(self) -> str:
@@ -73,8 +94,8 @@ class CutOver:
         replayer = self._replayer
         for database, tag in replayer.tags.items():
             here, there = replayer.checkpoints.count(TAGS.index(tag)), sizes.get(database, 0)
-            spoiled = sum(it[0] == database for it in replayer.spoiled)
-            if not there - spoiled <= here <= there:
+            missing = sum(it[0] == database and not has for it, has in replayer.fetched.items())
+            if not there - missing <= here <= there:
                 keys = counted(there, "key")
                 why = f"database {database} has {keys} in the source, but {here} here"
                 self._different_s = self._different_s or time.monotonic()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from math import inf
 from typing import Final
@@ -13,18 +14,23 @@ from eraft import limits
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed, restated
 from eraft.cli.backups.meter import Meter
+from eraft.cli.migration.follow import fetching, lineage
 from eraft.cli.migration.follow.cut_over import CutOver
-from eraft.cli.migration.follow.replica_link import BacklogLost, ReplicaLink
+from eraft.cli.migration.follow.replica_link import ReplicaLink
 from eraft.cli.migration.follow.spool import Progress, Spool
 from eraft.cli.migration.left_behind import Reason
 from eraft.cli.migration.rdb import loading
+from eraft.cli.migration.replay.checkpoints import Failure
 from eraft.cli.migration.replay.command_stream import CommandStream
-from eraft.cli.migration.replay.replayer import Key
+from eraft.cli.migration.replay.replayer import Key, Loss
 from eraft.cli.migration.source import Info, Server
 from eraft.cli.migration.target import Target
 from eraft.cli.status.status_report import size
 from eraft.errors import ConfigError, ProtocolError
-from eraft.quoting import counted, shown
+from eraft.quoting import counted, escaped, shown
+from eraft.shardkv.command_table import validation
+from eraft.shardkv.errors import NOT_AN_INTEGER
+from eraft.shardkv.types.value_types import WRONG_TYPE
 
 _IDLE_S: Final = 0.02
 """Between two looks at the spool. Meanwhile writes gather for one request."""
@@ -33,13 +39,17 @@ _ROUND_S: Final = 0.5
 _ROUND_BYTES: Final = 512 * limits.KIB
 _SAVE_S: Final = 2.0
 _CAUGHT_UP_S: Final = 1.0
+_NOTICE_S: Final = 10.0
+"""Between two lists of the clients that the cut-over waits for."""
+_OTHER_VALUE: Final = (WRONG_TYPE, NOT_AN_INTEGER)
+"""The source has executed the write, so these errors show that the key differs here."""
 _BACKLOG_BYTES: Final = 64 * limits.MIB
 _LARGER_BACKLOG: Final = "CONFIG SET repl-backlog-size 512mb"
 _PLAIN: Final = "stop the application, and run `eraft import redis://...` without --follow"
 
 
 def check_source(server: Server, say: Callable[[str], None]) -> None:
-    """Raise CommandFailed for a server that cannot be followed, and warn of a small backlog."""
+    """Raise CommandFailed for a server that cannot be followed, and warn of its settings."""
     with server.connect() as connection:
         try:
             info = Info.read(connection.call("INFO"))
@@ -59,6 +69,11 @@ def check_source(server: Server, say: Callable[[str], None]) -> None:
         say(
             f"the source's replication backlog is only {size(backlog_bytes)}, so a long"
             f" disconnection restarts the whole copy. To raise it: {_LARGER_BACKLOG}"
+        )
+    if "min_slaves_good_slaves" in info and info.get("role") == "master":
+        say(
+            "the source's min-replicas-to-write will count the importer, which no failover can"
+            " promote. To avoid that, follow one of the source's replicas instead"
         )
 
 
@@ -85,6 +100,7 @@ class Follower:
         self._earlier_run = earlier.run if earlier and earlier.is_cut_over else None
         self._meter = Meter("import")
         self._status, self._status_s = "", 0.0
+        self._notice, self._notice_s = "", 0.0
         target.sender.timeout_s = inf  # the spool keeps the source's writes meanwhile
         target.sender.on_retry = lambda why: self._show(
             f"the cluster is not accepting the writes: {why}"
@@ -93,10 +109,19 @@ class Follower:
 
     def follow(self, *, may_begin: bool) -> None:
         """Go on with the run of the spool, or begin one; return after the cut-over."""
+        try:
+            self._follow(may_begin=may_begin)
+        except lineage.OtherHistory as error:
+            raise self._other_history(error.info) from None
+
+    def _follow(self, *, may_begin: bool) -> None:
         is_resumed = self._resume()
         if self._progress.is_cut_over:
             if not self._finish_earlier(may_begin=may_begin):
                 return
+            is_resumed = False
+        elif is_resumed and not self._progress.has_files:
+            self._check_lineage()
             is_resumed = False
         if not is_resumed and not may_begin:
             raise self._no_run()
@@ -111,10 +136,10 @@ class Follower:
                     self._load_snapshot(link)
                     self._replay(link)
                 break
-            except BacklogLost:
+            except lineage.BacklogLost:
                 self._meter.say(
                     "the source no longer has the missed writes, so the copy starts again. To"
-                    f" prevent that: {_LARGER_BACKLOG}"
+                    f" prevent that: {_LARGER_BACKLOG} repl-backlog-ttl 0"
                 )
                 self._begin(keeps_files=False)
             except (CommandFailed, KeyboardInterrupt):
@@ -131,7 +156,14 @@ class Follower:
         if self._progress.is_cut_over:
             self._finish_earlier(may_begin=False)
             return
-        self._apply(CommandStream(self._spool.read_at, self._progress.offset), self._spool.end)
+        if self._progress.has_files:
+            self.replayer.on_failure = self._on_failure
+            self._apply(CommandStream(self._spool.read_at, self._progress.offset), self._spool.end)
+        else:
+            self.replayer.left.notes.add(
+                "the writes that were still in the spool when this machine restarted"
+            )
+        self.replayer.remove(list(self.replayer.spoiled))
         self._meter.say("the source's last writes may be missing; keys were not compared")
         self._finish()
 
@@ -151,10 +183,33 @@ class Follower:
             " over. Begin with --follow, and give both commands the same --spool and --database"
         )
 
+    def _other_history(self, info: Info) -> CommandFailed:
+        """Either way on can lose jobs, so the first advice is the one that loses nothing."""
+        there = sum(info.sizes.get(it, 0) for it in self.replayer.tags)
+        return CommandFailed(
+            "the source cannot resume replication, and may lack writes that the cluster has: it"
+            " was restarted, has failed over to a replica that was behind, or is another server."
+            f" It has {counted(there, 'key')} and has run for {info.number('uptime_in_seconds')} s."
+            f" The copy in the cluster has {counted(self.replayer.count_keys(), 'key')}, and is"
+            " kept.\n  First save that copy: eraft export FILE\n  If the source's data is right,"
+            " empty the cluster (FLUSHALL), and run --follow again.\n  Only if the source has lost"
+            " its data, finish with --cut-over --without-source. That drops every write which the"
+            " source has taken since the link broke"
+        )
+
     # Beginning and end
 
+    def _check_lineage(self) -> None:
+        """Raise OtherHistory unless the copy can be replaced: the source may have restarted too."""
+        if self._progress.offset >= 0:
+            with self._server.connect() as connection:
+                info = Info.read(connection.call("INFO"))
+            offset = max(self.replayer.checkpoints.offsets.values())
+            if not lineage.has_all(info, self._spool.history, self._spool.origin, offset):
+                raise lineage.OtherHistory(info)
+
     def _resume(self) -> bool:
-        """Take over the spool's run; return whether that can go on."""
+        """Take over the spool's run; return whether the cluster has its copy."""
         progress, replayer = self._spool.load(), self.replayer
         if progress is None:
             return False
@@ -166,9 +221,8 @@ class Follower:
             if replayer.checkpoints.offsets:
                 raise ConfigError(f"{self._spool.path} was made with another --database")
             return False
-        if not progress.is_cut_over and not (
-            is_whole and progress.has_files and self._spool.history
-        ):
+        has_begun = self._spool.history or (progress.offset >= 0 and not progress.has_files)
+        if not progress.is_cut_over and not (is_whole and has_begun):
             return False
         self._progress = progress
         replayer.select(progress.database)
@@ -177,6 +231,11 @@ class Follower:
         replayer.spoiled = {
             (number, key.encode("latin-1")): Reason(*why) for number, key, *why in progress.spoiled
         }
+        losses = (
+            Loss(offset, (number, key.encode("latin-1")), Reason(*why))
+            for offset, number, key, *why in progress.losses
+        )
+        replayer.recall(losses, progress.offset)
         return True
 
     def _begin(self, *, keeps_files: bool) -> None:
@@ -194,6 +253,7 @@ class Follower:
     def _save(self, offset: int) -> None:
         progress, replayer = self._progress, self.replayer
         progress.offset, progress.database = offset, replayer.database
+        progress.losses = [it for it in progress.losses if it[0] > offset]
         progress.notes = sorted(replayer.left.notes)
         progress.claimed = [(number, key.decode("latin-1")) for number, key in replayer.claimed]
         progress.spoiled = [
@@ -209,6 +269,8 @@ class Follower:
             self._save(progress.offset)
             progress.keys = self.replayer.end()
             self._save(progress.offset)
+        for remark in progress.remarks:
+            self._meter.say(remark)
         self.replayer.report(progress.keys)
         self._spool.clear()
 
@@ -246,7 +308,7 @@ class Follower:
         with open(name, "rb") as file:
             layout = loading.verify(file, name)
             meter = Meter("import", len(layout.span))
-            self.replayer.on_send = lambda _: link.check()
+            self.replayer.on_send = lambda _: _check_while_loading(link)
             fields = loading.load_records(file, name, layout, self.replayer, meter)
         self.replayer.checkpoints.flush()
         # A source that is a replica passes its master's stream on, without a SELECT of its own.
@@ -260,9 +322,10 @@ class Follower:
         """Replay the writes until the cut-over."""
         spool, replayer = self._spool, self.replayer
         stream = CommandStream(spool.read_at, self._progress.offset)
-        cut_over = CutOver(self._server, replayer, partial(self._reach, link, stream))
+        cut_over = CutOver(self._server, link, replayer, partial(self._reach, link, stream))
         reasons = set(replayer.spoiled.values())
         replayer.on_spoiled = partial(self._warn_once, reasons)
+        replayer.on_failure = self._on_failure
         saved_s, writes, per_s, is_told = time.monotonic(), replayer.writes, 0, False
         round_bytes = _ROUND_BYTES
         while True:
@@ -285,16 +348,41 @@ class Follower:
                 if not is_told and not link.trouble and link.lag_s < _CAUGHT_UP_S:
                     is_told = True
                     self._meter.say(f"caught up. Stop the application, then: {self._how_to_end}")
-                if not link.trouble and spool.is_cut_over_wanted:
-                    if not (why := cut_over.attempt()):
-                        break
+                if link.trouble or not spool.is_cut_over_wanted:
+                    self._tell_clients([])
+                elif why := self._try_cut_over(cut_over):
                     status = f"the cut-over is waiting: {why}"
+                else:
+                    break
                 time.sleep(_IDLE_S)
             self._show(status)
         self._progress.offset = stream.offset
-        if cut_over.clients > 0:
-            clients = counted(cut_over.clients, "client is", "clients are")
-            self._meter.say(f"{clients} still connected to the source: later writes are not copied")
+        self._progress.remarks = fetching.settle(replayer)
+        if cut_over.clients:
+            ignored = "\n  ".join(cut_over.clients)
+            self._progress.remarks.append(f"later writes are not copied, although {ignored}")
+
+    def _try_cut_over(self, cut_over: CutOver) -> str:
+        ignores_clients = self._spool.are_clients_ignored
+        why = cut_over.attempt(ignores_clients=ignores_clients)
+        if cut_over.clients and not ignores_clients:
+            self._tell_clients(cut_over.clients)
+        return why
+
+    def _on_failure(self, failure: Failure, losses: list[Loss]) -> None:
+        """Stop if the cluster has another writer. Otherwise keep the losses for a later process."""
+        if failure.error in _OTHER_VALUE:
+            args = failure.commands[failure.indexes[0]]
+            key = validation.keys_of(validation.lookup(args), args)[0]
+            raise CommandFailed(
+                f"{escaped(args[0])} has failed on the key {self._sender.name_of(key)}:"
+                f" {escaped(failure.error)}. So a client has written to the cluster: stop it,"
+                " empty the cluster (FLUSHALL), and run --follow again"
+            )
+        self._progress.losses += (
+            (offset, number, key.decode("latin-1"), *why) for offset, (number, key), why in losses
+        )
+        self._spool.save(self._progress)
 
     def _apply(self, stream: CommandStream, end: int) -> None:
         with restated(ProtocolError, CommandFailed, f"the source's writes in {self._spool.path}"):
@@ -329,6 +417,17 @@ class Follower:
             self._status, self._status_s = status, time.monotonic()
             self._spool.status = status
 
+    def _tell_clients(self, lines: list[str]) -> None:
+        """Name the clients that the cut-over waits for, also to the command that asks for it."""
+        way_on = "Stop them. If none of them will write, repeat --cut-over with --ignore-clients"
+        notice = "the cut-over is waiting: " + "\n  ".join((*lines, way_on)) if lines else ""
+        is_early = self._notice and time.monotonic() - self._notice_s < _NOTICE_S
+        if notice != self._notice and not (notice and is_early):
+            self._notice, self._notice_s = notice, time.monotonic()
+            self._spool.notice = notice
+            if notice:
+                self._meter.say(notice)
+
     def _warn_once(self, reasons: set[Reason], key: Key, reason: Reason) -> None:
         if reason not in reasons:
             reasons.add(reason)
@@ -336,6 +435,12 @@ class Follower:
 
     def _warn(self, key: Key, reason: Reason) -> None:
         self._meter.say(
-            f"keys {reason.keys} are not imported, such as {shown(key[1])} in database {key[0]}:"
-            f" {reason.advice}"
+            f"keys {reason.keys} are left out, such as {shown(key[1])} in database {key[0]}:"
+            f" {reason.advice}. The cut-over will try to fetch them from the source"
         )
+
+
+def _check_while_loading(link: ReplicaLink) -> None:
+    """Raise what has ended the link, unless the snapshot may now be the only good copy."""
+    with suppress(lineage.OtherHistory):
+        link.check()

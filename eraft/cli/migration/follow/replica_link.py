@@ -7,21 +7,27 @@ from __future__ import annotations
 
 import re
 import socket
+import sys
 import threading
 import time
 from collections import deque
-from contextlib import suppress
+from contextlib import closing, suppress
+from functools import partial
 from typing import BinaryIO, Final
 
 from eraft import limits
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.migration import source
+from eraft.cli.migration.follow import lineage
+from eraft.cli.migration.follow.acknowledgements import HEARTBEAT_S, Acknowledger
 from eraft.cli.migration.follow.spool import Spool
-from eraft.cli.migration.source import Server
+from eraft.cli.migration.source import Info, Server
 
-_ACK_S: Final = 1.0
 _POLL_S: Final = 0.1
+_SWITCH_S: Final = 0.0001
+"""After each system call, the thread waits this long for a busy replay to yield the interpreter.
+With Python's 5 ms, a WAIT at the source would take many times that."""
 _AGAIN_S: Final = 0.2
 _SNAPSHOTS: Final = 3
 _VALKEY_VERSION: Final = "9.0.0"
@@ -37,10 +43,6 @@ REFUSED: Final = (
 )
 
 
-class BacklogLost(Exception):
-    """The source has the same history, but no longer the writes that the spool lacks."""
-
-
 class _Broken(Exception):
     """The connection has ended, and another one may work."""
 
@@ -52,29 +54,38 @@ class ReplicaLink:
         self.trouble = "it has not answered yet"
         """Why there is no connection, "" if there is one."""
         self.applied = 0
-        """The offset that the source is told: its WAIT must not count what is only received."""
+        """The offset that the replay has reached."""
         self.snapshot_bytes = 0
         self._server = server
         self._spool = spool
         self._arrivals: deque[tuple[int, float]] = deque()
         """Offsets of the stream, and when the bytes behind them came."""
         self._snapshots = 0
+        self._acknowledger: Acknowledger | None = None
+        self._usual_switch_s = sys.getswitchinterval()
         self._error: Exception | None = None
         self._stopped = threading.Event()
         self._thread = threading.Thread(target=self._run, name="replica link", daemon=True)
 
     def __enter__(self) -> ReplicaLink:
+        sys.setswitchinterval(_SWITCH_S)
         self._thread.start()
         return self
 
     def __exit__(self, *_: object) -> None:
         self._stopped.set()
-        self._thread.join(admin.CONNECT_S + _ACK_S)  # it writes nothing more, even if it is late
+        self._thread.join(admin.CONNECT_S + HEARTBEAT_S)  # even if it is late, it writes no more
+        sys.setswitchinterval(self._usual_switch_s)
 
     def check(self) -> None:
         """Raise what has ended the thread."""
         if self._error is not None:
             raise self._error
+
+    @property
+    def clients(self) -> int:
+        """How many of the source's `connected_clients` are the link's. A replica is not one."""
+        return int(self._acknowledger is not None and self._acknowledger.connection is not None)
 
     @property
     def lag_s(self) -> float:
@@ -109,6 +120,7 @@ class ReplicaLink:
             connection.call("REPLCONF", "capa", "eof", "capa", "psync2")
             with suppress(admin.Refused):  # only Valkey knows it
                 connection.call("REPLCONF", "version", _VALKEY_VERSION)
+            info = Info.read(connection.call("INFO"))
             wire = _Wire(connection.detach(), self._stopped)
             history = spool.history
             wire.send("PSYNC", *((history, spool.end + 1) if history else ("?", -1)))
@@ -118,14 +130,18 @@ class ReplicaLink:
                 self._count_snapshot()
                 with spool.receiving_snapshot(full[1].decode(), int(full[2])) as file:
                     self._receive_snapshot(wire, file)
+            elif full and lineage.has_all(info, history, spool.origin, spool.end):
+                raise lineage.BacklogLost
             elif full:
-                raise BacklogLost if full[1].decode() == history else _other_history()
-            elif partial := _PARTIAL.fullmatch(line):
-                spool.history = partial[1].decode() or history  # another one after a failover
+                raise lineage.OtherHistory(info)
+            elif resumed := _PARTIAL.fullmatch(line):
+                spool.history = resumed[1].decode() or history  # another one after a failover
             else:
                 raise admin.Refused(line.decode(errors="replace").removeprefix("-"))
-            self.trouble = ""
-            self._receive_writes(wire)
+            spool.origin, self.trouble = lineage.origin_of(info), ""
+            connect = partial(self._server.connect_to, connection.where)
+            with closing(Acknowledger(connect, info)) as self._acknowledger:
+                self._receive_writes(wire, self._acknowledger)
 
     def _count_snapshot(self) -> None:
         """Give up after some failures: for each snapshot the source forks, and reads all keys."""
@@ -148,46 +164,44 @@ class ReplicaLink:
             self.snapshot_bytes += len(data)
             tail = (tail + data[-40:])[-40:]
 
-    def _receive_writes(self, wire: _Wire) -> None:
-        acknowledged_s = 0.0
+    def _receive_writes(self, wire: _Wire, acknowledger: Acknowledger) -> None:
+        spool = self._spool
         while True:
-            if time.monotonic() - acknowledged_s >= _ACK_S:
-                wire.send("REPLCONF", "ACK", self.applied)
-                acknowledged_s = time.monotonic()
-            if data := wire.receive(limits.MIB):
+            if time.monotonic() >= acknowledger.due_s:
+                wire.send("REPLCONF", "ACK", acknowledger.next_offset(spool.end))
+            if data := wire.receive(limits.MIB, min(acknowledger.pause_s, _POLL_S)):
                 now_s = time.monotonic()
                 if not self._arrivals or now_s - self._arrivals[-1][1] >= _POLL_S:
-                    self._arrivals.append((self._spool.end, now_s))
-                self._spool.append(data)
-
-
-def _other_history() -> CommandFailed:
-    return CommandFailed(
-        "the source cannot resume replication: it was restarted, or has failed over to a replica"
-        " that was behind. The cluster may have writes that the source has lost. To keep these,"
-        " finish with --cut-over --without-source. To copy the source again, empty the cluster"
-        " (FLUSHALL), and repeat this command"
-    )
+                    self._arrivals.append((spool.end, now_s))
+                spool.append(data)
+                acknowledger.on_received(data, spool.end)
 
 
 class _Wire:
     """A socket whose reads return every moment, so that its thread can acknowledge and stop."""
 
     def __init__(self, sock: socket.socket, stopped: threading.Event) -> None:
-        sock.settimeout(_POLL_S)
+        if sock.family != socket.AF_UNIX:  # an ACK gets no reply, so Nagle would delay the next one
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._socket = sock
         self._stopped = stopped
         self._heard_s = time.monotonic()
 
     def send(self, *command: str | int) -> None:
         try:
+            self._wait_at_most(_POLL_S)
             self._socket.sendall(admin.encode(*command))
         except OSError as error:
             raise _Broken(error.strerror or str(error)) from None
 
-    def receive(self, max_bytes: int) -> bytes:
+    def _wait_at_most(self, timeout_s: float) -> None:
+        if self._socket.gettimeout() != timeout_s:
+            self._socket.settimeout(timeout_s)
+
+    def receive(self, max_bytes: int, wait_s: float = _POLL_S) -> bytes:
         """Return what has come, b"" if nothing has for a moment."""
         try:
+            self._wait_at_most(wait_s)
             data = self._socket.recv(min(max_bytes, limits.MIB))
         except TimeoutError:
             data = None

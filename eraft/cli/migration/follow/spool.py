@@ -2,14 +2,17 @@
 
     lock              held by the follower
     cut-over          held by a command that asks for the cut-over
+    ignore-clients    held by that command too, if it does not wait for the source's clients
     status            the follower's last line, for that command
+    notice            the clients that the cut-over waits for, for that command
     progress.json     `Progress`
     history           the replication id
+    origin            the server that has sent the last writes (`lineage.py`)
     OFFSET.rdb        the snapshot, until it is loaded
     OFFSET.stream     a segment of the writes, from this offset on
 
-Nothing is synced. The files outlive the process, but after a crash of the machine they count for
-nothing, and the source is copied anew.
+Nothing is synced. The files outlive the process, but after a crash of the machine no write in them
+is replayed, and the source is copied anew.
 """
 
 from __future__ import annotations
@@ -17,7 +20,7 @@ from __future__ import annotations
 import fcntl
 import os
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import BinaryIO, Final
@@ -32,6 +35,7 @@ SEGMENT_BYTES = 16 * limits.MIB
 _BOOT_ID: Final = Path("/proc/sys/kernel/random/boot_id")
 _LOCK, _CUT_OVER, _STATUS, _PROGRESS = "lock", "cut-over", "status", "progress.json"
 _HISTORY, _PARTIAL, _SNAPSHOT, _STREAM = "history", "snapshot.part", ".rdb", ".stream"
+_IGNORE_CLIENTS, _NOTICE, _ORIGIN = "ignore-clients", "notice", "origin"
 
 
 @dataclass(slots=True)
@@ -46,8 +50,12 @@ class Progress:
     """-1 until the snapshot is loaded."""
     database: int = 0
     spoiled: list[tuple[int, str, str, str]] = field(default_factory=list)
+    losses: list[tuple[int, int, str, str, str]] = field(default_factory=list)
+    """Keys that failed batches have spoiled behind `offset`, each after the offset of its batch."""
     claimed: list[tuple[int, str]] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    remarks: list[str] = field(default_factory=list)
+    """About the cut-over, for both commands. Unlike notes, they tell of nothing that is missing."""
     is_cut_over: bool = False
     """Whether only the checkpoints are left to be removed."""
     keys: int | None = None
@@ -88,21 +96,32 @@ class Spool:
         """Be the follower within the block; yield False if another process is."""
         with self._locked(_LOCK, fcntl.LOCK_EX | fcntl.LOCK_NB) as is_held:
             if is_held:
+                self.notice = ""
                 self._starts = self._offsets(_STREAM)
                 last = self._starts[-1:]
                 self.end = sum(it + self._segment(it).stat().st_size for it in last)
             yield is_held
 
     @contextmanager
-    def asking_for_cut_over(self) -> Iterator[None]:
+    def asking_for_cut_over(self, *, ignores_clients: bool) -> Iterator[None]:
         """Ask within the block. The request ends with its process, however that ends."""
-        with self._locked(_CUT_OVER, fcntl.LOCK_SH):
+        with ExitStack() as stack:
+            for name in (_IGNORE_CLIENTS, _CUT_OVER) if ignores_clients else (_CUT_OVER,):
+                stack.enter_context(self._locked(name, fcntl.LOCK_SH))
             yield
 
     @property
     def is_cut_over_wanted(self) -> bool:
         """Whether a command asks for it now."""
-        with self._locked(_CUT_OVER, fcntl.LOCK_EX | fcntl.LOCK_NB) as is_free:
+        return self._is_held(_CUT_OVER)
+
+    @property
+    def are_clients_ignored(self) -> bool:
+        """Whether that command has --ignore-clients."""
+        return self._is_held(_IGNORE_CLIENTS)
+
+    def _is_held(self, name: str) -> bool:
+        with self._locked(name, fcntl.LOCK_EX | fcntl.LOCK_NB) as is_free:
             return not is_free
 
     # Small files
@@ -115,6 +134,24 @@ class Spool:
     @status.setter
     def status(self, line: str) -> None:
         self._replace(_STATUS, line.encode())
+
+    @property
+    def notice(self) -> str:
+        """The follower's lines about the clients that the cut-over waits for, "" if none."""
+        return self._read(_NOTICE).decode()
+
+    @notice.setter
+    def notice(self, text: str) -> None:
+        self._replace(_NOTICE, text.encode())
+
+    @property
+    def origin(self) -> str:
+        """The result of `lineage.origin_of` for the server that has sent the last writes."""
+        return self._read(_ORIGIN).decode()
+
+    @origin.setter
+    def origin(self, text: str) -> None:
+        self._replace(_ORIGIN, text.encode())
 
     @property
     def history(self) -> str:
@@ -145,7 +182,7 @@ class Spool:
         """Delete what the source has sent."""
         self._starts, self.end = [], 0
         names = [f"{it}{kind}" for kind in (_SNAPSHOT, _STREAM) for it in self._offsets(kind)]
-        for name in (_HISTORY, _PARTIAL, _STATUS, *names):
+        for name in (_HISTORY, _ORIGIN, _PARTIAL, _STATUS, _NOTICE, *names):
             (self.path / name).unlink(missing_ok=True)
 
     def _read(self, name: str) -> bytes:

@@ -11,9 +11,10 @@ from __future__ import annotations
 import re
 import secrets
 import time
-from collections.abc import Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from eraft import limits
 from eraft.cli import admin
@@ -40,7 +41,22 @@ class _Batch:
 
     commands: list[bytes] = field(default_factory=list)
     size_bytes: int = 0
-    offset: int = _IN_SNAPSHOT
+
+
+class Failure(NamedTuple):
+    """A batch that the cluster has executed to its end, although some commands have failed."""
+
+    database: int
+    commands: list[list[bytes]]
+    """With stored keys."""
+    indexes: list[int]
+    """Of the commands that have failed, ascending."""
+    is_complete: bool
+    """Whether no other command has failed. Before protocol 5, only the first one is known."""
+    error: bytes
+    """Of the first one. It is empty if the reply was lost."""
+    offset: int
+    """The end of the batch's last write."""
 
 
 class Checkpoints:
@@ -52,9 +68,12 @@ class Checkpoints:
         """By database: how far it had come when this process took the run over."""
         self.request = sender.request
         self.max_value_bytes, self.load_library = sender.max_value_bytes, sender.load_library
-        self._name_of = sender.name_of
+        self.repair: Callable[[Failure], list[bytes]]
+        """Returns the encoded commands that delete the keys which a failure has left wrong."""
         self._values: dict[int, bytes] = {}
-        self._batches: dict[int, _Batch] = {}
+        self._ends: dict[int, int] = {}
+        """By database: the end of the last write that was added."""
+        self._batches: defaultdict[int, _Batch] = defaultdict(_Batch)
 
     def begin(self, tags: Iterable[bytes], run: str) -> None:
         """Begin a run in the databases with these tags; CommandFailed unless they are empty."""
@@ -62,9 +81,9 @@ class Checkpoints:
         for database in databases:
             self._refuse_keys(database)
         self.run, self.offsets = run, dict.fromkeys(databases, _IN_SNAPSHOT)
-        self._values = dict.fromkeys(databases, b"")
+        self._values, self._ends = dict.fromkeys(databases, b""), self.offsets.copy()
         for database in databases:
-            self._execute(database, _Batch())
+            self._execute(database, [])
 
     def _refuse_keys(self, database: int) -> None:
         if self._read(database)[0]:
@@ -90,8 +109,8 @@ class Checkpoints:
                 found = _VALUE.fullmatch(value)
                 if found is None or found[1] != run.encode():
                     break
-                self.offsets[database] = int(found[2])
-                self._values[database] = self._value(self.offsets[database])
+                self.offsets[database] = self._ends[database] = int(found[2])
+                self._values[database] = self._value(database)
                 self._request(database, value, self._values[database], [])
         return len(self._values) == len(databases)
 
@@ -99,7 +118,7 @@ class Checkpoints:
         """Remove the checkpoints: keys expire from now on."""
         self.flush()
         for database in list(self._values):
-            self._execute(database, _Batch(), is_last=True)
+            self._execute(database, [], is_last=True)
             del self._values[database]
 
     def discard(self) -> None:
@@ -119,7 +138,7 @@ class Checkpoints:
     # Commands
 
     def send(self, commands: Sequence[Command]) -> None:
-        """Add commands of the snapshot."""
+        """Add commands that make whole keys."""
         for command in commands:
             self.send_piece(command)
 
@@ -127,20 +146,22 @@ class Checkpoints:
         """Add one of them."""
         found = split_key(piece.key)
         assert found is not None, "the destination has added the tag"
-        self.add(found[0], [piece.data], _IN_SNAPSHOT)
+        if len(piece.data) > _BATCH_BYTES:  # the largest piece leaves no room in its request
+            self._flush(found[0])
+        self.add(found[0], [piece.data])
 
-    def add(self, database: int, commands: list[bytes], offset: int) -> None:
-        """Add the encoded commands that stand for the write before an offset."""
-        batch, size_bytes = self._batches.get(database), sum(map(len, commands))
-        if batch is None or (
-            batch.size_bytes + size_bytes > _BATCH_BYTES
-            or len(batch.commands) + len(commands) > _BATCH_COMMANDS
-        ):
-            self._flush(database)
-            batch = self._batches[database] = _Batch()
+    def add(self, database: int, commands: list[bytes], offset: int | None = None) -> None:
+        """Add the encoded commands that stand for the write before an offset, or for no write.
+
+        They join the batch before it is sent, so that a repair covers every write so far.
+        """
+        batch = self._batches[database]
         batch.commands += commands
-        batch.size_bytes += size_bytes
-        batch.offset = offset
+        batch.size_bytes += sum(map(len, commands))
+        if offset is not None:
+            self._ends[database] = offset
+        if batch.size_bytes >= _BATCH_BYTES or len(batch.commands) >= _BATCH_COMMANDS:
+            self._flush(database)
 
     def flush(self) -> None:
         """Return once all commands have taken effect."""
@@ -149,32 +170,24 @@ class Checkpoints:
 
     def _flush(self, database: int) -> None:
         if batch := self._batches.pop(database, None):
-            self._execute(database, batch)
+            self._execute(database, batch.commands)
 
-    def _value(self, offset: int) -> bytes:
-        return f"{self.run} {offset} {secrets.token_hex(8)}".encode()
+    def _value(self, database: int) -> bytes:
+        return f"{self.run} {self._ends[database]} {secrets.token_hex(8)}".encode()
 
-    def _execute(self, database: int, batch: _Batch, *, is_last: bool = False) -> None:
-        wanted = b"" if is_last else self._value(batch.offset)
-        value, _, error = self._request(database, self._values[database], wanted, batch.commands)
-        if value.startswith(replay.FAILED) and batch.commands:
-            raise CommandFailed(self._failure(batch, int(value.split()[1]), error))
+    def _execute(self, database: int, commands: list[bytes], *, is_last: bool = False) -> None:
+        wanted = b"" if is_last else self._value(database)
+        value, _, error = self._request(database, self._values[database], wanted, commands)
+        if value.startswith(replay.FAILED) and commands:
+            writes = [it for it in row_commands.split(b"".join(commands)) if it[0] != replay.CLOCK]
+            failed = replay.read_failed(value)
+            failure = Failure(database, writes, *failed, error or b"", self._ends[database])
+            value = self._request(database, value, wanted, self.repair(failure))[0]
         if value != wanted:
             raise CommandFailed(
                 f"database {database} of the cluster was emptied, or another import has taken it"
             )
         self._values[database] = wanted
-
-    def _failure(self, batch: _Batch, index: int, error: bytes | None) -> str:
-        commands = row_commands.split(b"".join(batch.commands))
-        args = [it for it in commands if it[0] != replay.CLOCK][index]
-        key = next((it for it in args if split_key(it)), b"")
-        why = (error or b"its error is lost").decode(errors="replace")
-        return (
-            f"{args[0].decode()} has failed on the key {self._name_of(key)}: {why}. If a client"
-            " has written to the cluster meanwhile, stop it. Otherwise eraft cannot replay this"
-            " command: stop the application, and run `eraft import redis://...` without --follow"
-        )
 
     def _read(self, database: int) -> tuple[bytes, int]:
         value, keys, _ = self._request(database, _NEVER, b"", [])

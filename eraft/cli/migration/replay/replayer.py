@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import time
+from collections import deque
 from collections.abc import Callable, Iterable
-from contextlib import suppress
-from typing import Final
+from typing import Final, NamedTuple
 
 import eraft.node.node  # noqa: F401  declares all commands
 from eraft import limits
@@ -13,13 +13,15 @@ from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.migration.destination import Destination
 from eraft.cli.migration.left_behind import TOO_LARGE, Reason
-from eraft.cli.migration.replay.checkpoints import Checkpoints
+from eraft.cli.migration.replay import refusals
+from eraft.cli.migration.replay.checkpoints import Checkpoints, Failure
 from eraft.cli.migration.replay.command_stream import Write
+from eraft.cli.migration.replay.refusals import BY_SNAPSHOT, DELETIONS, written_keys
 from eraft.databases import STANDALONE, TAGS
 from eraft.quoting import escaped, shown
 from eraft.shardkv import replay
 from eraft.shardkv.command_table import tags, validation
-from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
+from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, parse_int
 from eraft.shardkv.types.row_commands import encode
 
@@ -30,8 +32,7 @@ Key = tuple[int, bytes]
 _WITHOUT_EFFECT: Final = frozenset(
     (b"MULTI", b"PING", b"REPLCONF", b"PUBLISH", b"SPUBLISH", b"SCRIPT", b"PFCOUNT", b"PFDEBUG")
 )
-_DELETIONS: Final = (b"DEL", b"UNLINK")
-_BY_EXPIRY: Final = (*_DELETIONS, b"HDEL")
+_BY_EXPIRY: Final = (*DELETIONS, b"HDEL")
 """A Redis sends these for what has expired, also when no client writes."""
 _RELATIVE: Final = frozenset((b"EXPIRE", b"PEXPIRE", b"SETEX", b"PSETEX"))
 _LARGE_BYTES: Final = limits.COMMAND_SIZE_BYTES - limits.MIB
@@ -39,7 +40,7 @@ _OTHER_DATABASE: Final = Reason(
     "that came from another database", "eraft lacks MOVE and COPY DB: use DUMP and RESTORE"
 )
 _SORTED: Final = Reason(
-    "that SORT ... BY ... ALPHA has written", "eraft may order them differently: copy them again"
+    "that SORT ... BY ... ALPHA has written", "eraft may order equal weights differently"
 )
 _DELETED_KEYS: Final = 4096
 _POPS: Final[dict[bytes, tuple[bytes, Callable[[int], tuple[int, int]]]]] = {
@@ -48,27 +49,40 @@ _POPS: Final[dict[bytes, tuple[bytes, Callable[[int], tuple[int, int]]]]] = {
     b"ZPOPMIN": (b"ZREMRANGEBYRANK", lambda count: (0, count - 1)),
     b"ZPOPMAX": (b"ZREMRANGEBYRANK", lambda count: (-count, -1)),
 }
-_BY_SNAPSHOT: Final = "start again from a later snapshot; for a file, BGREWRITEAOF makes one"
+
+
+class Loss(NamedTuple):
+    """A key that a failed batch has spoiled, which the stream of writes does not show."""
+
+    offset: int
+    key: Key
+    reason: Reason
 
 
 class Replayer(Destination):
     """A destination that also takes the writes behind its snapshot.
 
     A key that eraft cannot hold is *spoiled*: it is deleted here, and so is any key that a write
-    makes from it. It counts as left behind unless the source deletes it too.
+    makes from it. It counts as left behind unless the source deletes it too, or it is fetched.
     """
 
     def __init__(self, checkpoints: Checkpoints, only: int | None, into: int | None) -> None:
         super().__init__(checkpoints, STANDALONE, only, into)
         self.checkpoints = checkpoints
+        checkpoints.repair = self._repair
         self.spoiled: dict[Key, Reason] = {}
         self.on_spoiled: Callable[[Key, Reason], None] = lambda _key, _reason: None
+        self.on_failure: Callable[[Failure, list[Loss]], None] = lambda _failure, _losses: None
+        """Called before the cluster forgets a failure."""
+        self.fetched: dict[Key, bool] = {}
+        """Spoiled keys that were read from the source since their last write; True if copied."""
         self.claimed: set[Key] = set()
         """Streams with XCLAIM, after which Redis 7.0 does not tell how much a group has read."""
         self.writes = 0
         """How many have come that only a client can have caused."""
         self.last_write: list[bytes] = []
         self._end = 0
+        self._recalled: deque[Loss] = deque()
         self._is_partial = False
         """Whether more of the write follows, so that its checkpoint has to stay before its end."""
         self._others: dict[bytes, Callable[[list[bytes]], None]] = {
@@ -80,14 +94,17 @@ class Replayer(Destination):
             b"MOVE": self._move,
             b"COPY": self._copy,
             b"SORT": self._sort,
-            **dict.fromkeys(_DELETIONS, self._delete),
+            **dict.fromkeys(DELETIONS, self._delete),
             **dict.fromkeys(_POPS, self._pop),
         }
 
     def leave(self, key: bytes, reason: Reason) -> None:
         self._note((self.database, key), reason)
+        self.spoiled[self.database, key] = reason  # of a fetched key, this is the present obstacle
 
     def _note(self, key: Key, reason: Reason) -> None:
+        self.fetched.pop(key, None)
+        self.claimed.discard(key)
         if key not in self.spoiled:
             if len(self.spoiled) >= SPOILED_KEYS:
                 raise CommandFailed(
@@ -96,6 +113,35 @@ class Replayer(Destination):
                 )
             self.spoiled[key] = reason
             self.on_spoiled(key, reason)
+
+    def _repair(self, failure: Failure) -> list[bytes]:
+        """Spoil the keys that a failure has left wrong; return the commands that delete them."""
+        tag, wrong = TAGS[failure.database], refusals.wrong_keys(failure)
+        (database,) = (number for number, it in self.tags.items() if it == tag)
+        losses = [
+            Loss(failure.offset, (database, key.removeprefix(tag)), reason)
+            for key, reason in wrong.items()
+        ]
+        self.on_failure(failure, losses)
+        for loss in losses:
+            self._note(loss.key, loss.reason)
+        return _deletions([*wrong])
+
+    def recall(self, losses: Iterable[Loss], offset: int) -> None:
+        """Take the losses of an earlier process, whose writes are read again from an offset on."""
+        self._recalled, self._end = deque(sorted(losses)), offset
+        self._note_recalled()
+
+    def _note_recalled(self) -> None:
+        while self._recalled and self._recalled[0].offset <= self._end:
+            _, key, reason = self._recalled.popleft()
+            self._note(key, reason)
+
+    def remove(self, keys: Iterable[Key]) -> None:
+        """Delete spoiled keys again, of which a fetch may have left an old value or a part."""
+        for database, key in keys:
+            if len(stored := self.tags[database] + key) <= limits.KEY_SIZE_BYTES:
+                self.checkpoints.add(TAGS.index(self.tags[database]), _deletions([stored]))
 
     def count_keys(self) -> int:
         """Return the number of keys that the databases have."""
@@ -120,13 +166,15 @@ class Replayer(Destination):
         name = args[0].upper()
         if name not in _WITHOUT_EFFECT:
             self._others.get(name, self._write)(args)
+        if self._recalled:
+            self._note_recalled()
 
     def correct(self, database: int, args: list[bytes]) -> None:
         """Send an idempotent write that the stream lacks."""
         tag = self.tags[database]
-        target, stored = TAGS.index(tag), tags.add(validation.lookup(args), args, tag)
-        offset = max(self._end, self.checkpoints.offsets[target])
-        self.checkpoints.add(target, [encode(stored)], offset)
+        self.checkpoints.add(
+            TAGS.index(tag), [encode(tags.add(validation.lookup(args), args, tag))]
+        )
 
     def _function(self, args: list[bytes]) -> None:
         """Change the libraries in a way that can be repeated."""
@@ -148,11 +196,12 @@ class Replayer(Destination):
             self._count([b"FLUSHDB"])
             self._send(database, [b"FLUSHDB"])
             self.spoiled = {it: why for it, why in self.spoiled.items() if it[0] != database}
+            self.fetched = {it: has for it, has in self.fetched.items() if it[0] != database}
             self.claimed = {it for it in self.claimed if it[0] != database}
 
     def _swap(self, args: list[bytes]) -> None:
         if self.tags.keys() & {_number(args, 1), _number(args, 2)}:
-            raise CommandFailed(f"the source has run SWAPDB, which eraft lacks: {_BY_SNAPSHOT}")
+            raise CommandFailed(f"the source has run SWAPDB, which eraft lacks: {BY_SNAPSHOT}")
 
     def _move(self, args: list[bytes]) -> None:
         self._spoil(_number(args, 2), args[1:2], _OTHER_DATABASE)
@@ -167,13 +216,13 @@ class Replayer(Destination):
 
     def _sort(self, args: list[bytes]) -> None:
         """The keys that a pattern reads are not known, nor is Redis's order of equal weights."""
-        by, get = (_find(args, it, 2) for it in (b"BY", b"GET"))
+        by = _find(args, b"BY", 2)
         reason = next((why for it, why in self.spoiled.items() if it[0] == self.database), None)
         if by and b"*" in b"".join(args[by + 1 : by + 2]) and _find(args, b"ALPHA", 2):
             reason = _SORTED
-        if reason and (by or get):
+        if reason and refusals.reads_by_pattern(args):
             self._count(args)
-            self._spoil(self.database, _written_keys(args), reason)
+            self._spoil(self.database, written_keys(args), reason)
         else:
             self._write(args)
 
@@ -202,16 +251,16 @@ class Replayer(Destination):
         try:
             spec = validation.lookup(args)
             if spec.kind is not Kind.WRITE:
-                raise CommandFailed(f"the source has sent {spec.name.decode()}: {_BY_SNAPSHOT}")
+                raise CommandFailed(f"the source has sent {spec.name.decode()}: {BY_SNAPSHOT}")
             args = _without_limit(args) if spec.name in (b"XADD", b"XTRIM") else args
             self._count(args, spec)
             if not self._is_small(args, tag, spec):
-                self._spoil(database, _written_keys(args), TOO_LARGE)
+                self._spoil(database, written_keys(args), TOO_LARGE)
                 return
             validation.admit(spec, args, tag)
         except CommandError as error:
             self._count(args)
-            self._spoil(database, _written_keys(args), _refused(args, error))
+            self._spoil(database, written_keys(args), refusals.reason_for(args, error.reply))
             return
         if (self.spoiled or self.claimed) and self._meets_spoiled(spec, args):
             return
@@ -236,23 +285,23 @@ class Replayer(Destination):
         keys = [(self.database, it) for it in validation.keys_of(spec, args)]
         if spec.name in (b"RENAME", b"RENAMENX", b"COPY") and keys[0] in self.claimed:
             self.claimed.add(keys[1])
-        if spec.name in _DELETIONS:
+        if spec.name in DELETIONS:
             self.claimed.difference_update(keys)
             for key in keys:
                 self.spoiled.pop(key, None)
+                self.fetched.pop(key, None)
         reason = next((self.spoiled[it] for it in keys if it in self.spoiled), None)
         if reason is not None:
-            self._spoil(self.database, _written_keys(args), reason)
+            self._spoil(self.database, written_keys(args), reason)
         return reason is not None
 
     def _spoil(self, database: int, keys: list[bytes], reason: Reason) -> None:
         tag = self.tags.get(database)
-        new = [it for it in keys if (database, it) not in self.spoiled]
-        if tag is None or not new:
+        if tag is None:
             return
-        for key in new:
+        new = [it for it in keys if (database, it) not in self.spoiled]
+        for key in keys:
             self._note((database, key), reason)
-            self.claimed.discard((database, key))
         if stored := [tag + it for it in new if len(tag + it) <= limits.KEY_SIZE_BYTES]:
             self._send(database, [b"DEL", *stored])
 
@@ -265,6 +314,11 @@ class Replayer(Destination):
         target = TAGS.index(self.tags[database])
         if self._end > self.checkpoints.offsets[target]:
             self.checkpoints.add(target, [*map(encode, commands)], self._end - self._is_partial)
+
+
+def _deletions(stored: list[bytes]) -> list[bytes]:
+    starts = range(0, len(stored), _DELETED_KEYS)
+    return [encode([b"DEL", *stored[at : at + _DELETED_KEYS]]) for at in starts]
 
 
 def _number(args: list[bytes], index: int) -> int:
@@ -312,22 +366,3 @@ def _is_relative(name: bytes, args: list[bytes]) -> bool:
     if name == b"RESTORE":
         return args[2] != b"0" and not _find(args, b"ABSTTL", 4)
     return name in _RELATIVE
-
-
-def _written_keys(args: list[bytes]) -> list[bytes]:
-    """Return the keys that a write changes; of a command that eraft lacks, its first argument."""
-    with suppress(CommandError):
-        spec = validation.lookup(args)
-        return [key for key, use in validation.keys_with_use(spec, args) if "RO" not in use]
-    known = COMMANDS.get(args[0].upper())
-    return args[2:3] if known is not None and known.contains else args[1:2]
-
-
-def _refused(args: list[bytes], error: CommandError) -> Reason:
-    name = escaped(args[0].upper()[:40])
-    if args[0].upper() not in COMMANDS:
-        if not args[1:]:
-            raise CommandFailed(f"the source has run {name}, which eraft lacks: {_BY_SNAPSHOT}")
-        return Reason(f"that {name} has written", "eraft lacks that command")
-    why = escaped(error.reply.removeprefix(b"ERR "))
-    return Reason(f"that {name} has written", f"eraft refuses that form of it ({why})")
