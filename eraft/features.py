@@ -36,3 +36,5 @@ SHARED_COUNTS: Final = 4  # nodes announce their hits, misses and expired keys
 CLIENT_BROADCAST: Final = 4  # CLIENT LIST, KILL and UNBLOCK reach all nodes
 FORWARDING: Final = 4  # leaders take the proposals of programs on other nodes
 KNOWN_STORES: Final = 4  # the members of a program's new cluster announce the stores they know
+
+STREAMS_7_4: Final = 5  # groups count their lag, and note their consumers, as in Redis 7.4

@@ -98,6 +98,7 @@ EXPIRED_FIELDS = 128  # that one entry removes from hashes: takes 3 ms
 SMALL_ELEMENT_BYTES = 64  # with a larger field, value or member, no scan returns all at once
 STREAM_ENTRY_BYTES = 16 * MIB  # of the fields and values of one entry, in RESP
 STREAM_ENTRY_FIELDS = 60_000
+CONSUMER_SEEN_MS = 100  # a consumer that gets nothing is noted this often, so that few rows change
 CONSUMER_NAME_BYTES = 240  # of a group's or a consumer's name
 SWEPT_ROWS = 1024  # of garbage in a tick
 SWEPT_PER_PAGE = 2  # further rows, for each page that was added

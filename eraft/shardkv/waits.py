@@ -11,31 +11,32 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, NamedTuple, Protocol
 
-from eraft._impl import resp, tree
 from eraft._impl import row_codec as codec
+from eraft._impl import tree
 from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table.arguments import counted_keys
 from eraft.shardkv.commands import blocking_pops, lists, sorted_sets
+from eraft.shardkv.commands.stream_groups import no_group
 from eraft.shardkv.commands.stream_ids import to_id
-from eraft.shardkv.commands.stream_reads import AT_END, StreamRead, with_last_ids
+from eraft.shardkv.commands.stream_reads import AT_END, IN_READ, StreamRead, with_last_ids
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.types.keyspace import View
 from eraft.shardkv.types.stream_groups import last_id_of
 from eraft.shardkv.types.streams import has_entry_behind
 from eraft.shardkv.types.value_types import LIST, SORTED_SET, STREAM, WRONG_TYPE, ValueType, type_of
+from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
 MOVES: Final = (b"BLMOVE", b"BRPOPLPUSH")
 """The blocking commands that also add an element."""
 
-_NO_STREAM: Final = resp.ReplyError(b"UNBLOCKED the stream key no longer exists")
-_NO_GROUP: Final = resp.ReplyError(
-    b"NOGROUP the consumer group this client was blocked on no longer exists"
-)
 
+class GroupGone(CommandError):
+    """The error of a reader whose key lacks its consumer group."""
 
-class Unblocked(CommandError):
-    """An error that also ends the waits that have begun before its cause."""
+    def __init__(self, row_key: bytes, group: bytes, tag: bytes = b"") -> None:
+        super().__init__(no_group(row_key[layout.NAME_OFFSET + len(tag) :], group, IN_READ))
+        self.group = group
 
 
 class Condition(Hashable, Protocol):
@@ -43,7 +44,7 @@ class Condition(Hashable, Protocol):
 
     @property
     def can_end(self) -> bool:
-        """Whether `holds` may raise `Unblocked`."""
+        """Whether an error of `holds` also ends the waits that have begun before its cause."""
 
     def holds(self, rows: ReplicaRows, clock_ms: int, row_key: bytes) -> bool:
         """Return whether a command would get something; CommandError if it would fail."""
@@ -75,15 +76,11 @@ class Entries(NamedTuple):
         return self.group is not None
 
     def holds(self, rows: ReplicaRows, clock_ms: int, row_key: bytes) -> bool:
+        items = _stream_of(rows, clock_ms, row_key)
         if self.group is None:
-            items = _stream_of(rows, clock_ms, row_key)
             return self.id_text not in AT_END and has_entry_behind(items, to_id(self.id_text))
-        try:
-            items = _stream_of(rows, clock_ms, row_key)
-        except CommandError:
-            raise Unblocked(_NO_STREAM) from None
         if (last_id := last_id_of(items, self.group)) is None:
-            raise Unblocked(_NO_GROUP if items.state else _NO_STREAM)
+            raise GroupGone(row_key, self.group)
         return has_entry_behind(items, last_id)
 
 
@@ -124,6 +121,8 @@ class BlockingRequest:
     No condition may depend on time, as replicas look at them at different moments. So such a
     command is executed once before it waits.
     """
+    has_consumer: bool = False
+    """Whether it reads for a consumer, whom its group notes even if the command has to wait."""
 
     def row_conditions(self, prefix: bytes) -> tuple[tuple[bytes, Condition], ...]:
         """Return the conditions with the keys of their DATA rows, each pair once."""
@@ -163,7 +162,8 @@ def _read(args: list[bytes]) -> BlockingRequest | None:
     ]
     resolve_ids = partial(_resolve_ids, args) if any(it in AT_END for it in read.ids) else None
     renewal_ms = 0 if read.min_idle_ms is None else min(max(read.min_idle_ms // 2, 100), 1000)
-    return BlockingRequest(args, read.block_ms, conditions, resolve_ids, renewal_ms)
+    has_consumer = read.group is not None
+    return BlockingRequest(args, read.block_ms, conditions, resolve_ids, renewal_ms, has_consumer)
 
 
 def _resolve_ids(args: list[bytes], view: View) -> BlockingRequest:

@@ -49,9 +49,11 @@ class Group:
         assert len(replies) == len(commands)
         return replies
 
-    def configure(self, budget_bytes: int = limits.GATHERED_BYTES) -> None:
-        """Log the present protocol and a memory budget, as a leader does."""
-        config = [group_config.CONFIG, b"%d" % PROTOCOL, b"%d" % budget_bytes]
+    def configure(
+        self, budget_bytes: int = limits.GATHERED_BYTES, protocol: int = PROTOCOL
+    ) -> None:
+        """Log a protocol and a memory budget, as a leader does."""
+        config = [group_config.CONFIG, b"%d" % protocol, b"%d" % budget_bytes]
         assert self.entry(config) == [resp.OK]
 
     def execute(self, *args: bytes | str | int) -> Any:

@@ -16,12 +16,13 @@ from eraft.shardkv.notifications import Notifier
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.types import collection, keyspace
 from eraft.storage.replica_rows import ReplicaRows
+from eraft.types import PROTOCOL
 from tests.hot.parsing import command
 from tests.shardkv import random_commands
 from tests.shardkv.commands.frames import Frame
 from tests.shardkv.commands.redis_server import Connection
 from tests.shardkv.group import Group
-from tests.shardkv.random_types import KEYS, TYPES, mixed, server_of, sets
+from tests.shardkv.random_types import KEYS, TYPES, mixed, server_of, sets, streams
 from tests.shardkv.redis_version import redis_has
 from tests.sim.internal_errors import answered
 
@@ -63,6 +64,8 @@ def compare(
     group.configure()
 
     def execute(args: list[bytes]) -> list[bytes]:
+        has_old_rules = version == "7.0" and args[0].upper().startswith(b"X")
+        group.rows.protocol = streams.LAST_PROTOCOL if has_old_rules else PROTOCOL
         ours = Frame.read(BytesIO(resp.encode([group.execute(*args)], 0, 1, 2)))
         theirs = redis.frame(*args)
         name, expected = args[0].upper(), heard()
@@ -70,8 +73,6 @@ def compare(
             redis.pipeline(sets.repair([name, args[1]], ours, theirs))
             heard()
         found = taken(group)
-        if version != "7.0" and name == b"XREADGROUP":  # it makes a consumer that gets nothing
-            return expected
         assert found == expected, args
         return expected
 
@@ -118,8 +119,8 @@ def test_each_write_notifies_as_in_redis(compare) -> None:
 def test_each_newer_write_notifies_as_in_redis(compare, type_name: str) -> None:
     rng = random.Random(1)
     names = {it.split()[0] for _ in range(COMMANDS) for it in compare(mixed(rng, type_name))}
-    assert b"hexpire" in names
-    assert b"hpersist" in names or type_name == "newer"
+    expected = {"newer": {b"hexpire"}, "streams_7_4": {b"xgroup-createconsumer"}}
+    assert names >= expected.get(type_name, {b"hexpire", b"hpersist"})
 
 
 @pytest.mark.parametrize("make", ["SET k v", "RPUSH k a", "XGROUP CREATE k g $ MKSTREAM"])

@@ -14,9 +14,9 @@ from eraft._core.wire.resp_h cimport (
     eraft_write_number,
 )
 
-from eraft import limits
+from eraft import features, limits
 from eraft._core.kv.key_cursor import SlowPath
-from eraft._core.wire.reply import NamedPairs
+from eraft._core.wire.reply import NO_ARRAY, NamedPairs
 
 cdef enum:
     ID_BYTES = 16
@@ -26,9 +26,13 @@ cdef enum:
     DELIVERED = 8
     GROUP_BYTES = 24
     PENDING_BYTES = 16
+    TIME_BYTES = 8
 
 cdef Bulk _entries = Bulk(b"x", 1)
 cdef uint64_t MAX_READ = 1ULL << 62  # a group's count of entries that is known, and cannot overflow
+cdef uint64_t UNKNOWN = UINT64_MAX, NEVER = UINT64_MAX  # see `eraft.shardkv.types.stream_groups`
+cdef uint64_t SEEN_STEP_MS = limits.CONSUMER_SEEN_MS
+cdef object _streams_7_4 = features.STREAMS_7_4
 
 
 cdef bytes _array(const Bulk *args, int count):
@@ -212,9 +216,39 @@ cdef int64_t _rank_behind(Tree tree, bytes position) except -1:
     return <int64_t>tree.rank_below(&behind)
 
 
+cdef uint64_t _read_after(
+    Tree tree, bytes position, int64_t rank, int64_t count, bytes last_id
+) except? 0:
+    """Return a group's count after the entries from a rank to an id, with no gap among them."""
+    cdef uint64_t read = _number(position, ID_BYTES), added = _number(tree.state, ADDED_AT)
+    cdef uint64_t left = tree.count() - <uint64_t>rank
+    if not left <= added < MAX_READ:
+        raise SlowPath
+    if rank == <int64_t>tree.rank_below(&_entries):
+        return added - left + count
+    if read != UNKNOWN and tree.state[ID_BYTES:2 * ID_BYTES] != position[:ID_BYTES]:
+        return read + count
+    return added if last_id == tree.state[:ID_BYTES] else UNKNOWN
+
+
+cdef int _note_idle(Key key, Tree tree, bytes name) except -1:
+    """Note that the consumer with this item has got nothing."""
+    cdef bytes old = _get(tree, name), active = _packed(NEVER, TIME_BYTES)
+    if old is None and key._notifier is not None or old is not None and len(old) < TIME_BYTES:
+        raise SlowPath
+    if old is None or key.clock_ms - _number(old, 0) >= SEEN_STEP_MS:
+        active = active if old is None else old[len(old) - TIME_BYTES:]
+        if _number(active, 0) == key.clock_ms:
+            raise SlowPath
+        _put(tree, name, _packed(key.clock_ms, TIME_BYTES) + active)
+    return key.store(tree, STREAM, None)
+
+
 cdef object _xreadgroup(Key key, const Bulk *args, int count):
-    """Handle only a few new entries of one stream, with no gap among them."""
+    """Handle only a few new entries of one stream or none, with no gap among them."""
     cdef int64_t wanted = _count_of_new(args, count), rank
+    cdef bint is_as_in_7_4 = key._rows.protocol >= _streams_7_4
+    cdef uint64_t read
     cdef bytes group, consumer, position, entry_id, name, value, now
     cdef list items = [], entries = []
     cdef Tree tree
@@ -225,15 +259,20 @@ cdef object _xreadgroup(Key key, const Bulk *args, int count):
     position = _position(tree, group[1:])
     rank = _rank_behind(tree, position)
     wanted = min(wanted, <int64_t>tree.count() - rank)
+    read = _number(position, ID_BYTES)
+    if not wanted and is_as_in_7_4:
+        _note_idle(key, tree, b"c" + group + consumer[1:])
+        return NO_ARRAY
     if (
-        not 0 < wanted <= DELIVERED or _number(position, ID_BYTES) >= MAX_READ
+        not 0 < wanted <= DELIVERED or (read >= MAX_READ and not (is_as_in_7_4 and read == UNKNOWN))
         or tree.state[ID_BYTES:2 * ID_BYTES] > position[:ID_BYTES]
     ):
         return run_declared(key, args, count)
     while len(items) < wanted:
         items += tree.items(rank + len(items), wanted - len(items))
     entry_id, now = items[wanted - 1][0][1:], _packed(key.clock_ms, 8)
-    _put(tree, b"g" + group[1:], entry_id + _packed(_number(position, ID_BYTES) + wanted, 8))
+    read = _read_after(tree, position, rank, wanted, entry_id) if is_as_in_7_4 else read + wanted
+    _put(tree, b"g" + group[1:], entry_id + _packed(read, 8))
     for name, value in items:
         entry_id = name[1:]
         if len(entry_id) != ID_BYTES:

@@ -15,8 +15,9 @@ from eraft._core.kv.ticket_index cimport Ticket, TicketIndex
 from eraft._core.wire.checksum_h cimport eraft_checksum_init
 from eraft._core.wire.reply_codec cimport encode as encode_kept
 
-from eraft import limits
+from eraft import features, limits
 from eraft._core.kv.key_cursor import SlowPath
+from eraft._core.wire.reply import NO_ARRAY
 from eraft._pure.kv.ticket_index import Answer, State
 
 cdef enum:
@@ -48,6 +49,8 @@ eraft_checksum_init()
 cdef bytes _sessions = b"\x14"  # `eraft.storage.rows.SESSIONS`
 cdef object _WAITING = State.WAITING, _FILLED = State.FILLED
 cdef Py_ssize_t _reply_bytes = limits.LARGE_READ_BYTES
+cdef bytes _nothing = encode_kept(NO_ARRAY)
+cdef object _streams_7_4 = features.STREAMS_7_4
 
 
 cdef int _begin_step(Key key, tuple conditions) except -1:
@@ -187,15 +190,24 @@ cdef int _issue(Key key, TicketIndex index, tuple front, serial, call) except -1
     cdef uint64_t expiry_ms
     cdef Ticket ticket
     cdef bytes reply
+    cdef bint runs_first = (
+        conditions and not call.sources and call.request.has_consumer
+        and key._rows.protocol >= _streams_7_4
+    )
     _begin_step(key, conditions)
     if serial in index.of_fronts.get(front, ()):
         raise SlowPath
-    if not conditions or not _has_to_wait(key, conditions):
+    if not conditions or not (runs_first or _has_to_wait(key, conditions)):
         expiry_ms = _expiry_of_first(key, call.sources)
         reply = _execute(key, index, call)
         return _settle(key, index, index.issue(front[0], front[1], serial, call), expiry_ms, reply)
     if index.keys + call.keys > limits.WAITED_KEYS or call.request.renewal_ms:
         raise SlowPath
+    if runs_first:
+        reply = _execute(key, index, call)
+        if reply != _nothing:
+            return _settle(key, index, index.issue(front[0], front[1], serial, call), 0, reply)
+        index.entry_bytes -= len(reply)
     ticket = index.issue(front[0], front[1], serial, call)
     index.enter_lines(ticket)
     return _put(key, index, ticket, b"")

@@ -159,7 +159,7 @@ def look(shard: ShardBase, request: waits.BlockingRequest) -> list[bytes] | bool
         try:
             if waits.holds(rows, clock_ms, row_key, condition):
                 return True
-        except CommandError as error:
-            if isinstance(error, waits.Unblocked):
+        except CommandError:
+            if condition.can_end:
                 return True
     return False

@@ -25,12 +25,17 @@ def shown(name: bytes) -> bytes:
     return printable(name, limits.KEY_SIZE_BYTES)
 
 
+def no_group(key: bytes, name: bytes, context: bytes) -> resp.ReplyError:
+    """Return the error for a missing group or key. `key` is as clients know it."""
+    text = b"NOGROUP No such key '%b' or consumer group '%b'%b"
+    return resp.ReplyError(text % (shown(key), shown(name), context))
+
+
 def open_group(view: View, key: bytes, name: bytes, context: bytes = b"") -> ConsumerGroup:
     """Return a group; CommandError, which ends with `context`, if it or its key is missing."""
     group = ConsumerGroup.find(Stream.open(view, key), name)
     if group is None:
-        text = b"NOGROUP No such key '%b' or consumer group '%b'%b"
-        raise CommandError(resp.ReplyError(text % (shown(view.name_of(key)), shown(name), context)))
+        raise CommandError(no_group(view.name_of(key), name, context))
     return group
 
 
@@ -138,7 +143,7 @@ def createconsumer(data: Data, key: bytes, name: bytes, consumer: bytes) -> Repl
     group = group_of(_existing(data, key), key, name)
     if group.has_consumer(consumer):
         return 0
-    group.on_consumer_seen(consumer, data.clock_ms)
+    group.on_consumer_seen(consumer, is_active=False)
     return 1
 
 

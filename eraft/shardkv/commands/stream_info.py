@@ -13,7 +13,7 @@ from eraft.shardkv.commands.streams import NO_KEY, stream
 from eraft.shardkv.errors import INT64_MAX, CommandError, to_int
 from eraft.shardkv.types.collection import for_reply
 from eraft.shardkv.types.keyspace import Reply, View
-from eraft.shardkv.types.stream_groups import UNKNOWN, Consumer, ConsumerGroup
+from eraft.shardkv.types.stream_groups import NEVER, UNKNOWN, Consumer, ConsumerGroup
 from eraft.shardkv.types.streams import Stream, id_text
 
 Map: TypeAlias = dict[bytes, resp.Reply]
@@ -44,6 +44,10 @@ def _since_7_2(view: View, name: bytes, number: int) -> Map:
     return {name: number} if view.protocol >= features.REDIS_7_4 else {}
 
 
+def _inactive_ms(view: View, consumer: Consumer) -> int:
+    return NEVER if consumer.active_ms == NEVER else idle_ms(view, consumer.active_ms)
+
+
 def _position(group: ConsumerGroup) -> Map:
     return {
         b"last-delivered-id": id_text(group.last_id),
@@ -72,7 +76,8 @@ def groups(view: View, key: bytes) -> Reply:
     "Describes the consumers of a group",
     tips="nondeterministic_output",
     elements=all_elements,
-    differs="`idle` equals `inactive`, because a read that finds no entries writes nothing.",
+    differs=f"`idle` can be up to {limits.CONSUMER_SEEN_MS} ms too high. After a restore or an"
+    " import, `inactive` counts from the same time as `idle`.",
 )
 def consumers(view: View, key: bytes, name: bytes) -> Reply:
     group = group_of(_existing(view, key), key, name)
@@ -81,7 +86,7 @@ def consumers(view: View, key: bytes, name: bytes) -> Reply:
             b"name": consumer.name,
             b"pending": group.count_pending(consumer.name),
             b"idle": idle_ms(view, consumer.seen_ms),
-            **_since_7_2(view, b"inactive", idle_ms(view, consumer.seen_ms)),
+            **_since_7_2(view, b"inactive", _inactive_ms(view, consumer)),
         }
         for consumer in group.consumers()
     )
@@ -154,7 +159,7 @@ def _full_consumer(view: View, group: ConsumerGroup, consumer: Consumer, count: 
     return {
         b"name": consumer.name,
         b"seen-time": consumer.seen_ms,
-        **_since_7_2(view, b"active-time", consumer.seen_ms),
+        **_since_7_2(view, b"active-time", consumer.active_ms),
         b"pel-count": group.count_pending(consumer.name),
         b"pending": for_reply(view, pending),
     }

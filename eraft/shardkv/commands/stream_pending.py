@@ -78,7 +78,7 @@ def _summary(group: ConsumerGroup) -> resp.Reply:
     total = group.count_pending()
     if not total:
         return [0, None, None, resp.NO_ARRAY]
-    counts = ((name, group.count_pending(name)) for name, _ in group.consumers())
+    counts = ((name, group.count_pending(name)) for name, *_ in group.consumers())
     return [
         total,
         id_text(group.edge_pending_id()),
@@ -181,8 +181,8 @@ def xclaim(data: Data, key: bytes, args: list[bytes]) -> resp.Reply:
         elif claim.forced if pending is None else claim.is_due(data, pending):
             entry = claim.entry(group, entry_id)
             claimed.append(claim.take(group, entry, 1 if pending is None else pending.deliveries))
-    if claimed:
-        group.on_consumer_seen(claim.consumer, data.clock_ms)
+    if claimed or group.is_as_in_7_4:
+        group.on_consumer_seen(claim.consumer, is_active=bool(claimed))
     return claimed
 
 
@@ -237,6 +237,6 @@ def _claim_from(
                 break
             claimed.append(claim.take(group, entry, pending.deliveries))
         pending = next(group.pending(pending.id + 1, count=1), None)
-    if claimed:
-        group.on_consumer_seen(claim.consumer, data.clock_ms)
+    if claimed or group.is_as_in_7_4:
+        group.on_consumer_seen(claim.consumer, is_active=bool(claimed))
     return [id_text(0 if pending is None else pending.id), claimed, deleted]

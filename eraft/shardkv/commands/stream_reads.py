@@ -26,11 +26,13 @@ _NEW: Final = MAX_ID
 """The id that `>` stands for."""
 _ENTRY_FRAMING_BYTES, _STRING_FRAMING_BYTES = 64, 16
 """The most that RESP adds to an entry with its id, and to a string. Logs depend on both."""
-_UNBALANCED: Final = error(
-    b"Unbalanced XREAD list of streams: for each stream key an ID or '$' must be specified."
+_UNBALANCED: Final = (
+    b"Unbalanced '%b' list of streams: for each stream key an ID or '%b' must be specified."
 )
 AT_END: Final = (b"$", b"+")
 """The ids that stand for the end of a stream, and for its last entry."""
+IN_READ: Final = b" in XREADGROUP with GROUP option"
+"""The end of the error for a missing group."""
 _LAST_IN_GROUP: Final = (
     b"The %b ID is meaningless in the context of XREADGROUP: you want to read the history of this"
     b" consumer by specifying a proper ID, or use the > ID to get new messages. The %b ID would"
@@ -107,7 +109,7 @@ class StreamRead:
             index += read._read_option(args[index : index + 3], in_group=in_group)
         count, odd = divmod(len(args) - index - 1, 2)
         if odd:
-            raise CommandError(_UNBALANCED)
+            raise CommandError(error(_UNBALANCED % (args[0].lower(), b">" if in_group else b"$")))
         if in_group and read.group is None:
             raise CommandError(error(b"Missing GROUP option for XREADGROUP"))
         read.keys, read.ids = args[index + 1 : -count], args[-count:]
@@ -146,7 +148,7 @@ class StreamRead:
             if not is_at_end:
                 return to_id(text)
             return found.edge_id(last=True) - 1 if text == b"+" and found else found.state.last_id
-        open_group(view, key, self.group, b" in XREADGROUP with GROUP option")
+        open_group(view, key, self.group, IN_READ)
         if is_at_end:
             raise CommandError(error(_LAST_IN_GROUP % (text, text)))
         return _NEW if text == b">" else to_id(text)
@@ -200,7 +202,8 @@ _FACTS = {
     f"XREAD {_OPTIONS} {_STREAMS}",
     "5.0.0",
     "Returns the entries behind ids",
-    differs=_FITTING,
+    differs=f"{_FITTING} A reader that waits with `+` gets all entries of the transaction or script"
+    " that wakes it, not only the last.",
     **_FACTS,
 )
 def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
@@ -219,9 +222,8 @@ def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
     "5.0.0",
     "Delivers new entries to a consumer, or those again that are pending with it",
     check_protocol=new_form(_claims),
-    differs=f"{_FITTING} Only a delivery creates a consumer. CLAIM reads all pending entries of"
-    " the group. With BLOCK, it does so again after half of `min-idle-time`, bounded to between"
-    " 0.1 and 1 s.",
+    differs=f"{_FITTING} CLAIM reads all pending entries of the group. With BLOCK, it does so again"
+    " after half of `min-idle-time`, bounded to between 0.1 and 1 s.",
     **_FACTS,
 )
 def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
@@ -239,9 +241,11 @@ def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
         else:
             entries = _claim_and_deliver(group, read, room, read.min_idle_ms)
         # An empty list says that nothing is pending, so it must not stand for a lack of room.
-        if entries or (behind != _NEW and not room.exceeded):
-            if entries or not group.has_consumer(read.consumer):
-                group.on_consumer_seen(read.consumer, data.clock_ms)
+        is_listed = bool(entries) or (behind != _NEW and not room.exceeded)
+        if group.is_as_in_7_4 or entries or (is_listed and not group.has_consumer(read.consumer)):
+            is_active = bool(entries) and behind == _NEW and writes_pending
+            group.on_consumer_seen(read.consumer, is_active=is_active)
+        if is_listed:
             reply.append((name, for_reply(data, entries)))
             room.take([name])
     return reply or resp.NO_ARRAY

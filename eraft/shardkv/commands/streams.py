@@ -262,6 +262,8 @@ def xsetid(data: Data, key: bytes, args: list[bytes]) -> Reply:
     found = Stream.open(data, key).notifying(b"xsetid")
     if not found.exists:
         return NO_KEY
+    if last_id < found.state.max_deleted_id and data.protocol >= features.STREAMS_7_4:
+        return error(b"The ID specified in XSETID is smaller than current max_deleted_entry_id")
     if last_id < found.edge_id(last=True):
         return _too_small(b"ID", b"target stream top item")
     if entries_added is None:

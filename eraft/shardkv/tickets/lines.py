@@ -43,5 +43,8 @@ def find_ended(
         index.ending[awaited] = line
         try:
             waits.holds(rows, clock_ms, *awaited)
+        except waits.GroupGone as gone:
+            for ticket in line:  # its client knows the key without the tag of its database
+                yield ticket, waits.GroupGone(awaited[0], gone.group, ticket.call.tag).reply
         except CommandError as end:
             yield from ((ticket, end.reply) for ticket in line)

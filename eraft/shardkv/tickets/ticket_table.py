@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from operator import attrgetter
 from typing import Any, Final
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import reply_codec, resp, ticket_index
 from eraft._impl import row_codec as codec
 from eraft.shardkv import batches, waits
@@ -178,12 +178,20 @@ class TicketTable:
             return
         if (resolved := self._resolve_ids(call)) is not None:
             self.index.settle(ticket, _AGAIN, resolved)
+        elif self._runs_before_waiting(call.request):
+            yield from self._fill(ticket, may_wait=True)
         elif self.has_to_wait(call):
             self._wait(ticket)
         else:
-            yield from self._fill(ticket, may_wait=bool(call.request and call.request.renewal_ms))
+            yield from self._fill(ticket)
         if self._is_turn_over(len(call.conditions)):
             yield
+
+    def _runs_before_waiting(self, request: waits.BlockingRequest | None) -> bool:
+        if request is None:
+            return False
+        notes_consumer = request.has_consumer and self._rows.protocol >= features.STREAMS_7_4
+        return notes_consumer or request.renewal_ms > 0
 
     def _wait(self, ticket: Ticket) -> None:
         if self.index.keys + ticket.call.keys > limits.WAITED_KEYS:

@@ -172,7 +172,7 @@ class _Streams(Form[Stream]):
     def read(self, collection: Stream) -> Iterator[Element]:
         for group in ConsumerGroup.all_of(collection):
             yield GROUP, group.name, id_text(group.last_id), b"%d" % group.entries_read
-            for name, seen_ms in group.consumers():
+            for name, seen_ms, _ in group.consumers():
                 yield CONSUMER, group.name, name, b"%d" % seen_ms
             for entry_id, name, *numbers in group.pending():
                 yield PENDING, group.name, id_text(entry_id), name, *(b"%d" % it for it in numbers)
@@ -205,7 +205,8 @@ def _add_group(stream: Stream, name: bytes, last_id: bytes, entries_read: bytes)
 def _add_consumer(stream: Stream, group_name: bytes, name: bytes, seen_ms: bytes) -> bool:
     group = _group(stream, group_name)
     is_new = not group.has_consumer(name)
-    group.put_consumer(name, _number(seen_ms, 0))
+    time_ms = _number(seen_ms, 0)
+    group.put_consumer(name, time_ms, time_ms)
     return is_new
 
 

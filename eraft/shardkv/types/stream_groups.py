@@ -4,7 +4,7 @@ import struct
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple, Self
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import tree
 from eraft.shardkv.errors import INT64_MAX, CommandError, limit_error
 from eraft.shardkv.types.collection import count_steps
@@ -12,9 +12,12 @@ from eraft.shardkv.types.streams import MAX_ID, Section, Stream, decode_id, enco
 
 UNKNOWN: Final = -1
 """As the number of entries that a group has read."""
+NEVER: Final = -1
+"""As the time when a consumer was active."""
 
 _GROUPS = b"g"
-_GROUP, _CONSUMER, _PENDING = struct.Struct(">16sq"), struct.Struct(">Q"), struct.Struct(">Qq")
+_GROUP, _PENDING = struct.Struct(">16sq"), struct.Struct(">Qq")
+_SEEN, _ACTIVE = struct.Struct(">Q"), struct.Struct(">q")
 _NAME_TOO_LONG = limit_error(
     b"name of a group or consumer exceeds maximum allowed size (%d)" % limits.CONSUMER_NAME_BYTES
 )
@@ -25,6 +28,9 @@ class Consumer(NamedTuple):
 
     name: bytes
     seen_ms: int
+    """When it last asked for entries."""
+    active_ms: int
+    """When an entry last became pending with it, or NEVER."""
 
 
 class Pending(NamedTuple):
@@ -84,6 +90,11 @@ class ConsumerGroup:
         last_id, entries_read = _GROUP.unpack(value)
         return cls(stream, name, decode_id(last_id), entries_read)
 
+    @property
+    def is_as_in_7_4(self) -> bool:
+        """Whether the rules of Redis 7.4 apply. Older entries of the log have those of 7.0."""
+        return self.stream.view.protocol >= features.STREAMS_7_4
+
     def destroy(self) -> None:
         """Remove the group with all that it has, in logarithmic time."""
         self._consumers.clear()
@@ -100,26 +111,38 @@ class ConsumerGroup:
 
     def advance(self, ids: Iterable[int]) -> None:
         """Move behind the next entries of the stream, which have these ids."""
-        last_id, entries_read = self.last_id, self.entries_read
-        for last_id in ids:
-            if self._can_count(entries_read, last_id):
+        last_id, entries_read, first_id = self.last_id, self.entries_read, self.stream.edge_id()
+        for next_id in ids:
+            if entries_read != UNKNOWN and not self._has_gap(first_id, last_id, next_id):
                 entries_read = wrapped(entries_read + 1)
             elif self.stream.state.entries_added:
-                entries_read = _added_up_to(self.stream, last_id)
+                entries_read = _added_up_to(self.stream, next_id)
+            last_id = next_id
         self.move_to(last_id, entries_read)
 
     def lag(self) -> int | None:
         """Return how many entries the group has yet to read, None if deletions hide that."""
         entries_read, entries_added = self.entries_read, self.stream.state.entries_added
-        if not entries_added or not self._can_count(entries_read, self.last_id):
-            entries_read = _added_up_to(self.stream, self.last_id)
+        first_id, last_id = self.stream.edge_id(), self.last_id
+        if not first_id and self.is_as_in_7_4:
+            return 0
+        if (
+            not entries_added
+            or entries_read == UNKNOWN
+            or self._has_gap(first_id, last_id, last_id)
+        ):
+            entries_read = _added_up_to(self.stream, last_id)
         return None if entries_read == UNKNOWN else wrapped(entries_added - entries_read)
 
-    def _can_count(self, entries_read: int, entry_id: int) -> bool:
-        """Return whether a count is known, and no deletion has left a gap from an id on."""
+    def _has_gap(self, first_id: int, last_id: int, next_id: int) -> bool:
+        """Return whether entries may be missing behind `last_id`, so that counting on is wrong.
+
+        The rule of Redis 7.0 overlooks entries that were trimmed, or deleted before `next_id`.
+        """
         deleted_id = self.stream.state.max_deleted_id
-        has_gap = entry_id <= deleted_id and 0 < self.stream.edge_id() <= deleted_id
-        return entries_read != UNKNOWN and not has_gap
+        if self.is_as_in_7_4:
+            return last_id < first_id or last_id <= deleted_id
+        return next_id <= deleted_id and 0 < first_id <= deleted_id
 
     # Consumers
 
@@ -134,15 +157,23 @@ class ConsumerGroup:
     def consumers(self) -> Iterator[Consumer]:
         """Yield the consumers in the order of their names."""
         for name, value in self._consumers.items(self._consumers.ranks()):
-            yield Consumer(name, *_CONSUMER.unpack(value))
+            yield _decode_consumer(name, value)
 
-    def put_consumer(self, name: bytes, seen_ms: int) -> bool:
-        """Add a consumer, or record when it was seen; return whether it is new."""
-        return self._consumers.put(_checked(name), _CONSUMER.pack(seen_ms))
+    def put_consumer(self, name: bytes, seen_ms: int, active_ms: int) -> bool:
+        """Add a consumer, or replace its times; return whether it is new."""
+        active = b"" if active_ms == seen_ms else _ACTIVE.pack(active_ms)
+        return self._consumers.put(_checked(name), _SEEN.pack(seen_ms) + active)
 
-    def on_consumer_seen(self, name: bytes, seen_ms: int) -> None:
+    def on_consumer_seen(self, name: bytes, *, is_active: bool) -> None:
         """Called when a command acts for a consumer, which that may create."""
-        if self.put_consumer(name, seen_ms):
+        clock_ms = active_ms = self.stream.view.clock_ms
+        if not is_active and self.is_as_in_7_4:
+            value = self._consumers.get(name)
+            old = None if value is None else _decode_consumer(name, value)
+            if old is not None and 0 <= clock_ms - old.seen_ms < limits.CONSUMER_SEEN_MS:
+                return
+            active_ms = NEVER if old is None else old.active_ms
+        if self.put_consumer(name, clock_ms, active_ms):
             self.stream.notifying(b"xgroup-createconsumer")
 
     def remove_consumer(self, name: bytes) -> int:
@@ -235,6 +266,11 @@ def _checked(name: bytes) -> bytes:
 
 def _sized(name: bytes) -> bytes:
     return bytes((len(_checked(name)),)) + name
+
+
+def _decode_consumer(name: bytes, value: bytes) -> Consumer:
+    (seen_ms,), active = _SEEN.unpack_from(value), value[_SEEN.size :]
+    return Consumer(name, seen_ms, _ACTIVE.unpack(active)[0] if active else seen_ms)
 
 
 def _decode_pending(entry_id: int, value: bytes) -> Pending:

@@ -1,7 +1,7 @@
 """Streams, as trees with five sections. All integers are big-endian:
 
     state                               last id, highest deleted id, i64 entries ever added
-    c, size, group, consumer            -> u64 when the consumer was last seen
+    c, size, group, consumer            -> u64 when last seen, [i64 when active, if that differs]
     g, group                            -> last delivered id, i64 entries read or -1
     o, size, group, size, consumer, id  -> nothing: the consumer owns this pending entry
     p, size, group, id                  -> u64 time of delivery, i64 deliveries, consumer

@@ -445,10 +445,10 @@ def test_the_last_id_stays_that_of_the_first_look(world: World, client: Conversa
 @pytest.mark.parametrize(
     ("change", "error"),
     [
-        ("DEL k", b"-UNBLOCKED the stream key no longer exists"),
-        ("SET k v", b"-UNBLOCKED the stream key no longer exists"),
-        ("FLUSHALL", b"-UNBLOCKED the stream key no longer exists"),
-        ("XGROUP DESTROY k g", b"-NOGROUP the consumer group this client was blocked on"),
+        ("DEL k", b"-NOGROUP No such key 'k'"),
+        ("SET k v", WRONG_TYPE),
+        ("FLUSHALL", b"-NOGROUP No such key 'k'"),
+        ("XGROUP DESTROY k g", b"-NOGROUP No such key 'k' or consumer group 'g'"),
     ],
 )
 def test_a_consumer_is_told_that_its_group_is_gone(

@@ -59,7 +59,13 @@ class Connection:
 
     def frame(self, *args: bytes) -> Frame:
         """Execute a command, and return its reply as it was written in either protocol."""
+        self.send(*args)
+        return self.read_frame()
+
+    def send(self, *args: bytes) -> None:
         self._socket.sendall(command(*args))
+
+    def read_frame(self) -> Frame:
         return Frame.read(self._file)
 
     def read_reply(self) -> Any:

@@ -38,6 +38,7 @@ def test_replies_are_equal_to_those_of_redis(
     rng, module = random.Random(f"{protocol} {pages}"), module_of(type_name)
     normalize = getattr(module, "normalize", lambda _args, reply: reply)
     repair = getattr(module, "repair", lambda *_: [])
+    reworded = getattr(module, "reworded", lambda _args, reply: reply)
     group = Group(wall_ms=2_000_000_000_000)
     if not is_of_protocol_3(type_name):
         group.configure()
@@ -47,7 +48,7 @@ def test_replies_are_equal_to_those_of_redis(
         connection.frame(b"HELLO", b"%d" % protocol)
         for index, sent in enumerate(commands):
             ours = Frame.read(BytesIO(resp.encode([group.execute(*sent)], 0, 1, protocol)))
-            theirs = connection.frame(*sent)
+            theirs = reworded(sent, connection.frame(*sent))
             if b"-" not in (ours.mark, theirs.mark):
                 args = [sent[0].upper(), *sent[1:]]
                 redis.pipeline(repair(args, ours, theirs))

@@ -276,7 +276,7 @@ def test_a_waiting_reader_learns_its_ids_and_what_is_ready(group: Group) -> None
     assert list(holding(args)) == [False, True, False]
     in_groups = holding(b"XREADGROUP GROUP g c BLOCK 0 STREAMS s {s}t > >".split())
     assert next(in_groups)
-    with pytest.raises(waits.Unblocked):
+    with pytest.raises(waits.GroupGone):
         next(in_groups)
 
 

@@ -7,7 +7,10 @@ A module has:
   `Frame` that has to be equal. The name in `args` is in upper case, and the reply is no error.
 - If chance decides an effect: `repair(args, ours, theirs)`, which returns the commands that give
   Redis the effect of our reply in place of that of its own.
-- If it needs protocol 4: `SERVER`, the version of the Redis that answers in the same way.
+- If it needs protocol 4 or later: `SERVER`, the version of the Redis that answers in the same way.
+- If later protocols answer otherwise: `LAST_PROTOCOL`, the last one that answers as its server.
+- If eraft has the words of a later Redis for an error: `reworded(args, reply)`, which returns the
+  reply of its server in those words.
 """
 
 import random

@@ -3,9 +3,11 @@
 import random
 from collections.abc import Sequence
 
+from eraft import features
 from tests.shardkv.commands.frames import Frame
 from tests.shardkv.random_types import element, integer, several, spoiled
 
+LAST_PROTOCOL = features.STREAMS_7_4 - 1
 NAMES = [
     *[b"XADD"] * 14,
     *[b"XREADGROUP"] * 7,
@@ -27,6 +29,7 @@ UNSPOILED = {
     b"<minid>": (b"0", b"+"),
 }
 """Stand-ins for the arguments that `spoiled` must not make small numbers."""
+MASKED = b"idle seen-time inactive active-time radix-tree-keys radix-tree-nodes".split()
 
 
 def command(rng: random.Random, keys: Sequence[bytes]) -> list[bytes]:
@@ -138,15 +141,22 @@ def _claim_options(rng: random.Random) -> list[bytes]:
 def normalize(args: list[bytes], reply: Frame) -> Frame:
     if args[0] == b"XPENDING" and len(args) > 3:
         return _without_times(reply)
-    return _masked(reply) if args[0] == b"XINFO" else reply
+    return masked(_as_in_redis_7_0(reply)) if args[0] == b"XINFO" else reply
 
 
-def _masked(frame: Frame) -> Frame:
+def reworded(args: list[bytes], reply: Frame) -> Frame:
+    if reply.mark != b"-" or not reply.line.startswith(b"ERR Unbalanced XREAD "):
+        return reply
+    name = args[0].lower()
+    line = reply.line.replace(b"XREAD", b"'%b'" % name)
+    return reply._replace(line=line if name == b"xread" else line.replace(b"$", b">"))
+
+
+def masked(frame: Frame) -> Frame:
     """Return a part of XINFO's reply without times and the figures of the radix tree."""
-    frame = _as_in_redis_7_0(frame)
-    items = list(map(_masked, frame.items))
+    items = list(map(masked, frame.items))
     for index, name in enumerate(frame.items[:-1], 1):
-        if name.text in (b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"):
+        if name.text in MASKED and items[index].line != b"-1":
             items[index] = items[index]._replace(line=b"")
         elif name.text == b"pending":
             items[index] = _without_times(items[index])
@@ -154,7 +164,8 @@ def _masked(frame: Frame) -> Frame:
 
 
 def _as_in_redis_7_0(frame: Frame) -> Frame:
-    """Return a consumer without the field that Redis 7.2 has added."""
+    """Return a part of XINFO's reply without the field of consumers that Redis 7.2 has added."""
+    frame = frame._replace(items=tuple(map(_as_in_redis_7_0, frame.items)))
     for at, name in enumerate(frame.items):
         if name.text in (b"inactive", b"active-time") and not at % 2:
             items = frame.items[:at] + frame.items[at + 2 :]
