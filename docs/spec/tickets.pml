@@ -12,6 +12,9 @@
      lease of 8 s is left from that message or an earlier one.
    - The front's node becomes the leader, loses that role, and notices it later. In cluster mode it then
      redirects its clients.
+   - A client pops by script instead. The front only reserves a serial number, and the leader logs _TAKE, which is
+     applied once at most, also after a restart. The front learns of that later, as relay.pml shows, and adopts the
+     ticket. It then treats the ticket as that of a command that has timed out.
    - The bucket moves to another group: its tickets are copied, and later those that have changed. move.pml has
      the other steps.
    - With GRACES, a worker keeps its job only if its next command is answered, and its machine may never get the
@@ -52,6 +55,7 @@
 #define SCRIPTS   0     /* entries that are executed on a write set */
 #define BUDGET    9     /* tickets into which one entry puts an element */
 #define GRACES    0     /* whether a reply has a grace; only with one client */
+#define TAKES     0     /* calls that may be scripts that pop; only with BLPOP, and without NEVER */
 #endif
 
 #define SERIALS 6
@@ -100,6 +104,8 @@ byte delivered[COUNTS];         /* by count of evictions: the tickets whose repl
 byte reply[SERIALS];
 byte evict_start, evict_number; /* an _EVICT that is proposed */
 bit evict_all;
+byte take_start, take_serial;   /* a _TAKE that is proposed */
+byte unadopted;                 /* the tickets of scripts, until the front hears of them */
 
 /* The bucket. */
 typedef Tickets {
@@ -123,7 +129,8 @@ byte pushed, sent, kept, taken; /* kept: by a worker. taken: by a script, or out
 byte in_tickets, returned, risked;      /* returned: after it was sent. risked: confirmed, and not yet sent */
 byte since[SERIALS];            /* XREAD: the call that the front has first learnt for this client */
 byte calls = CALLS, restarts = RESTARTS, evicts = EVICTIONS, terms = LEADS, moves = MOVES, scripts = SCRIPTS;
-byte i, j, e, gone;             /* 0 between steps */
+byte takes = TAKES;
+byte i, j, k, e, gone;             /* 0 between steps */
 
 /* ---- The state machine ---- */
 
@@ -190,7 +197,7 @@ inline end_entry() {
         assert(COMMAND != BLPOP || !(in_tickets & element_of(i)));
         in_tickets = in_tickets | element_of(i);
         if
-        :: session_start == start && has(rows.filled & blocked, i) ->
+        :: session_start == start && has(rows.filled & (blocked | unadopted), i) ->
             delivered[evictions] = delivered[evictions] | one(i); reply[i] = rows.value[i]
         :: else
         fi
@@ -236,6 +243,26 @@ inline evict() {
     forget_eviction()
 }
 
+/* _TAKE. It pops first: the leader has executed the script before anything returns. */
+inline take() {
+    if
+    :: source && take_start >= session_start ->
+        k = oldest(source); source = source & ~k;
+        printf("group: a script of start %d takes element %d with ticket %d\n", take_start, k, take_serial);
+        if
+        :: take_start > session_start ->
+            gone = 255; take_back(true);
+            session_start = take_start; session_number = 0; evictions = 0
+        :: else
+        fi;
+        put(take_serial, 0, 1, k); k = 0;
+        when(take_start == start, unadopted = unadopted | one(take_serial));
+        end_entry()
+    :: else
+    fi;
+    take_start = 0; take_serial = 0
+}
+
 inline push(element) {
     printf("group: pushes element %d\n", element);
     pushed = pushed | element; source = source | element
@@ -259,6 +286,7 @@ end:
         message[0].number = 0; message[0].new = 0
        }
     :: d_step { log_is_free && evict_start -> evict() }
+    :: d_step { log_is_free && take_start -> take() }
     :: d_step { log_is_free && unpushed -> e = oldest(unpushed); push(e); serve(); end_entry() }
     :: d_step { log_is_free && COMMAND == BLMOVE && target ->
         printf("group: removes element %d from the destination\n", oldest(target));
@@ -382,6 +410,13 @@ inline report(is_done) {
     forget_grace()
 }
 
+inline adopt(s) {
+    printf("front: adopts ticket %d\n", s);
+    unadopted = unadopted & ~one(s);
+    when(grace, report(!failed));
+    blocked = blocked | one(s); expired = expired | one(s); next.leave = next.leave | one(s)
+}
+
 inline clear(it) {
     it.new = 0; it.done = 0; it.back = 0; it.leave = 0;
     each(i) { it.call[i] = 0 }
@@ -407,7 +442,7 @@ inline take_answer() {
 
 /* Heartbeats that would tell the front nothing are left out. */
 #define message_is_due (!is_empty(next) || probe == PROBE_DUE || blocked && (!lease || seen < evictions))
-#define unanswered (blocked | confirming)
+#define unanswered (blocked | confirming | unadopted | (take_start == start -> one(take_serial) : 0))
 #define client_is_free (!unanswered || CLIENTS == 2 && unanswered == oldest(unanswered))
 
 active proctype Front() {
@@ -416,6 +451,10 @@ end:
     :: d_step { calls > 0 && client_is_free && !redirects && (!grace || worker == ENDED) ->
         when(grace, report(!failed));       /* the next pop needs no probe */
         calls--; ask(0, 0)
+       }
+    :: d_step { calls > 0 && takes > 0 && !take_start && client_is_free && !redirects && (!grace || worker == ENDED) ->
+        printf("front: reserves ticket %d for a script\n", serial);
+        calls--; takes--; take_start = start; take_serial = serial; serial++
        }
     :: d_step { !in_flight && message_is_due ->
         flight.number++;
@@ -442,13 +481,13 @@ end:
         when(CLUSTER, next.leave = next.leave | blocked)
        }
 
-    :: d_step { restarts > 0 && flight.number && (calls > 0 || !is_empty(flight)) ->
+    :: d_step { restarts > 0 && (flight.number && (calls > 0 || !is_empty(flight)) || take_start || unadopted) ->
         printf("front: restarts\n");
         restarts--; start++;
         each(i) { forget(i) }
         forget_grace();
         clear(next);
-        serial = 0; seen = 0; lease = 0; leads = 0; believes = 0;
+        serial = 0; unadopted = 0; seen = 0; lease = 0; leads = 0; believes = 0;
         in_flight = 0; renews = 0; answered = 0; answer_count = 0; answer_kept = 0
        }
     od
@@ -486,6 +525,7 @@ end:
     :: d_step { is_delivered(3) -> take_reply(3) }
     :: d_step { is_delivered(4) -> take_reply(4) }
     :: d_step { is_delivered(6) -> take_reply(6) }
+    :: d_step { has(unadopted, s) -> adopt(s) }
     :: d_step { has(blocked & ~expired, s) ->
         printf("front: time-out for ticket %d\n", s);
         expired = expired | one(s); next.leave = next.leave | one(s)
@@ -566,7 +606,8 @@ end:
                           waits_in_vain(3) || waits_in_vain(4) || waits_in_vain(5)))
 
 /* The tickets of a front that has died are left to _EVICT. */
-#define is_at_rest (session_start == start && !grace && !in_flight && !message_is_due && !(blocked & delivered[seen]))
+#define is_at_rest (session_start == start && !(grace | unadopted) && !in_flight && !message_is_due && \
+                    !(blocked & delivered[seen]))
 #define only_waits (!(rows.filled | expired | confirming) && !(redirects && blocked))
 #define tickets_match (!is_at_rest || rows.waiting == blocked && only_waits)
 
