@@ -22,6 +22,7 @@ from eraft.cli.nodes import all_nodes
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cli.migration.make_dumps import LIBRARY
 from tests.cli.migration.rdb_files import rdb, string
+from tests.cli.migration.servers import free_port
 from tests.cluster import migration
 from tests.cluster.migration import SERVERS, Following, application, assert_equal, call, source
 from tests.cluster.nodes import Cluster, running
@@ -427,6 +428,32 @@ def test_users_are_offered_and_brought(moving, redis) -> None:
         call(moving.front, "ACL", "DELUSER", "worker")
 
 
+def test_a_restricted_default_user_is_brought_unless_it_locks_operators_out(tmp_path, redis):
+    call(redis, "ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-@admin", "+acl")
+    call(redis, "ACL", "SETUSER", "default", "resetkeys", "-@all", "+ping")
+    where = f"app:secret@{redis}"
+    with running(tmp_path / "c", "--mode", "standalone", "--nodes", 1, "--replicas", 1) as cluster:
+        words = ("import", f"redis://{where}", "--users", "--report", tmp_path / "left")
+        done = eraft(*words, "--dir", cluster.directory)
+        assert (done.returncode, "still lets clients in" in done.stderr) == (1, True), done.stderr
+        call(where, "ACL", "SETUSER", "operator", "on", ">secret", "+@all")
+        done = eraft(*words, "--dir", cluster.directory)
+        assert (done.returncode, "users imported: 3" in done.stdout) == (0, True), done.stderr
+        with admin.Connection(cluster.node("n1")["client"]) as stranger:
+            wait_until(lambda: stranger.pipeline(admin.encode("GET", "a"), 1) != [b"1"], "refused")
+            with pytest.raises(admin.Refused, match="NOPERM"):
+                stranger.call("FLUSHALL")
+            assert stranger.call("PING") == b"PONG"
+
+
+def test_a_stale_replica_is_imported_only_with_the_flag(moving, redis) -> None:
+    call(redis, "REPLICAOF", "127.0.0.1", free_port())
+    assert (moving.run(f"redis://{redis}")[0], call(moving.front, "DBSIZE")) == (1, 0)
+    assert moving.cut_over(redis, "--allow-stale")[0] == 2
+    assert moving.run(f"redis://{redis}", "--allow-stale")[0] == 0
+    assert call(moving.front, "DBSIZE") == 2
+
+
 # Append-only files
 
 
@@ -490,6 +517,14 @@ def test_the_single_file_of_redis_6_has_a_snapshot_and_commands(moving) -> None:
     assert (status, "that VADD has written" in said, "database 20" in said) == (1, True, True)
     assert call(moving.front, "GET", "k") == b"12"
     assert 900 < call(moving.front, "TTL", "t") <= 1001
+
+
+def test_a_renamed_dump_to_which_redis_has_appended_is_an_append_only_file(moving) -> None:
+    file = moving.directory / "dump.rdb"
+    file.write_bytes(
+        rdb(string(b"k", b"1")) + admin.encode("SELECT", 0) + admin.encode("INCR", "k")
+    )
+    assert (moving.run(file)[0], call(moving.front, "GET", "k")) == (0, b"2")
 
 
 def test_a_flush_forgets_the_keys_that_stay_behind_only_in_its_database(moving) -> None:

@@ -23,6 +23,7 @@ from eraft.cli.dev import configured_users, data_directory, dev_node
 from eraft.cli.dev.plan import ANY_PORT
 from eraft.cli.dev.process_setup import say
 from eraft.cli.dev.redis_settings import RedisSettings
+from eraft.cli.migration.soundness.flaws import Waiver
 from eraft.errors import ConfigError
 from eraft.net.server import Server
 from eraft.node.options import PORTS, NodeOptions
@@ -155,6 +156,7 @@ async def _import(source: Path, admin: str, password_file: Path) -> tuple[int, s
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-P", "-m", "eraft", "import", str(source.absolute())),
         *("--node", admin, f"--password-file={password_file}"),
+        *Waiver,  # the settings have chosen the file, and Redis would start with it
         stdin=asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.PIPE,
         env={name: it for name, it in os.environ.items() if name not in credentials},

@@ -3,25 +3,21 @@
 from __future__ import annotations
 
 import os
-import re
 from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 
-from eraft._impl import inline_commands
 from eraft.cli.backups.command_reader import Damaged
 from eraft.cli.backups.meter import Meter
-from eraft.cli.files import text_files
+from eraft.cli.migration import redis_files
 from eraft.cli.migration.rdb import loading, records
+from eraft.cli.migration.redis_files import Kind
 from eraft.cli.migration.replay.command_stream import CommandStream
 from eraft.cli.migration.replay.replayer import Replayer
-from eraft.errors import ConfigError, ProtocolError
+from eraft.cli.migration.soundness.shards import Shard
+from eraft.errors import ProtocolError
 
-_MANIFEST: Final = ".manifest"
-_MANIFEST_BYTES: Final = 1024 * 1024
-_PART: Final = re.compile(r"\.\d+\.(base\.rdb|base\.aof|incr\.aof)$")
-_BEGINS: Final = re.compile(rb"(#TS:\d+\r\n)?\*2\r\n\$6\r\nSELECT\r\n|#TS:\d+\r\n")
 _REPAIR: Final = "copy it again, or repair it with `redis-check-aof --fix`, which truncates it"
 
 
@@ -38,56 +34,18 @@ class _Checked(NamedTuple):
     """Their offsets. A server may append further ones meanwhile."""
 
 
-def locate(directory: Path) -> Path:
-    """Return the manifest or the single file in Redis's `appendonlydir`, or in its `dir`."""
-    for pattern in (f"*{_MANIFEST}", f"*/*.aof{_MANIFEST}", "*.aof"):
-        found = sorted(it for it in directory.glob(pattern) if not it.name.startswith("temp-"))
-        if any(_PART.search(it.name) for it in found):
-            raise Damaged(f"{directory} has parts of an append-only file, but no manifest of them")
-        if len(found) > 1:
-            raise ConfigError(f"name one of these: {', '.join(map(str, found))}")
-        if found:
-            return found[0]
-    hint = "name the dump.rdb in it; " if (directory / "dump.rdb").exists() else ""
-    raise ConfigError(
-        f"{directory} is a directory without an append-only file;"
-        f" {hint}for a backup: eraft backup restore"
-    )
-
-
-def is_manifest(name: str) -> bool:
-    """Return whether a file lists the parts of an append-only file."""
-    return name.endswith(_MANIFEST)
-
-
-def is_single_file(name: str, head: bytes) -> bool:
-    """Return whether a file is a whole append-only file; Damaged if it is only a part of one."""
-    if _PART.search(name) or (records.is_rdb(head) and records.BASE in head):
-        raise Damaged(
-            f"{name} is only a part of an append-only file: name its directory, or the manifest"
-        )
-    return records.PREAMBLE in head if records.is_rdb(head) else bool(_BEGINS.match(head))
+def open_log(path: Path, stack: ExitStack) -> list[Part]:
+    """Open the parts of an append-only file, which is a manifest or a single file."""
+    if redis_files.kind_at(path) is Kind.MANIFEST:
+        return open_parts(path, stack)
+    return [Part(stack.enter_context(path.open("rb")), str(path))]
 
 
 def open_parts(manifest: Path, stack: ExitStack) -> list[Part]:
     """Open the base and the increments that a manifest lists, in their order."""
-    with manifest.open("rb") as file:
-        lines = text_files.as_utf8(file.read(_MANIFEST_BYTES)).splitlines()
-    listed: list[tuple[bytes, int, Path]] = []
-    for number, line in enumerate(lines, 1):
-        if not line.strip() or line.startswith(b"#"):
-            continue
-        words = inline_commands.split(line) or []
-        fields = {name.lower(): it for name, it in zip(words[::2], words[1::2], strict=False)}
-        name, kind, seq = (fields.get(it, b"") for it in (b"file", b"type", b"seq"))
-        if not name or b"/" in name or kind not in (b"b", b"h", b"i") or not seq.isdigit():
-            raise Damaged(f"{manifest}: line {number} is not `file NAME seq NUMBER type b|h|i`")
-        if kind != b"h":
-            listed.append((kind, int(seq), manifest.with_name(os.fsdecode(name))))
-    if not listed or [it[0] for it in listed].count(b"b") > 1 or len({*listed}) < len(listed):
-        raise Damaged(f"{manifest} is invalid: it lists no file, two base files, or a file twice")
+    paths = redis_files.listed(manifest)
     try:
-        return [Part(stack.enter_context(it.open("rb")), str(it)) for _, _, it in sorted(listed)]
+        return [Part(stack.enter_context(it.open("rb")), str(it)) for it in paths]
     except FileNotFoundError as error:
         raise Damaged(f"{manifest} lists {error.filename}, which is missing") from None
 
@@ -103,11 +61,10 @@ def _check(part: Part, meter: Meter) -> _Checked:
     end = file.seek(0, os.SEEK_END)
     snapshot = None
     try:
-        if records.is_rdb(head := os.pread(file.fileno(), records.FIELDS_BYTES, 0)):
-            is_whole = records.BASE in head
-            snapshot = (
-                records.verify(file) if is_whole else records.verify_preamble(file, meter.add)
-            )
+        if redis_files.kind_of(file) is Kind.BASE:
+            snapshot = records.verify(file)
+        elif records.is_rdb(os.pread(file.fileno(), records.FIELDS_BYTES, 0)):
+            snapshot = records.verify_preamble(file, meter.add)
         start = snapshot.end if snapshot else 0
         stream = _stream(file, start, meter)
         for _ in stream.read(end):
@@ -123,14 +80,17 @@ def _check(part: Part, meter: Meter) -> _Checked:
     return _Checked(snapshot, range(start, end))
 
 
-def load(parts: Sequence[Part], checked: Sequence[_Checked], replayer: Replayer) -> Meter:
+def load(
+    parts: Sequence[Part], checked: Sequence[_Checked], replayer: Replayer, shard: Shard
+) -> Meter:
     """Replay parts that are checked."""
     meter = Meter("import", sum(it.commands.stop for it in checked))
     for (file, name), (snapshot, commands) in zip(parts, checked, strict=True):
         if snapshot is not None:
-            loading.load_records(file, name, snapshot, replayer, meter)
+            loading.load_records(file, name, snapshot, replayer, meter, shard)
         replayer.select(0)
         for write in _stream(file, commands.start, meter).read(commands.stop):
+            shard.add_write(write.args)
             replayer.apply(write)
     return meter
 

@@ -7,53 +7,94 @@ import os
 import secrets
 import shutil
 import stat
-import sys
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import BinaryIO, cast
 
-from eraft.cli import progress_line
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups import collection_pieces, command_reader
 from eraft.cli.backups.command_reader import FUNCTION, SELECT, Command, Damaged
 from eraft.cli.backups.meter import Meter
-from eraft.cli.migration import append_only
+from eraft.cli.migration import append_only, redis_files
 from eraft.cli.migration.append_only import Part
 from eraft.cli.migration.destination import Destination
 from eraft.cli.migration.rdb import loading, records
+from eraft.cli.migration.redis_files import Kind
+from eraft.cli.migration.soundness import files, flaws
+from eraft.cli.migration.soundness.flaws import Waiver
+from eraft.cli.migration.soundness.shards import Shard
 from eraft.cli.migration.target import Target
 from eraft.errors import ConfigError, EraftError
 from eraft.quoting import counted
 from eraft.shardkv.types import row_commands
 
 
-def load(name: str, target: Target) -> tuple[Destination, Meter]:
-    """Load a file, a directory with an append-only file, or "-" for standard input."""
+def load(name: str, target: Target, waivers: Collection[Waiver] = ()) -> tuple[Destination, Meter]:
+    """Load a file, the newest data in a directory, or "-" for standard input."""
     with ExitStack() as stack:
         with _before_any_effect(name):
             if name != "-" and os.path.isdir(name):
-                name = str(append_only.locate(Path(name)))
-            if append_only.is_manifest(name):
-                parts = append_only.open_parts(Path(name), stack)
-            else:
-                file = stack.enter_context(_opened(name))
-                head = file.read(records.FIELDS_BYTES)
-                is_single = append_only.is_single_file(name, head)
-                data = _rewound(file, head, stack, seeks=is_single or records.is_rdb(head))
-                parts = [Part(data, name)] if is_single else []
-        if parts:
-            return _replay(parts, target)
-        destination = target.destination()
-        with _counting_keys(name, destination):
-            if not records.is_rdb(head):
-                return destination, _load_export(data, name, destination)
-            _warn_of_append_only(name)
-            return destination, loading.load(data, name, destination)
+                name = _file_in(Path(name))
+            file, kind = _identified(name, stack)
+            parts = _parts(name, kind, file, stack)
+            if kind is not None:
+                flaws.enforce(files.flaws_of(name, kind, file), waivers, Damaged)
+        shard = Shard()
+        loaded = _replay(parts, target, shard) if parts else _load(file, name, kind, target, shard)
+    if kind and (sign := shard.evidence([] if name == "-" else files.homes_of(Path(name), kind))):
+        flaws.warn(
+            f"{name} seems to be from one master of a Redis Cluster, as {sign}: import the file of"
+            " each other master too"
+        )
+    return loaded
+
+
+def _file_in(directory: Path) -> str:
+    os.scandir(directory).close()  # an unreadable directory would seem empty
+    if (path := files.choose(directory)).is_dir():
+        os.scandir(path).close()
+        raise Damaged(f"{path} has parts of an append-only file, but no manifest of them")
+    return str(path)
+
+
+def _identified(name: str, stack: ExitStack) -> tuple[BinaryIO, Kind | None]:
+    """Return an open file, and its kind if it is one of Redis."""
+    file = stack.enter_context(_opened(name))
+    head = file.read(records.FIELDS_BYTES)
+    is_of_redis = redis_files.kind_by_head(head) is not None
+    file = _rewound(file, head, stack, seeks=is_of_redis)
+    if is_of_redis:
+        return file, redis_files.kind_of(file)
+    return file, Kind.MANIFEST if redis_files.kind_at(Path(name)) is Kind.MANIFEST else None
+
+
+def _parts(name: str, kind: Kind | None, file: BinaryIO, stack: ExitStack) -> list[Part]:
+    """Return the parts of an append-only file, [] for another file."""
+    if kind is not Kind.MANIFEST:
+        return [Part(file, name)] if kind is Kind.COMMANDS else []
+    if name == "-" or not os.path.isfile(name):
+        raise Damaged("a manifest cannot be piped: name the file, as its parts are beside it")
+    return append_only.open_parts(Path(name), stack)
+
+
+def _load(
+    file: BinaryIO, name: str, kind: Kind | None, target: Target, shard: Shard
+) -> tuple[Destination, Meter]:
+    """Load a snapshot or an export."""
+    destination = target.destination()
+    with _counting_keys(name, destination):
+        if kind is None:
+            return destination, _load_export(file, name, destination)
+        return destination, loading.load(file, name, destination, shard)
 
 
 def _opened(name: str) -> BinaryIO:
+    if name != "-" and Path(name).is_socket():
+        raise ConfigError(
+            f"{name} is a socket: for a running Redis, give unix://{Path(name).absolute()}"
+        )
     return open(0 if name == "-" else name, "rb", closefd=name != "-")
 
 
@@ -123,21 +164,14 @@ def _rewound(file: BinaryIO, head: bytes, stack: ExitStack, *, seeks: bool) -> B
     return copy
 
 
-def _warn_of_append_only(name: str) -> None:
-    """Redis itself prefers the append-only file, which has the writes since the dump."""
-    for it in ("appendonlydir", "appendonly.aof") if name != "-" else ():
-        if (beside := Path(name).with_name(it)).exists():
-            print(f"eraft: {beside} may have newer writes than {name}", file=sys.stderr)
-
-
-def _replay(parts: Sequence[Part], target: Target) -> tuple[Destination, Meter]:
+def _replay(parts: Sequence[Part], target: Target, shard: Shard) -> tuple[Destination, Meter]:
     """Load an append-only file, all of it or nothing."""
     replayer = target.replayer()
     with _before_any_effect(parts[0].name):
         checked = append_only.check(parts)
     try:
         replayer.checkpoints.begin(replayer.tags.values(), secrets.token_hex(8))
-        meter = append_only.load(parts, checked, replayer)
+        meter = append_only.load(parts, checked, replayer, shard)
         replayer.checkpoints.flush()
     except (EraftError, OSError, KeyboardInterrupt) as error:
         target.sender.begin_clean_up()
@@ -173,9 +207,7 @@ def _load_export(file: BinaryIO, name: str, destination: Destination) -> Meter:
     if not marks.seen:
         if is_empty:
             raise Damaged(f"{name} is empty, so it is not a complete export")
-        progress_line.clear()
-        warning = "has no end mark: it is truncated, or was exported before eraft 0.4.0"
-        print(f"eraft: {name} {warning}", file=sys.stderr)
+        flaws.warn(f"{name} has no end mark: it is truncated, or was exported before eraft 0.4.0")
     return meter
 
 

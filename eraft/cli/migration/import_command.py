@@ -31,6 +31,7 @@ from eraft.cli.migration.destination import Destination
 from eraft.cli.migration.follow.follower import Follower
 from eraft.cli.migration.follow.spool import Spool
 from eraft.cli.migration.left_behind import ReportFile
+from eraft.cli.migration.soundness.flaws import Waiver
 from eraft.cli.migration.source import Server
 from eraft.cli.migration.target import Target
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
@@ -44,7 +45,11 @@ Imports keys, their TTLs, and functions from one of these sources:
   rediss:// for TLS, or unix:///path. Stop its writers first, unless you give --follow.
 - A dump.rdb of Redis 6 to 8 or Valkey. The command checks it before it loads any key.
 - An append-only file. Name its directory, its manifest, or the single file before Redis 7.
+- Redis's data directory. The command takes the newer of its dump and its append-only file.
 - A file from `eraft export`.
+
+The command first checks that the source is whole and current. It refuses a part of a Redis
+Cluster, a replica without its master, and a file that is older than the one beside it.
 
 The URL's query takes the options of redis-py, such as ssl_ca_certs, ssl_certfile, ssl_keyfile,
 ssl_check_hostname and ssl_cert_reqs. With master_name, its host is a sentinel. Flags such as
@@ -73,6 +78,10 @@ EXAMPLES = """
 """
 Accounts = dict[bytes, list[bytes]]
 _POLL_S: Final = 0.05
+_WAIVERS: Final = {
+    Waiver.PARTIAL: "import the source even if it is only a part of the data",
+    Waiver.STALE: "import the source even if it may lack the last writes",
+}
 _OF_SERVERS: Final = ("follow", "cut_over", "users")
 
 
@@ -107,6 +116,9 @@ def add_parser(commands: Commands) -> None:
     )
     add_switch(parser, "--without-source", "with --cut-over, finish even though the source is lost")
     add_switch(parser, "--users", "also import the users and their passwords, at the end")
+    for waiver, summary in _WAIVERS.items():
+        add(waiver.value, action="append_const", dest="waivers", const=waiver, help=summary)
+    parser.set_defaults(waivers=[])
     add(
         "--spool",
         type=text_files.local,
@@ -167,6 +179,11 @@ def _check_flags(args: argparse.Namespace, server: Server | None, only: int | No
         raise ConfigError("--without-source needs --cut-over, and excludes --follow and --users")
     if args.ignore_clients and not args.cut_over:
         raise ConfigError("--ignore-clients needs --cut-over")
+    if args.waivers and (args.follow or args.cut_over):
+        raise ConfigError(
+            f"{args.waivers[0]} excludes --follow and --cut-over, which wait for all writes. If"
+            " the source's master is lost, finish with --cut-over --without-source"
+        )
     if args.spool is not None and not (args.spool and (args.follow or args.cut_over)):
         raise ConfigError("--spool needs a directory, and --follow or --cut-over")
     with suppress(OSError):
@@ -212,13 +229,13 @@ def _bring(
 ) -> _Result:
     """Do the import. `accounts` are the users to bring."""
     if server is None:
-        destination, meter = file_import.load(args.source, cluster)
+        destination, meter = file_import.load(args.source, cluster, args.waivers)
         return _Result(destination, f"loaded, {meter.rate()}")
     if args.follow or args.cut_over:
         return _follow(args, server, cluster, accounts)
     destination = cluster.destination()
     ahead_ms = source.clock_ahead_ms(lambda: cluster.sender.request(admin.encode("TIME")))
-    meter = redis_import.copy(server, destination, ahead_ms)
+    meter = redis_import.copy(server, destination, ahead_ms, args.waivers)
     outcome = f"copied, {meter.rate()}; writes during the copy may be missing"
     notes = destination.left.notes
     brought = None if accounts is None else users.bring(accounts, cluster.nodes, notes)
@@ -245,6 +262,8 @@ def _follow(
                 follower.follow(may_begin=args.follow)
             if accounts is not None and follower.users is None:
                 notes = follower.replayer.left.notes
+                with suppress(EraftError):  # they may have changed since this command began
+                    accounts = users.read(server)
                 follower.note_users(users.bring(accounts, cluster.nodes, notes))
         except OSError as error:
             raise CommandFailed(f"{path}: {error.strerror}; give another --spool") from error

@@ -25,6 +25,9 @@ TOO_LARGE: Final = Reason(
     "with a name, value or element beyond eraft's limits",
     "split them in the source, or see `value_size_bytes`",
 )
+UNSERVED: Final = Reason(
+    "in slots that their node does not serve", "repair the Redis Cluster, and import again"
+)
 PRODUCER_IDS: Final = (
     "the ids of XADD IDMP: their streams are imported, but producers need ERAFT.ONCE here"
 )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
@@ -13,9 +13,11 @@ from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups.meter import Meter
 from eraft.cli.migration import source
 from eraft.cli.migration.destination import Destination
-from eraft.cli.migration.left_behind import PRODUCER_IDS, TOO_LARGE, LeftBehind, of_type
+from eraft.cli.migration.left_behind import PRODUCER_IDS, TOO_LARGE, UNSERVED, LeftBehind, of_type
 from eraft.cli.migration.redis_collections import SOURCES, Ask, has_producer_ids, with_field_ttls
-from eraft.cli.migration.source import Info, Server
+from eraft.cli.migration.soundness import flaws, servers
+from eraft.cli.migration.soundness.flaws import Waiver
+from eraft.cli.migration.source import Info, Master, Server
 from eraft.databases import DATABASES
 from eraft.quoting import shown
 from eraft.shardkv.errors import INT64_MAX
@@ -33,9 +35,13 @@ _FIELDS_EXPIRE: Final = ("subexpiry", "keys_with_volatile_items")
 """In INFO of Redis and of Valkey."""
 
 
-def copy(server: Server, destination: Destination, ahead_ms: int = 0) -> Meter:
+def copy(
+    server: Server, destination: Destination, ahead_ms: int = 0, waivers: Collection[Waiver] = ()
+) -> Meter:
     """Copy the keys and the functions. The cluster's wall clock is `ahead_ms` of this one."""
-    masters, meter = source.masters(server), Meter("import")
+    masters, found = servers.inspect(server)
+    flaws.enforce(found, waivers, CommandFailed)
+    meter = Meter("import")
     shares = [0.0] * len(masters)
     destination.on_send, meter.share = meter.add, lambda: sum(shares) / len(shares)
     libraries: set[bytes] = set()
@@ -48,6 +54,7 @@ def copy(server: Server, destination: Destination, ahead_ms: int = 0) -> Meter:
             libraries.update(library[-1] for library in listed or ())
     for code in sorted(libraries):
         destination.add_library(code)
+    destination.left.notes.update(_changes(server, masters, waivers))
     return meter
 
 
@@ -59,6 +66,16 @@ def copy_keys(connection: admin.Connection, destination: Destination, names: lis
     )
     for start in range(0, len(names), _NAMES):
         copier.copy(names[start : start + _NAMES])
+
+
+def _changes(server: Server, masters: list[Master], waivers: Collection[Waiver]) -> Iterator[str]:
+    """Yield notes about flaws that have arisen during the copy, which reads master by master."""
+    now = servers.inspect(server)
+    for flaw in now.flaws:
+        if flaw.refuses(waivers):
+            yield f"possibly more, because by now {flaw.what}: {flaw.advice}, and import again"
+    if now.masters != masters:
+        yield "possibly more, because the masters or their slots have changed: import again"
 
 
 def _sizes(connection: admin.Connection, info: Info) -> dict[int, int]:
@@ -105,7 +122,7 @@ class _Copier:
         shift_ms = ahead_ms - source.clock_ahead_ms(lambda: connection.call("TIME"))
         self._shift_ms = shift_ms if abs(shift_ms) > limits.CLOCKS_AGREE_MS else 0
         (reply,) = self._ask_all([("PEXPIRETIME", "")])
-        is_lacking = isinstance(reply, admin.Refused) and not str(reply).startswith("MOVED")
+        is_lacking = isinstance(reply, admin.Refused) and not servers.is_redirect(reply)
         self._expiry = "PTTL" if is_lacking else "PEXPIRETIME"
 
     def copy_all(self) -> Iterator[float]:
@@ -140,8 +157,10 @@ class _Copier:
             names.remove(name)
         others, cutters = self._read_strings(names), []
         types = self._ask_all([("TYPE", it) for it in others])
-        for name, kind in zip(others, map(_unless_refused, types), strict=True):
-            if kind in pieces.TYPES:
+        for name, kind in zip(others, types, strict=True):
+            if servers.is_redirect(kind):
+                self._destination.leave(name, UNSERVED)
+            elif _unless_refused(kind) in pieces.TYPES:
                 cutters.append(Cutter(name, pieces.TYPES[kind]))
             elif kind != b"none":
                 self._destination.leave(name, of_type(kind.decode(errors="replace")))

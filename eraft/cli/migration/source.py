@@ -146,25 +146,36 @@ class Master(NamedTuple):
     """The cluster node id, "" for a standalone Redis."""
     addresses: tuple[str, ...]
     """Addresses to try. Behind NAT, or in a container, a node may not know its own address."""
+    slots: tuple[range, ...] = ()
 
 
-def masters(server: Server) -> list[Master]:
-    """Return all masters of a Redis Cluster, or the standalone Redis."""
-    with server.connect() as connection:
-        where = connection.where
-        try:
-            slots: Any = connection.call("CLUSTER", "SLOTS")
-        except admin.Refused as error:
-            if str(error).startswith("NOAUTH"):
-                raise CommandFailed(
-                    f"the source requires a password: give it as {_with_login(server)}"
-                ) from error
-            with suppress(admin.Refused):
-                raise _unnamed_master(connection) from None
-            return [Master("", (where,))]  # standalone
+class Unreached(CommandFailed):
+    """A master does not answer. The arguments are the fact and its remedy."""
+
+    def __str__(self) -> str:
+        return ": ".join(self.args)
+
+
+def identify(connection: admin.Connection) -> Info:
+    """Return a server's INFO, or raise Refused. Other errors tell what its URL lacks."""
+    try:
+        info = Info.read(connection.call("INFO"))
+    except admin.Refused as error:
+        if str(error).startswith("NOAUTH"):
+            raise CommandFailed(
+                "the source requires a password: put [USER]:PASSWORD@ after the // of its URL"
+            ) from error
+        raise
+    if "sentinel_masters" in info:
+        raise _unnamed_master(connection)
+    return info
+
+
+def masters(slots: Any, where: str) -> list[Master]:
+    """Return the masters in the reply to CLUSTER SLOTS, or else the node that has given it."""
     asked = _host_of(where)
-    found = []
-    for _first, _last, (endpoint, port, name, *more), *_replicas in slots:
+    found: dict[tuple[str, tuple[str, ...]], list[range]] = {}
+    for first, last, (endpoint, port, name, *more), *_replicas in slots:
         # An empty endpoint means the queried host. "?" means no host name, and then `more` may
         # have the address.
         told = (endpoint or b"").decode()
@@ -172,12 +183,9 @@ def masters(server: Server) -> list[Master]:
             known = dict(zip(*[iter(more[0] if more else [])] * 2, strict=True))
             told = known.get(b"ip", b"").decode()
         hosts = dict.fromkeys((f"[{told}]" if ":" in told else told or asked, asked))
-        found.append(Master(name.decode(), tuple(f"{host}:{port}" for host in hosts)))
-    return list(dict.fromkeys(found)) or [Master("", (where,))]
-
-
-def _with_login(server: Server) -> str:
-    return server.url.replace("//", "//[USER]:PASSWORD@", 1)
+        addresses = tuple(f"{host}:{port}" for host in hosts)
+        found.setdefault((name.decode(), addresses), []).append(range(first, last + 1))
+    return [Master(*it, tuple(spans)) for it, spans in found.items()] or [Master("", (where,))]
 
 
 def connect(master: Master, server: Server) -> admin.Connection:
@@ -193,10 +201,11 @@ def connect(master: Master, server: Server) -> admin.Connection:
             return connection
         connection.close()
         problems.append(f"{where}: another node answers")
-    raise CommandFailed(
+    raise Unreached(
         f"the source names {master.addresses[0]} as one of its nodes, which cannot be reached from"
-        f" here ({'; '.join(problems)}). Run this command on a host that reaches it, or let that"
-        " node announce another address: CONFIG SET cluster-announce-ip"
+        f" here ({'; '.join(problems)})",
+        "run this command on a host that reaches it, or let that node announce another address"
+        " (CONFIG SET cluster-announce-ip)",
     )
 
 

@@ -127,6 +127,17 @@ def test_the_data_of_a_redis_is_loaded_once(tmp_path: Path, appendonly: str) -> 
     assert [it.name for it in tmp_path.glob("eraft*")] == ["eraft-data"]
 
 
+@pytest.mark.system
+@needs_redis
+def test_the_settings_choose_a_file_that_an_import_would_refuse(tmp_path: Path) -> None:
+    with redis_server(tmp_path, cluster=False, flags=["--appendonly", "yes"]) as redis:
+        redis.pipeline([(b"SET", b"n", b"1"), (b"SAVE",)])
+    for part in (tmp_path / "appendonlydir").iterdir():
+        os.utime(part, (0, 0))
+    with serving(tmp_path, "dev", "--port", 0, "--dir", ".", "--appendonly", "yes") as it:
+        assert Redis.from_url(it.url).incr("n") == 2
+
+
 @needs_redis
 def test_an_append_only_file_is_not_left_aside_for_good(tmp_path: Path) -> None:
     with redis_server(tmp_path, cluster=False, flags=["--appendonly", "yes"]) as redis:

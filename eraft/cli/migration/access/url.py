@@ -5,11 +5,11 @@ from __future__ import annotations
 import difflib
 import os
 import re
-import sys
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple, TypeVar
 from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlsplit
 
+from eraft.cli.migration.soundness.flaws import warn
 from eraft.errors import ConfigError
 from eraft.net.ports.advertised import format_address
 
@@ -24,6 +24,7 @@ _FORM: Final = (
 )
 _ENCODE: Final = "In a password, write / ? # [ ] & + % as %2F %3F %23 %5B %5D %26 %2B %25"
 _SENTINELS: Final = "name one sentinel, as in redis://HOST:26379?master_name=NAME"
+_REMOTE_FILE: Final = ". To import a remote file, pipe it to `eraft import -`"
 _BLANKS_AND_QUOTES: Final = " \t\r\n\"'"
 """An .env file or a unit file may leave these around a URL."""
 
@@ -111,7 +112,7 @@ def _split(source: str) -> SplitResult:
     if "sentinel" in url.scheme and "://" in text:
         raise ConfigError(f"{_FORM}. For a master behind sentinels, {_SENTINELS}")
     if url.scheme not in _SCHEMES:
-        raise ConfigError(_FORM)
+        raise ConfigError(_FORM + (_REMOTE_FILE if url.netloc else ""))
     if url.fragment or ("@" in url.path and (url.netloc or url.scheme not in _SOCKET_SCHEMES)):
         raise ConfigError(f"{_FORM}. {_ENCODE}")
     return url
@@ -148,13 +149,13 @@ def _read_query(query: str) -> dict[str, str]:
         if name in _OPTIONS:
             secret = name if name in _SECRETS else ""
             if not value:
-                _warn(f"{name} in the URL is empty, and is ignored")
+                warn(f"{name} in the URL is empty, and is ignored")
             elif found.setdefault(name, value) != value:
                 raise ConfigError(f"the URL gives {name} twice")
         elif "@" in name + value:  # the rest of a password with a question mark
             raise ConfigError(f"{_FORM}. {_ENCODE}")
         elif name not in _OF_APPLICATIONS:
-            _warn(_unknown(name, secret))
+            warn(_unknown(name, secret))
     return found
 
 
@@ -164,10 +165,6 @@ def _unknown(name: str, after_secret: str) -> str:
     similar = difflib.get_close_matches(name.lower(), _OPTIONS, 1)
     hint = f"; did you mean {similar[0]}?" if similar else ""
     return f"the option {name!r} in the URL is unknown, and is ignored{hint}"
-
-
-def _warn(text: str) -> None:
-    print(f"eraft: {text}", file=sys.stderr)
 
 
 def _shown(url: SplitResult, given: dict[str, str]) -> str:

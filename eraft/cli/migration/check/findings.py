@@ -82,7 +82,13 @@ def is_known(command: str) -> bool:
 
 def find(survey: Survey) -> list[Finding]:
     """Return all findings, the worst first."""
-    found = [*_commands(survey), *_keys(survey), *_settings(survey), *_users(survey)]
+    found = [
+        *_flaws(survey),
+        *_commands(survey),
+        *_keys(survey),
+        *_settings(survey),
+        *_users(survey),
+    ]
     found += _unknown(survey)
     return sorted(found, key=lambda it: [*Level].index(it.level))
 
@@ -90,6 +96,13 @@ def find(survey: Survey) -> list[Finding]:
 def _listed(names: list[str]) -> str:
     rest = f" and {len(names) - _NAMES} more" if len(names) > _NAMES else ""
     return ", ".join(names[:_NAMES]) + rest
+
+
+def _flaws(survey: Survey) -> Iterator[Finding]:
+    """An import refuses such a source, and this report may not cover all of it."""
+    for waiver, what, advice in survey.flaws:
+        level = Level.FAILS if waiver else Level.UNKNOWN
+        yield Finding(level, escaped(what.encode()), escaped(advice.encode()))
 
 
 def _commands(survey: Survey) -> Iterator[Finding]:

@@ -16,6 +16,8 @@ from eraft.cli.arguments import CommandFailed, restated
 from eraft.cli.migration import source
 from eraft.cli.migration.destination import fits
 from eraft.cli.migration.redis_collections import SOURCES, as_dict
+from eraft.cli.migration.soundness import servers
+from eraft.cli.migration.soundness.flaws import Flaw
 from eraft.cli.migration.source import Info, Server
 from eraft.databases import TAGS
 from eraft.shardkv.types import pieces
@@ -38,6 +40,7 @@ class Sample(NamedTuple):
 class Survey:
     """The sums over all masters."""
 
+    flaws: list[Flaw]
     infos: list[Info] = field(default_factory=list)
     calls: Counter[str] = field(default_factory=Counter)
     """By command, in upper case."""
@@ -61,7 +64,8 @@ class Survey:
 
 def take(server: Server, duration_s: float, on_progress: Callable[[float], None]) -> Survey:
     """Read all masters, and look at their keys for about so long."""
-    survey, masters = Survey(), source.masters(server)
+    masters, flaws = servers.inspect(server)
+    survey = Survey(flaws)
     began_s, share_s = time.monotonic(), duration_s / len(masters)
     for number, master in enumerate(masters):
         with source.connect(master, server) as connection:

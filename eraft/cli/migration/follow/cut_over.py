@@ -13,6 +13,7 @@ from eraft.cli.migration.follow import clients, fetching
 from eraft.cli.migration.follow.replica_link import ReplicaLink
 from eraft.cli.migration.redis_collections import as_dict
 from eraft.cli.migration.replay.replayer import Key, Replayer
+from eraft.cli.migration.soundness import servers
 from eraft.cli.migration.source import Info, Server
 from eraft.databases import TAGS
 from eraft.quoting import counted, escaped, shown
@@ -67,8 +68,8 @@ class CutOver:
             positions = dict(_positions(connection, replayer.claimed))
             info = Info.read(connection.call("INFO"))  # the offset and the counts of one moment
         self.clients, self._clients_s = found, time.monotonic()
-        if info.get("master_link_status", "up") != "up":
-            return "the source is a replica without a link to its master, so it may lack writes"
+        if why := servers.why_stale(info):
+            return f"the source {why}"
         if found and not ignores_clients:
             return found[0]
         if not self._reach(info):

@@ -14,6 +14,7 @@ from eraft import limits
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed, restated
 from eraft.cli.backups.meter import Meter
+from eraft.cli.migration import source
 from eraft.cli.migration.follow import fetching, lineage
 from eraft.cli.migration.follow.cut_over import CutOver
 from eraft.cli.migration.follow.replica_link import ReplicaLink
@@ -52,7 +53,7 @@ def check_source(server: Server, say: Callable[[str], None]) -> None:
     """Raise CommandFailed for a server that cannot be followed, and warn of its settings."""
     with server.connect() as connection:
         try:
-            info = Info.read(connection.call("INFO"))
+            info = source.identify(connection)
         except admin.Refused as error:
             hint = "put a user that may call it, and its password, in the URL"
             raise CommandFailed(f"the source refuses INFO: {error}; {hint}") from None

@@ -12,11 +12,12 @@ from eraft.cli.migration.destination import Destination
 from eraft.cli.migration.left_behind import Unsupported
 from eraft.cli.migration.rdb import records
 from eraft.cli.migration.rdb.file_reader import FileReader
+from eraft.cli.migration.soundness.shards import Shard
 from eraft.errors import ProtocolError
 from eraft.shardkv.types.pieces import Cutter
 
 
-def load(file: BinaryIO, name: str, destination: Destination) -> Meter:
+def load(file: BinaryIO, name: str, destination: Destination, shard: Shard | None = None) -> Meter:
     """Load a file that can seek, once it is known to be readable; Damaged if it is not."""
     layout = verify(file, name)
     checking = Meter("check", len(layout.span))
@@ -24,7 +25,7 @@ def load(file: BinaryIO, name: str, destination: Destination) -> Meter:
     if not layout.has_checksum:
         checking.say(f"{name} has no checksum (rdbchecksum no), so a damaged value goes unnoticed")
     meter = Meter("import", len(layout.span))
-    load_records(file, name, layout, destination, meter)
+    load_records(file, name, layout, destination, meter, shard)
     return meter
 
 
@@ -35,10 +36,17 @@ def verify(file: BinaryIO, name: str) -> records.Layout:
 
 
 def load_records(
-    file: BinaryIO, name: str, layout: records.Layout, destination: Destination, meter: Meter
+    file: BinaryIO,
+    name: str,
+    layout: records.Layout,
+    destination: Destination,
+    meter: Meter,
+    shard: Shard | None = None,
 ) -> dict[bytes, bytes]:
     """Load the records as they are read; return the fields that describe the file."""
-    fields = _read(file, name, layout, destination, meter, lambda it: _add(it, destination))
+    fields = _read(file, name, layout, destination, meter, lambda it: _add(it, destination, shard))
+    if shard is not None:
+        shard.add_fields(fields)
     destination.flush()
     return fields
 
@@ -62,10 +70,12 @@ def _read(
     return reader.fields
 
 
-def _add(record: records.Key | bytes, destination: Destination) -> None:
+def _add(record: records.Key | bytes, destination: Destination, shard: Shard | None) -> None:
     if isinstance(record, bytes):
         destination.add_library(record)
         return
+    if shard is not None:
+        shard.add_key(record.name)
     destination.select(record.database)
     if not destination.admit(1):
         return

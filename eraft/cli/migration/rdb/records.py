@@ -32,20 +32,24 @@ _HEADER_BYTES: Final = 9
 _OLDEST_VERSION: Final = 5
 """Earlier ones end without a checksum."""
 _CRC_BYTES: Final = 8
+END_BYTES: Final = 1 + _CRC_BYTES
 FIELDS_BYTES: Final = 256
 """The fields that describe a file end before this offset."""
 PREAMBLE: Final = b"\xfa\x0caof-preamble\xc0\x01"
 BASE: Final = b"\xfa\x08aof-base\xc0\x01"
 """The fields that say that commands follow: in the same file, or from Redis 7 on in others."""
+SLOT_INFO: Final = b"slot-info"
+"""A field of Valkey in cluster mode. Redis has an opcode for it, which sets this field too."""
+_CREATED: Final = re.compile(rb"\xfa\x05ctime(?:\xc2(.{4})|\x0a(\d{10}))", re.DOTALL)
+"""From 2038 on, the time is too large for an integer, and is written as text."""
 LOAD_IT: Final = "load it into a redis-server, then run: eraft import redis://HOST:PORT"
 _SYNC_MARK_BYTES: Final = 40
 _SYNC_MARK: Final = re.compile(rb"[0-9a-f]{%d}" % _SYNC_MARK_BYTES)
 """`redis-cli --rdb -` leaves the end mark of the replication protocol behind the file."""
 
 _LIBRARY, _MODULE_DATA, _FIELD, _EXPIRY_MS, _EXPIRY_S = 245, 247, 250, 252, 253
-_SELECT, _END = 254, 255
+_SLOT_SIZES, _SELECT, _END = 244, 254, 255
 _SKIPPED: Final[dict[int, Callable[[FileReader], object]]] = {
-    244: partial(values.skip_lengths, 3),  # the sizes of a hash slot
     248: FileReader.length,  # the idle time of the next key
     249: lambda reader: reader.take(1),  # its frequency of use
     251: partial(values.skip_lengths, 2),  # the sizes of a database
@@ -82,6 +86,19 @@ class Key(NamedTuple):
 def is_rdb(head: bytes) -> bool:
     """Return whether the first bytes of a file, however few, are those of an RDB file."""
     return bool(head) and any(it.startswith(head[: len(it)]) for it in MAGIC_WORDS)
+
+
+def is_end(tail: bytes) -> bool:
+    """Return whether the last END_BYTES of a file can be those of an RDB file."""
+    return tail[0] == _END
+
+
+def created_s(head: bytes) -> int:
+    """Return the time of the snapshot that a file begins with, 0 if there is none."""
+    found = _CREATED.search(head) if is_rdb(head) else None
+    if found is None:
+        return 0
+    return int.from_bytes(found[1], "little") if found[1] else int(found[2])
 
 
 def verify(file: BinaryIO) -> Layout:
@@ -162,6 +179,9 @@ def _read(reader: FileReader, magic: bytes) -> Iterator[Key | bytes]:
         elif kind == _FIELD:
             field = reader.string()
             reader.fields[field] = reader.string()
+        elif kind == _SLOT_SIZES:
+            values.skip_lengths(3, reader)
+            reader.fields[SLOT_INFO] = b""
         elif kind == _MODULE_DATA:
             module = values.skip_module_data(reader)
             reader.notes.add(f"the state of the module {module}: eraft has no modules")

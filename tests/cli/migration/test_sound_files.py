@@ -1,0 +1,206 @@
+"""Files of Redis that are stale, only a part, copied or renamed."""
+
+import os
+import shutil
+import time
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from eraft._impl import hashing
+from eraft.cli import admin
+from eraft.cli.migration import file_import, redis_files
+from eraft.cli.migration.destination import Destination
+from eraft.cli.migration.redis_files import Kind
+from eraft.cli.migration.soundness import files
+from eraft.cli.migration.soundness.flaws import Waiver
+from eraft.errors import ConfigError
+from tests.cli.backups.target import Target
+from tests.cli.migration.make_dumps import DUMPS
+from tests.cli.migration.rdb_files import rdb, string
+from tests.cli.migration.servers import run
+from tests.cluster.migration import SERVERS
+from tests.shardkv.commands.redis_server import redis_server
+
+NOW, HOUR, DAY = int(time.time()), 3600, 86400
+SAVED = NOW - HOUR
+BASE = b"\xfa\x08aof-base\xc0\1"
+WRITES = admin.encode("SELECT", 0) + admin.encode("SET", "b", 1)
+MANIFEST = b"file a.aof.1.base.rdb seq 1 type b\nfile a.aof.1.incr.aof seq 1 type i\n"
+LOG, DUMP = "appendonlydir/a.aof.manifest", "dump.rdb"
+
+
+def snapshot(time_s: int, *fields: bytes) -> bytes:
+    return rdb(b"\xfa\5ctime\xc2" + time_s.to_bytes(4, "little"), *fields, string(b"a"))
+
+
+def write(path: Path, data: bytes, changed_s: float = NOW) -> Path:
+    path.parent.mkdir(exist_ok=True)
+    path.write_bytes(data)
+    os.utime(path, (changed_s, changed_s))
+    return path
+
+
+def leave_files(home: Path, rewritten_s: int, written_s: int | None, how: str) -> None:
+    """Make the directory of a Redis that has saved at SAVED."""
+    increment = b"" if written_s is None else WRITES
+    increment = b"#TS:%d\r\n%b" % (written_s, increment) if "noted" in how else increment
+    for name, data, changed_s in (
+        (DUMP, snapshot(SAVED), SAVED + 0.5),
+        (LOG, MANIFEST, rewritten_s),
+        ("appendonlydir/a.aof.1.base.rdb", snapshot(rewritten_s, BASE), rewritten_s),
+        ("appendonlydir/a.aof.1.incr.aof", increment, written_s or rewritten_s),
+    ):
+        write(home / name, data, NOW if "copied" in how else 0 if "reset" in how else changed_s)
+
+
+def verdict(path: Path) -> str:
+    with path.open("rb") as file:
+        kind = redis_files.kind_of(file)
+        assert kind is not None
+        found = [it for it in files.flaws_of(str(path), kind, file) if "was saved" in it.what]
+    return "ok" if not found else "refused" if found[0].waiver is Waiver.STALE else "warned"
+
+
+def chosen(home: Path) -> str:
+    try:
+        return str(files.choose(home).relative_to(home))
+    except ConfigError as error:
+        return "either" if "either may be newer" in str(error) else str(error)
+
+
+OLD, OLDER = SAVED - 90 * DAY, SAVED - 100 * DAY
+
+
+@pytest.mark.parametrize(
+    ("rewritten_s", "written_s", "how", "of_directory", "of_log", "of_dump"),
+    [
+        # The append-only file was switched off long ago.
+        (OLDER, OLD, "in place", DUMP, "refused", "ok"),
+        (OLDER, OLD, "copied", "either", "refused", "warned"),
+        (OLDER, OLD, "copied, noted", DUMP, "refused", "ok"),
+        (OLDER, None, "copied", DUMP, "refused", "ok"),
+        # It has writes after the dump.
+        (OLDER, SAVED + 60, "in place", LOG, "ok", "refused"),
+        (OLDER, SAVED + 60, "copied, noted", LOG, "ok", "refused"),
+        (OLDER, SAVED + 60, "reset", "either", "refused", "warned"),
+        (SAVED + 1, SAVED + 60, "copied", LOG, "ok", "refused"),
+        (SAVED + 1, SAVED + 60, "reset", LOG, "ok", "refused"),
+        # Redis has saved as it shut down, a minute after the last write.
+        (OLDER, SAVED - 60, "in place", DUMP, "warned", "ok"),
+    ],
+)
+def test_the_older_of_two_files_is_not_taken_for_the_current_one(
+    tmp_path, rewritten_s, written_s, how, of_directory, of_log, of_dump
+) -> None:
+    leave_files(tmp_path, rewritten_s, written_s, how)
+    found = chosen(tmp_path), verdict(tmp_path / LOG), verdict(tmp_path / DUMP)
+    assert found == (of_directory, of_log, of_dump)
+
+
+@pytest.mark.parametrize(("changed_s", "wanted"), [(OLD, "refused"), (SAVED + 60, "warned")])
+def test_the_single_file_of_redis_6_is_compared_too(tmp_path, changed_s, wanted) -> None:
+    write(tmp_path / "any name", snapshot(SAVED), SAVED + 0.5)
+    log = write(
+        tmp_path / "log", snapshot(OLDER, b"\xfa\x0caof-preamble\xc0\1") + WRITES, changed_s
+    )
+    assert verdict(log) == wanted
+
+
+def loaded(path: Path, *waivers: Waiver) -> int:
+    target: Any = Target()
+    cluster: Any = SimpleNamespace(destination=lambda: Destination(target, "cluster"))
+    return file_import.load(str(path), cluster, waivers)[0].keys
+
+
+def test_a_stale_file_is_refused_until_the_flag_is_given(tmp_path, capsys) -> None:
+    leave_files(tmp_path, OLDER, SAVED + 60, "in place")
+    with pytest.raises(ConfigError, match="add --allow-stale; 0 keys were loaded"):
+        loaded(tmp_path / DUMP, Waiver.PARTIAL)
+    assert loaded(tmp_path / DUMP, Waiver.STALE) == 1
+    assert "a.aof.manifest was last written" in capsys.readouterr().err
+    leave_files(tmp_path, OLDER, OLD, "in place")
+    with pytest.raises(ConfigError, match=r"dump\.rdb was saved"):
+        loaded(tmp_path / "appendonlydir")
+    assert loaded(tmp_path) == 1
+    assert "loading the dump" in capsys.readouterr().err
+
+
+def test_an_old_dump_gets_a_warning_whenever_it_was_copied(tmp_path, capsys) -> None:
+    for time_s in (SAVED, OLD):
+        assert loaded(write(tmp_path / DUMP, snapshot(time_s))) == 1
+        assert ("has no write after" in capsys.readouterr().err) == (time_s == OLD)
+
+
+def test_an_append_only_file_that_cannot_be_read_is_not_passed_over(tmp_path, capsys) -> None:
+    leave_files(tmp_path, OLDER, SAVED + 60, "in place")
+    (tmp_path / LOG).unlink()
+    assert chosen(tmp_path) == "either"
+    with pytest.raises(ConfigError, match="no manifest of them"):
+        loaded(tmp_path / "appendonlydir")
+    assert (loaded(tmp_path / DUMP), "may lack writes" in capsys.readouterr().err) == (1, True)
+
+
+@pytest.mark.parametrize("name", ["dump.rdb", "appendonly.aof", "x.manifest", "Copy of DATA"])
+@pytest.mark.parametrize(
+    ("data", "kind"),
+    [
+        (snapshot(SAVED), Kind.DUMP),
+        (snapshot(SAVED) + WRITES, Kind.COMMANDS),
+        (snapshot(SAVED, BASE) + WRITES, Kind.COMMANDS),
+        (WRITES, Kind.COMMANDS),
+        (admin.encode("MULTI") + WRITES, Kind.COMMANDS),
+        (admin.encode("FUNCTION", "LOAD", "code") + WRITES, Kind.COMMANDS),
+        (MANIFEST, Kind.MANIFEST),
+        (
+            (b"# restored\n" + MANIFEST).decode().replace("\n", "\r\n").encode("utf-16"),
+            Kind.MANIFEST,
+        ),
+    ],
+    ids=lambda it: it.name if isinstance(it, Kind) else "",
+)
+def test_a_file_is_known_by_its_content(tmp_path, name, data, kind) -> None:
+    path = write(tmp_path / name, data)
+    write(tmp_path / "temp-123.rdb", snapshot(NOW))
+    write(tmp_path / "redis.log", b"1:M Ready to accept connections\n")
+    assert (redis_files.kind_at(path), files.choose(tmp_path)) == (kind, path)
+
+
+def test_a_part_is_known_by_its_content_or_its_manifest(tmp_path) -> None:
+    assert loaded(write(tmp_path / "a.aof.1.base.rdb", snapshot(SAVED))) == 1
+    write(tmp_path / "list", MANIFEST)
+    renamed = write(tmp_path / "restored" / DUMP, snapshot(SAVED, BASE))
+    for path in (tmp_path / "a.aof.1.base.rdb", renamed):
+        with pytest.raises(ConfigError, match=r"(?s)only a part .* add --allow-partial"):
+            loaded(path)
+        assert loaded(path, Waiver.PARTIAL) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", sorted(DUMPS.glob("*.rdb")), ids=lambda it: it.stem)
+def test_the_time_inside_the_dump_of_each_version_is_found(path, tmp_path) -> None:
+    copy = write(tmp_path / DUMP, path.read_bytes(), 2 * NOW)
+    write(tmp_path / "log", b"#TS:%d\r\n%b" % (NOW + DAY, WRITES), 2 * NOW)
+    assert verdict(copy) == "refused"
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("version", SERVERS)
+def test_the_file_of_one_master_gets_a_warning(tmp_path, version, capsys) -> None:
+    keys = [key for n in range(300) if hashing.bucket_of((key := f"queue:{n}").encode()) < 5461]
+    (home := tmp_path / "master").mkdir()
+    with redis_server(home, program=SERVERS[version]) as redis:
+        for name, count in (("few", 1), ("many", len(keys))):
+            run(redis, *(f"SET {it} v" for it in keys[:count]), "SAVE")
+            (tmp_path / name).mkdir()
+            shutil.copy(home / DUMP, tmp_path / name)
+    for path, is_known in (("master", True), ("many", True), ("few", version != "7.0")):
+        loaded(tmp_path / path)
+        assert ("one master of a Redis Cluster" in capsys.readouterr().err) == is_known
+
+
+def test_the_keys_of_a_standalone_redis_get_no_such_warning(tmp_path, capsys) -> None:
+    loaded(write(tmp_path / DUMP, rdb(*(string(b"queue:%d" % n) for n in range(100)))))
+    assert not capsys.readouterr().err
