@@ -3,7 +3,7 @@
 from eraft.shardkv import batches, transactions, watching
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, Kind
 from eraft.shardkv.command_table.validation import keys_of
-from eraft.shardkv.tickets import calls, messages
+from eraft.shardkv.tickets import calls, messages, takes
 
 _WITHOUT_OLD_ROW = ("OW", "RM")
 """To overwrite or remove a key, the index of keys is enough."""
@@ -21,6 +21,8 @@ def keys_read(args: list[bytes], answers: bool, tag: bytes = b"") -> list[bytes]
     if name == messages.TICKETS:
         commands = (calls.split(call)[1] for call in args[messages.CALLS_AT :])
         return [key for part in commands for key in keys_read(part, True)]
+    if name == takes.TAKE:
+        return keys_read(args[takes.WRITE_AT :], True)
     if name in INTERNAL:
         is_transaction = name in (transactions.EXEC, transactions.READ)
         keys = watching.watched_keys(args[2]) if is_transaction else []

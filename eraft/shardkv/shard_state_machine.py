@@ -23,7 +23,7 @@ from eraft.shardkv.ownership import Ownership, Run, State
 from eraft.shardkv.read_view import ReadView
 from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.row_checks import DATA_KEY_BYTES
-from eraft.shardkv.tickets import messages, records
+from eraft.shardkv.tickets import messages, records, takes
 from eraft.shardkv.types import expiry_index, measuring, pages
 from eraft.shardkv.types.keyspace import ClockBehind, Data, EntryUnfinished, Reply, TurnOver
 from eraft.shardkv.types.value_types import QUEUE_TYPES
@@ -80,6 +80,7 @@ class ShardStateMachine(EntryExecutor):
             batches.COPY: self._copy_batch,
             messages.TICKETS: self._on_tickets,
             messages.EVICT: self._evict,
+            takes.TAKE: self._take,
             records.COPY: self._copy_ticket,
             transactions.EXEC: self._exec,
             idempotency.ONCE: self._once,
@@ -300,6 +301,11 @@ class ShardStateMachine(EntryExecutor):
         head = messages.Head.decode(args[1])
         is_served = self._entry.served[head.bucket]
         return self.tickets.evict(head, messages.Extent(int(args[2]))) if is_served else None
+
+    def _take(self, args: list[bytes]) -> Any:
+        owner, write = takes.Owner.decode(args[1]), args[takes.WRITE_AT :]
+        is_served = self._entry.served[owner.bucket]
+        return self.tickets.take(owner, self._data.tag, write) if is_served else None
 
     def _copy_ticket(self, args: list[bytes]) -> Reply:
         return self.tickets.records.put_copy(args, self._entry.served)

@@ -1,6 +1,7 @@
 """The entries of tickets, for `record.py`."""
 
-from eraft.shardkv.tickets import calls, messages
+from eraft._impl import resp
+from eraft.shardkv.tickets import calls, messages, takes
 from eraft.shardkv.tickets.messages import Extent, Head, Message
 from tests.compat.entries import Entry
 from tests.compat.record_batches import BUCKET, TAG, batch, encoded
@@ -44,4 +45,25 @@ def tickets() -> list[Entry]:
     return source.entries + target.entries
 
 
-PARTS = (tickets,)
+def take(start: int, serial: int, write: str) -> list[bytes]:
+    owner = takes.Owner(BUCKET, 1, start, serial)
+    return takes.command(owner, write.encode().replace(b"#", TAG).split())
+
+
+def tickets_of_scripts() -> list[Entry]:
+    """Pops of scripts: alone and in batches, confirmed and returned, and of other starts."""
+    group = Recorded("tickets of scripts")
+    fill = "RPUSH #l a b c d e | ZADD #z 1 a 2.5 b 3 c 4 d | PEXPIRE #z 9000 | SADD #set 1 2 3"
+    group.entry(batch(1, 1, 1, encoded(fill)))
+    group.entry(take(2, 1, "ZREM #z b"), take(2, 2, "LPOP #l"), take(1, 3, "LPOP #l"))
+    writes = ("ZREM #z a x d a", "ZPOPMAX #z", "LMPOP 2 #none #l RIGHT COUNT 2", "SPOP #set 2")
+    taken = [resp.encode_command(take(2, serial, it)) for serial, it in enumerate(writes, 3)]
+    group.entry(batch(1, 2, 1, b"".join(taken)))
+    head = Head(BUCKET, 1, 2, 1, 0)
+    group.entry(message(head, "", done=[1], back=[3, 5], leave=[2]))
+    group.entry(messages.eviction(head, Extent.FILLED), take(2, 7, "RPOP #l"))
+    group.entry(take(3, 7, "RPOP #l"))
+    return group.entries
+
+
+PARTS = (tickets, tickets_of_scripts)

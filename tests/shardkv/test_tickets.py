@@ -49,6 +49,54 @@ def test_a_return_undoes_pops(front, pop, value):
     assert not front.tickets
 
 
+@pytest.mark.parametrize(
+    ("write", "value"),
+    [
+        *((it, LIST) for it in ("LPOP $k", "RPOP $k 5", "LMPOP 2 $x $k RIGHT COUNT 2")),
+        *((it, SORTED) for it in ("ZREM $k b", "ZREM $k d x c d a b", "ZPOPMAX $k")),
+        ("SPOP $k 3", ("SADD $k a b c", "SMISMEMBER $k a b c")),
+    ],
+)
+def test_a_return_undoes_the_pop_of_a_script(front, write, value):
+    fill, read = value
+    before = front.run(fill, "PEXPIRE $k 5000", read, "PEXPIRETIME $k")[2:]
+    front.take(write)
+    assert front.run(read) != before[:1]
+    front.send(back=[1])
+    assert front.run(read, "PEXPIRETIME $k") == before
+    assert not front.tickets
+
+
+def test_the_first_message_of_a_start_keeps_the_ticket_of_its_script(front):
+    front.run("ZADD $k 2.5 a")
+    front.take("ZREM $k a")
+    assert front.send(leave=[1]) == Answer(0, [1], 0)
+    assert front.replies() == {1: [[b"a", 2.5]]}
+
+
+def test_the_script_of_a_new_start_pops_before_the_elements_of_the_last_one_return(front):
+    front.run("RPUSH $k a b c")
+    front.send("LPOP $k")
+    front.serial = 0
+    front.take("LPOP $k", start=2)
+    assert (front.replies(), front.run("LRANGE $k 0 -1")) == ({1: b"b"}, [[b"a", b"c"]])
+
+
+def test_the_script_of_an_earlier_start_pops_nothing(front):
+    front.run("RPUSH $k a")
+    front.head = front.head._replace(start=2)
+    front.send()
+    front.take("LPOP $k", start=1)
+    assert (front.replies(), front.run("LRANGE $k 0 -1")) == ({}, [[b"a"]])
+
+
+def test_a_script_pops_however_many_tickets_its_entry_has_filled(front, monkeypatch):
+    monkeypatch.setattr(limits, "ENTRY_TICKET_BYTES", 0)
+    front.run("RPUSH $k a")
+    front.take("LPOP $k")
+    assert front.replies() == {1: b"a"}
+
+
 @pytest.mark.parametrize("change", ["FLUSHALL", "SET $k text", "LREM $x 0 a", "expiry"])
 def test_no_element_returns_after(front, change):
     front.run("RPUSH $k a", "PEXPIRE $k 1000")

@@ -1,8 +1,9 @@
 """A group with a front that sends it the messages of tickets."""
 
 from eraft import databases
-from eraft._impl import hashing, reply_codec
-from eraft.shardkv.tickets import calls, messages
+from eraft._impl import hashing, reply_codec, resp
+from eraft.shardkv import batches
+from eraft.shardkv.tickets import calls, messages, takes
 from eraft.shardkv.tickets.messages import Head, Message
 from eraft.shardkv.tickets.records import State
 from tests.shardkv.group import Group
@@ -34,6 +35,13 @@ class Front(Group):
 
     def send(self, *commands, **lists):
         return self.entry(self.message(*commands, **lists))[0]
+
+    def take(self, write, start=1):
+        """Log the pop of a script, in a batch of this start."""
+        self.serial += 1
+        taken = takes.command(takes.Owner(BUCKET, 7, start, self.serial), words(write))
+        batch_id = batches.ID.pack(7, start, self.index)
+        self.entry([batches.BATCH, TAG, batch_id, b"*0\r\n", resp.encode_command(taken)])
 
     def run(self, *commands):
         return [self.execute(*words(it)) for it in commands]

@@ -13,7 +13,7 @@ knows no such commands. Their arguments are described where they are executed:
     _SWEEP, _ROW                          `eraft.shardkv.types.pages`
     _MEASURE                              `eraft.shardkv.types.measuring`
     _PUBLISH, _SPUBLISH                   `eraft.shardkv.pubsub`
-    _TICKETS, _EVICT, _TICKET_ROW         `eraft.shardkv.tickets`
+    _TICKETS, _EVICT, _TAKE, _TICKET_ROW  `eraft.shardkv.tickets`
     _CONFIG                               `eraft.shardkv.group_config`
     _OWN                                  `eraft.shardkv.ownership`
     _EXPORT, _FREEZE, _RELEASE, _RESUME   `eraft.shardkv.moves`: the source of a move

@@ -8,6 +8,7 @@ ticket_table.py  the tickets of a group, and the execution of their log commands
 lines.py         the order in which waiting tickets are served
 returns.py       the commands that undo a pop
 messages.py      the log commands
+takes.py         the log command for the pop of a script
 records.py       the rows
 calls.py         the command of a ticket
 """

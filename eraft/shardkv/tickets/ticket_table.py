@@ -13,7 +13,7 @@ from eraft.shardkv import batches, waits
 from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.fiber import Steps
 from eraft.shardkv.ownership import Ownership
-from eraft.shardkv.tickets import calls, lines
+from eraft.shardkv.tickets import calls, lines, takes
 from eraft.shardkv.tickets.messages import RETURN, Answer, Extent, Head, Message
 from eraft.shardkv.tickets.records import FrontSession, Records, State, Ticket
 from eraft.shardkv.tickets.returns import RETURNED, Return
@@ -135,6 +135,41 @@ class TicketTable:
                     yield
         if message.back:
             yield from self._take_back({tickets[it] for it in message.back if it in tickets})
+
+    def take(self, owner: takes.Owner, tag: bytes, write: list[bytes]) -> Steps:
+        """Execute `_TAKE` on a bucket that is served.
+
+        The script's reply is made, so the pop comes before any return, and ENTRY_TICKET_BYTES does
+        not apply.
+        """
+        bucket, node, start, serial = owner
+        last_start = self.records.session(bucket, node).start
+        if start < last_start:
+            return LATE
+        self._begin_work()
+        call = calls.read(takes.call_of(tag, write), self._rows.data_prefix)
+        expiry_ms = self._expiry_of_first(call.sources)
+        if write[0] == takes.ZREM:
+            reply = yield from self._remove_members(write)
+        else:
+            reply = yield from self._execute(tag, call.command)
+        if start > last_start:
+            yield from self._take_back(self.of_fronts.get((bucket, node), {}).values())
+            self.records.use()
+            self.records.put_session(bucket, node, FrontSession(start))
+        if (ticket := self.index.issue(bucket, node, serial, call)) is not None:
+            ticket.expiry_ms = expiry_ms
+            self.index.settle(ticket, _FILLED, encode_reply(reply))
+        return resp.OK
+
+    def _remove_members(self, write: list[bytes]) -> Steps:
+        """Execute a ZREM; return the removed members with their scores."""
+        members = [*dict.fromkeys(write[2:])]
+        scores = yield from self._run([b"ZMSCORE", write[1], *members])
+        if type(scores) is resp.ReplyError:
+            return scores
+        yield from self._run(write)
+        return [[*it] for it in zip(members, scores, strict=True) if it[1] is not None]
 
     def evictable(self, head: Head, extent: Extent) -> list[Ticket]:
         """Return the tickets that an eviction would take back."""

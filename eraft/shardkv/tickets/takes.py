@@ -1,0 +1,78 @@
+"""The pop of a script, which the log has as a command that fills a ticket. Integers are big-endian.
+
+    _TAKE owner name [argument ...]
+
+`owner` is u16 bucket, u64 node, u64 its start, and u64 serial number. The other arguments are the
+script's only write: ZREM, or a pop that never waits. The ticket has the call and the reply of that
+pop. For ZREM it has those of a ZPOPMIN, as a member needs its score to return.
+
+The ticket belongs to the session of its node, though no message has asked for it. So a later start
+begins its session here, and the command of an earlier start has no effect.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple
+
+from eraft import limits
+from eraft._impl import resp
+from eraft.shardkv.tickets import calls
+from eraft.shardkv.tickets.returns import PLAIN_POPS, RETURNED
+
+TAKE: Final = b"_TAKE"
+WRITE_AT: Final = 2
+"""The index of the write's name in `_TAKE`."""
+ZREM: Final = b"ZREM"
+
+_OWNER: Final = struct.Struct(">HQQQ")
+
+
+class Owner(NamedTuple):
+    """The session of a ticket, and its serial number there."""
+
+    bucket: int
+    node: int
+    start: int
+    serial: int
+
+    @classmethod
+    def decode(cls, data: bytes) -> Owner:
+        """Return the owner in a `_TAKE`."""
+        return cls._make(_OWNER.unpack(data))
+
+
+def command(owner: Owner, write: list[bytes]) -> list[bytes]:
+    """Return the `_TAKE` for a write that `is_pop`."""
+    return [TAKE, _OWNER.pack(*owner), *write]
+
+
+def call_of(tag: bytes, write: list[bytes]) -> bytes:
+    """Return the call of the ticket that a write fills."""
+    if write[0] == ZREM:
+        write = [b"ZPOPMIN", write[1], b"%d" % len(write[2:])]
+    return calls.encode(tag, write)
+
+
+def is_pop(write: list[bytes], write_reply: Any, script_reply: Any) -> bool:
+    """Return whether a logged write has removed elements, and the script has returned them all."""
+    name = write[0]
+    if (name != ZREM and name not in PLAIN_POPS) or write_reply in (0, None, resp.NO_ARRAY, []):
+        return False
+    if name == ZREM:
+        elements = write[2:]
+    else:
+        elements = [it[-1] for it in RETURNED[name](b"", write, write_reply).elements]
+    fits = len(call_of(b"", write)) <= limits.TICKET_CALL_BYTES // 2  # also with a tag
+    return fits and {*_strings(script_reply)}.issuperset(elements)
+
+
+def _strings(reply: Any) -> Iterator[bytes]:
+    if type(reply) is bytes:
+        yield reply
+    elif isinstance(reply, dict):
+        yield from _strings([*reply, *reply.values()])
+    elif isinstance(reply, list):
+        for item in reply:
+            yield from _strings(item)
