@@ -38,3 +38,4 @@ FORWARDING: Final = 4  # leaders take the proposals of programs on other nodes
 KNOWN_STORES: Final = 4  # the members of a program's new cluster announce the stores they know
 
 STREAMS_7_4: Final = 5  # groups count their lag, and note their consumers, as in Redis 7.4
+SPLIT_ROWS: Final = 5  # a node takes the rows of snapshots in parts; its own version decides

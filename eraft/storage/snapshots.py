@@ -11,18 +11,27 @@ little-endian:
                 snapshot's index and term
     ROWS body   for each row u32 length of the key, u32 length of the row, key, row; in all
                 limits.SNAPSHOT_CHUNK_BYTES, or one larger row
+    PART body   u64 size of a ROWS body, u64 offset in it, its bytes from there on
     END body    u64 rows, u32 CRC-32 of all bodies of rows
+
+A program's row can be too large for a chunk. It is *split*: its ROWS body, which has no other row,
+is sent in parts. Both sides hold that one row in memory. The sink writes it with its last part, so
+the store never has a part of a row. Releases before `features.SPLIT_ROWS` refuse parts, as they do
+a chunk that large.
 
 A `Cursor` is the progress of a sink. Over a new connection the source continues from there, as long
 as it is the same snapshot. It is encoded as u64 number of the next chunk, u64 rows so far, u32
-CRC-32 so far, last key.
+CRC-32 so far, last key. Within a split row the top bit of the number is set, and the u64 offset
+comes before the key.
 """
 
 import struct
 import zlib
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from io import BytesIO
 from itertools import accumulate
+from typing import NamedTuple
 
 import orjson
 
@@ -41,6 +50,7 @@ from eraft.types import GroupState, HardState
 HEAD = 1
 ROWS = 2
 END = 3
+PART = 4
 ROWS_PER_CHECK = 64
 """After this many rows a source checks whether it may continue."""
 PAUSES_PER_CHUNK = 256
@@ -50,7 +60,10 @@ _CHECKSUM = struct.Struct("<I")
 _HEADER = struct.Struct("<IIQQB")
 _ROW = struct.Struct("<II")
 _END = struct.Struct("<QI")
+_PART = struct.Struct("<QQ")
 _CURSOR = struct.Struct("<QQI")
+_OFFSET = struct.Struct("<Q")
+_HAS_OFFSET = 1 << 63
 
 Rows = list[tuple[bytes, bytes]]
 CheckRow = Callable[[bytes, bytes], None]
@@ -64,26 +77,48 @@ class Cursor:
     rows: int = 0
     checksum: int = 0
     last_key: bytes = b""
+    offset: int = 0
+    """How much has come of the next row, if that is split."""
 
     def encode(self) -> bytes:
         """Return the cursor as bytes."""
-        return _CURSOR.pack(self.number, self.rows, self.checksum) + self.last_key
+        flag, offset = (_HAS_OFFSET, _OFFSET.pack(self.offset)) if self.offset else (0, b"")
+        return _CURSOR.pack(self.number | flag, self.rows, self.checksum) + offset + self.last_key
 
     @classmethod
     def decode(cls, data: bytes) -> "Cursor":
         """Return the cursor in `data`; ProtocolError if it is malformed."""
         if not _CURSOR.size <= len(data) <= _CURSOR.size + limits.SNAPSHOT_CHUNK_LIMIT_BYTES:
             raise ProtocolError(f"snapshot: a cursor of {len(data)} bytes")
-        number, rows, checksum = _CURSOR.unpack_from(data)
+        flagged, rows, checksum = _CURSOR.unpack_from(data)
+        has_offset, number = divmod(flagged, _HAS_OFFSET)
         if max(number, rows) >= limits.COUNT_LIMIT:
             raise ProtocolError(f"snapshot: a cursor at chunk {number}, row {rows}")
-        return cls(number, rows, checksum, data[_CURSOR.size :])
+        rest = data[_CURSOR.size :]
+        if not has_offset:
+            return cls(number, rows, checksum, rest)
+        (offset,) = schema.unpack(_OFFSET, rest, "snapshot: a cursor's offset", is_head=True)
+        return cls(number, rows, checksum, rest[_OFFSET.size :], offset)
 
-    def after(self, body: bytes, rows: Rows) -> "Cursor":
-        """Return the cursor after a chunk of rows."""
-        last_key = rows[-1][0] if rows else self.last_key
+    def after(self, body: bytes, keys: list[bytes]) -> "Cursor":
+        """Return the cursor after a body of rows with these keys."""
+        if not keys:
+            return self.after_part(0)
         checksum = zlib.crc32(body, self.checksum)
-        return Cursor(self.number + 1, self.rows + len(rows), checksum, last_key)
+        return Cursor(self.number + 1, self.rows + len(keys), checksum, keys[-1])
+
+    def after_part(self, size_bytes: int) -> "Cursor":
+        """Return the cursor after a chunk that ends no row."""
+        return replace(self, number=self.number + 1, offset=self.offset + size_bytes)
+
+
+class _SplitRow(NamedTuple):
+    """A row that a source sends in parts."""
+
+    rank: int
+    """The number of rows before it."""
+    key: bytes
+    body: bytes
 
 
 class SnapshotSource:
@@ -121,6 +156,7 @@ class SnapshotSource:
         self._generation = rows.generation.to_bytes(4, "big")
         self._chunk_bytes = chunk_bytes
         self._rows: Rows = []
+        self._split: _SplitRow | None = None
         self._size_bytes = self._pauses = 0
         applied_key = layout.applied_key(rows.generation)
         index, term, _, _ = layout.decode_applied(rows.store.get(applied_key))
@@ -134,6 +170,11 @@ class SnapshotSource:
         )
         """Group, configuration, members, index and term of the snapshot."""
 
+    @property
+    def is_behind_split(self) -> bool:
+        """Whether the last chunk has ended a split row. The next one drops that from memory."""
+        return self._split is not None and self._split.rank < self.cursor.rows
+
     def advance(self, more: Callable[[], bool]) -> bytes | None:
         """Return the next chunk; None if it is not complete yet, or after the end.
 
@@ -144,24 +185,17 @@ class SnapshotSource:
         if self.cursor.number == 0:
             self.resume(Cursor(1))
             return self._chunk(0, HEAD, orjson.dumps(self.head))
-        prefix_bytes = len(self._generation)
-        for looked, (key, row) in enumerate(self._snapshot, 1):
-            if row is None:
-                self._pauses += 1
-                if self._pauses < PAUSES_PER_CHUNK:
-                    return None
-                break
-            self._rows.append((key[prefix_bytes:], row))
-            self._size_bytes += _ROW.size + len(key) - prefix_bytes + len(row)
-            if self._size_bytes >= self._chunk_bytes:
-                break
-            if looked % ROWS_PER_CHECK == 0 and not more():
+        if self._split is None or self._split.rank != self.cursor.rows:
+            self._split = None
+            if not self._read(more):
                 return None
         number = self.cursor.number
         if self._rows or self._pauses >= PAUSES_PER_CHUNK:
             body = _encode_rows(self._rows)
-            self.cursor = self.cursor.after(body, self._rows)
+            self.cursor = self.cursor.after(body, [key for key, _ in self._rows])
             chunk = self._chunk(number, ROWS, body)
+        elif self._split is not None:
+            chunk = self._chunk(number, PART, self._next_part(self._split))
         else:
             self.finished = True
             end = _END.pack(self.cursor.rows, self.cursor.checksum)
@@ -169,6 +203,37 @@ class SnapshotSource:
         self._rows = []
         self._size_bytes = self._pauses = 0
         return chunk
+
+    def _read(self, more: Callable[[], bool]) -> bool:
+        """Read rows for the next chunk; return whether it is complete."""
+        prefix_bytes = len(self._generation)
+        for looked, (stored_key, row) in enumerate(self._snapshot, 1):
+            if row is None:
+                self._pauses += 1
+                return self._pauses >= PAUSES_PER_CHUNK
+            key = stored_key[prefix_bytes:]
+            self._size_bytes += _ROW.size + len(key) + len(row)
+            fits = _HEADER.size + self._size_bytes <= limits.SNAPSHOT_CHUNK_LIMIT_BYTES
+            if not fits or self.cursor.offset:  # a row that was begun in parts may fit alone
+                rank = self.cursor.rows + len(self._rows)
+                self._split = _SplitRow(rank, key, _encode_rows([(key, row)]))
+                break
+            self._rows.append((key, row))
+            if self._size_bytes >= self._chunk_bytes:
+                break
+            if looked % ROWS_PER_CHECK == 0 and not more():
+                return False
+        return True
+
+    def _next_part(self, split: _SplitRow) -> bytes:
+        """Return the body of the part at the cursor, and move that behind it."""
+        cursor, size_bytes = self.cursor, len(split.body)
+        part = split.body[cursor.offset : cursor.offset + self._chunk_bytes]
+        if cursor.offset + len(part) < size_bytes:
+            self.cursor = cursor.after_part(len(part))
+        else:
+            self.resume(cursor.after(split.body, [split.key]))
+        return _PART.pack(size_bytes, cursor.offset) + part
 
     def resume(self, cursor: Cursor) -> None:
         """Continue from the sink's cursor."""
@@ -185,7 +250,7 @@ class SnapshotSource:
     def close(self) -> None:
         """Release the store's snapshot."""
         self.finished = True
-        self._rows = []
+        self._rows, self._split = [], None
         self._snapshot.close()
 
     def _chunk(self, number: int, kind: int, body: bytes) -> bytes:
@@ -227,11 +292,12 @@ class SnapshotSink:
         self._prefix = generation.to_bytes(4, "big")
         self._applied: bytes | None = None
         self._check = check
+        self._parts = BytesIO()
 
     def add(self, chunk: bytes) -> bool:
         """Add the next chunk; return False if it was added before.
 
-        Its rows are written at once, so memory is bounded by the size of a chunk.
+        Its rows are written at once, so memory is bounded by the size of a chunk, or of one row.
 
         Raises:
             StoreStalled: nothing was added; add the same chunk again later.
@@ -256,11 +322,15 @@ class SnapshotSink:
             return False
         if number > self.cursor.number or self.complete:
             raise ProtocolError(f"{where}: expected chunk {self.cursor.number}")
-        if (kind == HEAD) != (number == 0) or kind not in (HEAD, ROWS, END):
+        if (kind == HEAD) != (number == 0) or kind not in (HEAD, ROWS, PART, END):
             raise ProtocolError(f"{where}: unexpected kind {kind}")
         body = chunk[_HEADER.size :]
+        if self.cursor.offset and kind != PART and body:
+            raise ProtocolError(f"{where}: expected the next part of a row")
         if kind == ROWS:
             self._take_rows(body, where)
+        elif kind == PART:
+            self._take_part(body, where)
         elif kind == HEAD:
             self._take_head(body, where)
         else:
@@ -321,7 +391,24 @@ class SnapshotSink:
         for key, row in rows:
             if key == applied_key:
                 self._applied = row
-        self.cursor = self.cursor.after(body, rows)
+        self.cursor = self.cursor.after(body, [key for key, _ in rows])
+
+    def _take_part(self, body: bytes, where: str) -> None:
+        size_bytes, offset = schema.unpack(_PART, body, f"{where}: a part", is_head=True)
+        part = body[_PART.size :]
+        end = offset + len(part)
+        if offset != self.cursor.offset or not offset < end <= size_bytes:
+            raise ProtocolError(
+                f"{where}: bytes {offset} to {end} of {size_bytes}, {self.cursor.offset} are here"
+            )
+        self._parts.truncate(offset)  # a last part comes again if it was not taken
+        self._parts.seek(offset)
+        self._parts.write(part)
+        if end < size_bytes:
+            self.cursor = self.cursor.after_part(len(part))
+        else:
+            self._take_rows(self._parts.getvalue(), where)
+            self._parts = BytesIO()
 
     def _take_end(self, body: bytes, where: str) -> None:
         rows, checksum = schema.unpack(_END, body, f"{where}: an end")

@@ -4,6 +4,7 @@ import random
 import struct
 import zlib
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
@@ -290,6 +291,7 @@ def test_rows_of_another_moment_than_the_head_says_are_refused() -> None:
         b"x" * 200_000,
         Cursor(number=1 << 62).encode(),
         Cursor(number=1, rows=1 << 62).encode(),
+        Cursor(number=1, offset=1).encode()[:-1],
     ],
 )
 def test_malformed_cursors(data: bytes) -> None:
@@ -343,6 +345,72 @@ def test_a_stalled_store_takes_the_same_chunk_later() -> None:
     assert stalls == 3
     assert sink.complete
     assert contents(target, 9) == contents(source_store, 3)
+
+
+LIMIT_BYTES = 10_000
+
+
+@pytest.fixture
+def splitting(store: StateStore, monkeypatch: pytest.MonkeyPatch) -> SnapshotSource:
+    """A source whose first and last rows, and two in a row, are too large for a chunk."""
+    monkeypatch.setattr(limits, "SNAPSHOT_CHUNK_LIMIT_BYTES", LIMIT_BYTES)
+    rng, rows = random.Random(1), ReplicaRows(store, 3)
+    rows.set_meta(b"a", rng.randbytes(2 * LIMIT_BYTES))
+    for number, size_bytes in enumerate((9, LIMIT_BYTES - 50, 9, 25_000, 12_000, 9, 30_000)):
+        rows.put(layout.prefix(3, layout.DATA) + b"%d" % number, rng.randbytes(size_bytes))
+    rows.set_applied(INDEX, TERM, 123)
+    return SnapshotSource(rows, 11, STATE, chunk_bytes=4000)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_split_rows_arrive_whole_through_losses_and_stalls(
+    store: StateStore, splitting: SnapshotSource, seed: int
+) -> None:
+    rng, target, expected = random.Random(seed), Stalling(), contents(store, 3)
+    sink = SnapshotSink(target, 1, 11, 9)
+    while not sink.complete:
+        in_flight = [splitting.advance(always) for _ in range(rng.randint(1, 12))]
+        with suppress(StoreStalled):
+            for chunk in filter(None, in_flight[: rng.randint(1, 3)]):
+                assert sink.add(chunk)
+        assert contents(target, 9).items() <= expected.items()
+        splitting.resume(Cursor.decode(sink.cursor.encode()))
+    assert contents(target, 9) == expected
+
+
+def test_parts_that_do_not_fit_are_refused_and_change_nothing(
+    store: StateStore, splitting: SnapshotSource
+) -> None:
+    head, first, second, *rest = chunks_of(splitting)
+    sink = SnapshotSink(store, 1, 11, 9)
+    assert sink.add(head) and sink.add(first)
+    before = sink.cursor
+    for chunk, why in (
+        (changed(second, 33, "<Q", 3999), "bytes 3999 to 7999 of 20010, 4000 are here"),
+        (changed(second, 25, "<Q", 7999), "bytes 4000 to 8000 of 7999"),
+        (changed(second, 25, "<Q", 8000), "a row of 2 and 20000 bytes"),
+        (sealed(second[4:25], second[25:41]), "bytes 4000 to 4000"),
+        (sealed(second[4:25], b"short"), "a part of 5 bytes"),
+        (changed(second, 24, "<B", snapshots.ROWS), "expected the next part"),
+        (changed(rest[-1], 16, "<Q", 2), "expected the next part"),
+    ):
+        with pytest.raises(ProtocolError, match=why):
+            sink.add(chunk)
+        assert sink.cursor == before
+    assert all(map(sink.add, (second, *rest)))
+    assert contents(store, 9) == contents(store, 3)
+
+
+@pytest.mark.parametrize("more_bytes", [0, 1])
+def test_a_row_is_split_only_if_earlier_releases_would_refuse_its_chunk(
+    monkeypatch: pytest.MonkeyPatch, more_bytes: int
+) -> None:
+    rows = filled(MemoryStore())
+    whole = chunks_of(SnapshotSource(rows, 11, STATE))
+    monkeypatch.setattr(limits, "SNAPSHOT_CHUNK_LIMIT_BYTES", max(map(len, whole)) - more_bytes)
+    chunks = chunks_of(SnapshotSource(rows, 11, STATE))
+    assert any(it[24] == snapshots.PART for it in chunks) == bool(more_bytes)
+    assert (chunks == whole) == (not more_bytes)
 
 
 def without_orphans(store: StateStore, named: set[int]) -> int:
@@ -439,7 +507,7 @@ def test_a_crash_at_any_step_leaves_the_old_or_the_new_state(
 
 @pytest.mark.slow
 def test_the_kinds_are_what_the_documents_say() -> None:
-    assert (snapshots.HEAD, snapshots.ROWS, snapshots.END) == (1, 2, 3)
+    assert (snapshots.HEAD, snapshots.ROWS, snapshots.END, snapshots.PART) == (1, 2, 3, 4)
 
 
 @pytest.mark.slow

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import frames
 from eraft.errors import StoreStalled
 from eraft.node.replica.replica import Replica
@@ -54,6 +54,7 @@ class SnapshotSender:
         self.chunk_bytes = limits.SNAPSHOT_CHUNK_BYTES
         self.window_bytes = limits.SNAPSHOT_WINDOW_BYTES
         """Max bytes in flight to the receiver."""
+        self._host = host
         self._random = host.random
         self._turn = host.turn
         self._peers = host.peers
@@ -128,6 +129,7 @@ class SnapshotSender:
             or not current.requested
             or current.source.finished
             or sum(size for _, size in current.in_flight) >= self.window_bytes
+            or (current.in_flight and current.source.is_behind_split)  # it may be wanted again
             or self._over(current)
             or not self._rate.allows(self._turn.now_s)
         ):
@@ -135,6 +137,10 @@ class SnapshotSender:
         looks = iter(range(SNAPSHOT_SLICE_ROWS // ROWS_PER_CHECK - 1))
         number = current.source.cursor.number
         chunk = current.source.advance(lambda: next(looks, None) is not None)
+        if current.source.cursor.offset and not self._takes_parts(current.node_id):
+            self._rate.spend(limits.SNAPSHOT_CHUNK_LIMIT_BYTES)  # each attempt reads the row
+            self._failed(current, f"a row is too large for node {current.node_id}: upgrade it")
+            return False
         if chunk is not None:
             self._rate.spend(len(chunk))
             current.sent_bytes += len(chunk)
@@ -142,6 +148,14 @@ class SnapshotSender:
             frame = current.transfer.encode(frames.SNAPSHOT_CHUNK, chunk)
             self._outbox.send_bulk(current.node_id, frame)
         return not current.source.finished
+
+    def _takes_parts(self, node_id: int) -> bool:
+        """Return whether a node knows split rows.
+
+        Its own version decides: the members of a program never raise that of their cluster.
+        """
+        address = self._host.table.nodes.get(node_id)
+        return address is not None and address.protocol >= features.SPLIT_ROWS
 
     def on_request(self, node_id: int, transfer: Transfer, again: bool, cursor: Cursor) -> None:
         """Called when the receiver requests the chunk after the cursor."""
