@@ -15,7 +15,6 @@ from tests.chaos.jobs.run import Step, run
 from tests.chaos.privileges import real
 from tests.clients.library import Missing
 
-JOBS_PER_FAULT = 60
 BUSY = {"celery": 5 * (os.cpu_count() or 1), "rq": 1, "huey": 2, "sidekiq": 11, "bullmq": 1}
 """How many jobs a worker holds at a time. Celery prefetches four for each of its processes. huey
 shares two connections with its scheduler, and each can have a job in its grace."""
@@ -32,24 +31,59 @@ PLAN = [
     Step("kill", True, LONG_S),
     Step("pause", True, SHORT_S),
 ]
+OUTAGES = [Step("cut_off", True, 6.0), Step("lose_majority", True, LONG_S)]
+"""The first is long enough for errors, and too short for the other nodes to return jobs."""
+PLANNED = ("move", "rolling_restart")
+GUIDED = ("celery", "sidekiq", "rq", "bullmq")
+BEFORE_A_PUSH = ("failed as planned", "ran the first task of its chain")
+"""Celery and Sidekiq drop a job that has run if they cannot enqueue its retry or its next task."""
 
 pytestmark = [pytest.mark.downloads, real]
 
 
-def tried(directory: Path, scenario: Scenario, plan: Sequence[Step]) -> Report:
+def tried(directory: Path, scenario: Scenario, plan: Sequence[Step], batch: int = 60) -> Report:
     try:
-        report = run(directory, scenario, plan, JOBS_PER_FAULT * len(plan), seed=1)
+        report = run(directory, scenario, plan, batch * len(plan), seed=1)
     except Missing as why:
         pytest.skip(str(why))
     print(*report.details(), report.row(), sep="\n")
+    assert not report.stuck
     return report
+
+
+def check_losses(report: Report) -> None:
+    """Allow only the losses that no server can see, and only where a fault has hit the worker."""
+    can_drop = report.scenario.library in ("celery", "sidekiq")
+    hit = [it.batch for it in report.rounds if it.hits_clients and it.fault not in PLANNED]
+    for job in report.lost:
+        last = max(report.journal.events[job], key=lambda it: (it.text != "acknowledged", it.at_s))
+        assert can_drop and last.text in BEFORE_A_PUSH, job
+        assert any(job in report.journal.acknowledged[it] for it in hit), job
 
 
 @pytest.mark.parametrize("name", BUSY)
 def test_each_job_runs_whichever_node_fails(tmp_path: Path, name: str) -> None:
-    report = tried(tmp_path, Scenario(name, "sentinels"), PLAN)
-    assert report.passed
+    report = tried(tmp_path, Scenario(name, "sentinels"), PLAN + OUTAGES)
+    check_losses(report)
     for it in report.rounds:
-        may_double = it.hits_clients and it.fault not in ("move", "rolling_restart")
+        may_double = it.hits_clients and it.fault not in PLANNED
         twice = [job for job in report.twice(it.batch) if not report.was_requeued(job)]
         assert len(twice) <= (WORKERS * BUSY[name] + 1) * may_double, it.name  # 1 of the producer
+
+
+@pytest.mark.parametrize("name", [*GUIDED, "rq-two-queues"])
+def test_each_job_runs_behind_the_balancer(tmp_path: Path, name: str) -> None:
+    plan = [Step("kill", True, SHORT_S), Step("away", True, LONG_S), OUTAGES[0]]
+    check_losses(tried(tmp_path, Scenario(name, "balancer"), plan))
+
+
+@pytest.mark.parametrize("name", GUIDED)
+def test_with_patience_no_library_notices_an_outage(tmp_path: Path, name: str) -> None:
+    report = tried(tmp_path, Scenario(name, "sentinels", 60), OUTAGES)
+    assert (report.lost, report.without_result, report.errors, report.exits) == ([], {}, 0, 0)
+
+
+def test_sidekiq_drops_jobs_with_redis_too_if_it_cannot_enqueue_their_retries(tmp_path: Path):
+    report = tried(tmp_path, Scenario("sidekiq", "redis"), [Step("kill", True, SHORT_S)] * 3, 600)
+    assert not report.passed
+    assert any("failed as planned; in no key" in line for line in report.details())

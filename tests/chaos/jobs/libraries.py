@@ -9,6 +9,8 @@ from dataclasses import dataclass, replace
 
 from redis import Redis
 
+_RQ_WORKER = "$ python -c 'import journal, rq.cli; rq.cli.main()' worker"
+"""`rq worker` would import the journal only in the child that runs a job, and so note no pop."""
 _RQ_ERRORS = r"^redis\.exceptions\.|could not connect to Redis|Redis connection timeout"
 
 
@@ -58,7 +60,7 @@ class Library:
 
 _RQ = Library(
     guide="rq",
-    edit=("$ rq worker", "$ rq worker default"),
+    edit=("$ rq worker", f"{_RQ_WORKER} default"),
     producer="python rq_jobs.py",
     kinds=("plain", "retried"),
     errors=_RQ_ERRORS,
@@ -90,7 +92,7 @@ LIBRARIES = {
     ),
     "rq": _RQ,
     # With several queues, RQ pops with BLPOP instead of BLMOVE.
-    "rq-two-queues": replace(_RQ, edit=("$ rq worker", "$ rq worker high default")),
+    "rq-two-queues": replace(_RQ, edit=("$ rq worker", f"{_RQ_WORKER} high default")),
     "bullmq": Library(
         guide="bullmq",
         edit=("job.data.x + job.data.y", 'require("./bullmq_jobs").work(job.id)'),

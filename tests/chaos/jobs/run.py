@@ -56,13 +56,13 @@ def draw(seed: int, count: int, names: Sequence[str], lengths_s: Sequence[float]
 
 
 def with_patience(text: str, patience_s: int) -> str:
-    """Lengthen a guide's timeouts for commands by the nodes' patience, which they must exceed."""
+    """Lengthen a guide's timeouts for commands as the manual says: 5 s become patience + 10 s."""
 
     def longer(found: re.Match[str]) -> str:
         old, unit = (found[1], 1) if found[1] else (found[2], 1000)
-        return found[0].removesuffix(old) + str(int(old) + patience_s * unit)
+        return found[0].removesuffix(old) + str(int(old) + (patience_s + 5) * unit)
 
-    return _TIMEOUT.sub(longer, text)
+    return _TIMEOUT.sub(longer, text) if patience_s else text
 
 
 def run(directory: Path, scenario: Scenario, plan: Sequence[Step], jobs: int, seed: int) -> Report:
