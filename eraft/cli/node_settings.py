@@ -6,9 +6,10 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final
 
+from eraft import schema
 from eraft.cli import address
 from eraft.cli.files import text_files, toml_file
-from eraft.errors import ConfigError
+from eraft.errors import ConfigError, ProtocolError
 from eraft.node import skipped_commands
 from eraft.node.options import PORTS, SETTINGS, NodeOptions, Setting
 
@@ -130,6 +131,17 @@ def check(options: NodeOptions, named: Mapping[str, str]) -> None:
             f"more than heartbeat_ticks, which is {options.heartbeat_ticks}: otherwise every "
             "heartbeat comes too late"
         )
+
+
+def check_registered(options: NodeOptions, named: Mapping[str, str]) -> None:
+    """Refuse names and addresses that other nodes would refuse, for a node that has to register."""
+    try:
+        for name in ("machine", "zone"):
+            schema.name(getattr(options, name), named.get(name, name))
+        for name in (f"advertise_{port}" for port in PORTS):
+            schema.address(getattr(options, name), named.get(name, name), optional=True)
+    except ProtocolError as error:
+        raise ConfigError(str(error)) from None
 
 
 def _check_value(name: str, setting: Setting, value: Any, what: str) -> None:

@@ -21,7 +21,7 @@ from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
 from eraft.metaserver.version_chain import VersionChain
 from eraft.storage.replica_rows import ReplicaRows
-from eraft.types import METASERVER_GID, ReplicaAddress
+from eraft.types import METASERVER_GID, NodeAddress, ReplicaAddress
 
 USERS = b"users"
 """The META row with the users and the libraries, once these have been changed."""
@@ -190,20 +190,28 @@ def _register(table: ConfigTable, wanted: operations.Register) -> Outcome:
     known = table.nodes.get(node_id)
     if known == node:
         return table, {"version": table.version}
-    if node_id in table.removed_nodes:
-        return table, f"node {node_id} was removed from the cluster: its node id is not used again"
+    if why := never_registers(table, node):
+        return table, why
     if known is None and len(table.nodes) >= limits.TABLE_NODES:
         return table, f"no more than {limits.TABLE_NODES} nodes can register"
-    if known is not None and known.store_id not in ("", store_id):
-        return table, (
-            f"node {node_id} is registered with store {known.store_id}, not {store_id}: "
-            "a wiped node must come back under a new node id"
-        )
     groups = table.groups
     if known is not None and known.store_id == "":
         groups = {gid: _bound(group, node_id, store_id) for gid, group in groups.items()}
     nodes = dict(sorted({**table.nodes, node_id: node}.items()))
     return next_version(table, groups=groups, nodes=nodes)
+
+
+def never_registers(table: ConfigTable, node: NodeAddress) -> str:
+    """Return why neither this version nor any later one takes a node, "" if one may."""
+    node_id, known = node.node_id, table.nodes.get(node.node_id)
+    if node_id in table.removed_nodes:
+        return f"node {node_id} was removed from the cluster: its node id is not used again"
+    if known is not None and known.store_id not in ("", node.store_id):
+        return (
+            f"node {node_id} is registered with store {known.store_id}, not {node.store_id}: "
+            "a wiped node must come back under a new node id"
+        )
+    return ""
 
 
 def _bound(group: Group, node_id: int, store_id: str) -> Group:

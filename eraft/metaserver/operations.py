@@ -58,6 +58,15 @@ class Register(Change):
 
     address: Annotated[NodeAddress, _read_address]
 
+    @property
+    def flaw(self) -> str:
+        """Why no metaserver can read this registration, "" if it can."""
+        try:
+            _read_address(NODE.write(self.address), "settings")
+        except ProtocolError as error:
+            return str(error)
+        return ""
+
 
 @operation("JOIN gid node_id [node_id ...] [WEIGHT weight]")
 class Join(Change):

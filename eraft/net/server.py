@@ -126,6 +126,8 @@ class Server:
             self._state_machine,
             disk.budget,
         )
+        node.catalog.check_address()
+        node.catalog.on_shut_out = self._on_shut_out
         node.master_choice.advertise(*(self.listeners.advertised[it] for it in SENTINEL_PORTS))
         return node
 
@@ -200,6 +202,10 @@ class Server:
         """Stop at once, without writing the rows that are only in memory: the log has them."""
         if not self.shell.ended.done():
             self.shell.ended.set_result(False)
+
+    def _on_shut_out(self, why: str) -> None:
+        logger.error("stopping: the metaserver refuses this node for good: %s", why)
+        self.abort()
 
     def _unexpected(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         """Called with an exception out of a connection's callback, which ends that connection.

@@ -141,7 +141,8 @@ def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
         )
     if flags.sentinel_ports and flags.mode != STANDALONE:
         raise ConfigError("--sentinel-ports needs --mode standalone: cluster mode has no Sentinel")
-    node_settings.load(None, {**flags.settings, "data_dir": str(directory)})  # only checks them
+    options = node_settings.load(None, {**flags.settings, "data_dir": str(directory)})
+    node_settings.check_registered(options, {it: node_settings.flag(it) for it in flags.settings})
     check_empty(directory)
     cluster_id = new_cluster_id(flags.settings.get("tls_cert"))
     sentinel = flags.sentinel_ports

@@ -7,12 +7,12 @@ import logging
 import socket
 from collections.abc import Callable, Collection, Mapping
 
-from eraft import limits
-from eraft.errors import ConfigError
+from eraft import limits, schema
+from eraft.errors import ConfigError, ProtocolError
 from eraft.net.ports import binding
 from eraft.net.ports.advertised import check_name, format_address, is_certified, reason, unusable
 from eraft.net.ports.exposure import is_encrypted, is_exposed
-from eraft.node.options import CLIENT_PORTS, PORTS, NodeOptions
+from eraft.node.options import CLIENT_PORTS, PORTS, SENTINEL_PORTS, NodeOptions
 from eraft.types import is_loopback, is_name, split_address
 
 Accept = Callable[[socket.socket], None]
@@ -67,6 +67,11 @@ class Listeners:
             else:
                 self.advertised[name] = given or address
                 _parse(name, self.advertised[name])
+        for name in SENTINEL_PORTS:  # other nodes read them, and would close their connections
+            try:
+                schema.address(self.advertised[name], f"{name} address", optional=True)
+            except ProtocolError as error:
+                raise ConfigError(str(error)) from None
         for name, address in self.advertised.items():
             members = () if self._is_published(name) else (*self._members, self.advertised["peer"])
             why = address and unusable(address, members)

@@ -12,7 +12,7 @@ import orjson
 
 from eraft import limits, schema
 from eraft._impl import frames
-from eraft.errors import ProtocolError, TooOld
+from eraft.errors import ConfigError, ProtocolError, TooOld
 from eraft.metaserver.operations import Register
 from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.version_chain import VersionChain, follow
@@ -77,6 +77,8 @@ class Catalog:
         """The last versions, the newest last, as far as this node has seen them."""
         self.refusal = ""
         """Why the metaserver did not take this node's last registration, "" if it did."""
+        self.on_shut_out: Callable[[str], None] = lambda why: None
+        """Called if the metaserver will never register this node, which thus can never serve."""
         self._copy = "", -inf
         """The peer address at which a copy of this node has last registered, and when."""
         self._address = address
@@ -266,6 +268,19 @@ class Catalog:
             if not was_known:
                 logger.error("%s", self.copy_warning)
 
+    def check_address(self) -> None:
+        """Raise ConfigError if the node's names or addresses keep it from ever serving."""
+        if (flaw := Register(self._address).flaw) and not self._was_registered:
+            raise ConfigError(f"the metaserver would refuse this node: {flaw}")
+
+    @property
+    def _was_registered(self) -> bool:
+        """Whether it serves under an earlier registration, or has done so until its removal."""
+        own, table = self._address, self.newest
+        if (registered := table.nodes.get(own.node_id)) is None:
+            return own.node_id in table.removed_nodes
+        return registered.store_id == own.store_id
+
     def _register(self) -> None:
         """Tell the metaserver this node's store and addresses until the table has them."""
         address = self._address
@@ -273,14 +288,19 @@ class Catalog:
             return
         if self._turn.now_s < self._register_s:
             return
-        self._registering = True
-        self._meta.request(Register(address), self._on_registered)
+        self._registering, operation = True, Register(address)
+        if flaw := operation.flaw:  # another node would close the connection
+            self._on_registered({"error": flaw, "final": True})
+        else:
+            self._meta.request(operation, self._on_registered)
 
     def _on_registered(self, answer: dict[str, Any]) -> None:
         self._registering = False
         refusal = str(answer.get("error", ""))
         if refusal:
             self._register_s = self._turn.now_s + REGISTER_AGAIN_S
-        if refusal and refusal != self.refusal:
+        if answer.get("final") and not self._was_registered:
+            self.on_shut_out(refusal)
+        elif refusal and refusal != self.refusal:
             logger.error("this node is not registered yet: %s", refusal)
         self.refusal = refusal

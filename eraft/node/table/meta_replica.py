@@ -8,9 +8,9 @@ from typing import Any
 from eraft.errors import NotLeader, ProtocolError
 from eraft.metaserver import modes, operations, requests, version_chain
 from eraft.metaserver.membership import Reply
-from eraft.metaserver.meta_state_machine import USERS, MetaStateMachine
+from eraft.metaserver.meta_state_machine import USERS, MetaStateMachine, never_registers
 from eraft.metaserver.operation_kinds import Operation, Reading
-from eraft.metaserver.operations import Mode, Recover
+from eraft.metaserver.operations import Mode, Recover, Register
 from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
 from eraft.node.auth.authenticator import Authenticator
@@ -69,6 +69,8 @@ class MetaReplica(Replica):
         elif isinstance(operation, Reading):
             read = partial(self._query, operation)
             self.read(AnsweredRead(self.turn, read, on_answer, rerouted=RETRY, expired=RETRY))
+        elif why := self._final_refusal(operation):
+            on_answer({"error": why, "final": True})
         elif (seen := requests.RequestLog(self.rows).find(request_id, operation)) is not None:
             on_answer(answer(seen))  # sent again, and perhaps by one that no answer reaches
         elif why := self._refusal(operation):
@@ -85,6 +87,12 @@ class MetaReplica(Replica):
 
     def _query(self, query: Reading) -> dict[str, Any]:
         return answer(self.state_machine.query(self.rows, query))
+
+    def _final_refusal(self, operation: Operation) -> str:
+        """Return why a node can never register, "" for any other operation."""
+        if not isinstance(operation, Register):
+            return ""
+        return never_registers(self.state_machine.table(self.rows), operation.address)
 
     def _refusal(self, operation: Operation) -> str:
         """Return why an operation must not reach the log, "" if it may."""
