@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import TypeAlias
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
 
 from eraft.cli.dev import conf_file
 from eraft.cli.dev.directives import Directive, Report, directive_of
 from eraft.cli.dev.redis_settings import RedisSettings
-from eraft.errors import ProtocolError
+from eraft.cli.files.replacing import replace_file
+from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.users import DEFAULT, Accounts, User, read_rules
+from eraft.node.commands.persistence import Users
 from eraft.shardkv.permissions import check_command_rules
-
-Users: TypeAlias = Mapping[str, tuple[str, ...]]
-"""By name, all rules of a user, with digests for passwords. `default` is among them."""
 
 
 def only_default(password: bytes) -> Users:
@@ -27,12 +27,43 @@ def read(settings: RedisSettings, report: Report) -> Users | None:
     required, file = settings.last.get("requirepass"), settings.path("aclfile")
     if not (required or file or settings.users):
         return None
-    password = required.values[0] if required else b""
-    if required and not password:
+    if required and not required.values[0]:
         report.remark("requirepass", "the password is empty, so none is required")
     if file and settings.users:
         report.refuse(settings.users[0], "aclfile is given too: move this line into that file")
     lines = _lines(file, settings.last["aclfile"], report) if file else settings.users
+    return _with_default(settings, lines, report)
+
+
+@dataclass(slots=True, frozen=True)
+class ConfiguredAclFile:
+    """The `aclfile` of a node that runs: an `AclFile`."""
+
+    settings: RedisSettings
+
+    def load(self) -> Users:
+        report = Report()
+        users = read(self.settings, report)
+        report.check("the aclfile is wrong:")
+        assert users is not None, "the settings name a file"
+        return users
+
+    def save(self, lines: Sequence[bytes]) -> None:
+        path, report = self.settings.path("aclfile"), Report()
+        if any(line.split() != line.split(b" ") or b"\0" in line for line in lines):
+            raise ConfigError("no aclfile can have a name or a pattern with such a character")
+        _with_default(self.settings, (directive_of(it.split(), path) for it in lines), report)
+        report.check("the next start would refuse them:")
+        try:
+            replace_file(Path(path), b"".join(line + b"\n" for line in lines), 0o600)
+        except OSError as error:
+            raise ConfigError(f"{path}: {error.strerror}") from error
+
+
+def _with_default(settings: RedisSettings, lines: Iterable[Directive], report: Report) -> Users:
+    """Return the users of these lines, and `default` with `requirepass` unless it is among them."""
+    required = settings.last.get("requirepass")
+    password = required.values[0] if required else b""
     first = (b"allchannels",) if settings.get("acl-pubsub-default") == "allchannels" else ()
     declared = _declared([*lines], first, report)
     if required and password and DEFAULT in declared and not _takes(declared[DEFAULT], password):

@@ -11,16 +11,15 @@ from typing import Any, Final
 import uvloop
 
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.dev.configured_users import Users
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
 from eraft.metaserver import operations
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.operation_kinds import Operation
-from eraft.metaserver.operations import DeleteUsers, Join, Mode, Open, ReadUsers, SetUser
-from eraft.metaserver.users import User
+from eraft.metaserver.operations import Join, Mode, Open, ReadUsers
 from eraft.net.process.heap import reuse_blocks, trim_when_idle
 from eraft.net.server import Server
+from eraft.node.commands.persistence import Users, changes_to
 from eraft.node.node import Node
 from eraft.node.options import NodeOptions
 from eraft.node.shards.shard_replica import ShardReplica
@@ -85,12 +84,8 @@ async def _work(server: Server, work: Work) -> None:
 
 async def set_users(server: Server, users: Users) -> None:
     """Make these the only users."""
-    stored = server.node.authenticator.copy.users
-    if others := tuple(name for name in stored if name not in users):
-        await _request(server, DeleteUsers(others))
-    for name, rules in users.items():
-        if stored.get(name) != User().changed(rules):
-            await _request(server, SetUser(name, ("reset", *rules)))
+    for operation in changes_to(users, server.node.authenticator.copy.users):
+        await _request(server, operation)
     await _read_users(server)
 
 

@@ -62,11 +62,11 @@ class Report:
         """One line for each reason."""
         return [f"{why} ({', '.join(names)})" for why, names in self._remarks.items()]
 
-    def check(self) -> None:
+    def check(self, heading: str = "cannot start, because of these settings:") -> None:
         """Raise ConfigError if anything is refused."""
         if not self._refusals:
             return
         lines = self._refusals[:_SHOWN_REFUSALS]
         if more := len(self._refusals) - len(lines):
             lines.append(f"and {more} more")
-        raise ConfigError("\n  ".join(["cannot start, because of these settings:", *lines]))
+        raise ConfigError("\n  ".join([heading, *lines]))

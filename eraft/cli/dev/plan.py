@@ -10,7 +10,6 @@ from typing import Any, Final
 from eraft import limits
 from eraft.cli import node_settings
 from eraft.cli.dev import conf_file, configured_users, data_directory, image, process_setup
-from eraft.cli.dev.configured_users import Users
 from eraft.cli.dev.directives import COMMAND_LINE, Directive, Report
 from eraft.cli.dev.endpoints import Endpoints
 from eraft.cli.dev.redis_settings import RedisSettings
@@ -18,6 +17,7 @@ from eraft.cli.local_cluster.cluster_file import HOST
 from eraft.cli.machines.up_settings import PORT
 from eraft.errors import ConfigError
 from eraft.net.ports.exposure import check_exposed, is_exposed
+from eraft.node.commands.persistence import Users
 from eraft.node.options import NodeOptions
 from eraft.storage.directory import is_formatted
 
@@ -53,6 +53,8 @@ class Plan:
     """None if the stored ones stay."""
     redis_directory: str
     """Where Redis's files may be, "" if they are not looked for."""
+    has_file: bool
+    """Whether a redis.conf is given."""
     log_level: str
     is_daemon: bool
     is_supervised: bool
@@ -71,9 +73,11 @@ def make(args: argparse.Namespace) -> Plan:
     own = _own_settings(args)
     endpoints = _endpoints(settings, own, report, as_redis=args.as_redis)
     users = configured_users.read(settings, report)
-    is_supervised = settings.get("supervised", "no") != "no" and bool(
+    is_supervised = settings.get("supervised") in ("auto", "systemd") and bool(
         process_setup.systemd_socket()
     )
+    if settings.get("supervised") == "upstart":
+        report.remark("supervised", "eraft tells only systemd that it is ready")
     is_daemon = settings.get("daemonize") == "yes" and not is_supervised
     if is_daemon and (image.is_inside() or args.parent):
         report.remark("daemonize", "staying in the foreground: a daemon would end at once")
@@ -82,7 +86,7 @@ def make(args: argparse.Namespace) -> Plan:
         report.refuse(settings.last["dir"], f"{settings.get('dir')} is not a directory: create it")
     report.check()
     data_dir = _data_dir(settings, report, as_redis=args.as_redis)
-    options = _options(data_dir, settings, own, args.config)
+    options = _options(data_dir, settings, own, args)
     return Plan(
         settings,
         _with_protected_mode(options, settings, report),
@@ -91,6 +95,7 @@ def make(args: argparse.Namespace) -> Plan:
         has_admin=bool(endpoints.hosts or own.get("client_tls") or own.get("admin")),
         users=users,
         redis_directory=settings.get("dir", ".") if data_dir or args.as_redis else "",
+        has_file=args.file not in (None, conf_file.STDIN),
         log_level=settings.get("loglevel", "notice" if args.as_redis else "warning"),
         is_daemon=is_daemon,
         is_supervised=is_supervised,
@@ -139,7 +144,7 @@ def _data_dir(settings: RedisSettings, report: Report, *, as_redis: bool) -> str
 
 
 def _options(
-    data_dir: str, settings: RedisSettings, own: dict[str, Any], file: str | None
+    data_dir: str, settings: RedisSettings, own: dict[str, Any], args: argparse.Namespace
 ) -> NodeOptions:
     values = dict(_DEFAULTS)
     if clients := settings.get("maxclients"):
@@ -147,7 +152,10 @@ def _options(
     if size_bytes := settings.get("proto-max-bulk-len"):
         values["value_size_bytes"] = min(int(size_bytes), limits.LARGEST_VALUE_BYTES)
     options = NodeOptions(data_dir, **values | own)
-    node_settings.check(options, {} if file else {it: node_settings.flag(it) for it in own})
+    flags = node_settings.given_flags(args)
+    named = {it: node_settings.flag(it) if it in flags else f"{args.config}: {it}" for it in own}
+    node_settings.check(options, named)
+    node_settings.check_registered(options, named)
     check_exposed(options)
     return options
 

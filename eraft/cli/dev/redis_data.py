@@ -51,6 +51,11 @@ def find(directory: str, settings: RedisSettings) -> Path | None:
     return dump
 
 
+def has_files(directory: str, settings: RedisSettings) -> bool:
+    """Return whether a Redis has left a dump or an append-only file."""
+    return any(_files(directory, settings))
+
+
 def warn_of_newer(directory: str, settings: RedisSettings, data_dir: str) -> None:
     """Name the files of Redis that were written after the first start."""
     first_start_s = os.stat(os.path.join(data_dir, "identity.json")).st_mtime

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final, cast
 
 from eraft import limits
-from eraft._impl import resp
+from eraft._impl import inline_commands, resp
 from eraft.cli.dev import directive_table
 from eraft.cli.dev.directives import Directive, Report
 from eraft.cli.dev.process_setup import LOG_LEVELS
@@ -51,6 +51,14 @@ def _matching(pattern: bytes, wanted: bytes) -> Read:
     return read
 
 
+def _joined(values: Sequence[bytes]) -> bytes:
+    """Return the values of a list. Redis splits a single one as a line, so it may have quotes."""
+    words = inline_commands.split(values[0]) if len(values) == 1 else values
+    if words is None:
+        raise InvalidValue(b"unbalanced quotes")
+    return b" ".join(b" ".join(words).split())
+
+
 def _range_of(name: str) -> tuple[int, int]:
     low, high = cast(tuple[float, float], SETTINGS[name].takes)
     return int(low), int(high)
@@ -74,7 +82,7 @@ _READERS: Final[dict[str, Read]] = {
     "port": number(0, 65535),
     "proto-max-bulk-len": number(limits.MIB, memory=True),
     "save": _matching(rb"(\d+ \d+( \d+ \d+)*)?", b'pairs of seconds and changes, or ""'),
-    "supervised": one_of(b"no", b"auto", b"systemd"),
+    "supervised": one_of(b"no", b"auto", b"systemd", b"upstart"),
     "unixsocketperm": _matching(rb"0*[0-7]{1,3}", b"an octal mode, such as 770"),
 }
 """The directives whose values the node's CONFIG SET would not take, or does not know."""
@@ -126,8 +134,7 @@ class RedisSettings:
         elif name not in _LISTS and len(directive.values) > 1:
             self._report.refuse(directive, _ONE_VALUE)
         else:
-            value = b" ".join(directive.values)
-            value = b" ".join(value.split()) if name in _LISTS else value
+            value = _joined(directive.values) if name in _LISTS else directive.values[0]
             self.last[name] = replace(directive, values=(self._read(name, value),))
 
     def _read(self, name: str, value: bytes) -> bytes:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import os
 from contextlib import ExitStack, nullcontext
 from dataclasses import dataclass, replace
-from tempfile import TemporaryDirectory
+from functools import partial
 from typing import Final
 
 import orjson
 
 from eraft.cli.arguments import interruptible
-from eraft.cli.dev import data_directory, dev_node, endpoints, image, process_setup, redis_data
+from eraft.cli.dev import dev_node, endpoints, image, process_setup, redis_data, temporary_data
+from eraft.cli.dev.configured_users import ConfiguredAclFile
 from eraft.cli.dev.endpoints import Sockets
 from eraft.cli.dev.plan import ANY_PORT, Plan
 from eraft.cli.dev.process_setup import Daemon, say
@@ -22,16 +24,13 @@ from eraft.cli.machines import capacity
 from eraft.cli.machines.up_settings import OFFSETS
 from eraft.metaserver.users import DEFAULT
 from eraft.net.server import Server
+from eraft.node.commands.persistence import Persistence
 from eraft.node.options import NodeOptions
 from eraft.storage.directory import is_formatted
 
+logger = logging.getLogger("eraft")
+
 _PARENT_POLL_S: Final = 0.1
-
-
-def _temporary_directory(stack: ExitStack) -> str:
-    """Return a path within a private directory, where a load of Redis's data has room beside it."""
-    parent = stack.enter_context(TemporaryDirectory(prefix="eraft-dev-"))
-    return os.path.join(parent, data_directory.SUBDIRECTORY)
 
 
 @dataclass(slots=True)
@@ -75,14 +74,37 @@ class Start:
         is_usual = sockets.tcp and port and admin < PORTS_BELOW and is_free(admin)
         return replace(
             capacity.with_shares(options),
-            data_dir=options.data_dir or _temporary_directory(stack),
+            data_dir=options.data_dir or temporary_data.make(stack, self._home_of_data()),
             advertise_client=options.advertise_client or sockets.address,
             admin=f"{HOST}:{admin}" if is_usual and options.admin == ANY_PORT else options.admin,
             cache_bytes=options.cache_bytes,  # the caches stay small: the machine is its user's
         )
 
+    def _home_of_data(self) -> str | None:
+        """Return Redis's `dir` if it is plainly meant for data, so that temporary data can stay."""
+        directory = self.plan.redis_directory
+        if directory and (image.is_inside() or redis_data.has_files(directory, self.plan.settings)):
+            return directory
+        return None
+
+    def _describe_persistence(self, server: Server) -> None:
+        plan, context = self.plan, server.node.service.context
+        is_temporary = not plan.options.data_dir
+        context.persistence = Persistence(
+            keep_data=partial(self._keep_data, server.options.data_dir) if is_temporary else None,
+            acl_file=ConfiguredAclFile(plan.settings) if plan.settings.path("aclfile") else None,
+            declares_users=plan.users is not None,
+            has_config_file=plan.has_file,
+        )
+        context.settings.describe_data(is_temporary=is_temporary)
+
+    def _keep_data(self, path: str) -> None:
+        kept = temporary_data.keep(path, self.plan.settings.get("dir", "."))
+        logger.warning("the data stays in %s: a start with --appendonly yes finds it", kept)
+
     async def _serve(self, server: Server, sockets: Sockets, stack: ExitStack) -> None:
         plan = self.plan
+        self._describe_persistence(server)
         if plan.users is not None:
             await dev_node.set_users(server, plan.users)
         await dev_node.change_settings(server, plan.settings.live | self._shown_log_level())

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from eraft._impl import resp
@@ -30,6 +31,29 @@ def change(
                 answer_with(reply(answer["ok"]))
 
         context.authenticator.change(operation, answered)
+
+    return Later(begin)
+
+
+def change_all(
+    context: ServerContext, operations: Sequence[AccountsChange], finish: Callable[[int], Later]
+) -> Later:
+    """Return a deferred reply to changes, of which the first that fails is the last.
+
+    `finish` gets the revision after all of them, of which there is one at least.
+    """
+
+    def begin(answer: Callable[[Any], None], index: int = 0) -> None:
+        on_changed = partial(advance, answer, index + 1)
+        change(context, operations[index], lambda ok: ok["revision"]).begin(on_changed)
+
+    def advance(answer: Callable[[Any], None], index: int, revision: int | resp.ReplyError) -> None:
+        if isinstance(revision, resp.ReplyError):
+            answer(revision)
+        elif index < len(operations):
+            begin(answer, index)
+        else:
+            finish(revision).begin(answer)
 
     return Later(begin)
 

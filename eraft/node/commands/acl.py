@@ -8,14 +8,15 @@ from __future__ import annotations
 from typing import Any, Final
 
 from eraft._impl import resp
-from eraft.errors import ProtocolError
+from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.operations import DeleteUsers, SetUser
 from eraft.metaserver.users import DEFAULT, read_rules
 from eraft.node.auth.authenticator import NO_PASSWORD
-from eraft.node.commands.accounts_change import change, refused
+from eraft.node.commands.accounts_change import change, change_all, refused
 from eraft.node.commands.client_subcommands import describe
-from eraft.node.commands.context import Args, ServerContext
+from eraft.node.commands.context import Args, Later, ServerContext
 from eraft.node.commands.error_texts import error, misused
+from eraft.node.commands.persistence import Persistence, changes_to
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CATEGORIES, COMMANDS, CommandGroup, in_order
@@ -35,6 +36,10 @@ _NOT_NEEDED: Final = resp.ReplyError(
 )
 _BAD_NAME: Final = resp.ReplyError(b"ERR Usernames can't contain spaces or null characters")
 _NO_NAME: Final = resp.ReplyError(b"ERR Usernames can't be empty")
+_OF_FILE: Final = {
+    "flags": "admin",
+    "differs": "Only [`eraft dev`](dev.md#users) has such a file. A cluster stores its users.",
+}
 _BITS: Final = range(1, 4097)
 _BAD_BITS: Final = resp.ReplyError(
     b"ERR ACL GENPASS argument must be the number of bits for the output password, a positive"
@@ -245,19 +250,38 @@ def _log(context: ServerContext, _session: Session, args: Args) -> Any:
     ]
 
 
-@_acl.local(
-    "ACL SAVE",
-    "6.0.0",
-    "Refused: there is no file with users",
-    flags="admin",
-    differs="The cluster stores the users itself.",
-)
-@_acl.local(
-    "ACL LOAD",
-    "6.0.0",
-    "Refused: there is no file with users",
-    flags="admin",
-    differs="The cluster stores the users itself.",
-)
-def _no_file(_context: ServerContext, _session: Session, _args: Args) -> Any:
-    return resp.ReplyError(b"ERR there is no ACL file: the metaserver keeps the users, durably")
+# The file of users
+
+
+@_acl.local("ACL SAVE", "6.0.0", "Writes all users to the `aclfile`", **_OF_FILE)
+def _save(context: ServerContext, session: Session, args: Args) -> Any:
+    if (file := context.persistence.acl_file) is None:
+        return _no_file(context.persistence)
+    try:
+        file.save(_list(context, session, args))
+    except ConfigError as why:
+        return refused(f"the users are not saved: {why}")
+    return resp.OK
+
+
+@_acl.local("ACL LOAD", "6.0.0", "Replaces all users by those of the `aclfile`", **_OF_FILE)
+def _load(context: ServerContext, _session: Session, _args: Args) -> Any:
+    if (file := context.persistence.acl_file) is None:
+        return _no_file(context.persistence)
+    try:
+        operations = changes_to(file.load(), context.authenticator.copy.users)
+    except ConfigError as why:
+        return refused(f"the users stay as they are: {why}")
+    if not operations:
+        return resp.OK
+    return change_all(context, operations, lambda _: Later(lambda answer: answer(resp.OK)))
+
+
+def _no_file(persistence: Persistence) -> resp.ReplyError:
+    if persistence.declares_users:
+        fate = "each start takes the users from `requirepass` and `user`, so give `aclfile` instead"
+    elif persistence.is_temporary:
+        fate = "the users are temporary, as the data is, so give `aclfile`"
+    else:
+        fate = "the metaserver keeps the users, durably"
+    return refused(f"there is no ACL file: {fate}")

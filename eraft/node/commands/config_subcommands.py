@@ -2,27 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
+import os
 from typing import Any, Final
 
 from eraft import limits
 from eraft._impl import resp
 from eraft.databases import DATABASES
+from eraft.errors import ConfigError
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
-from eraft.metaserver.operation_kinds import AccountsChange
 from eraft.metaserver.operations import set_setting
 from eraft.metaserver.setting_values import shown
 from eraft.node.commands import accounts_change
 from eraft.node.commands.context import Args, Later, ServerContext
+from eraft.node.commands.settings import failed
 from eraft.node.session.session import Session
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.errors import SYNTAX_ERROR
+from eraft.shardkv.errors import SYNTAX_ERROR, printable
 from eraft.shardkv.glob_patterns import Pattern
 
 _config = CommandGroup("server", flags="admin noscript loading stale")
 _config.container("CONFIG", "2.0.0", "settings")
 
+_REASON_CHARS: Final = 1000
 _STANDALONE: Final = {b"cluster-enabled": b"no", b"databases": b"%d" % DATABASES}
 
 
@@ -61,7 +62,8 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     " and `tracking-table-max-keys` change on this node until it restarts."
     " The [settings of the whole cluster](settings.md#settings-of-the-whole-cluster) survive"
     " restarts. eraft accepts and ignores other settings that tools commonly set. It refuses a"
-    " value that would promise something it does not do, and says why.",
+    " value that would promise something it does not do, and says why. `appendonly yes` makes the"
+    " [temporary data of `eraft dev`](dev.md#data) permanent.",
 )
 def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
     if len(args) % 2:
@@ -73,6 +75,8 @@ def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
     shared = {name: it for name, it in shared.items() if not _is_in_effect(context, name, it)}
 
     def change_own() -> resp.Reply:
+        if changed.get(b"appendonly") == b"yes" and (refusal := _keep_data(context)):
+            return refusal
         context.settings.change(changed)
         context.answers.clear()
         return resp.OK
@@ -86,7 +90,12 @@ def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
             lacking = setting.lacking
             return resp.ReplyError(b"ERR there are no %b before `eraft upgrade finish`" % lacking)
     operations = [set_setting(name, value) for name, value in shared.items()]
-    return Later(partial(_store, context, operations, change_own))
+    wait = context.authenticator.propagation.wait  # until they count for a command at any node
+
+    def finish(revision: int) -> Later:
+        return Later(lambda answer: wait(revision, lambda: answer(change_own())))
+
+    return accounts_change.change_all(context, operations, finish)
 
 
 def _shared_value(context: ServerContext, name: bytes) -> bytes:
@@ -106,23 +115,16 @@ def _is_in_effect(context: ServerContext, name: bytes, value: bytes) -> bool:
     )
 
 
-def _store(
-    context: ServerContext,
-    operations: list[AccountsChange],
-    finish: Callable[[], Any],
-    answer: Callable[[Any], None],
-) -> None:
-    """Have the metaserver store settings; answer once they count for a command at any node."""
-
-    def on_stored(revision: int | resp.ReplyError) -> None:
-        if isinstance(revision, resp.ReplyError):
-            answer(revision)
-        elif operations[1:]:
-            _store(context, operations[1:], finish, answer)
-        else:
-            context.authenticator.propagation.wait(revision, lambda: answer(finish()))
-
-    accounts_change.change(context, operations[0], lambda ok: ok["revision"]).begin(on_stored)
+def _keep_data(context: ServerContext) -> resp.ReplyError | None:
+    """Make temporary data outlast the process; return the error if that is impossible."""
+    if (keep := context.persistence.keep_data) is not None:
+        try:
+            keep()
+        except ConfigError as why:
+            return failed(b"appendonly", printable(os.fsencode(str(why)), _REASON_CHARS))
+        context.persistence.keep_data = None
+        context.settings.describe_data(is_temporary=False)
+    return None
 
 
 @_config.local("CONFIG RESETSTAT", "2.0.0", "Sets the counters of INFO to zero")
@@ -139,5 +141,7 @@ def _config_resetstat(context: ServerContext, _session: Session, _args: Args) ->
     "Refused: a node does not write its settings",
     differs="Put lasting settings into the node's file or flags.",
 )
-def _config_rewrite(_context: ServerContext, _session: Session, _args: Args) -> Any:
+def _config_rewrite(context: ServerContext, _session: Session, _args: Args) -> Any:
+    if context.persistence.has_config_file:
+        return resp.ReplyError(b"ERR eraft does not rewrite its config file: edit that file")
     return resp.ReplyError(b"ERR The server is running without a config file")

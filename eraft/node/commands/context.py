@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS, Redeliver
 from eraft.node.auth.authenticator import Authenticator
+from eraft.node.commands.persistence import Persistence
 from eraft.node.commands.settings import Settings
 from eraft.node.events.subscriber_counts import SubscriberCounts
 from eraft.node.options import NodeOptions
@@ -124,6 +125,7 @@ class ServerContext:
         """Replies by command, cached until this turn ends: they are the same for all clients."""
         self.scripts = Scripts(self.authenticator, self.turn, options.script_time_s)
         self.settings = Settings(options, client_address, self.turn)
+        self.persistence = Persistence()
         self.pause = Pause(self.turn)
         self.subscriber_counts = SubscriberCounts(self.router.node_id, self.turn.answer_budget)
         self.script_broadcast = ScriptBroadcast(self.turn, outbox, self.scripts)

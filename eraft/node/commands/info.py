@@ -147,7 +147,7 @@ def _persistence(context: ServerContext, _session: Session) -> Fields:
         "rdb_last_bgsave_status": "ok",
         "rdb_last_bgsave_time_sec": -1,
         "rdb_current_bgsave_time_sec": -1,
-        "aof_enabled": 1,
+        "aof_enabled": int(not context.persistence.is_temporary),
         "aof_rewrite_in_progress": 0,
         "aof_rewrite_scheduled": 0,
         "aof_last_rewrite_time_sec": -1,

@@ -150,8 +150,12 @@ def _wait_aof(context: ServerContext, session: Session, args: Args) -> Any:
     timeout_ms = read_timeout_ms(args[3])
     if isinstance(timeout_ms, resp.ReplyError):
         return timeout_ms
+    is_kept = not context.persistence.is_temporary
+    if to_int(args[1]) and not is_kept:
+        text = b"ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled."
+        return resp.ReplyError(text)
     voter_counts = _count_voters(context.router, session)
-    return [1, min(voter_counts) // 2] if voter_counts else _NO_AOF_MASTER
+    return [int(is_kept), min(voter_counts) // 2] if voter_counts else _NO_AOF_MASTER
 
 
 def _count_voters(router: Router, session: Session) -> list[int]:

@@ -38,6 +38,7 @@ _NO_EVICTION: Final = (
 )
 _NO_DUMPS: Final = b"there are no dumps: each write is in the log on disk before its reply"
 _LOGGED: Final = b"each write is in the log on disk before its reply"
+_TEMPORARY: Final = b"there are no dumps, and the data is temporary: `appendonly yes` keeps it"
 _REPLICATED: Final = b"each write is on a majority of the group's nodes before its reply"
 
 _LOG_LEVELS: Final = {
@@ -132,7 +133,6 @@ def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
         b"tcp-keepalive": _fixed(limits.KEEPALIVE_S),
         b"activedefrag": _Setting(b"no", yes_or_no, b"there is nothing to defragment"),
         b"appendfsync": _Setting(b"always", one_of(b"everysec", b"always", b"no"), _LOGGED),
-        b"appendonly": _Setting(b"yes", yes_or_no, _LOGGED),
         b"client-output-buffer-limit": _Setting(read_output(b""), read_output),
         b"cluster-require-full-coverage": _Setting(
             b"no", yes_or_no, b"the slots that have a leader are served"
@@ -144,13 +144,21 @@ def _own(options: NodeOptions, client_address: str) -> dict[bytes, _Setting]:
         b"maxmemory": _Setting(b"0", _size, _NO_EVICTION),
         b"maxmemory-policy": _Setting(b"noeviction", bytes.lower, _NO_EVICTION),
         b"min-replicas-to-write": _Setting(b"0", _count, _REPLICATED, alias=b"min-slaves-to-write"),
-        b"save": _Setting(b"", why=_NO_DUMPS),
         b"slowlog-log-slower-than": _Setting(b"%d" % (limits.SLOW_COMMAND_S * 1e6), number(-1)),
         b"slowlog-max-len": _Setting(
             b"%d" % limits.SLOW_COMMANDS, number(0, limits.SLOW_COMMANDS_MAX)
         ),
         b"timeout": _Setting(b"0", _count),
         b"tracking-table-max-keys": _Setting(b"%d" % limits.TRACKED_KEYS, number()),
+    }
+
+
+def _of_persistence(*, is_temporary: bool) -> dict[bytes, _Setting]:
+    if is_temporary:
+        return {b"appendonly": _Setting(b"no", yes_or_no), b"save": _Setting(b"", why=_TEMPORARY)}
+    return {
+        b"appendonly": _Setting(b"yes", yes_or_no, _LOGGED),
+        b"save": _Setting(b"", why=_NO_DUMPS),
     }
 
 
@@ -184,6 +192,7 @@ class Settings:
 
     def __init__(self, options: NodeOptions, client_address: str, turn: Turn) -> None:
         self._known = _TAKEN | _SHARED | _own(options, client_address)
+        self._known |= _of_persistence(is_temporary=False)
         for name, it in SETTINGS.items():
             if it.redis:
                 self._known[it.redis] = _LOWERABLE.get(name, _fixed)(getattr(options, name))
@@ -215,6 +224,11 @@ class Settings:
         self._known[b"maxclients"] = _clients(count)
         self._on_client_limit = on_change
 
+    def describe_data(self, *, is_temporary: bool) -> None:
+        """Let the settings of persistence tell whether the data ends with the process."""
+        self._changed.pop(b"appendonly", None)
+        self._known |= _of_persistence(is_temporary=is_temporary)
+
     def check(self, pairs: Sequence[tuple[bytes, bytes]]) -> dict[bytes, bytes] | resp.ReplyError:
         """Return these settings as `change` takes them, or why one of them is refused."""
         changed: dict[bytes, bytes] = {}
@@ -223,12 +237,12 @@ class Settings:
             if names[index] not in self._known and names[index] not in _ELSEWHERE:
                 return error(b"Unknown option or number of arguments for CONFIG SET - '%b'", name)
             if names[index] in names[:index]:
-                return _failed(name, b"duplicate parameter")
+                return failed(name, b"duplicate parameter")
         for name, (given, value) in zip(names, pairs, strict=True):
             try:
                 changed[name] = self._read(name, value)
             except InvalidValue as refusal:
-                return _failed(given.lower(), refusal.args[0])
+                return failed(given.lower(), refusal.args[0])
         return changed
 
     def change(self, changed: dict[bytes, bytes]) -> None:
@@ -256,5 +270,7 @@ class Settings:
         return tuple(map(int, self.values[b"client-output-buffer-limit"].split()[-3:]))
 
 
-def _failed(name: bytes, why: bytes) -> resp.ReplyError:
-    return error(b"CONFIG SET failed (possibly related to argument '%b') - " + why, name)
+def failed(name: bytes, why: bytes) -> resp.ReplyError:
+    """Return the error of CONFIG SET for a setting."""
+    text = b"CONFIG SET failed (possibly related to argument '%b') - "
+    return error(text + why.replace(b"%", b"%%"), name)

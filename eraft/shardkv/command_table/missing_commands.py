@@ -25,8 +25,8 @@ MISSING: Final = (
     ),
     (
         "SAVE BGSAVE LASTSAVE BGREWRITEAOF",
-        "each write is on disk before its reply. For a backup, run `eraft backup create DIR`; for a"
-        " dump, `eraft export --rdb dump.rdb`",
+        "each write is on disk before its reply, and stays there if `appendonly` is yes. For a"
+        " backup, run `eraft backup create DIR`; for a dump, `eraft export --rdb dump.rdb`",
     ),
     ("SHUTDOWN", "send SIGTERM to the node"),
     ("MODULE|LOAD MODULE|LOADEX MODULE|UNLOAD", "there are no modules; use Lua functions"),

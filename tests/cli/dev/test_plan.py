@@ -128,12 +128,23 @@ def test_the_rules_of_the_default_user_replace_its_defaults(flags: str) -> None:
         ("dev --dir new --logfile log.txt", "new/eraft-data"),
         ("redis-server", "./eraft-data"),
         ("redis-server --save --port 1", ""),
+        ("redis-server --save '\"\"'", ""),
+        ("redis-server --save '\"60\" 1' --supervised upstart", "./eraft-data"),
         ("valkey-server --save '' --appendonly yes", "./eraft-data"),
     ],
 )
 def test_data_persists_where_it_is_asked_to(line: str, data_dir: str) -> None:
     assert planned(line).options.data_dir == data_dir
     assert not any(Path().iterdir())
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [("zone", "Zürich"), ("machine", "m" * 65), ("advertise_sentinel", "bücher.example:1")],
+)
+def test_a_name_that_other_nodes_would_refuse_prevents_the_start(name: str, value: str) -> None:
+    Path("node.toml").write_text(f'{name} = "{value}"\n', encoding="utf-8")
+    assert refusal("dev --config node.toml").startswith(f"node.toml: {name}: ")
 
 
 def test_a_memory_limit_gets_a_warning() -> None:

@@ -1,0 +1,52 @@
+"""What a restart of a node keeps, as far as the program that runs it decides that."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Protocol, TypeAlias
+
+from eraft.metaserver.operation_kinds import AccountsChange
+from eraft.metaserver.operations import DeleteUsers, SetUser
+from eraft.metaserver.users import User
+
+Users: TypeAlias = Mapping[str, tuple[str, ...]]
+"""By name, all rules of a user, with digests for passwords. `default` is among them."""
+
+
+class AclFile(Protocol):
+    """The file from which each start takes all users. Its methods raise ConfigError."""
+
+    def load(self) -> Users:
+        """Return the users that a start would have."""
+
+    def save(self, lines: Sequence[bytes]) -> None:
+        """Durably replace the users by those of ACL LIST."""
+
+
+@dataclass(slots=True)
+class Persistence:
+    """The defaults describe a member of a cluster, which keeps its keys and its users."""
+
+    keep_data: Callable[[], None] | None = None
+    """Set while the data is temporary. Makes it outlast the process, or raises ConfigError."""
+    acl_file: AclFile | None = None
+    declares_users: bool = False
+    """Whether each start replaces the users by those of its settings."""
+    has_config_file: bool = False
+
+    @property
+    def is_temporary(self) -> bool:
+        """Whether the data ends with the process."""
+        return self.keep_data is not None
+
+
+def changes_to(users: Users, stored: Mapping[str, User]) -> list[AccountsChange]:
+    """Return the operations that make these the only users."""
+    others = tuple(name for name in stored if name not in users)
+    changed = (
+        SetUser(name, ("reset", *rules))
+        for name, rules in users.items()
+        if stored.get(name) != User().changed(rules)
+    )
+    return [DeleteUsers(others), *changed] if others else [*changed]
