@@ -8,18 +8,19 @@ leader removes no expired key from their database. The master's own DELs do that
 
 `key` is the *checkpoint* of the database. The commands are executed only if it has the value
 `expected`, and then it gets the value `next`, so a repeat has no effect. The empty value stands for
-no key, and ends the replay. If a command fails, the checkpoint becomes `failed` and the index of
-that command, which no later request expects.
+no key, and ends the replay. Commands that fail do not stop the others, but the checkpoint then
+tells their indexes and the number of commands, as in `failed 1 7 of 12`. So a client that has lost
+the reply still learns which keys to repair. Before protocol 5 it has only the first: `failed 1`.
 
 Among the commands, `CLOCK ms` sets the clock for those behind it, as some store the present time.
-The reply has the checkpoint, the number of the database's keys with the expired ones, and the error
-if there is one.
+The reply has the checkpoint, the number of the database's keys with the expired ones, and the first
+error if there is one.
 """
 
 from collections.abc import Iterator
 from typing import Final
 
-from eraft import databases
+from eraft import databases, features
 from eraft._impl import apply
 from eraft._impl import row_codec as codec
 from eraft.shardkv import transactions
@@ -38,6 +39,7 @@ CHECKPOINT: Final = b"__eraft_replay__"
 CHECKPOINTS: Final = tuple(tag + CHECKPOINT for tag in databases.TAGS)
 """The stored keys, by database."""
 
+_OF: Final = b" of "
 _CLOCK_HEAD: Final = b"*2\r\n$%d\r\n%b\r\n" % (len(CLOCK), CLOCK)
 
 INTERNAL[REPLAY] = CommandSpec(
@@ -58,9 +60,18 @@ def is_under_way(rows: ReplicaRows, bucket: int) -> bool:
     return rows.head(codec.data_key(rows.data_prefix, CHECKPOINTS[database])) is not None
 
 
+def failed_checkpoint(errors: list[bytes], protocol: int) -> bytes:
+    """Return the checkpoint after failures. `errors` has an empty one for each other command."""
+    indexes = [b"%d" % index for index, error in enumerate(errors) if error]
+    if protocol < features.REPLAY_FAILURES:
+        return FAILED + indexes[0]
+    return FAILED + b" ".join(indexes) + _OF + b"%d" % len(errors)
+
+
 def read_failed(checkpoint: bytes) -> tuple[list[int], bool]:
     """Return the indexes in a failed checkpoint, and whether it has all of them."""
-    return [int(checkpoint.split()[1])], False
+    indexes, of, _ = checkpoint.removeprefix(FAILED).partition(_OF)
+    return [*map(int, indexes.split())], bool(of)
 
 
 def by_clock(commands: bytes) -> Iterator[tuple[int, bytes]]:

@@ -245,7 +245,7 @@ class ShardStateMachine(EntryExecutor):
                 replies = yield from self._execute_at(clock_ms, tag, run)
                 errors += (bytes(it) if type(it) is resp.ReplyError else b"" for it in replies)
             error = next(filter(None, errors), None)
-            present = replay.FAILED + b"%d" % errors.index(error) if error else checkpoint
+            present = replay.failed_checkpoint(errors, data.protocol) if error else checkpoint
             if present:
                 data.put(row_key, present)
             elif data.head(row_key):

@@ -245,6 +245,56 @@ def test_keys_that_eraft_cannot_follow_are_fetched_or_named(moving, redis, may_r
         assert sorted(call(moving.front, "KEYS", "*")) == [b"b", b"gone"]
 
 
+def refused_when_it_runs(redis: str) -> list[tuple[object, ...]]:
+    """Return writes of which the second passes all checks, and fails at eraft."""
+    call(redis, "SET", "large", random.Random(1).randbytes(9_000_000))
+    payload = call(redis, "DUMP", "large")
+    call(redis, "DEL", "large")
+    return [
+        ("SET", "report", "old"),
+        ("RESTORE", "report", 2**45, payload, "REPLACE", "ABSTTL"),
+        ("APPEND", "report", "end"),
+        ("COPY", "report", "derived"),
+        ("RPUSH", "queue", "job"),
+    ]
+
+
+@pytest.mark.parametrize("has_source", [True, False])
+def test_a_write_that_fails_costs_its_keys_only_without_the_source(moving, redis, has_source):
+    writes = refused_when_it_runs(redis)
+    with moving.follow(redis) as following:
+        following.wait_for("caught up")
+        for write in writes:
+            call(redis, *write)
+        moving.wait_for_writes(redis)
+        assert "that RESTORE has written" in following.log.read_text()
+    status, said = moving.cut_over(redis, *([] if has_source else ["--without-source"]))
+    assert (status, "that RESTORE has written" in said) == (int(not has_source), True), said
+    assert moving.left_out() == ([] if has_source else ['0 "derived"', '0 "report"'])
+    if not has_source:
+        call(redis, "DEL", "report", "derived")
+    assert migration.contents(moving.front, 0) == migration.contents(redis, 0)
+
+
+@pytest.mark.skipif("8.8" not in SERVERS, reason="Redis 8.8 is not installed")
+def test_an_option_that_eraft_lacks_costs_a_file_its_keys_and_a_follower_nothing(moving) -> None:
+    home = moving.directory / "redis"
+    with source(home, "--appendonly", "yes", version="8.8") as redis:
+        with moving.follow(redis) as following, migration.client_of(redis) as client:
+            following.wait_for("caught up")
+            pipeline = client.pipeline().zadd("z", {"m": 5})
+            for name in ("one", "two"):
+                pipeline.execute_command("ZUNIONSTORE", name, 1, "z", "AGGREGATE", "COUNT")
+                pipeline.rpush("queue", name)
+            pipeline.zunionstore("derived", ["z", "two"]).execute()
+        assert moving.cut_over(redis)[0] == 0
+        assert migration.contents(moving.front, 0) == migration.contents(redis, 0)
+    call(moving.front, "FLUSHALL")
+    assert moving.run(home)[0] == 1
+    assert moving.left_out() == ['0 "derived"', '0 "one"', '0 "two"']
+    assert sorted(call(moving.front, "KEYS", "*")) == [b"queue", b"z"]
+
+
 @pytest.mark.parametrize(
     ("at_source", "command", "complaint"),
     [
@@ -525,6 +575,15 @@ def test_a_renamed_dump_to_which_redis_has_appended_is_an_append_only_file(movin
         rdb(string(b"k", b"1")) + admin.encode("SELECT", 0) + admin.encode("INCR", "k")
     )
     assert (moving.run(file)[0], call(moving.front, "GET", "k")) == (0, b"2")
+
+
+def test_a_write_that_fails_costs_an_append_only_file_only_its_keys(moving, redis) -> None:
+    writes = [("SELECT", 0), *refused_when_it_runs(redis), ("SET", "a", 1), ("LPOP", "a")]
+    file = moving.directory / "appendonly.aof"
+    file.write_bytes(b"".join(admin.encode(*it) for it in writes))
+    assert moving.run(file)[0] == 1
+    assert moving.left_out() == ['0 "a"', '0 "derived"', '0 "report"']
+    assert call(moving.front, "KEYS", "*") == [b"queue"]
 
 
 def test_a_flush_forgets_the_keys_that_stay_behind_only_in_its_database(moving) -> None:

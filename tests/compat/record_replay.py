@@ -28,4 +28,15 @@ def replayed() -> list[Entry]:
     return group.entries
 
 
-PARTS = (replayed,)
+def failures() -> list[Entry]:
+    """A checkpoint that tells all failed commands, and their repair."""
+    group = Recorded("failures of a replay")
+    group.entry(config(limits.MIB, features.REPLAY_FAILURES))
+    lines = ("SET {db0}a text", "INCR {db0}a", "CLOCK 5", "SET {db0}b 1", "LPOP {db0}b")
+    ((failed, _, _),) = group.entry(request(b"", b"1", *lines))
+    assert failed == replay.FAILED + b"1 3 of 4"
+    assert group.entry(request(failed, b"1", "DEL {db0}a {db0}b")) == [[b"1", 1, None]]
+    return group.entries
+
+
+PARTS = (replayed, failures)

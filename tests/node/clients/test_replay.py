@@ -52,15 +52,16 @@ def test_expired_keys_are_removed_once_the_checkpoint_is_gone(end: bytes) -> Non
     assert answer(world, client, request("-", "")) == replies([b"", 0, None])
 
 
-def test_a_repeat_has_no_effect_and_a_failure_ends_the_replay() -> None:
+def test_a_repeat_has_no_effect_and_the_checkpoint_tells_all_failures() -> None:
     world = standalone()
     client, first = stored(world), request("", "1", "INCR {db0}n")
     assert answer(world, client, first, first) == replies([b"1", 2, None]) * 2
-    failing = request("1", "2", "CLOCK 5", "INCR {db0}n", "CLOCK 1", "LPOP {db0}n")
+    commands = ("CLOCK 5", "INCR {db0}n", "CLOCK 1", "LPOP {db0}n", "SADD {db0}n x", "INCR {db0}n")
+    failing, failed = request("1", "2", *commands), b"failed 1 2 of 4"
     assert answer(world, client, failing).startswith(
-        b"*3\r\n$8\r\nfailed 1\r\n:2\r\n$65\r\nWRONGTYPE"
+        b"*3\r\n$15\r\n%b\r\n:2\r\n$65\r\nWRONGTYPE" % failed
     )
-    assert answer(world, client, failing, "GET {db0}n") == replies([b"failed 1", 2, None], b"2")
+    assert answer(world, client, failing, "GET {db0}n") == replies([failed, 2, None], b"3")
 
 
 def test_only_the_replay_sees_its_clock() -> None:
