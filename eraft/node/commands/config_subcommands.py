@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from typing import Any, Final
 
 from eraft import limits
@@ -121,7 +120,9 @@ def _keep_data(context: ServerContext) -> resp.ReplyError | None:
         try:
             keep()
         except ConfigError as why:
-            return failed(b"appendonly", printable(os.fsencode(str(why)), _REASON_CHARS))
+            return failed(
+                b"appendonly", printable(str(why).encode(errors="replace"), _REASON_CHARS)
+            )
         context.persistence.keep_data = None
         context.settings.describe_data(is_temporary=False)
     return None
