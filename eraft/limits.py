@@ -128,6 +128,8 @@ WAIT_CHECKS = 16  # consumer groups with waiters at which a leader looks in a ti
 TICKET_CALL_BYTES = 1 * MIB  # of a blocking command
 ENTRY_TICKET_BYTES = 16 * MIB  # of replies that an entry puts into tickets; logs depend on it
 TICKET_GRACE_S = 0.5  # from a reply to its confirmation, unless the client pops again before
+TICKET_STALL_S = 3.75  # from a reply, after which its worker may have timed out, with any patience
+TICKET_UNACKNOWLEDGED_S = 10.0  # without progress of a reply, after which its connection is reset
 TICKET_HEARTBEAT_S = 1.0  # between the messages of a front that has tickets at another node
 EVICT_WAITING_S = 3.0  # of silence, after which the tickets of a front wait no longer
 TICKET_LEASE_S = 8.0  # from a message that was answered, in which a front may send popped elements
@@ -503,5 +505,6 @@ assert 0 < ANSWER_DEADLINE_S - HOLD_NO_LEADER_S < 5 - HOLD_LONGEST_S, "clients w
 assert LEADS_INTERVAL_S + LINK_COMPARED_S < LOST_LEADER_S, "a transfer comes before the dismissal"
 assert LINK_SILENT_S + LOST_LEADER_S + CUT_OFF_TICKS * TICK_S < 5, "a broken link takes at most 5 s"
 assert RELAY_BUSY_S < RELAY_SILENT_S < HOLD_LONGEST_S and EVENTS_PROGRESS_S < FOLLOW_AGAIN_S
+assert TICKET_GRACE_S + HOLD_NO_LEADER_S < TICKET_STALL_S <= HOLD_LONGEST_S, "elections double none"
 assert 2 * TICKET_HEARTBEAT_S < EVICT_WAITING_S < TICKET_LEASE_S < 0.9 * EVICT_FILLED_S
 assert SCRIPT_COMPILE_S < SCRIPT_TIME_S <= TRANSACTION_SCRIPTS_S < ELECTION_TICKS * TICK_S

@@ -333,7 +333,7 @@ class Node:
         self.events.sentinel_subscriptions.end(client)
         self.service.tracking.end(client.session)
         self.service.clients.pop(client.session.id, None)
-        self.service.tickets.graces.end(client.session.id)
+        self.service.tickets.graces.on_hang_up(client.session.id)
         if client.session.monitor:
             self.service.monitors.update()
         self.service.waiting.forget(client)

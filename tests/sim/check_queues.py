@@ -40,13 +40,13 @@ class Jobs:
         """
         if job in self._holders:
             first, pop = sorted((self._holders[job], pop), key=lambda it: it.written)
-            if not (has_lease or first.front.has_failed_since()):
+            if not (has_lease or first.is_returned or first.front.has_failed_since()):
                 first, pop = pop, first
             self._check_again(job, first)
         self._holders[job] = pop
 
     def _check_again(self, job: bytes, first: Pop) -> None:
-        if not (self.is_covered and first.front.has_failed_since()):
+        if not (self.is_covered and (first.is_returned or first.front.has_failed_since())):
             raise Violation(
                 f"second delivery: {job!r} comes again, after node {first.front.node_id} has sent"
                 f" it for {first.call}"
@@ -57,6 +57,9 @@ class Jobs:
         for job in stored:
             if job in self._holders:
                 self._check_again(job, self._holders[job])
+        kept = {*stored, *(it.job for it in self.pops if not it.is_dropped)}
+        if lost := self._holders.keys() - kept:
+            raise Violation(f"jobs: {sorted(lost)} are confirmed, but their workers were refused")
         found = [*stored, *(self._holders.keys() - stored if moved is None else moved)]
         may_lose = not self.is_covered and moved is None
         check_elements(self.pushes, found, may_lose * sum(it.losses for it in self.pops))

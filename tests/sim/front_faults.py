@@ -18,7 +18,7 @@ OUTAGE_US = (
     int((limits.EVICT_FILLED_S + 1) * SECOND_US),
     int((limits.EVICT_FILLED_S + 4) * SECOND_US),
 )
-SHORT_OUTAGE_US = (int(limits.EVICT_WAITING_S * SECOND_US), OUTAGE_US[0])
+SHORT_OUTAGE_US = (SECOND_US // 2, OUTAGE_US[0])
 AIM_TICKS = 60
 AFTER_US = (0, SECOND_US)
 
@@ -61,7 +61,7 @@ class FrontFaults:
         clients.on_job_sent = clients.on_push = bool
         if self._victim:
             clients.on_outage(self._victim)
-            world.run_for(rng.within(rng.choice((OUTAGE_US, OUTAGE_US, SHORT_OUTAGE_US))))
+            world.run_for(rng.within(rng.choice((OUTAGE_US, SHORT_OUTAGE_US))))
             clients.on_outage(0)
             world.trace(f"! node {self._victim} is back")
             world.paused.discard(self._victim)

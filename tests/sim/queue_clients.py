@@ -34,6 +34,8 @@ KEEPS_SHARE = 0.3
 """Of the scripts and transactions that push to a list: they also pop from it."""
 ACKNOWLEDGED = 0.8
 """The share of a stream's entries that its workers acknowledge."""
+NOTED = ("popped", "ranked")
+"""The queues whose workers send a command before they begin a job."""
 LAST = (
     *(
         f"LRANGE <{it}{kept}> 0 -1"
@@ -152,6 +154,9 @@ class QueueClients:
             if job in queue.jobs.pushes:
                 self._world.trace(f"{job.decode()} returns to its queue")
                 queue.jobs.returns.append((job, self._histories.now()))
+                for pop in queue.jobs.pops:
+                    if pop.job == job:
+                        pop.on_returned()
 
     # The end
 
@@ -271,6 +276,12 @@ class QueueClients:
             worker.call(self._tag, [call])
         elif pop := worker.pop(self._tag, call, timeout_s, partial(self._on_sent, queue)):
             queue.jobs.pops.append(pop)
+            if queue.jobs.is_covered and queue.name in NOTED:
+                call.on_executed = partial(self._note, worker, pop)
+
+    def _note(self, worker: Worker, pop: Pop, _: Call) -> None:
+        if pop.job is not None:
+            self._world.later(0, 0, worker.note, self._tag, self._call("SET <note> 1"), pop)
 
     def _on_sent(self, queue: Queue, pop: Pop) -> None:
         if pop.job is not None:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from math import inf
 
+from eraft import limits
 from tests.sim.callers import Call, Caller
 from tests.sim.check_state import Violation
 from tests.sim.check_tickets import Moment
@@ -15,6 +16,12 @@ from tests.sim.commands import Refusal, parse
 from tests.sim.conversation import Conversation
 
 JOB = re.compile(rb"job\d+-of-some-length")
+NOTE_WITHIN_S = 0.2
+"""Of its reply: only so early a note is sure to fall into the grace."""
+NOTE_TIMEOUT_US = 5_000_000
+TURN_S = 0.1
+"""By which the clock of a node's turn may be behind when the turn sends a reply."""
+FAILURES = (b"-CLUSTERDOWN", b"-TIMEOUT", b"-TRYAGAIN")
 
 
 @dataclass(slots=True)
@@ -33,6 +40,21 @@ class Pop:
     data: bytes = b""
     evictions: int = 0
     """Those of its front while it was blocked."""
+    sent_s: float = inf
+    """`sent`, by the clock of its node."""
+    is_dropped: bool = False
+    """Whether its worker has dropped the job, because the next command has failed."""
+    is_returned: bool = False
+    """Whether its job has returned after its front had stalled, or had turned a client away."""
+
+    def on_returned(self) -> None:
+        """Called when its job returns to the queue."""
+        world, node_id = self.front.world, self.front.node_id
+        if node_id in world.nodes:
+            since_s = self.sent_s - TURN_S
+            has_stalled = world.clocks(node_id)[1] - since_s >= limits.TICKET_STALL_S
+            has_refused = world.nodes[node_id].service.tickets.graces.refused_s >= since_s
+            self.is_returned |= has_stalled or has_refused
 
     @property
     def job(self) -> bytes | None:
@@ -56,13 +78,40 @@ class Worker(Caller):
     """Whether its command may wait for ever."""
     excused_node = 0
     """The node at which a blocked command may wait for the time being."""
+    _noting: tuple[Pop, int] | None = None
+    """The pop whose note is not answered yet, and when the worker gives up."""
 
     @property
     def is_blocked(self) -> bool:
         """Whether it waits for the reply to a command that blocks."""
         return bool(self.waiting) and _blocks(self.waiting[0][1])
 
+    def note(self, key: bytes, call: Call, pop: Pop) -> None:
+        """Send a command before the job begins, as Celery does. Its failure drops the job."""
+        conversation = self._conversation
+        if conversation is None or conversation.closed or self.waiting:
+            return
+        node_id = conversation.node_id
+        if node_id == pop.front.node_id and self._now_s(node_id) - pop.sent_s < NOTE_WITHIN_S:
+            pop.is_dropped, self._noting = True, (pop, self.world.now_us + NOTE_TIMEOUT_US)
+            conversation.on_written, conversation.on_sent = None, self._on_noted
+            self.call(key, [call])
+
+    def _on_noted(self, data: bytes) -> None:
+        if self._noting is not None and data:
+            self._noting[0].is_dropped, self._noting = data.startswith(FAILURES), None
+
+    def leave(self, why: str) -> None:
+        """A worker that leaves of its own accord keeps its job."""
+        if self._noting is not None and self._conversation is not None:
+            (pop, timeout_us), self._noting = self._noting, None
+            pop.is_dropped = bool(self._conversation.closed) or self.world.now_us >= timeout_us
+            self._conversation.on_sent = None
+        super().leave(why)
+
     def look(self) -> None:
+        if self._noting is not None and self.world.now_us >= self._noting[1]:
+            self.leave("its note has timed out")
         if self.is_patient or (self.is_blocked and self.node_id == self.excused_node):
             self._since_us = self.world.now_us
         super().look()
@@ -91,7 +140,7 @@ class Worker(Caller):
         if found is not None and _blocks(pop.call):
             pop.evictions = len([*pop.front.evictions_since()])
         if found is not None and not isinstance(found[0], Refusal):
-            pop.sent = self.histories.now()
+            pop.sent, pop.sent_s = self.histories.now(), self._now_s(pop.front.node_id)
             if pop.job is None and self._now_s(pop.front.node_id) < pop.deadline_s:
                 raise Violation(f"early null: node {pop.front.node_id} ends {pop.call}")
             on_sent(pop)

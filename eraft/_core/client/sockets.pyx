@@ -6,7 +6,7 @@ import os
 from cpython.buffer cimport PyBUF_SIMPLE, PyBUF_WRITABLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.errno cimport EAGAIN, EINTR, errno
-from libc.stdint cimport uint32_t
+from libc.stdint cimport int64_t, uint32_t
 
 from eraft import limits
 from eraft._core.client.connection_input cimport ConnectionInput
@@ -61,6 +61,7 @@ cdef class Socket:
     cdef public object connection
     cdef public ConnectionInput client_input
     cdef public Py_ssize_t unsent_bytes
+    cdef readonly int64_t written_bytes
     cdef public RecordLayer records
     # The records that are leaving, if any; how much of them has left; the size of their plaintext.
     cdef bytes _batch
@@ -73,6 +74,7 @@ cdef class Socket:
     cdef Py_ssize_t _send(self, const void *data, Py_ssize_t size) except -1:
         cdef Py_ssize_t sent = send(self.fd, data, <size_t>size, MSG_NOSIGNAL)
         if sent >= 0:
+            self.written_bytes += sent
             return sent
         if errno == EAGAIN or errno == EINTR:
             return 0

@@ -73,6 +73,8 @@ class Socket:
         """The connection input, once the connection has started."""
         self.unsent_bytes = 0
         """Size of the replies that cannot leave, because the client does not read."""
+        self.written_bytes = 0
+        """How many bytes the kernel has taken; with TLS, of ciphertext."""
         self.records: RecordLayer | None = None
         """Set if the client speaks TLS."""
         self._ciphertext = b""
@@ -107,9 +109,11 @@ class Socket:
 
     def _write(self, data: bytes | memoryview) -> int:
         try:
-            return os.write(self.fd, data)
+            size_bytes = os.write(self.fd, data)
         except BlockingIOError:
             return 0
+        self.written_bytes += size_bytes
+        return size_bytes
 
 
 class Endpoint:

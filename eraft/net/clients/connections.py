@@ -21,6 +21,7 @@ from eraft.net.shell import Shell
 from eraft.node.admin.admin_client import AdminClient
 from eraft.node.clients.connection import Connection, always_false
 from eraft.node.clients.input_parsing import buffer_input
+from eraft.node.session.client_socket import ClientSocket
 from eraft.node.session.reply_queue import ClientMemory
 from eraft.node.session.session import Port
 
@@ -309,6 +310,12 @@ class ClientConnection(RespConnection):
         return unsent_bytes, client.replies.taken, client.input_bytes
 
     @property
+    def awaits_acknowledgement(self) -> bool:
+        """Whether a job would return to its queue if the socket were closed now."""
+        graces = self.shell.node.service.tickets.graces
+        return self.open and graces.awaits_acknowledgement(self.conversation.session.id)
+
+    @property
     def _takes_more(self) -> bool:
         """Whether to continue reading; the end of a blocked client has to be seen at once."""
         return self.conversation.session.blocked is not None or super()._takes_more
@@ -377,6 +384,7 @@ class ClientConnection(RespConnection):
         )
         client.hung_up = self.transport.is_closing
         client.has_eof = self.has_eof
+        client.session.socket = cast(ClientSocket, self.transport)
         return client
 
     def close_conversation(self) -> None:

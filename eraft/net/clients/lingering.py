@@ -16,6 +16,11 @@ from contextlib import suppress
 from eraft import limits
 
 
+def count_unacknowledged(sock: socket.socket) -> int:
+    """Return how many written bytes the other end has not acknowledged, also after a reset."""
+    return int.from_bytes(fcntl.ioctl(sock, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+
+
 class Lingering:
     """Lingering close: input is discarded until the clients close their ends, within limits."""
 
@@ -39,8 +44,7 @@ class Lingering:
 
     def count_unsent(self) -> int:
         """Return how many bytes the kernel still has to deliver. A reset would discard them."""
-        counts = (fcntl.ioctl(it, termios.TIOCOUTQ, bytes(4)) for it in self._sockets)
-        return sum(max(int.from_bytes(it, sys.byteorder) - 1, 0) for it in counts)  # less the FIN
+        return sum(max(count_unacknowledged(it) - 1, 0) for it in self._sockets)  # less the FIN
 
     def close(self) -> None:
         """Close all sockets."""

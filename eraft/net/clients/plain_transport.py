@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import select
 import socket
+import struct
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
@@ -18,9 +19,12 @@ from typing import cast
 from eraft import limits
 from eraft._impl import sockets
 from eraft.net.clients.connections import ClientConnection
+from eraft.net.clients.lingering import count_unacknowledged
 
 JOINED_BYTES = 16 * limits.KIB
 """Up to this size, unsent replies share a buffer: each takes 350 bytes besides its content."""
+_RESETS_AT_CLOSE = struct.pack("ii", 1, 0)
+"""The value of SO_LINGER with which the kernel drops unsent bytes."""
 
 
 class PlainTransport(sockets.Socket):
@@ -48,6 +52,8 @@ class PlainTransport(sockets.Socket):
         """Whether the client sends no more."""
         self._closing = False
         self._lost = False
+        self._acknowledged_bytes = 0
+        """The kernel's last answer, which outlasts the socket."""
 
     def start(self) -> None:
         """Begin to serve the client."""
@@ -82,6 +88,22 @@ class PlainTransport(sockets.Socket):
         poll = select.poll()
         poll.register(self._sock, select.POLLRDHUP)
         return poll
+
+    # As a `ClientSocket`
+
+    def count_acknowledged(self) -> int:
+        """Return how many bytes the client's machine has. A Unix socket has no other machine."""
+        if not self._lost:
+            is_local = self._sock.family == socket.AF_UNIX
+            missing_bytes = 0 if is_local else count_unacknowledged(self._sock)
+            self._acknowledged_bytes = self.written_bytes - missing_bytes
+        return self._acknowledged_bytes
+
+    def reset(self) -> None:
+        """End the connection at once, and let the kernel send nothing more."""
+        if not self._lost:
+            self._sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESETS_AT_CLOSE)
+            self._lose(None)
 
     # As of asyncio.Transport
 
@@ -137,7 +159,7 @@ class PlainTransport(sockets.Socket):
             if self._unsent:
                 self.resume_reading()  # the client may want to write more before it reads
             else:
-                self._finish()
+                self._finish_when_acknowledged()
 
     def abort(self) -> None:
         """End the connection at once."""
@@ -177,7 +199,7 @@ class PlainTransport(sockets.Socket):
             self.connection.on_sent()
             self._watch()
             if self._closing:
-                self._finish()
+                self._finish_when_acknowledged()
                 return
         if self._full and self.unsent_bytes <= self._high_bytes // 4:
             self._full = False
@@ -201,6 +223,21 @@ class PlainTransport(sockets.Socket):
             while data := self._sock.recv(limits.TLS_BATCH_BYTES):
                 yield data
 
+    def _finish_when_acknowledged(self) -> None:
+        """Keep the socket while a job is on its way: only the socket can tell that it arrives.
+
+        The job's verdict limits the wait. No event reports an acknowledgement, so this polls.
+        """
+        if self._lost:
+            return
+        if self.connection.awaits_acknowledgement and not self._is_broken():
+            self._loop.call_later(limits.TICK_S, self._finish_when_acknowledged)
+        else:
+            self._finish()
+
+    def _is_broken(self) -> bool:
+        return any(events & select.POLLHUP for _, events in self._eof_poll.poll(0))
+
     def _finish(self) -> None:
         """End the connection, whose last reply is sent."""
         self._lose(None, lingers=True)
@@ -209,6 +246,7 @@ class PlainTransport(sockets.Socket):
         """Close the socket, with `lingers` only after the client has read its last replies."""
         if self._lost:
             return
+        self.count_acknowledged()
         self._lost = self._closing = True
         self._unsent.clear()
         self._release()

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Self, TypeAlias
 
 from eraft import limits
@@ -96,7 +97,7 @@ class Connection(connection_input.ConnectionInput):
     ) -> None:
         turn, batches, memory = service.turn, service.batches, service.memory
         parser = parser_setup.new_parser(service)
-        replies = ReplyQueue(on_output, self._abort, memory, service.statistics.count_error)
+        replies = ReplyQueue(on_output, self._abort, memory, partial(service.on_error, session))
         replies.session = session
         replies.counts = turn.counts
         replies.on_watch_failed = self.on_watch_failed

@@ -24,10 +24,13 @@ from eraft.node.routing.redirects import Redirects
 from eraft.node.routing.router import Router
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import ClientMemory, ReplyQueue
+from eraft.node.session.session import Session
 from eraft.node.shards.shard_base import ShardHost
 from eraft.node.statistics.statistics import Statistics
 from eraft.node.tickets.front import Front
+from eraft.node.tickets.graces import Graces
 from eraft.node.tickets.ticket_server import TicketServer
+from eraft.node.tickets.verdicts import OUTAGE_ERRORS, Verdicts
 from eraft.node.tracking.change_feed import ChangeFeed
 from eraft.node.tracking.change_source import ChangeSource
 from eraft.node.tracking.tracking_table import TrackingTable
@@ -119,8 +122,14 @@ class Service:
 
     def _init_blocking(self, availability: Availability) -> None:
         turn, router, relays, context = self.turn, self.router, self.relays, self.context
+        self._verdicts = Verdicts(turn, router, relays, availability)
         self.tickets = Front(
-            turn, router, relays.channel, relays.start, lambda: context.redeliver is Redeliver.NEVER
+            turn,
+            router,
+            relays.channel,
+            relays.start,
+            Graces(turn, self.clients, self._verdicts.give),
+            lambda: context.redeliver is Redeliver.NEVER,
         )
         self.ticket_server = TicketServer(
             turn,
@@ -145,6 +154,13 @@ class Service:
         self._change_source.tick()
         self._change_feed.tick()
         self.tracking.evict()
+
+    def on_error(self, session: Session, name: bytes, reply: bytes) -> None:
+        """Called with the name of a client's command, and the error that answers it."""
+        self.statistics.count_error(name, reply)
+        if reply.startswith(OUTAGE_ERRORS):
+            self.tickets.graces.refused_s = self.turn.now_s
+            self._verdicts.on_error(session)
 
     def is_stalled(self, replies: ReplyQueue) -> bool:
         """Return whether a connection has no room for further replies."""
@@ -186,7 +202,11 @@ class Service:
         """
         fault, has_graces = self.context.availability.fault, bool(self.tickets.graces)
         fault_s = self.context.availability.fault_s
-        for client in [it for it in self.clients.values() if it.session.patience_s <= fault_s]:
+        impatient = [it for it in self.clients.values() if it.session.patience_s <= fault_s]
+        if fault and any(it.session.standalone for it in impatient):
+            self.tickets.graces.refused_s = self.turn.now_s
+            self._verdicts.on_dismissal()
+        for client in impatient:
             has_more = has_graces or client.stopped or client.input_bytes
             if client.session.standalone and (fault or client.session.blocked or not has_more):
                 client.close(fault or "this node stops")

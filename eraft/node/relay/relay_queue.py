@@ -142,6 +142,12 @@ class RelayQueue:
             return self._flight.began_s
         return self._turn.now_s if self.batch.count or self._backlog else inf
 
+    @property
+    def delayed_s(self) -> float:
+        """When a long command was last known to delay the batch under way; -inf if none has."""
+        flight = self._flight
+        return flight.alive_s if flight is not None and flight.alive_s > flight.began_s else -inf
+
     def add(self, args: list[bytes], waiter: Sender) -> None:
         """Add a command. Only a short one may be added while the batch is full."""
         self.batch.add(args)

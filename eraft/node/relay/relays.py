@@ -16,7 +16,7 @@ from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
 from eraft.node.relay.backlog import Sender
 from eraft.node.relay.leader_route import DatabaseRoute
-from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES, Answer, AttemptId
+from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES, Answer, AttemptId
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.relay.starts import Start
 from eraft.node.routing.router import Router
@@ -85,6 +85,17 @@ class Relays:
     def is_stuck(self, database: int) -> bool:
         """Return whether a batch of a database has had no answer for as long as clients wait."""
         return any(queue.is_stuck for queue in self._by_database[database])
+
+    def busy_since_s(self, database: int) -> float:
+        """Return when the oldest unanswered batch of a database began, long reads aside."""
+        return min((it.busy_since_s for it in self._short_queues(database)), default=inf)
+
+    def delayed_s(self, database: int) -> float:
+        """Return when a long command was last known to delay one of these batches."""
+        return max((it.delayed_s for it in self._short_queues(database)), default=-inf)
+
+    def _short_queues(self, database: int) -> list[RelayQueue]:
+        return [it for kind in (WRITES, READS) if (it := self.queues.get((database, kind)))]
 
     @cached_property
     def nonce(self) -> int:

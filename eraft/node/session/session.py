@@ -10,6 +10,7 @@ from eraft._impl import resp
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.metaserver.users import DEFAULT
 from eraft.node.auth.authenticator import Account
+from eraft.node.session.client_socket import NO_SOCKET, ClientSocket
 from eraft.node.session.tracker import Tracker
 from eraft.node.session.transaction import Transaction
 from eraft.shardkv.watching import Watched
@@ -105,6 +106,7 @@ class Session(shared_state.SessionBase):
     """Whether the client has closed its side. It may be gone, so it gets no blocking pop."""
     patience_s: float = 0.0
     """How much longer than usual its commands wait; see `eraft.node.session.patience`."""
+    socket: ClientSocket = NO_SOCKET
 
     def __post_init__(self) -> None:
         shared_state.SessionBase.__init__(self, self.created_s)

@@ -39,7 +39,8 @@ cdef class BucketSession:
     cdef int64_t _unconfirmed
     cdef _Next _next
     cdef _Flight _flight
-    cdef double _sent_s, _leased_s
+    cdef double _sent_s, _leased_s, _leadership_changed_s
+    cdef readonly double delayed_s
 
     @cython.locals(claim=Claim)
     cpdef Claim ask(self, holder, call)
@@ -47,7 +48,7 @@ cdef class BucketSession:
     cpdef leave(self, Claim claim)
     cpdef bint cancel(self, Claim claim) except -1
     cpdef bint is_confirming(self, Claim claim) except -1
-    cpdef _confirm(self, serial, bint is_sent)
+    cpdef report(self, serial, bint is_done)
 
     @cython.locals(flight=_Flight, now_s=double)
     cpdef send(self)

@@ -4,7 +4,7 @@
 - Only the answer to `leave` lets a command time out: the ticket may have been filled.
 - An element is sent only within the lease: later the leader may have returned it. With `redeliver`
   as `never` it also waits until its ticket is deleted.
-- `done` follows when the kernel has the reply and its grace is over, `back` if it never will.
+- The grace of a reply decides between `done` and `back`.
 - A rise in the count of evictions means that any ticket may be gone. Each is told to leave, and is
   asked for again unless it turns out to be filled.
 """
@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
-from functools import partial
 from itertools import count
 from math import inf
 from typing import Any, Protocol
@@ -158,6 +157,8 @@ class BucketSession:
         self._host = host
         self._turn = host.turn
         self._bucket = bucket
+        self.delayed_s = -inf
+        """When a long command was last known to delay its message."""
         self._route = LeaderRoute(host.turn, host.router, bucket)
         self._serials = count(1)
         self._claims: dict[int, Claim] = {}
@@ -167,7 +168,7 @@ class BucketSession:
         self._confirming: dict[int, tuple[Holder, Any, int]] = {}
         """The replies that wait for the answer to their `done`, with the count of evictions."""
         self._unconfirmed = 0
-        """How many replies wait for their receipts, or for the end of their graces."""
+        """How many replies have a grace."""
         self._next = _Next()
         self._flight: _Flight | None = None
         self._start = 0
@@ -177,6 +178,17 @@ class BucketSession:
         """When the last message was first sent, and when the lease began."""
         self._local_leadership: object = None
         """The group and the term in which this node serves the bucket, None if it does not."""
+        self._leadership_changed_s = -inf
+
+    @property
+    def bucket(self) -> int:
+        """The bucket of its tickets."""
+        return self._bucket
+
+    @property
+    def answered_s(self) -> float:
+        """When the newest message or entry began that the group has answered."""
+        return self._leased_s
 
     @property
     def waiting(self) -> int:
@@ -238,15 +250,20 @@ class BucketSession:
         """Return whether a claim's reply waits only for the deletion of its ticket."""
         return claim.serial in self._confirming
 
-    def _on_receipt(self, holder: Holder, serial: int, is_sent: bool) -> None:
-        if is_sent and not holder.is_followed:
-            self._host.graces.begin(holder.client_id, partial(self._confirm, serial, True))
-        else:
-            self._confirm(serial, is_sent)
+    # From graces
 
-    def _confirm(self, serial: int, is_sent: bool) -> None:
+    def has_led_since(self, time_s: float) -> bool:
+        """Return whether this node has served the bucket without a break since then."""
+        return self._local_leadership is not None and self._leadership_changed_s < time_s
+
+    def probe(self) -> None:
+        """Send a message soon, even an empty one."""
+        self._want_message()
+
+    def report(self, serial: int, is_done: bool) -> None:
+        """End the ticket of a reply with `done`, or else with `back`."""
         self._unconfirmed -= 1
-        (self._next.done if is_sent else self._next.back).append(serial)
+        (self._next.done if is_done else self._next.back).append(serial)
         self._host.wake(self)
 
     # Sending
@@ -331,6 +348,7 @@ class BucketSession:
         before, self._local_leadership = self._local_leadership, self._find_local_leadership()
         if self._local_leadership == before:
             return
+        self._leadership_changed_s = self._turn.now_s
         self.route_again()
         if self.has_tickets:
             self._want_message()  # its answer tells of evictions by other leaders
@@ -363,7 +381,7 @@ class BucketSession:
         elif notice is _ANSWER:
             self._on_answer(flight, head.evictions, data)
         elif notice is Notice.BUSY:
-            flight.alive_s = self._turn.now_s
+            flight.alive_s = self.delayed_s = self._turn.now_s
         elif notice is Notice.REFUSED:
             new = {*self._next.new, *(serial for serial, _ in flight.message.new)}
             refused = [it for it in self._claims.values() if it.is_leaving or it.serial in new]
@@ -445,7 +463,8 @@ class BucketSession:
         else:
             del self._claims[serial]
             self._unconfirmed += 1
-            holder.on_filled(reply, partial(self._on_receipt, holder, serial))
+            grace = self._host.graces.begin(self, serial, holder, reply)
+            holder.on_filled(reply, grace.on_receipt)
 
 
 def _take_serials(serials: list[int]) -> list[int]:

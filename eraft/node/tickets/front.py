@@ -28,13 +28,14 @@ class Front:
         router: Router,
         channel: Channel,
         start: Start,
+        graces: Graces,
         confirms_first: Callable[[], bool],
     ) -> None:
         self.turn = turn
         self.router = router
         self.channel = channel
         self.confirms_first = confirms_first
-        self.graces = Graces(turn)
+        self.graces = graces
         self.sessions: dict[int, BucketSession] = {}
         """By bucket."""
         self._start = start

@@ -1,0 +1,32 @@
+"""The socket of a client, as far as the node asks the shell about it."""
+
+from typing import Final, Protocol
+
+
+class ClientSocket(Protocol):
+    """Tells how much output has reached the client's machine. With TLS it counts ciphertext."""
+
+    @property
+    def written_bytes(self) -> int:
+        """How many bytes the kernel has taken."""
+
+    def count_acknowledged(self) -> int:
+        """Return how many of these the client's machine has acknowledged, also after the end."""
+
+    def reset(self) -> None:
+        """End the connection at once, so that no further byte reaches the client."""
+
+
+class _NoSocket:
+    """Stands in for the socket of a client that has none. Its output needs no acknowledgement."""
+
+    written_bytes = 0
+
+    def count_acknowledged(self) -> int:
+        return 0
+
+    def reset(self) -> None:
+        """There is no connection to end."""
+
+
+NO_SOCKET: Final[ClientSocket] = _NoSocket()

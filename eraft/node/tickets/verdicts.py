@@ -1,0 +1,161 @@
+"""The verdict on a reply whose grace ends by time, by a hang-up, or after an error.
+
+A job is *done* once its worker's machine has acknowledged the reply, and the commands that the
+worker may have sent since are answered. The front cannot tell which connections are the worker's,
+so it waits for all commands of the job's database. The job goes *back* if the worker may have been
+turned away: by an error, by a dismissal, or by a stall that outlasts its own timeout.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from math import inf
+from typing import Final
+
+from eraft import limits
+from eraft.node.relay.relays import Relays
+from eraft.node.routing.availability import Availability
+from eraft.node.routing.router import Hold, Router
+from eraft.node.session.session import Session
+from eraft.node.tickets.graces import Grace, Verdict
+from eraft.node.turn import Turn
+
+OUTAGE_ERRORS: Final = (b"-CLUSTERDOWN ", b"-TIMEOUT ", b"-TRYAGAIN ")
+_BATCHES: Final = 2  # of a database: the one under way, and that of the commands behind it
+
+
+@dataclass(slots=True)
+class _Probe:
+    """The message that follows a grace, and the batches that are awaited behind its answer."""
+
+    asked_s: float
+    batches: int = _BATCHES
+    awaited_s: float = inf
+    """The batches that began until then are awaited next."""
+
+
+@dataclass(slots=True)
+class _Evidence:
+    """What is known of a reply."""
+
+    progress_s: float
+    """When `acknowledged_bytes` last grew."""
+    acknowledged_bytes: int = -1
+    is_late: bool = False
+    """Whether the reply was still on its way during the present grace."""
+    excused_s: float = -inf
+    """When a long command last delayed the job's group, which is no fault."""
+    probe: _Probe | None = None
+
+
+class Verdicts:
+    """Gives the verdicts of a front, and remembers when it has turned clients away."""
+
+    def __init__(
+        self, turn: Turn, router: Router, relays: Relays, availability: Availability
+    ) -> None:
+        self._turn = turn
+        self._router = router
+        self._relays = relays
+        self._availability = availability
+        self._dismissed_s = self._cluster_error_s = -inf
+        self._database_error_s: dict[int, float] = {}
+
+    def on_dismissal(self) -> None:
+        """Called when a fault makes this node close connections."""
+        self._dismissed_s = self._turn.now_s
+
+    def on_error(self, client: Session) -> None:
+        """Called when a client gets one of the `OUTAGE_ERRORS`."""
+        if not client.standalone:
+            self._cluster_error_s = self._turn.now_s
+        elif self._relays.is_stuck(client.database):  # FLUSHALL and ACL can fail for other groups
+            self._database_error_s[client.database] = self._turn.now_s
+
+    def give(self, grace: Grace) -> Verdict:
+        """Return the verdict on a reply. After WAIT, each tick has to ask again."""
+        if not grace.has_elements:
+            return Verdict.DONE
+        now_s, has_hung_up = self._turn.now_s, grace.hung_up_s > -inf
+        evidence = grace.evidence = grace.evidence or _Evidence(now_s)
+        if grace.is_sent and self._may_have_turned_away(grace, evidence):
+            return Verdict.BACK
+        if grace.is_followed:
+            return Verdict.DONE
+        if now_s < grace.began_s + limits.TICKET_GRACE_S and not has_hung_up:
+            return Verdict.WAIT
+        has_arrived = self._has_arrived(grace, evidence)
+        is_silent = now_s - evidence.progress_s >= limits.TICKET_UNACKNOWLEDGED_S
+        if not has_arrived and (has_hung_up or is_silent or self._availability.stopping):
+            grace.client.socket.reset()
+            return Verdict.BACK
+        if grace.is_sent and not self._is_answered(grace, evidence):
+            return Verdict.WAIT
+        if has_hung_up or not evidence.is_late:
+            return Verdict.DONE
+        # The worker has had no whole grace in which to begin its job.
+        grace.began_s, evidence.is_late, evidence.probe = now_s, not has_arrived, None
+        return Verdict.WAIT
+
+    def _may_have_turned_away(self, grace: Grace, evidence: _Evidence) -> bool:
+        """Return whether a command that followed the reply may have failed.
+
+        A long command is no stall, unless the worker hangs up meanwhile: it may have timed out.
+        """
+        began_s, client = grace.began_s, grace.client
+        since_s = max(began_s, evidence.excused_s)
+        stalled_s = max(self._turn.now_s - since_s, grace.hung_up_s - began_s)
+        if stalled_s >= limits.TICKET_STALL_S or self._dismissed_s >= began_s:
+            return True
+        if client.standalone:
+            return self._database_error_s.get(grace.database, -inf) >= began_s
+        # An error names no group. One that this node leads refuses only commands that have waited.
+        wait_s = limits.HOLD_NO_LEADER_S if grace.session.has_led_since(began_s) else 0.0
+        return self._cluster_error_s >= since_s + wait_s
+
+    def _has_arrived(self, grace: Grace, evidence: _Evidence) -> bool:
+        """Return whether the worker's machine has the reply; ask the kernel until it has."""
+        if grace.is_sent and evidence.acknowledged_bytes >= grace.end_bytes:
+            return True
+        acknowledged_bytes = grace.client.socket.count_acknowledged()
+        if acknowledged_bytes > evidence.acknowledged_bytes:
+            evidence.acknowledged_bytes, evidence.progress_s = acknowledged_bytes, self._turn.now_s
+        has_arrived = bool(grace.is_sent and acknowledged_bytes >= grace.end_bytes)
+        evidence.is_late = evidence.is_late or not has_arrived
+        return has_arrived
+
+    def _is_answered(self, grace: Grace, evidence: _Evidence) -> bool:
+        """Return whether the commands that came during the grace are answered.
+
+        An idle group shows no fault, and a node that was frozen has not read the commands yet. So
+        the front first sends a message, and waits for its answer.
+        """
+        now_s, session, client = self._turn.now_s, grace.session, grace.client
+        if (probe := evidence.probe) is None:
+            probe = evidence.probe = _Probe(now_s)
+            session.probe()
+        if client.standalone:
+            busy_since_s = self._relays.busy_since_s(grace.database)
+            delayed_s = self._relays.delayed_s(grace.database)
+        else:
+            busy_since_s, delayed_s = self._undecided_since_s(session.bucket), -inf
+        evidence.excused_s = max(evidence.excused_s, session.delayed_s, delayed_s)
+        if session.answered_s < probe.asked_s:
+            return False
+        probe.awaited_s = min(probe.awaited_s, now_s)
+        while probe.batches and busy_since_s > probe.awaited_s:
+            probe.batches, probe.awaited_s = probe.batches - 1, now_s
+        return not probe.batches
+
+    def _undecided_since_s(self, bucket: int) -> float:
+        """Return since when commands of cluster clients may wait here; inf if none does.
+
+        They wait for a route, or in the entries of a past leadership. Those of the present leader
+        are decided before the message that follows them.
+        """
+        decision = self._router.route(bucket, self._turn.now_s, write=True, readonly=False)
+        if isinstance(decision, Hold):
+            return -inf
+        shard = self._router.groups.get(self._router.table.owner(bucket))
+        deposed = () if shard is None else shard.proposals.deposed.values()
+        return min((it.proposed_s for proposals in deposed for it in proposals), default=inf)

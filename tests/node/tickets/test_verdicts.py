@@ -1,0 +1,279 @@
+"""A job is confirmed only if its worker has got it, and could go on."""
+
+from dataclasses import dataclass, replace
+
+import pytest
+
+from eraft import limits
+from eraft._impl import frames
+from eraft.node.tickets.ticket_frames import Notice
+from tests.node.relay.fronts import (
+    answer,
+    gid_of,
+    intercept,
+    leader_of,
+    move,
+    replies,
+    shard_of,
+)
+from tests.node.tickets.workers import (
+    FRONT,
+    JOB,
+    PRODUCER,
+    counts,
+    pass_time,
+    until_returned,
+    worker,
+)
+from tests.sim.opening import opened
+
+pytestmark = pytest.mark.slow
+
+WORKER_TIMEOUT_S = 5.0
+LENGTHS_S = (0.5, 1, 1.6, 2, 2.6, 3, 3.4, 3.7, 4, 4.5, 5.1, 6, 8, 9.5, 10.5, 14, 30)
+RETURNED, CONFIRMED = replies([b"a"]), replies([])
+
+
+def cut_off(world, front):
+    world.isolate(front)
+
+
+def freeze(world, front):
+    world.paused.add(front)
+
+
+def lose_majority(world, front):
+    for node_id in world.others(front):
+        world.isolate(node_id)
+
+
+def freeze_majority(world, front):
+    world.paused.update(world.others(front))
+
+
+def heal(world):
+    world.paused.clear()
+    world.heal()
+
+
+def queue_in_the_end(world):
+    """Return the queue once its ticket is gone."""
+    gid = world.table.owner(world.bucket_of(b"q"))
+
+    def is_settled():
+        leader = world.leader(gid)
+        tickets = world.nodes[leader].replicas[gid].state_machine.tickets if leader else None
+        return world.ready(gid) and tickets.count() == (0, 0)
+
+    world.tick(10)
+    world.until(is_settled)
+    return answer(world, world.connect(world.leader(gid)), "LRANGE q 0 -1")
+
+
+def take_job(world, front):
+    """Return the connection with which a worker has just popped a job."""
+    assert answer(world, world.connect(front), "RPUSH q a") == replies(1)
+    client = world.connect(front)
+    client.ask("BLPOP q 0")
+    world.until(lambda: client.received == JOB)
+    return client
+
+
+def is_noted(world, front, fault, length_s):
+    """Begin a fault before a worker's note. Return whether that succeeds within its timeout."""
+    other, began_us = world.connect(front), world.now_us
+    fault(world, front)
+    world.later(0, front, other.send, "HSET {q}unacked a 1")
+    pass_time(world, min(length_s, WORKER_TIMEOUT_S))
+    if length_s < WORKER_TIMEOUT_S:
+        heal(world)
+        world.until(lambda: other.received or world.now_us - began_us >= WORKER_TIMEOUT_S * 1e6)
+    received = other.received
+    pass_time(world, max(length_s - WORKER_TIMEOUT_S, 0))
+    heal(world)
+    return received.startswith((b":1", b"-MOVED"))
+
+
+def cases():
+    """Yield all kinds of faults with all lengths. A few of them run with each `make test`."""
+    for mode, patience_s in (("standalone", 0), ("standalone", 60), ("cluster", 0)):
+        for fault in (cut_off, freeze, lose_majority, freeze_majority):
+            for length_s in LENGTHS_S:
+                marks = () if length_s in (2, 6) else pytest.mark.system
+                yield pytest.param(mode, patience_s, fault, length_s, marks=marks)
+
+
+@pytest.mark.parametrize(("mode", "patience_s", "fault", "length_s"), [*cases()])
+def test_a_job_returns_if_its_worker_is_turned_away(mode, patience_s, fault, length_s):
+    world = opened(mode=mode)
+    world.tick(4)
+    front = world.leader(world.table.owner(world.bucket_of(b"q")))
+    node = world.nodes[front]
+    node.options = replace(node.options, patience_s=patience_s)
+    take_job(world, front)
+    was_noted = is_noted(world, front, fault, length_s)
+    queue = queue_in_the_end(world)
+    assert was_noted or queue == RETURNED
+    assert queue == CONFIRMED or length_s > 2 or mode == "cluster"
+
+
+@pytest.mark.parametrize("end", ["time", "pop", "hang-up"])
+def test_a_front_that_was_frozen_confirms_no_job(world, end):
+    client = take_job(world, FRONT)
+    freeze(world, FRONT)
+    if end == "pop":
+        world.later(0, FRONT, client.send, "BLPOP other 0.1")
+    elif end == "hang-up":
+        client.hang_up()
+    pass_time(world, WORKER_TIMEOUT_S)
+    heal(world)
+    assert queue_in_the_end(world) == RETURNED
+
+
+def test_a_job_returns_if_only_the_commands_of_its_worker_are_lost(world):
+    client = take_job(world, FRONT)
+    intercept(world, FRONT, frames.RELAY)
+    assert b"-TIMEOUT" in answer(world, client, "HSET unacked a 1")
+    assert queue_in_the_end(world) == RETURNED
+
+
+def test_the_next_pop_does_not_confirm_a_job_behind_an_error(world, ask):
+    client, other = worker(world), world.connect(FRONT)
+    intercept(world, FRONT, frames.RELAY)
+    other.ask("SET k v")
+    pass_time(world, limits.HOLD_LONGEST_S - 0.2)
+    ask("RPUSH q a")
+    world.until(lambda: other.received)
+    client.ask("BLPOP other 0.1")
+    assert queue_in_the_end(world) == RETURNED
+
+
+def test_a_job_returns_if_its_worker_is_dismissed(world):
+    client = take_job(world, FRONT)
+    world.nodes[FRONT].availability.lost = [3 - gid_of(world)]
+    with world.acting(FRONT) as node:
+        node.service.dismiss_clients()
+    assert client.closed
+    assert queue_in_the_end(world) == RETURNED
+
+
+def test_errors_of_another_database_return_no_job(world, ask):
+    client, poller = worker(world), world.connect(FRONT)
+    intercept(world, FRONT, frames.RELAY)
+    poller.ask("SELECT 1", "SET k v")
+    pass_time(world, limits.HOLD_LONGEST_S - 0.2)
+    ask("RPUSH q a")
+    world.until(lambda: b"-TIMEOUT" in poller.received)
+    assert (client.received, counts(world)) == (JOB, (0, 1))
+    assert queue_in_the_end(world) == CONFIRMED
+
+
+def test_in_cluster_mode_errors_return_no_job_of_a_healthy_group():
+    world = opened()
+    front = world.leader(world.table.owner(world.bucket_of(b"q")))
+    take_job(world, front)
+    poller = world.connect(front)
+    for _ in range(15):
+        assert poller.ask("EVAL \"return {err='CLUSTERDOWN x'}\" 1 q").startswith(b"-CLUSTERDOWN")
+        world.tick()
+    assert queue_in_the_end(world) == CONFIRMED
+
+
+@pytest.mark.parametrize("after_s", [0, 0.45])
+@pytest.mark.parametrize("change", ["death", "freeze", "move", "stop of the front"])
+def test_elections_moves_and_restarts_return_no_job(world, change, after_s):
+    client, leader = take_job(world, FRONT), leader_of(world)
+    pass_time(world, after_s)
+    if change == "death":
+        world.crash(leader)
+    elif change == "freeze":
+        freeze(world, leader)
+    elif change == "move":
+        move(world)
+    else:
+        with world.acting(FRONT) as node:
+            node.leave()
+    assert answer(world, client, "HSET unacked a 1") == JOB + replies(1)
+    world.until(lambda: world.nodes[FRONT].service.tickets.is_settled)
+    assert counts(world) == (0, 0)
+    assert answer(world, world.connect(PRODUCER), "LRANGE q 0 -1") == CONFIRMED
+
+
+@pytest.mark.parametrize(("hangs_up", "queue"), [(False, CONFIRMED), (True, RETURNED)])
+def test_a_long_command_returns_a_job_only_if_its_worker_gives_up(world, hangs_up, queue):
+    client, shard = take_job(world, FRONT), shard_of(world)
+    server = world.nodes[leader_of(world)].service.ticket_server
+    notify = server.notify
+    server.notify = lambda notice, *rest: notice is Notice.BUSY and notify(notice, *rest)
+    for _ in range(round(WORKER_TIMEOUT_S / 0.5)):
+        shard.extend_deadlines()
+        pass_time(world, 0.5)
+    if hangs_up:
+        client.hang_up()
+    del server.notify
+    assert queue_in_the_end(world) == queue
+
+
+@pytest.mark.parametrize(("command", "entries"), [("BLPOP q 0", 2), ("LPOP none", 1)])
+def test_a_verdict_costs_one_entry_and_only_for_an_element(world, ask, command, entries):
+    ask("CONFIG SET redeliver all", "RPUSH q a")
+    assert worker(world, command).received
+    before = shard_of(world).entries.last_index
+    until_returned(world)
+    assert shard_of(world).entries.last_index == before + entries
+
+
+@dataclass
+class Socket:
+    """The socket of a worker whose machine acknowledges only what the test says."""
+
+    written_bytes: int = 100
+    acknowledged_bytes: int = 0
+    is_reset: bool = False
+
+    def count_acknowledged(self):
+        return self.acknowledged_bytes
+
+    def reset(self):
+        self.is_reset = True
+
+
+def silent_worker(world, ask):
+    client = worker(world)
+    socket = client.client.session.socket = Socket()
+    ask("RPUSH q a")
+    return client, socket
+
+
+def test_a_job_returns_from_a_silent_machine_and_delays_no_other(world, ask):
+    _, socket = silent_worker(world, ask)
+    worker(world)
+    ask("RPUSH q b")
+    pass_time(world, 1)
+    assert counts(world) == (0, 1)
+    pass_time(world, limits.TICKET_UNACKNOWLEDGED_S - 1)
+    assert not socket.is_reset
+    assert (queue_in_the_end(world), socket.is_reset) == (RETURNED, True)
+
+
+def test_a_slow_worker_keeps_its_job_and_has_a_whole_grace(world, ask):
+    _, socket = silent_worker(world, ask)
+    for acknowledged_bytes in (50, 100):
+        pass_time(world, 0.6 * limits.TICKET_UNACKNOWLEDGED_S)
+        socket.acknowledged_bytes = acknowledged_bytes
+    pass_time(world, limits.TICKET_GRACE_S)
+    assert counts(world) == (0, 1)
+    assert (queue_in_the_end(world), socket.is_reset) == (CONFIRMED, False)
+
+
+@pytest.mark.parametrize("end", ["hang-up", "stop"])
+def test_an_unacknowledged_job_returns_at_once_when_its_connection_ends(world, ask, end):
+    client, _ = silent_worker(world, ask)
+    if end == "hang-up":
+        client.hang_up()
+    else:
+        with world.acting(FRONT) as node:
+            node.leave()
+    pass_time(world, limits.TICKET_GRACE_S + 0.2)
+    assert world.nodes[FRONT].service.tickets.is_settled
+    assert ask("LRANGE q 0 -1") == RETURNED
