@@ -144,6 +144,14 @@ def test_the_pop_of_a_dead_machine_ends_and_takes_no_later_job(cluster, balancer
             wait_until(lambda: producer.llen("later"), "the job is in its queue")
 
 
+def test_a_proxy_on_the_workers_machine_hides_no_dead_worker(cluster) -> None:
+    with started(cluster, CLIENTS) as balancer, connected(cluster, balancer) as worker:
+        node = start_pop(cluster, worker, "returned")
+        with dark(cluster, CLIENTS), node.connect() as producer:
+            producer.lpush("returned", "job")
+            wait_until(lambda: producer.llen("returned"), "the job has returned")
+
+
 def test_clients_still_connect_when_all_disks_are_full(cluster, balancer) -> None:
     try:
         for node in cluster.nodes:

@@ -83,7 +83,9 @@ def test_with_patience_no_library_notices_an_outage(tmp_path: Path, name: str) -
     assert (report.lost, report.without_result, report.errors, report.exits) == ([], {}, 0, 0)
 
 
-def test_sidekiq_drops_jobs_with_redis_too_if_it_cannot_enqueue_their_retries(tmp_path: Path):
-    report = tried(tmp_path, Scenario("sidekiq", "redis"), [Step("kill", True, SHORT_S)] * 3, 600)
+def test_sidekiq_drops_scheduled_jobs_and_retries_with_redis_too(tmp_path: Path) -> None:
+    """About two of three kills meet a job between two commands."""
+    report = tried(tmp_path, Scenario("sidekiq", "redis"), [Step("kill", True, SHORT_S)] * 10, 600)
+    ends = ("failed as planned; in no key", "taken by the scheduler; in no key")
     assert not report.passed
-    assert any("failed as planned; in no key" in line for line in report.details())
+    assert any(line.endswith(ends) for line in report.details())
