@@ -145,7 +145,7 @@ SUBSCRIBER_SOFT_BYTES = 8 * MIB  # the soft limit
 SUBSCRIBER_SOFT_S = 60
 SUBSCRIBER_MEMORY_SHARE = 3 / 8  # of CLIENT_MEMORY_BYTES
 EVENT_RINGS_BYTES = 64 * MIB  # of all replicas of a node
-EVENT_RING_S = 60.0
+EVENT_RING_S = 75.0
 EVENTS_FRAME_BYTES = 1 * MIB  # or the events of one entry
 EVENTS_PROGRESS_S = 0.25  # within which a request is answered, even without events
 FOLLOW_AGAIN_S = 0.5  # without an answer, after which a request is repeated
@@ -198,6 +198,8 @@ LONG_SCRIPT_REPLY_ITEMS = 500_000  # more do not fit into that memory
 HOLD_NO_LEADER_S = 1.5
 HOLD_LONGEST_S = 3.75  # with slow elections
 ANSWER_DEADLINE_S = 2.5
+PATIENCE_S = 60  # max of `patience_s`, which postpones these times and the dismissal of clients
+TOKEN_PATIENCE_S = 50.0  # of a connection that sends idempotency tokens
 OVERLOAD_S = 20.0  # for which no deadline passes while a leader waits for a slow majority
 LEAD_STALE_S = 3.0
 CUT_OFF_LEADER_S = 15.0  # without any leader, after which even a node with a majority is cut off
@@ -403,8 +405,10 @@ CLOCKS_AGREE_MS = 1000  # difference between wall clocks that are still trusted
 CLOCK_OFF_MS = 5000  # between a group's clock and the wall clocks, from which a node warns
 LEADS_INTERVAL_S = 1.0
 BALANCE_INTERVAL_S = 10.0  # a node transfers the leadership of at most one group in this time
-STOP_TRANSFER_S = 2.0  # a stop waits this long for leadership transfers and for relayed commands
-SHUT_DOWN_S = 10.0  # after the transfers, a stop waits this long for the disk
+STOP_TRANSFER_S = 2.0  # a stop waits this long for leadership transfers and for pipelines
+STOP_UNREAD_S = 2.0  # and this long for clients that read none of their last replies
+STOP_S = 8.0  # for all of that, and for the replies to the commands that it has executed or sent on
+SHUT_DOWN_S = 10.0  # after that, a stop waits this long for the disk
 
 # Work per turn of the event loop
 ACL_KEYS_BYTES = MIB  # of a command's keys, to match against the ACL patterns of a user
@@ -502,6 +506,9 @@ assert MIN_CACHE_BYTES < NODE_BYTES, "that includes the cache"
 assert HEARTBEAT_TICKS < ELECTION_TICKS < HOLD_NO_LEADER_S / TICK_S / 2, "holds outlast elections"
 assert 2 * HEARTBEAT_TICKS * TICK_S < LEASE_S < LEASE_PROMISE_S < ELECTION_TICKS * TICK_S
 assert 0 < ANSWER_DEADLINE_S - HOLD_NO_LEADER_S < 5 - HOLD_LONGEST_S, "clients wait for 5 s"
+assert PATIENCE_S + 2 * HOLD_LONGEST_S < EVENT_RING_S < EVICT_LASTING_S, "patient nodes catch up"
+assert TOKEN_PATIENCE_S + 2 * HOLD_LONGEST_S < 0.98 * TOKEN_MS / 2000, "repeats have the other half"
+assert STOP_TRANSFER_S + HOLD_LONGEST_S + STOP_UNREAD_S < STOP_S < 10, "Docker waits for 10 s"
 assert LEADS_INTERVAL_S + LINK_COMPARED_S < LOST_LEADER_S, "a transfer comes before the dismissal"
 assert LINK_SILENT_S + LOST_LEADER_S + CUT_OFF_TICKS * TICK_S < 5, "a broken link takes at most 5 s"
 assert RELAY_BUSY_S < RELAY_SILENT_S < HOLD_LONGEST_S and EVENTS_PROGRESS_S < FOLLOW_AGAIN_S

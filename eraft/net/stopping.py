@@ -5,7 +5,7 @@
    make no progress, the usual deadlines answer them.
 3. It waits while clients read these replies.
 
-All of that ends after STOP_S.
+All of that ends after limits.STOP_S.
 """
 
 from __future__ import annotations
@@ -17,9 +17,6 @@ from eraft import limits
 from eraft.node.node import Node
 
 logger = logging.getLogger("eraft")
-
-STOP_S = 8.0
-STOP_UNREAD_S = 2.0
 
 
 class Stop:
@@ -48,10 +45,10 @@ class Stop:
         unanswered = sum(
             bool(len(it.replies) or it.replies.output) and not it.output_full for it in clients
         )
-        if waited_s < STOP_S:
+        if waited_s < limits.STOP_S:
             return not (self._is_sending() or unanswered) and node.service.tickets.is_settled
         if unanswered:
-            logger.warning("%d clients are still unanswered after %g s", unanswered, STOP_S)
+            logger.warning("%d clients are still unanswered after %g s", unanswered, limits.STOP_S)
         return True
 
     def _is_sending(self) -> bool:
@@ -59,4 +56,4 @@ class Stop:
         unsent_bytes, now_s = self._count_unsent(), self._node.turn.now_s
         if unsent_bytes != self._unsent_bytes:
             self._unsent_bytes, self._sent_s = unsent_bytes, now_s
-        return unsent_bytes > 0 and now_s - self._sent_s < STOP_UNREAD_S
+        return unsent_bytes > 0 and now_s - self._sent_s < limits.STOP_UNREAD_S

@@ -178,7 +178,7 @@ class NodeOptions:
     patience_s: float = _setting(
         0.0,
         "further seconds that clients wait in an outage, before an error or a closed connection",
-        (0, 60),
+        (0, limits.PATIENCE_S),
     )
 
     @property

@@ -5,7 +5,6 @@ import asyncio
 import pytest
 
 from eraft import limits
-from eraft.net import stopping
 from eraft.net.stopping import Stop
 from tests.cluster.nodes import Node, command
 from tests.net.serving import Stream, open_cluster, serving, until
@@ -73,9 +72,9 @@ def test_without_progress_commands_get_their_errors_despite_the_patience() -> No
 
 def test_a_client_that_reads_nothing_is_given_up_sooner_than_a_slow_one() -> None:
     world = opened(nodes=1)
-    assert ends_within(world, begin(world, 1, lambda: 1), stopping.STOP_UNREAD_S + 0.2)
+    assert ends_within(world, begin(world, 1, lambda: 1), limits.STOP_UNREAD_S + 0.2)
     slow = begin(world, 1, iter(range(1000, 0, -1)).__next__)
-    assert not ends_within(world, slow, stopping.STOP_S - 0.2)
+    assert not ends_within(world, slow, limits.STOP_S - 0.2)
     assert ends_within(world, slow, 0.4)
 
 

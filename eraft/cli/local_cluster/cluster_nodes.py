@@ -15,7 +15,7 @@ from eraft.cli.machines import capacity
 from eraft.cli.status import first_release, status_report
 from eraft.storage.directory import QUICK_SEGMENT_BYTES, format_directory
 
-STOP_S = 20.0
+STOP_S = limits.STOP_S + limits.SHUT_DOWN_S + 2
 ANSWER_S = 30.0
 
 

@@ -45,7 +45,6 @@ from eraft.node.commands.context import Later
 from eraft.node.commands.error_texts import NO_REPLY
 from eraft.node.replica.proposals import NEVER
 from eraft.node.routing import router
-from eraft.node.session import patience
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.session.session import Port, Session
 from eraft.node.statistics.statistics import NO_COMMAND
@@ -156,7 +155,7 @@ def _admit(connection: Connection, spec: CommandSpec, args: list[bytes]) -> None
     """Queue an authorized command in the transaction, or execute it."""
     session, turn, before_bytes = connection.session, connection.turn, connection.replies.size_bytes
     if session.patience_s and spec.kind is Kind.ONCE:
-        session.patience_s = min(session.patience_s, patience.TOKEN_PATIENCE_S)
+        session.patience_s = min(session.patience_s, limits.TOKEN_PATIENCE_S)
     if session.transaction is not None:
         if spec.name not in transactions.EXECUTED:
             transaction_commands.queue(connection, session.transaction, spec, args)

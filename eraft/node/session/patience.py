@@ -7,14 +7,12 @@ dismisses a client only once its fault has lasted for the patience of that clien
 - The patience counts from the arrival of a command, so the commands of a pipeline share it.
 - A connection that tracks keys, or gets their invalidations, has none. Invalidations queue behind a
   reply that waits, so the cache would be stale meanwhile.
-- A connection that sends idempotency tokens has at most TOKEN_PATIENCE_S. A repeated request
+- A connection that sends idempotency tokens has at most limits.TOKEN_PATIENCE_S. A repeated request
   must not wait until its token has expired.
 - A node that stops has none: its clients are better off at another one.
 """
 
 from eraft.node.session.reply_queue import session_of
-
-TOKEN_PATIENCE_S = 50.0
 
 
 def postponed(waiter: object, time_s: float) -> float:

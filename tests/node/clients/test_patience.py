@@ -6,7 +6,6 @@ import pytest
 
 from eraft import limits
 from eraft.node.monitoring.health import unready_reasons
-from eraft.node.session import patience
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation
 from tests.sim.opening import reopened
@@ -134,8 +133,8 @@ def test_a_connection_with_tracking_waits_no_longer_than_without_patience() -> N
 
 
 def test_a_repeat_does_not_wait_until_its_token_has_expired(monkeypatch) -> None:
-    monkeypatch.setattr(patience, "TOKEN_PATIENCE_S", 1.0)
     world = patient()
+    monkeypatch.setattr(limits, "TOKEN_PATIENCE_S", 1.0)
     front = world.others(world.leader(1))[0]
     world.isolate(front)
     repeat, plain = sent(world, front, "ERAFT.ONCE n token INCR n"), sent(world, front, "INCR n")
@@ -207,3 +206,17 @@ def test_the_commands_of_a_pipeline_share_the_patience() -> None:
     assert not client.received
     wait(world, limits.HOLD_LONGEST_S + 4 * limits.HOLD_NO_LEADER_S)
     assert client.received == b"-CLUSTERDOWN The cluster is down\r\n" * 4 + b"+PONG\r\n"
+
+
+@pytest.mark.system
+def test_a_subscriber_gets_the_messages_of_the_longest_outage() -> None:
+    world = patient(patience_s=limits.PATIENCE_S)
+    leader = world.leader(1)
+    listener = sent(world, world.others(leader)[0], "SUBSCRIBE news")
+    world.until(lambda: bool(listener.received))
+    world.isolate(listener.node_id)
+    sent(world, leader, "PUBLISH news m")
+    wait(world, limits.PATIENCE_S + 1)
+    world.heal()
+    world.until(lambda: bool(listener.closed) or listener.received.endswith(b"$1\r\nm\r\n"))
+    assert not listener.closed
