@@ -148,7 +148,8 @@ def run(args: argparse.Namespace) -> int:
     _check_flags(args, server, only)
     nodes = all_nodes(args)
     addresses = restoring.client_addresses(nodes)
-    if server and not args.without_source and server.is_among({*addresses, *addresses.values()}):
+    cluster_id, own = nodes.ask("STATUS")["cluster_id"], {*addresses, *addresses.values()}
+    if server and not args.without_source and server.is_in(cluster_id, own):
         # A large collection would be replaced by its first piece before the rest is read.
         raise ConfigError(f"{server.where} is this cluster itself: give the address of the source")
     accounts = _users_of(server) if server and args.users else None

@@ -92,7 +92,7 @@ def find(directory: Path) -> Found:
         return [path for path, kind in kinds.items() if kind in wanted]
 
     manifests, below = of(Kind.MANIFEST), directory / _USUAL_DIRECTORY
-    nested = sorted({*_entries(below), *directory.glob("*/*.aof.manifest")})
+    nested = sorted({*_entries(below), *directory.glob("*/*.manifest")})
     logs = manifests or [it for it in nested if kind_at(it) is Kind.MANIFEST]
     if not logs:
         singles = of(Kind.COMMANDS, Kind.BASE)

@@ -69,14 +69,14 @@ class Server(NamedTuple):
             ) from None
         return format_address(found[0].decode(), int(found[1]))
 
-    def is_among(self, addresses: Iterable[str]) -> bool:
-        """Return whether the server is at one of these addresses, by any name or other port."""
+    def is_in(self, cluster_id: str, addresses: Iterable[str]) -> bool:
+        """Return whether the server is a node of the cluster with this id and these addresses."""
         own = {self.where}
         # The import says why the source does not answer.
         with suppress(EraftError), self.connect() as connection:
             own.add(connection.where)
-            info = Info.read(connection.call("INFO", "server"))
-            if "eraft_version" in info:
+            info = Info.read(connection.call("INFO"))
+            if info.get("cluster_id") == cluster_id:  # not enough: all of `eraft dev` share one
                 own.add(f"{_host_of(connection.where)}:{info.number('tcp_port')}")
         return bool(_resolved(own) & _resolved(addresses))
 

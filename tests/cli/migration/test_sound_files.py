@@ -79,13 +79,13 @@ OLD, OLDER = SAVED - 90 * DAY, SAVED - 100 * DAY
     [
         # The append-only file was switched off long ago.
         (OLDER, OLD, "in place", DUMP, "refused", "ok"),
-        (OLDER, OLD, "copied", "either", "refused", "warned"),
+        (OLDER, OLD, "copied", "either", "warned", "warned"),
         (OLDER, OLD, "copied, noted", DUMP, "refused", "ok"),
         (OLDER, None, "copied", DUMP, "refused", "ok"),
         # It has writes after the dump.
         (OLDER, SAVED + 60, "in place", LOG, "ok", "refused"),
         (OLDER, SAVED + 60, "copied, noted", LOG, "ok", "refused"),
-        (OLDER, SAVED + 60, "reset", "either", "refused", "warned"),
+        (OLDER, SAVED + 60, "reset", "either", "warned", "warned"),
         (SAVED + 1, SAVED + 60, "copied", LOG, "ok", "refused"),
         (SAVED + 1, SAVED + 60, "reset", LOG, "ok", "refused"),
         # Redis has saved as it shut down, a minute after the last write.
@@ -107,6 +107,19 @@ def test_the_single_file_of_redis_6_is_compared_too(tmp_path, changed_s, wanted)
         tmp_path / "log", snapshot(OLDER, b"\xfa\x0caof-preamble\xc0\1") + WRITES, changed_s
     )
     assert verdict(log) == wanted
+
+
+def test_an_old_single_file_that_is_copied_with_a_fresh_dump_is_not_chosen(tmp_path) -> None:
+    write(tmp_path / DUMP, snapshot(SAVED), SAVED + 30)
+    write(tmp_path / "log", snapshot(OLDER, b"\xfa\x0caof-preamble\xc0\1") + WRITES, SAVED + 31)
+    assert chosen(tmp_path) == "either"
+
+
+def test_an_append_only_file_with_other_names_is_found(tmp_path) -> None:
+    leave_files(tmp_path, OLDER, SAVED + 60, "in place")
+    (tmp_path / LOG).rename(tmp_path / "appendonlydir/jobs.manifest")
+    (tmp_path / "appendonlydir").rename(tmp_path / "aof")
+    assert chosen(tmp_path) == "aof/jobs.manifest"
 
 
 def loaded(path: Path, *waivers: Waiver) -> int:

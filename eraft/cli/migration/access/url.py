@@ -144,7 +144,11 @@ def _read_query(query: str) -> dict[str, str]:
     """
     found: dict[str, str] = {}
     secret = ""
-    for written, value in parse_qsl(query, keep_blank_values=True, errors="surrogateescape"):
+    pairs = parse_qsl(query, keep_blank_values=True, errors="surrogateescape")
+    known = {*_OPTIONS, *_SYNONYMS, *_OF_APPLICATIONS}
+    if any("@" in name + value for name, value in pairs if name not in known):
+        raise ConfigError(f"{_FORM}. {_ENCODE}")  # the rest of a password with a question mark
+    for written, value in pairs:
         name = _SYNONYMS.get(written, written)
         if name in _OPTIONS:
             secret = name if name in _SECRETS else ""
@@ -152,8 +156,6 @@ def _read_query(query: str) -> dict[str, str]:
                 warn(f"{name} in the URL is empty, and is ignored")
             elif found.setdefault(name, value) != value:
                 raise ConfigError(f"the URL gives {name} twice")
-        elif "@" in name + value:  # the rest of a password with a question mark
-            raise ConfigError(f"{_FORM}. {_ENCODE}")
         elif name not in _OF_APPLICATIONS:
             warn(_unknown(name, secret))
     return found

@@ -114,7 +114,7 @@ def _against_dumps(log: Path, kind: Kind) -> Iterator[Flaw]:
         dump, saved = _newest(dumps)
         written = _of_log(log, saved)
         what = _compared(dump, saved, log, written)
-        if saved.earliest_s - written.earliest_s > _SAVE_INTERVAL_S:
+        if saved.earliest_s - written.latest_s > _SAVE_INTERVAL_S:
             advice = "import the dump, unless Redis ran with `appendonly yes` to the end"
             yield Flaw(Waiver.STALE, what, advice)
         elif saved.latest_s > written.earliest_s:
@@ -183,8 +183,8 @@ def _of_log(path: Path, saved: _Moment | None = None) -> _Moment:
         return inside
     if min(changed) < saved.earliest_s:  # so the parts were not copied with the dump
         return _Moment(max(changed), max(changed))
-    if len(files) == 1 and saved.lag_s < _SAVE_S and latest_s > saved.earliest_s:
-        return _Moment(saved.earliest_s, latest_s)  # a single file has no older part to tell
+    if len(files) == 1 and saved.lag_s < _SAVE_S and latest_s > saved.earliest_s + 2 * _SAVE_S:
+        return _Moment(saved.earliest_s, latest_s)  # too late for a copy that came with the dump
     return _Moment(inside.earliest_s, latest_s)
 
 
