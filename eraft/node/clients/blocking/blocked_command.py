@@ -171,14 +171,17 @@ class Blocked:
 
     def _may_begin(self) -> bool:
         """Return whether it can take its place now. Otherwise hold the command, or answer it."""
+        context = self._service.context
+        is_stopping = context.availability.stopping  # then the node waits for the end of all graces
         if self.follows_leader:
-            context = self._service.context  # a node that stops waits for the end of all graces
-            if not (context.pause.stops(self.is_write) or context.availability.stopping):
+            if not (context.pause.stops(self.is_write) or is_stopping):
                 return True
         else:
             decision = self.connection.route(self.bucket, self.is_write, needs_leader=True)
             if isinstance(decision, router.Serve):
-                return True
+                if not is_stopping:
+                    return True
+                decision = router.PAUSED
             is_paused = decision is router.PAUSED
             self._stuck_s = NEVER if is_paused else min(self._stuck_s, self._turn.now_s)
             if not isinstance(decision, router.Hold) or self.connection.is_late(self._stuck_s):
