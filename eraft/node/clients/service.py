@@ -122,7 +122,7 @@ class Service:
 
     def _init_blocking(self, availability: Availability) -> None:
         turn, router, relays, context = self.turn, self.router, self.relays, self.context
-        self._verdicts = Verdicts(turn, router, relays, availability)
+        self._verdicts = Verdicts(turn, router, relays, availability, context.pause)
         self.tickets = Front(
             turn,
             router,

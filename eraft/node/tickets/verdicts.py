@@ -16,6 +16,7 @@ from eraft import limits
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.router import Hold, Router
+from eraft.node.session.pause import Pause
 from eraft.node.session.session import Session
 from eraft.node.tickets.graces import Grace, Verdict
 from eraft.node.turn import Turn
@@ -52,12 +53,13 @@ class Verdicts:
     """Gives the verdicts of a front, and remembers when it has turned clients away."""
 
     def __init__(
-        self, turn: Turn, router: Router, relays: Relays, availability: Availability
+        self, turn: Turn, router: Router, relays: Relays, availability: Availability, pause: Pause
     ) -> None:
         self._turn = turn
         self._router = router
         self._relays = relays
         self._availability = availability
+        self._pause = pause
         self._dismissed_s = self._cluster_error_s = -inf
         self._database_error_s: dict[int, float] = {}
 
@@ -131,6 +133,9 @@ class Verdicts:
         the front first sends a message, and waits for its answer.
         """
         now_s, session, client = self._turn.now_s, grace.session, grace.client
+        if self._pause.stops(write=True):  # it holds them outside the batches and entries
+            evidence.probe = None
+            return False
         if (probe := evidence.probe) is None:
             probe = evidence.probe = _Probe(now_s)
             session.probe()
