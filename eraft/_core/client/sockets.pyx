@@ -62,6 +62,7 @@ cdef class Socket:
     cdef public ConnectionInput client_input
     cdef public Py_ssize_t unsent_bytes
     cdef readonly int64_t written_bytes
+    cdef public bint splits_next
     cdef public RecordLayer records
     # The records that are leaving, if any; how much of them has left; the size of their plaintext.
     cdef bytes _batch
@@ -72,7 +73,11 @@ cdef class Socket:
         self.connection = connection
 
     cdef Py_ssize_t _send(self, const void *data, Py_ssize_t size) except -1:
-        cdef Py_ssize_t sent = send(self.fd, data, <size_t>size, MSG_NOSIGNAL)
+        cdef Py_ssize_t sent
+        if self.splits_next and size > 1:
+            self.splits_next = False
+            return self._send(data, 1) and 1 + self._send(<const char *>data + 1, size - 1)
+        sent = send(self.fd, data, <size_t>size, MSG_NOSIGNAL)
         if sent >= 0:
             self.written_bytes += sent
             return sent

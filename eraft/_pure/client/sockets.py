@@ -75,6 +75,8 @@ class Socket:
         """Size of the replies that cannot leave, because the client does not read."""
         self.written_bytes = 0
         """How many bytes the kernel has taken; with TLS, of ciphertext."""
+        self.splits_next = False
+        """Whether the next write is to leave in two segments."""
         self.records: RecordLayer | None = None
         """Set if the client speaks TLS."""
         self._ciphertext = b""
@@ -108,6 +110,9 @@ class Socket:
         return sent_bytes
 
     def _write(self, data: bytes | memoryview) -> int:
+        if self.splits_next and len(data) > 1:
+            self.splits_next = False
+            return self._write(data[:1]) and 1 + self._write(data[1:])
         try:
             size_bytes = os.write(self.fd, data)
         except BlockingIOError:

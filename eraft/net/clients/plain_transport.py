@@ -99,6 +99,10 @@ class PlainTransport(sockets.Socket):
             self._acknowledged_bytes = self.written_bytes - missing_bytes
         return self._acknowledged_bytes
 
+    def prompt_acknowledgement(self) -> None:
+        """Linux delays the ACK of one small segment, but sends that of two once they are read."""
+        self.splits_next = True
+
     def reset(self) -> None:
         """End the connection at once, and let the kernel send nothing more."""
         if not self._lost:

@@ -13,6 +13,9 @@ class ClientSocket(Protocol):
     def count_acknowledged(self) -> int:
         """Return how many of these the client's machine has acknowledged, also after the end."""
 
+    def prompt_acknowledgement(self) -> None:
+        """Send the next reply so that it is acknowledged as soon as it is read. This costs more."""
+
     def reset(self) -> None:
         """End the connection at once, so that no further byte reaches the client."""
 
@@ -24,6 +27,9 @@ class _NoSocket:
 
     def count_acknowledged(self) -> int:
         return 0
+
+    def prompt_acknowledgement(self) -> None:
+        """There is none to wait for."""
 
     def reset(self) -> None:
         """There is no connection to end."""

@@ -107,6 +107,8 @@ class Session(shared_state.SessionBase):
     patience_s: float = 0.0
     """How much longer than usual its commands wait; see `eraft.node.session.patience`."""
     socket: ClientSocket = NO_SOCKET
+    has_popped: bool = False
+    """Whether it has been sent an element that had a ticket."""
 
     def __post_init__(self) -> None:
         shared_state.SessionBase.__init__(self, self.created_s)

@@ -121,6 +121,11 @@ class Graces:
         self.end(holder.client_id)
         self._open.pop(holder.client_id, None)  # an earlier reply waits only for its receipt
         grace = self._open[holder.client_id] = Grace(self, session, serial, holder, reply)
+        if grace.has_elements and not grace.client.has_popped:
+            # A worker may connect for each job, and close with a reset, as Jedis does. That drops
+            # a delayed acknowledgement, so its job would return for ever.
+            grace.client.has_popped = True
+            grace.client.socket.prompt_acknowledgement()
         return grace
 
     def holds(self, grace: Grace) -> bool:

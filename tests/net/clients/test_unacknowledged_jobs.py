@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+import struct
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -94,6 +95,21 @@ async def test_a_job_is_confirmed_if_it_is_read_only_after_the_node_has_ended_th
     async with popping(tmp_path, tls, POP + command("QUIT")) as (server, worker):
         await until(lambda: all(it.transport.is_closing() for it in server.shell.traffic.clients))
         assert (await asyncio.to_thread(read, worker)).endswith(b"x\r\n+OK\r\n")
+        assert await count_returned(server) == 0
+
+
+async def test_a_worker_may_connect_for_each_job_and_close_with_a_reset(tmp_path, tls) -> None:
+    def pop_once(server: Server) -> bytes:
+        with connect(server, tls) as worker:
+            worker.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            for job in "abc":  # after such an exchange, Linux delays its acknowledgements
+                worker.sendall(command("RPUSH", "k", job))
+                read(worker, b"\r\n")
+            worker.sendall(POP)
+            return read(worker, b"a\r\n")
+
+    async with serving_tls(tmp_path) as server:
+        assert (await asyncio.to_thread(pop_once, server)).endswith(b"a\r\n")
         assert await count_returned(server) == 0
 
 

@@ -130,6 +130,31 @@ def test_a_front_that_was_frozen_confirms_no_job(world, end):
     assert queue_in_the_end(world) == RETURNED
 
 
+@pytest.mark.parametrize("mode", ["standalone", "cluster"])
+@pytest.mark.parametrize(("length_ms", "queue"), [(1000, CONFIRMED), (7000, RETURNED)])
+def test_a_job_returns_if_a_pause_outlasts_the_timeout_of_its_worker(mode, length_ms, queue):
+    world = opened(mode=mode)
+    world.tick(4)
+    front = world.leader(world.table.owner(world.bucket_of(b"q")))
+    take_job(world, front)
+    answer(world, world.connect(front), f"CLIENT PAUSE {length_ms} WRITE")
+    pass_time(world, length_ms / 1000)
+    assert queue_in_the_end(world) == queue
+
+
+@pytest.mark.parametrize("mode", ["standalone", "cluster"])
+def test_a_node_that_stops_and_still_leads_hands_out_no_further_job(mode):
+    world = opened(nodes=1, mode=mode)
+    world.tick(4)
+    answer(world, world.connect(1), "RPUSH q a")
+    client = world.connect(1)
+    with world.acting(1) as node:
+        node.leave()
+    client.send("BLPOP q 0")
+    pass_time(world, 1)
+    assert (client.received, len(node.service.tickets.graces)) == (b"", 0)
+
+
 def test_a_job_returns_if_only_the_commands_of_its_worker_are_lost(world):
     client = take_job(world, FRONT)
     intercept(world, FRONT, frames.RELAY)
@@ -233,6 +258,9 @@ class Socket:
 
     def count_acknowledged(self):
         return self.acknowledged_bytes
+
+    def prompt_acknowledgement(self):
+        pass
 
     def reset(self):
         self.is_reset = True
