@@ -254,7 +254,7 @@ HOSTED_RETRY_S = 5.0  # a member's reads and forwarded proposals outlast a few e
 
 # Snapshots
 SNAPSHOT_CHUNK_BYTES = 256 * KIB
-SNAPSHOT_CHUNK_LIMIT_BYTES = ENTRY_SIZE_BYTES  # a row is never split, whatever its size
+SNAPSHOT_CHUNK_LIMIT_BYTES = ENTRY_SIZE_BYTES  # a row that exceeds it is sent in parts
 SNAPSHOT_WINDOW_BYTES = 4 * SNAPSHOT_CHUNK_BYTES  # sent and not acknowledged by the receiver
 SNAPSHOT_BYTES_PER_S = 32 * MIB
 
