@@ -55,7 +55,7 @@ TEST_TOOLS="redis-server:redis-server redis-benchmark:redis-tools sidekiq:ruby-s
     ip:iproute2 nft:nftables strace:strace nsenter:util-linux mkfs.ext4:e2fsprogs"
 RELEASE_TOOLS="systemd-nspawn:systemd-container mkfs.btrfs:btrfs-progs spin:spin
     prometheus:prometheus promtool:prometheus prometheus-redis-exporter:prometheus-redis-exporter
-    chromium:chromium buildah:buildah debootstrap:debootstrap bwrap:bubblewrap"
+    haproxy:haproxy chromium:chromium buildah:buildah debootstrap:debootstrap bwrap:bubblewrap"
 
 # Print the Debian packages of these tools, and of Python's parts, that are missing.
 missing() {
