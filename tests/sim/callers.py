@@ -23,6 +23,8 @@ SCRIPT = (
     b"end return replies"
 )
 """Executes commands, each behind the number of its words."""
+WITHOUT_TICKET = b"redis.call('PERSIST', KEYS[1] .. '.none') " + SCRIPT
+"""Does the same. Its pop is never its only write, so no element of it returns."""
 
 
 class Form(Enum):
@@ -38,6 +40,7 @@ class Call(Request):
     """A request, and what has become of it."""
 
     form: Form = Form.ALONE
+    script: bytes = field(default=SCRIPT, repr=False)
     refused: bool = False
     """Whether it was certainly not executed."""
     on_executed: Callable[[Call], None] | None = field(default=None, repr=False)
@@ -52,7 +55,7 @@ class Call(Request):
         commands = [list(command) for command in self.commands]
         if self.form is Form.SCRIPT:
             words = [word for args in commands for word in (b"%d" % len(args), *args)]
-            return [[b"EVAL_RO" if self.reads else b"EVAL", SCRIPT, b"1", key, *words]]
+            return [[b"EVAL_RO" if self.reads else b"EVAL", self.script, b"1", key, *words]]
         return commands if self.form is Form.ALONE else [[b"MULTI"], *commands, [b"EXEC"]]
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from itertools import count
 
 from eraft.shardkv.tickets.returns import PLAIN_POPS
+from eraft.shardkv.tickets.takes import ZREM
 from tests.linear.checker import FLUSHES, Operation, explain
-from tests.sim.callers import Call, Caller, Form
+from tests.sim.callers import WITHOUT_TICKET, Call, Caller, Form
 from tests.sim.check_state import Violation
 from tests.sim.clients import Histories
 from tests.sim.collection_commands import TYPES, CollectionCommands, gathers
@@ -64,7 +65,7 @@ class CollectionClients:
         self._numbers = count(rng.randrange(len(TYPES)))
         self.has_tiny_budget = False
         self.pops_return = False
-        """Whether the element of a pop that is sent alone may return to its key."""
+        """Whether the element of a pop outside of a transaction may return to its key."""
         self._over = False
         self._begin_episode()
 
@@ -162,4 +163,7 @@ class CollectionClients:
             form = Form.TRANSACTION  # this model knows no returns; that of the queues does
         if form is Form.TRANSACTION and self.has_tiny_budget and any(map(gathers, drawn)):
             form = Form.SCRIPT  # the model knows no transaction of which a part is refused
-        return Call.of(drawn, form)
+        call = Call.of(drawn, form)
+        if self.pops_return and any(it[0] == ZREM or it[0] in PLAIN_POPS for it in drawn):
+            call.script = WITHOUT_TICKET
+        return call

@@ -1,4 +1,4 @@
-"""A producer, and workers that block on lists, a sorted set and a stream, or poll a list."""
+"""A producer, and workers that block on lists, a sorted set and a stream, or poll, also by script."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ KEEPS_SHARE = 0.3
 """Of the scripts and transactions that push to a list: they also pop from it."""
 ACKNOWLEDGED = 0.8
 """The share of a stream's entries that its workers acknowledge."""
-NOTED = ("popped", "ranked")
-"""The queues whose workers send a command before they begin a job."""
+NOTES = {"popped": "SET <note> 1", "ranked": "SET <note> 1", "scheduled": "RPUSH <due> 1"}
+"""By queue: the command that its workers send before they begin a job, or to pass it on."""
 LAST = (
     *(
         f"LRANGE <{it}{kept}> 0 -1"
@@ -44,10 +44,16 @@ LAST = (
     ),
     "LRANGE <done> 0 -1",
     "ZRANGE <ranked> 0 -1",
+    "ZRANGE <scheduled> 0 -1",
     "XRANGE <stream> - +",
     "XPENDING <stream> workers - + 10000",
 )
 """What is read at the end."""
+SCHEDULER = (
+    b"local job = redis.call('ZRANGE', KEYS[1], 0, 0)[1] "
+    b"if job then redis.call('ZREM', KEYS[1], job) end return job"
+)
+"""A script like that of Sidekiq's scheduler. In a command, the word SCHEDULER stands for it."""
 
 
 @dataclass(slots=True)
@@ -66,11 +72,14 @@ class Queue:
     @property
     def is_polled(self) -> bool:
         """Whether its workers never block. They end with the producer."""
-        return self.name == "polled"
+        return self.name in ("polled", "scheduled")
 
 
 def _queues(redeliver: Redeliver) -> list[Queue]:
     blocking, plain = redeliver is not Redeliver.NEVER, redeliver is Redeliver.ALL
+    scheduled = Queue(
+        "scheduled", Jobs(plain), "ZADD <scheduled> 0 {job}", ("EVAL SCHEDULER 1 <scheduled>",) * 2
+    )
     return [
         Queue(
             "popped",
@@ -100,11 +109,12 @@ def _queues(redeliver: Redeliver) -> list[Queue]:
             "XADD <stream> * field {job}",
             ("XREADGROUP GROUP workers worker COUNT 1 BLOCK {ms} STREAMS <stream> >",) * 2,
         ),
+        *([scheduled] if plain else ()),
     ]
 
 
 class QueueClients:
-    """The clients of five queues in the bucket of the first text."""
+    """The clients of the queues in the bucket of the first text."""
 
     def __init__(
         self, histories: Histories, number: int, rng: PortableRandom, redeliver: Redeliver
@@ -205,12 +215,14 @@ class QueueClients:
     def check(self) -> None:
         """Raise Violation unless each job is accounted for."""
         assert self._last is not None, "`finish` comes first"
-        popped, polled, moved, ranked, stream = (it.jobs for it in self.queues)
-        *lists, done, left_ranked, entries, pending = self._last.result
+        popped, polled, moved, ranked, stream, *scheduled = (it.jobs for it in self.queues)
+        *lists, done, left_ranked, left_scheduled, entries, pending = self._last.result
         for jobs, left, kept in zip((popped, polled, moved), lists[::2], lists[1::2], strict=True):
             jobs.check(left + kept, done if jobs is moved else None)
             jobs.check_order(left, kept + done)
         ranked.check(left_ranked)
+        for jobs in scheduled:
+            jobs.check(left_scheduled)
         check_elements(stream.pushes, [fields[1] for _, fields in entries], 0)
         delivered = [reply[0][1][0][0] for reply in _replies(self._reads)]
         check_stream([*stream.pushes.values()], delivered, self._acknowledgements, entries, pending)
@@ -219,7 +231,8 @@ class QueueClients:
 
     def _command(self, form: str, **words: object) -> Command:
         text = form.format(**words).encode()
-        return tuple(it.replace(b"<", self._prefix).rstrip(b">") or it for it in text.split())
+        args = (it.replace(b"<", self._prefix).rstrip(b">") or it for it in text.split())
+        return tuple(SCHEDULER if it == b"SCHEDULER" else it for it in args)
 
     def _call(self, form: str, **words: object) -> Call:
         return Call.of([self._command(form, **words)])
@@ -276,12 +289,12 @@ class QueueClients:
             worker.call(self._tag, [call])
         elif pop := worker.pop(self._tag, call, timeout_s, partial(self._on_sent, queue)):
             queue.jobs.pops.append(pop)
-            if queue.jobs.is_covered and queue.name in NOTED:
-                call.on_executed = partial(self._note, worker, pop)
+            if queue.jobs.is_covered and queue.name in NOTES:
+                call.on_executed = partial(self._note, NOTES[queue.name], worker, pop)
 
-    def _note(self, worker: Worker, pop: Pop, _: Call) -> None:
+    def _note(self, form: str, worker: Worker, pop: Pop, _: Call) -> None:
         if pop.job is not None:
-            self._world.later(0, 0, worker.note, self._tag, self._call("SET <note> 1"), pop)
+            self._world.later(0, 0, worker.note, self._tag, self._call(form), pop)
 
     def _on_sent(self, queue: Queue, pop: Pop) -> None:
         if pop.job is not None:

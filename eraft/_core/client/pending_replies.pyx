@@ -197,6 +197,9 @@ cdef class Queue:
     def add_behind(self, PendingReply pending not None, PendingReply other not None):
         self._pending.insert(self._pending.index(pending) + 1, other)
 
+    def holds(self, PendingReply pending not None):
+        return pending in self._pending[self._head:]
+
     @property
     def head(self):
         return self.first()

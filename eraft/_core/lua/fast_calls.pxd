@@ -30,3 +30,4 @@ cdef class CallsBase:
     cdef public bytes key, tag
     cdef public bint reads_only
     cdef public WriteBatch writes
+    cdef public object write_reply

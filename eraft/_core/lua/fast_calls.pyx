@@ -139,10 +139,15 @@ cdef class FastCalls:
 
 cdef class CallsBase:
     def __call__(self, list args not None):
+        cdef bint is_before_writes = self.writes.count == 0
+        reply = _left
         if self.fast is not None and self.fast_path_commands is not None:
             writes = None if self.reads_only else self.writes
             reply = self.fast._execute(self.fast_path_commands, args, self.bucket, self.tag, writes)
-            if reply is not _left:
-                self.key = self.key or args[1]
-                return reply
-        return self.call_declared(args)
+        if reply is _left:
+            reply = self.call_declared(args)
+        else:
+            self.key = self.key or args[1]
+        if is_before_writes:
+            self.write_reply = reply
+        return reply

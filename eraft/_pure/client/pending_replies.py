@@ -293,6 +293,10 @@ class Queue:
         """Put `other`, which was made for this queue, right behind `pending`."""
         self._pending.insert(self._pending.index(pending) + 1, other)
 
+    def holds(self, pending: PendingReply) -> bool:
+        """Return whether a pending reply has yet to become output."""
+        return pending in self._pending
+
     @property
     def head(self) -> PendingReply | None:
         """The pending reply that is sent next: everything before it has left the queue."""

@@ -43,6 +43,7 @@ class CallsBase:
         "key",
         "reads_only",
         "tag",
+        "write_reply",
         "writes",
     )
 
@@ -60,10 +61,16 @@ class CallsBase:
     """Whether the present script may not write."""
     writes: WriteBatch
     """The commands that have written, as they are logged: DEL has only the keys that existed."""
+    write_reply: Any
+    """The reply to the first of them, if a script has called that."""
 
     def __call__(self, args: list[bytes]) -> Any:
         """Return the reply to a command."""
-        return self.call_declared(args)
+        is_before_writes = not self.writes.count
+        reply = self.call_declared(args)
+        if is_before_writes:
+            self.write_reply = reply
+        return reply
 
     @abstractmethod
     def call_declared(self, args: list[bytes]) -> Any:

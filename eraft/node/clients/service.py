@@ -135,7 +135,7 @@ class Service:
             turn,
             router,
             relays.channel,
-            self.tickets.sessions,
+            self.tickets.looks_after,
             availability.is_connected,
             self.waiting.wait_for_batch,
         )

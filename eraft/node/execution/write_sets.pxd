@@ -8,7 +8,7 @@ from eraft.node.turn cimport Turn
 
 @cython.final
 cdef class WriteSetRequest:
-    cdef public object caller, once, cost_bytes
+    cdef public object caller, once, cost_bytes, ticket
     cdef public list args
     cdef public Invocation invocation
     cdef Turn _turn
@@ -22,4 +22,5 @@ cdef class WriteSetRequest:
 
     cdef _run(self, ScriptCalls calls)
     cpdef Outcome execute(self, shard, QueuedRequest script, ScriptCalls calls, data)
+    cdef Outcome _with_ticket(self, shard, ScriptCalls calls, reply, Outcome outcome)
     cdef list _command(self, bytes writes, key, reply)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from eraft import features, limits
-from eraft._impl import reply_codec
+from eraft._impl import apply, reply_codec
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.invocation import Invocation
 from eraft.node.execution.transaction_calls import TOO_MUCH_WORK, AdmittedCalls, run_transaction
@@ -16,6 +16,7 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.command_table.specs import Kind, spec_of
 from eraft.shardkv.errors import Aborted, CommandError
+from eraft.shardkv.tickets import takes
 from eraft.shardkv.transactions import EXEC, WITHOUT_ROWS
 from eraft.shardkv.write_set import WriteSet
 
@@ -36,6 +37,8 @@ class WriteSetRequest:
         """The script, if the transport has looked it up already."""
         self.cost_bytes = 0
         """The estimate for a transaction, if there is one."""
+        self.ticket: tuple[int, int, int] | None = None
+        """The node, the start and the serial number of a script's ticket, if it may take one."""
         self._turn = caller.context.turn
         self._began_s = self._turn.now_s
         self._scripts_s = 0.0
@@ -111,7 +114,23 @@ class WriteSetRequest:
             return Outcome(script.encode(unknown.reply, None))
         if command and shard.refusal is not None and (refusal := shard.refusal_of(command)):
             return Outcome(script.encode(refusal, None), drops_writes=True)  # its token stays new
-        return Outcome(encoded, command, is_dropped)
+        outcome = Outcome(encoded, command, is_dropped)
+        if self.ticket is not None and once is None and calls.writes.count == 1 and not is_dropped:
+            return self._with_ticket(shard, calls, reply, outcome)
+        return outcome
+
+    def _with_ticket(
+        self, shard: ShardReplica, calls: ScriptCalls, reply: Any, outcome: Outcome
+    ) -> Outcome:
+        """Return the outcome of a script with one write, as a `_TAKE` if the script has popped."""
+        assert self.ticket is not None, "the caller has seen that"
+        write = apply.read_command(calls.writes.commands, 0)[0]
+        if not takes.is_pop(write, calls.write_reply, reply):
+            return outcome
+        owner = takes.Owner(calls.bucket, *self.ticket)
+        session = shard.state_machine.tickets.records.session(owner.bucket, owner.node)
+        # Another start returns the elements of the last one, or does not pop at all.
+        return Outcome(outcome.reply, takes.command(owner, write), owner.start != session.start)
 
     def _command(self, writes: bytes, key: bytes, reply: Any) -> list[bytes] | None:
         """Return the `_EXEC` or `_ONCE` for the log, if any; Aborted if no entry has room."""

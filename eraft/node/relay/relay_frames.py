@@ -7,18 +7,20 @@
 An attempt is u8 kind, u8 database, u64 start, u64 number of the batch, u64 number of the attempt.
 `scripts` is empty, or an array of texts. A batch may have three commands that no log has:
 
-    _AS user sha1s command      execute it on a write set, as that user, with these cached scripts
-    _LOOK command               whether a blocking command would get something, or its resolved ids
-    _PIECES protocol            the reply to the next command may come in pieces, in RESP2 or RESP3
+    _AS user sha1s [serial] command
+                        execute it on a write set, as that user, with these cached scripts. With a
+                        serial number in decimal, it is a script that takes this ticket if it pops
+    _LOOK command       whether a blocking command would get something, or its resolved ids
+    _PIECES protocol    the reply to the next command may come in pieces, in RESP2 or RESP3
 """
 
 import struct
 from collections.abc import Iterator
 from enum import IntEnum
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from eraft import limits
-from eraft._impl import apply, resp
+from eraft._impl import apply, reply_codec, resp
 from eraft.databases import DATABASES
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.shardkv import transactions
@@ -31,6 +33,7 @@ KINDS: Final = LONG_READS + limits.RELAY_LONG_QUEUES
 """The numbers behind LONG_READS are further queues of that kind."""
 
 AS: Final = b"_AS"
+SERIAL_AT: Final = 3
 PROBE: Final = b"_LOOK"
 PIECES: Final = {it: resp.encode_command([b"_PIECES", b"%d" % it]) for it in (2, 3)}
 """By protocol: the command with which a batch of long reads may begin. It has no reply."""
@@ -42,6 +45,7 @@ _REQUEST: Final = struct.Struct("<BBQQQQI")
 _ANSWER: Final = struct.Struct("<BBQQQBIQ")
 _NEXT_PIECE: Final = struct.Struct("<BBQQQQ")
 _PIECE: Final = struct.Struct("<QQ")
+_SERIAL_DIGITS: Final = 19  # so it fits a u64
 
 
 class Answer(IntEnum):
@@ -100,6 +104,23 @@ def decode_answer(body: bytes) -> tuple[AttemptId, Answer, bytes]:
     if head[5] >= len(_ANSWERS):
         raise ProtocolError(f"relay: no answer {head[5]}")
     return head[:5], _ANSWERS[head[5]], body[_ANSWER.size :]
+
+
+def check_serial(wrapper: list[bytes]) -> None:
+    """Raise ProtocolError unless an `_AS` has a serial number."""
+    serial = wrapper[SERIAL_AT] if len(wrapper) == SERIAL_AT + 2 else b""
+    if len(serial) > _SERIAL_DIGITS or not serial.isdigit():
+        raise ProtocolError(f"relay: {AS!r} with {[it[:20] for it in wrapper[1:6]]}")
+
+
+def with_ticket(encoded: bytes) -> bytes:
+    """Return the reply of a script that has taken its ticket: in a list, behind NO_ARRAY."""
+    return b"*2\r\n%b%b" % (reply_codec.encode(resp.NO_ARRAY), encoded)
+
+
+def has_ticket(reply: Any) -> bool:
+    """Return whether a decoded reply is from `with_ticket`. No script can return NO_ARRAY."""
+    return type(reply) is list and len(reply) == 2 and reply[0] is resp.NO_ARRAY
 
 
 def encode_piece(offset: int, left_bytes: int, piece: bytes) -> bytes:

@@ -10,7 +10,6 @@ from typing import Final
 
 from eraft import limits
 from eraft._impl import relayed
-from eraft.errors import ProtocolError
 from eraft.node.execution.admission import WritePath, book, classify
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader import checks
@@ -64,7 +63,7 @@ class Admission:
     def _add(self, args: list[bytes], checker: checks.Checker, is_first: bool) -> bool:
         """Admit a command, or return False."""
         if args[0] == relay_frames.AS and len(args) != _AS_ARGS:
-            raise ProtocolError(f"relay: {args[0]!r} with {len(args)} arguments")
+            relay_frames.check_serial(args)
         if args[0] == relay_frames.AS or args == [b"FLUSHDB"]:
             return self._use_write_set()  # it may be long, so it is checked then
         is_cheap = self._is_cheap_transaction(args)

@@ -9,7 +9,8 @@ from eraft.node.shards.script_queue cimport Outcome, QueuedRequest
 from eraft.node.turn cimport Turn
 
 
-cdef bytes _AS, _EXEC
+cdef bytes _AS, _EXEC, _TAKE
+cdef Py_ssize_t _SERIAL_AT
 
 
 cdef class WriteSetBatch(QueuedRequest):

@@ -30,11 +30,13 @@ from eraft.scripting import Script
 from eraft.shardkv import batches, transactions
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted, CommandError
+from eraft.shardkv.tickets import takes
 from eraft.shardkv.types.keyspace import TurnOver
 from eraft.shardkv.watching import Watched, has_absent_key
 from eraft.shardkv.write_set import WriteSet
 
-_AS, _EXEC = relay_frames.AS, transactions.EXEC
+_AS, _EXEC, _TAKE = relay_frames.AS, transactions.EXEC, takes.TAKE
+_SERIAL_AT: Final = relay_frames.SERIAL_AT
 _KINDS: Final = (Kind.READ, Kind.WRITE, Kind.SCRIPT, Kind.KEYSPACE, Kind.PUBLISH)
 _PREFETCHED_BYTES: Final = 64 * limits.KIB  # of a batch: the rest may come again with the next one
 _TOO_LARGE: Final = (
@@ -117,6 +119,8 @@ class WriteSetBatch(QueuedRequest):
                     total.work_bytes += calls.work_bytes
             budget.left_bytes -= limits.PART_WORK_BYTES
             reply, is_dropped = outcome.reply, outcome.drops_writes
+            if outcome.command is not None and outcome.command[0] == _TAKE:
+                reply = relay_frames.with_ticket(reply)
             replies.append(reply)
             writes.append(_in_batch(outcome.command, data))
             self.used_bytes += len(reply) + len(writes[-1])
@@ -130,6 +134,8 @@ class WriteSetBatch(QueuedRequest):
 
     def _prepare(self, args: list[bytes], calls: ScriptCalls, data: WriteSet) -> WriteSetRequest:
         request = WriteSetRequest(self._caller, self._unwrap(args, data))
+        if len(args) == _SERIAL_AT + 2 and args[0] == _AS:
+            request.ticket = self._batch.front, self._batch.start, int(args[_SERIAL_AT])
         args, calls.key, calls.tag = request.args, data.tag, data.tag
         if args[0] == _EXEC and self._is_only_forgotten(args[2], calls, data):
             request.args = transactions.command(_EXEC, args[1], args[3], None)
@@ -153,7 +159,7 @@ class WriteSetBatch(QueuedRequest):
         """Return the command in an `_AS`, once its user and its scripts are ready."""
         if args[0] != _AS:
             return args
-        _, user, sha1s, command = args
+        user, sha1s, command = args[1], args[2], args[-1]
         for sha1 in self._uncached(sha1s):
             if sha1 not in self._texts or (self._batch.turn.scripts_wait and not self.is_long):
                 raise Retry

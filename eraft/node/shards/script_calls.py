@@ -82,6 +82,7 @@ class ScriptCalls(fast_calls.CallsBase):
         self.bucket = bucket
         self.key = self.tag = b""
         self.writes = resp.WriteBatch(b"", 0)
+        self.write_reply = None
         self.origin = 0
         """That of the writes, if their transaction has one."""
         self.later_writes = 0

@@ -45,6 +45,9 @@ cdef class BucketSession:
     @cython.locals(claim=Claim)
     cpdef Claim ask(self, holder, call)
 
+    @cython.locals(claim=Claim)
+    cdef Claim _add_claim(self, holder, serial, call)
+
     cpdef leave(self, Claim claim)
     cpdef bint cancel(self, Claim claim) except -1
     cpdef bint is_confirming(self, Claim claim) except -1

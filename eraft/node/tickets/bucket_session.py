@@ -162,7 +162,7 @@ class BucketSession:
         self._route = LeaderRoute(host.turn, host.router, bucket)
         self._serials = count(1)
         self._claims: dict[int, Claim] = {}
-        """By serial number, which is their order."""
+        """By serial number, oldest first."""
         self._held: dict[int, Any] = {}
         """The replies that wait for the lease."""
         self._confirming: dict[int, tuple[Holder, Any, int]] = {}
@@ -221,12 +221,22 @@ class BucketSession:
 
     def ask(self, holder: Holder, call: bytes) -> Claim:
         """Ask for a ticket."""
+        claim = self._add_claim(holder, next(self._serials), call)
+        self._next.new[claim.serial] = claim
+        self._want_message()  # also if it is cancelled: the first one ends the last start's tickets
+        return claim
+
+    def adopt(self, holder: Holder, serial: int) -> Claim:
+        """Claim the ticket that a script has filled. The answer to `leave` tells if it is gone."""
+        claim = self._add_claim(holder, serial, b"")
+        self.leave(claim)
+        return claim
+
+    def _add_claim(self, holder: Holder, serial: int, call: bytes) -> Claim:
         if not (self.has_tickets or self.is_sending):
             self._route.forget()
             self._local_leadership = self._find_local_leadership()
-        claim = Claim(self, holder, next(self._serials), call, self._turn.now_s)
-        self._claims[claim.serial] = self._next.new[claim.serial] = claim
-        self._want_message()  # also if it is cancelled: the first one ends the last start's tickets
+        claim = self._claims[serial] = Claim(self, holder, serial, call, self._turn.now_s)
         return claim
 
     def leave(self, claim: Claim) -> None:

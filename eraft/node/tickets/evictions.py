@@ -29,19 +29,19 @@ class _Silence:
 class Evictions:
     """The silence of each session in a group, while its replica here is `serving`.
 
-    `own` has the buckets in which this start of this node has a session, and `logging` the buckets
-    and nodes whose messages are on their way through the log.
+    `is_own` is `Front.looks_after` of this node. `logging` has the buckets and nodes whose messages
+    are on their way through the log.
     """
 
     def __init__(
         self,
         shard: ShardReplica,
-        own: Container[int],
+        is_own: Callable[[int, int], bool],
         logging: Container[tuple[int, int]],
         is_connected: Callable[[int], bool],
     ) -> None:
         self._shard = shard
-        self._own = own
+        self._is_own = is_own
         self._logging = logging
         self._is_connected = is_connected
         self._silences: dict[tuple[int, int], _Silence] = {}
@@ -62,9 +62,9 @@ class Evictions:
         before, self._silences = self._silences, {}
         for front in table.of_fronts:
             bucket, node = front
-            if node == node_id and bucket in self._own:
-                continue
             session = table.records.session(bucket, node)
+            if node == node_id and self._is_own(bucket, session.start):
+                continue
             silence = before.get(front)
             if silence is None or silence.message != session[:2]:
                 silence = _Silence(session[:2])

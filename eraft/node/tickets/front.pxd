@@ -11,9 +11,11 @@ cdef class Front:
     cdef readonly object router, channel, confirms_first
     cdef readonly Graces graces
     cdef readonly dict sessions
-    cdef object _start
+    cdef object _start, _reserved
     cdef readonly dict _active
     cdef dict _ticking, _woken
+
+    cdef BucketSession _session(self, bucket)
 
     @cython.locals(woken=dict, session=BucketSession)
     cpdef drain(self)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import count
 
 from eraft._impl import frames
 from eraft.databases import DATABASES
@@ -14,6 +15,8 @@ from eraft.node.tickets import ticket_frames
 from eraft.node.tickets.bucket_session import BucketSession, Claim, Holder
 from eraft.node.tickets.graces import Graces
 from eraft.node.turn import Turn
+
+FIRST_RESERVED = 1 << 62  # of the serial numbers for scripts; sessions count their own from 1
 
 
 class Front:
@@ -39,6 +42,7 @@ class Front:
         self.sessions: dict[int, BucketSession] = {}
         """By bucket."""
         self._start = start
+        self._reserved = count(FIRST_RESERVED)
         self._active: dict[BucketSession, None] = {}
         """The sessions that have tickets or messages."""
         self._ticking: dict[BucketSession, None] = {}
@@ -58,9 +62,25 @@ class Front:
     def ask(self, holder: Holder, bucket: int, call: bytes) -> Claim:
         """Ask for a ticket."""
         self.graces.end(holder.client_id)
+        return self._session(bucket).ask(holder, call)
+
+    def reserve(self) -> int:
+        """Return the serial number for a ticket that a script may take, in any bucket."""
+        serial: int = next(self._reserved)
+        return serial
+
+    def adopt(self, holder: Holder, bucket: int, serial: int) -> Claim:
+        """Claim the ticket that a script has taken."""
+        return self._session(bucket).adopt(holder, serial)
+
+    def _session(self, bucket: int) -> BucketSession:
         if bucket not in self.sessions:
             self.sessions[bucket] = BucketSession(self, bucket)
-        return self.sessions[bucket].ask(holder, call)
+        return self.sessions[bucket]
+
+    def looks_after(self, bucket: int, start: int) -> bool:
+        """Return whether it ends the tickets that a start of this node has in a bucket."""
+        return bucket in self.sessions or start == self._start.number
 
     def start_number(self) -> int:
         """Return the number of this start, 0 while it is not durable."""

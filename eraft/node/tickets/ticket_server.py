@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from eraft import features
@@ -36,8 +36,8 @@ class _Led(NamedTuple):
 class TicketServer:
     """Works on one message at most for each bucket and front.
 
-    `own` has the buckets in which this node has a session. `wait_for_batch` resumes a request once
-    a full write batch has been proposed.
+    `is_own` is `Front.looks_after` of this node. `wait_for_batch` resumes a request once a full
+    write batch has been proposed.
     """
 
     def __init__(
@@ -45,7 +45,7 @@ class TicketServer:
         turn: Turn,
         router: Router,
         channel: Channel,
-        own: Container[int],
+        is_own: Callable[[int, int], bool],
         is_connected: Callable[[int], bool],
         wait_for_batch: Callable[[Request, bool], None],
     ) -> None:
@@ -57,7 +57,7 @@ class TicketServer:
         """How many elements the groups have returned while they were led here."""
         self._router = router
         self._channel = channel
-        self._own = own
+        self._is_own = is_own
         self._is_connected = is_connected
         self._led: dict[int, _Led] = {}
         channel.handlers[frames.TICKETS] = self._on_frame
@@ -75,7 +75,7 @@ class TicketServer:
             self._led.pop(shard.gid, None)
             return
         if shard.gid not in self._led:
-            evictions = Evictions(shard, self._own, self.requests, self._is_connected)
+            evictions = Evictions(shard, self._is_own, self.requests, self._is_connected)
             self._led[shard.gid] = _Led(shard, Deliveries(shard, self._channel), evictions)
         self._led[shard.gid].evictions.check()
 

@@ -113,6 +113,8 @@ def test_malformed_and_foreign_writes_are_not_logged(world, ask):
         encoded(b"EVAL", b"return 1", b"0"),
         encoded(b"_OWN", b"1", b"0", b"9"),
         encoded(b"_AS", b"default"),
+        encoded(b"_AS", b"default", b"", b"-1", good),
+        encoded(b"_AS", b"default", b"", b"9" * 20, good),
         encoded(b"_EXEC", b"{db0}", b"", FOREIGN),
         encoded(b"_EXEC", b"{db0}", b"junk", good),
         encoded(b"_EXEC", b"{db1}", b"", good),

@@ -24,6 +24,7 @@ from eraft.node.turn import Turn
 from eraft.shardkv import pubsub, transactions
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import spec_of
+from eraft.shardkv.tickets import takes
 
 
 class Deposed:
@@ -116,4 +117,6 @@ def take_writes(shard: ShardReplica) -> list[Deposed]:
 def _bucket_of(args: list[bytes]) -> int:
     if args[0] in pubsub.LOGGED:
         return hashing.bucket_of(args[1])
+    if args[0] == takes.TAKE:
+        return takes.Owner.decode(args[1]).bucket
     return validation.bucket_of_command(spec_of(args), args)

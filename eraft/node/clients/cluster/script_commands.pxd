@@ -1,5 +1,6 @@
 cimport cython
 
+cimport eraft.node.clients.script_tickets as script_tickets
 from eraft._core.client.pending_replies cimport PendingReply as CPendingReply
 from eraft.node.clients.connection cimport Connection
 from eraft.node.execution.invocation cimport Invocation
@@ -9,9 +10,12 @@ from eraft.node.shards.script_queue cimport Outcome, QueuedRequest, ScriptQueue
 from eraft.node.turn cimport Turn
 
 
+cdef bytes _TAKE
+
+
 cdef class ClientScript(QueuedRequest):
     cdef WriteSetRequest request
-    cdef object shard
+    cdef object shard, owner
 
     @cython.locals(outcome=Outcome)
     cpdef Outcome execute(self, ScriptCalls calls, data)

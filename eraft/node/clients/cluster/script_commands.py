@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from eraft import limits
 from eraft._impl import apply, hashing, resp
+from eraft.node.clients import script_tickets
 from eraft.node.clients.cluster import keyless_scripts
 from eraft.node.clients.cluster.deposed_requests import Deposed
 from eraft.node.clients.connection import Connection, PendingScript
@@ -22,7 +23,10 @@ from eraft.node.shards.script_queue import Outcome, QueuedRequest
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec
+from eraft.shardkv.tickets import takes
 from eraft.shardkv.write_set import WriteSet
+
+_TAKE: Final = takes.TAKE
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
@@ -32,6 +36,11 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     keys = request.invocation.keys
     if len(keys) > 1 or (keys and len(keys[0]) > limits.KEY_SIZE_BYTES):  # one short key passes
         validation.check_key_list(keys)
+    if serial := script_tickets.reserve(connection):
+        if not (start := connection.service.tickets.start_number()):
+            connection.hold_for_route(spec, args, since_s, router.HOLD)
+            return
+        request.ticket = connection.service.router.node_id, start, serial
     if keys:
         submit(connection, request, spec, args, hashing.bucket_of(keys[0]), since_s)
     else:
@@ -97,6 +106,8 @@ class ClientScript(QueuedRequest):
     client: Connection
     request: WriteSetRequest
     shard: ShardReplica
+    owner: takes.Owner | None
+    """That of its ticket, if its last run has popped."""
 
     def row_keys(self) -> list[bytes]:
         name, *rest = self.request.args
@@ -105,6 +116,10 @@ class ClientScript(QueuedRequest):
     def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         outcome = self.request.execute(self.shard, self, calls, data)
         command = outcome.command
+        if command and command[0] == _TAKE:
+            self.owner = takes.Owner.decode(command[1])
+            return outcome
+        self.owner = None
         if command and calls.writes.count == 1 and self.request.once is None and not calls.origin:
             outcome.command = apply.read_command(command[-1], 0)[0]  # one write needs no `_EXEC`
         return outcome
@@ -115,6 +130,9 @@ class ClientScript(QueuedRequest):
     def logged(self, reply: bytes) -> Waiter:
         pending = self.client.open_held()
         self.client.reserve(len(reply))
+        if self.owner is not None:
+            redirect = partial(self._redirect, pending)
+            return script_tickets.LoggedPop(self.client, pending, reply, self.owner, redirect)
         return pending if self.request.once else ScriptReply(pending, reply)
 
     def settled(self, reply: bytes) -> SettledRead:

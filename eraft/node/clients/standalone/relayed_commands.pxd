@@ -1,5 +1,6 @@
 cimport cython
 
+cimport eraft.node.clients.script_tickets as script_tickets
 from eraft.node.clients.connection cimport Connection
 from eraft.node.relay.relay_queue cimport RelayQueue
 
@@ -22,5 +23,5 @@ cpdef send(Connection connection, RelayQueue queue, list command, double since_s
 
 @cython.locals(sha1s=list, texts=list, script=list, encoded=bytes, size_bytes=Py_ssize_t)
 cpdef send_to_write_set(
-    Connection connection, RelayQueue queue, list command, scripts, double since_s
+    Connection connection, RelayQueue queue, list command, scripts, double since_s, serial=*
 )

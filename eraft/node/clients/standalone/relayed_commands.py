@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from eraft import databases, limits
 from eraft._impl import resp
+from eraft.node.clients import script_tickets
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.flushes import Flushes
 from eraft.node.execution.invocation import Invocation
@@ -101,7 +102,8 @@ def run_script(
         validation.check_keys(spec, args, connection.parser.tag)
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
         command = [spec.name, *args[1:]]
-        send_to_write_set(connection, queue, command, [command], since_s)
+        serial = script_tickets.reserve(connection)
+        send_to_write_set(connection, queue, command, [command], since_s, serial)
 
 
 def publish(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
@@ -180,8 +182,9 @@ def send_to_write_set(
     command: list[bytes],
     scripts: Iterable[list[bytes]],
     since_s: float,
+    serial: int = 0,
 ) -> None:
-    """Send a command that needs a write set, and may run these scripts."""
+    """Send a command that needs a write set, and may run these scripts or take this ticket."""
     known, encoded = connection.service.context.scripts, resp.encode_command(command)
     sha1s: list[bytes] = []
     texts: list[bytes] = []
@@ -195,4 +198,11 @@ def send_to_write_set(
     if texts and size_bytes > limits.ENTRY_COMMAND_BYTES:
         raise Aborted(_TOO_LARGE)  # a leader that lacks the scripts gets all in one frame
     wrapper = [relay_frames.AS, connection.session.user, b"".join(sha1s), encoded]
-    send(connection, queue, wrapper, since_s, PendingScripts).texts = texts
+    if serial:
+        wrapper.insert(relay_frames.SERIAL_AT, b"%d" % serial)
+        pending = send(connection, queue, wrapper, since_s, script_tickets.RelayedScript)
+        pending.connection, pending.wrapper = connection, wrapper
+        pending.database = connection.session.database
+    else:
+        pending = send(connection, queue, wrapper, since_s, PendingScripts)
+    pending.texts = texts

@@ -1,0 +1,177 @@
+"""The tickets of scripts that pop, with `redeliver` as `all`.
+
+Only its run shows whether a script pops. So the front just reserves a serial number, and sends no
+message. If the script has popped, the leader logs that with a ticket of this number. The front
+always learns of it, from the answer to the batch or from its own entry. Its session then adopts the
+ticket, and the reply waits for the session's rules as that of any pop does.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+from eraft import databases, features
+from eraft._impl import resp
+from eraft.metaserver.cluster_settings import Redeliver
+from eraft.node.clients.connection import Connection
+from eraft.node.relay import relay_frames
+from eraft.node.relay.relay_frames import SERIAL_AT
+from eraft.node.relay.relay_queue import PendingScripts
+from eraft.node.session.reply_queue import PendingReply
+from eraft.node.tickets.bucket_session import Receipt
+from eraft.shardkv.tickets.takes import Owner
+
+_ALL: Final = Redeliver.ALL
+_UNDONE: Final = resp.ReplyError(
+    b"TRYAGAIN The script's pop was undone, as this node was out of reach for too long"
+)
+
+
+def reserve(connection: Connection) -> int:
+    """Return the serial number for the ticket of a script; 0 if scripts take none."""
+    service = connection.service
+    if service.authenticator.copy.redeliver is not _ALL:
+        return 0
+    has_tickets = service.router.table.protocol >= features.SCRIPT_TICKETS
+    return service.tickets.reserve() if has_tickets else 0
+
+
+class RelayedScript(PendingScripts):
+    """The pending reply to a relayed script that may take a ticket, with its `_AS`."""
+
+    __slots__ = ("connection", "database", "wrapper")
+    connection: Connection
+    database: int
+    wrapper: list[bytes]
+
+    def resolve(self, replies: list[Any], start: int) -> None:
+        """Take the reply. The relay also brings it after a timeout or a hang-up."""
+        reply = replies[start]
+        if relay_frames.has_ticket(reply):
+            data = resp.encode(reply, 1, 2, self.protocol)
+            holder = _Holder(self.connection, self, data, self._run_again)
+            holder.adopt(databases.BUCKET_OF[self.database], int(self.wrapper[SERIAL_AT]))
+        else:
+            PendingScripts.resolve(self, replies, start)
+
+    def _run_again(self) -> None:
+        """Relay the script once more, unless later commands of its pipeline may have run."""
+        service = self.connection.service
+        queue = service.relays.queue(self.database, relay_frames.WRITES)
+        if len(self.queue) == 1 and not queue.batch.full:
+            self.wrapper[SERIAL_AT] = b"%d" % service.tickets.reserve()
+            queue.add(self.wrapper, self)
+        else:
+            self.fail(_UNDONE)
+
+
+class LoggedPop:
+    """The waiter for the `_TAKE` of a script that has run on this node, with the encoded reply."""
+
+    count = 1
+
+    def __init__(
+        self,
+        connection: Connection,
+        pending: PendingReply,
+        data: bytes,
+        owner: Owner,
+        redirect: Callable[[], None],
+    ) -> None:
+        self.deadline_s, self.queue, self.pending = pending.deadline_s, pending.queue, pending
+        self._holder = _Holder(connection, pending, data, redirect)
+        self._owner = owner
+
+    def resolve(self, replies: list[Any], start: int) -> None:
+        """Called when the ticket exists."""
+        self._holder.adopt(self._owner.bucket, self._owner.serial)
+
+    def fail(self, error: resp.ReplyError) -> None:
+        """Answer with an error. If the entry is applied all the same, the element returns."""
+        self.pending.fail(error)
+        self._holder.adopt(self._owner.bucket, self._owner.serial)
+
+
+class _Holder:
+    """The `Holder` of a script's ticket. It sends the script's reply, not that of the ticket.
+
+    `on_undone` is called if an eviction has returned the element before the reply could be sent.
+    """
+
+    keys = 0
+    takes_elements = follows_leader = True
+    is_move = is_followed = False
+
+    def __init__(
+        self,
+        connection: Connection,
+        pending: PendingReply,
+        data: bytes,
+        on_undone: Callable[[], None],
+    ) -> None:
+        self.client_id = connection.session.id
+        self._connection = connection
+        self._pending = pending
+        self._data = data
+        self._on_undone = on_undone
+        self._claim: Any = None
+
+    @property
+    def patience_s(self) -> float:
+        return self._connection.session.patience_s
+
+    def adopt(self, bucket: int, serial: int) -> None:
+        """Give the ticket to its session, unless that is done."""
+        if self._claim is None:
+            tickets = self._connection.service.tickets
+            self._claim = tickets.adopt(self, bucket, serial)
+            if self.takes_reply():
+                tickets.graces.end(self.client_id)
+
+    def takes_reply(self) -> bool:
+        connection, pending = self._connection, self._pending
+        if pending.data is None:
+            if connection.gone:
+                connection.close("the client has hung up")
+            elif self._prolongs_stop():
+                connection.close("this node stops")
+            else:
+                return True
+        self._claim.cancel()
+        pending.fill(b"")
+        return False
+
+    def _prolongs_stop(self) -> bool:
+        """A node that stops waits for the end of all graces, so it gives out no further pop."""
+        connection = self._connection
+        if not (connection.service.context.availability.stopping and connection.session.standalone):
+            return False
+        return len(connection.replies) == 1 and not (connection.stopped or connection.input_bytes)
+
+    def on_filled(self, reply: Any, receipt: Receipt) -> None:
+        replies = self._connection.replies
+        is_next = replies.head is self._pending
+        self._pending.fill(self._data)
+        replies.add_receipt(receipt if is_next else partial(self._on_output_sent, receipt))
+
+    def _on_output_sent(self, receipt: Receipt, is_sent: bool) -> None:
+        """The reply may still wait behind that to an earlier command of the pipeline."""
+        replies = self._connection.replies
+        if is_sent and replies.holds(self._pending):
+            replies.add_receipt(partial(self._on_output_sent, receipt))
+        else:
+            receipt(is_sent)
+
+    def on_left(self) -> None:
+        self._on_undone()
+
+    def on_gone(self, args: list[bytes] | None = None) -> None:
+        self._on_undone()
+
+    def on_failed(self, error: resp.ReplyError) -> None:
+        self._pending.fail(error)
+
+    def unblock(self, reply: resp.Reply) -> bool:
+        return False
