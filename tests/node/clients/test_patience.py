@@ -7,7 +7,7 @@ import pytest
 from eraft import limits
 from eraft.node.monitoring.health import unready_reasons
 from tests.sim.conditions import Conditions
-from tests.sim.conversation import Conversation
+from tests.sim.conversation import Conversation, encoded
 from tests.sim.opening import reopened
 from tests.sim.world import World
 
@@ -158,6 +158,19 @@ def test_a_batch_that_was_executed_before_an_outage_is_not_executed_after_it() -
     world.heal()
     world.until(lambda: bool(client.received))
     assert client.received == b":1\r\n"
+
+
+def test_writes_that_find_the_batch_full_wait_outside_of_it() -> None:
+    world = patient()
+    front = world.others(world.leader(1))[0]
+    world.isolate(front)
+    value = b"v" * limits.RELAY_BATCH_BYTES
+    clients = [sent(world, front, encoded(b"RPUSH", b"l", value)) for _ in range(3)]
+    wait(world, PATIENCE_S - 0.1)
+    assert clients[-1].client.held
+    world.heal()
+    world.until(lambda: all(it.received for it in clients))
+    assert sorted(it.received for it in clients) == [b":1\r\n", b":2\r\n", b":3\r\n"]
 
 
 def followed(world: World, client: Conversation, command: str) -> bytes:
