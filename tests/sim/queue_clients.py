@@ -1,4 +1,4 @@
-"""A producer, and workers that block on lists, a sorted set and a stream, or poll, also by script."""
+"""A producer, and workers that block on lists, a sorted set and a stream, or poll."""
 
 from __future__ import annotations
 
