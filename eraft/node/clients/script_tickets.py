@@ -146,7 +146,7 @@ class _Holder:
     def _prolongs_stop(self) -> bool:
         """A node that stops waits for the end of all graces, so it gives out no further pop."""
         connection = self._connection
-        if not (connection.service.context.availability.stopping and connection.session.standalone):
+        if not connection.service.context.availability.stopping:
             return False
         return len(connection.replies) == 1 and not (connection.stopped or connection.input_bytes)
 

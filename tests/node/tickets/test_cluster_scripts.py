@@ -83,3 +83,14 @@ def test_a_patient_client_is_redirected_if_its_pop_was_overwritten():
     world.heal()
     assert answer(world, client).startswith(b"-MOVED")
     assert ask(READ) == ALL
+
+
+def test_a_leader_that_stops_gives_out_no_further_pop(world, ask):
+    set_redeliver(world, ask, "all")
+    ask(FILL, script(b"return 1"))
+    client = world.connect(world.leader(1))
+    world.nodes[client.node_id].availability.stopping = True  # and no other node takes over
+    client.send(script())
+    world.until(lambda: client.closed or client.received)
+    until_returned(world)
+    assert (client.received, ask(READ)) == (b"", ALL)
