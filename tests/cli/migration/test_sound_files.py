@@ -24,12 +24,18 @@ from tests.cli.migration.servers import run
 from tests.cluster.migration import SERVERS
 from tests.shardkv.commands.redis_server import redis_server
 
-NOW, HOUR, DAY = int(time.time()), 3600, 86400
+NOW, HOUR, DAY = 1_800_000_000, 3600, 86400
 SAVED = NOW - HOUR
 BASE = b"\xfa\x08aof-base\xc0\1"
 WRITES = admin.encode("SELECT", 0) + admin.encode("SET", "b", 1)
 MANIFEST = b"file a.aof.1.base.rdb seq 1 type b\nfile a.aof.1.incr.aof seq 1 type i\n"
 LOG, DUMP = "appendonlydir/a.aof.manifest", "dump.rdb"
+
+
+@pytest.fixture(autouse=True)
+def fixed_clock(monkeypatch) -> None:
+    clock = SimpleNamespace(time=lambda: NOW, strftime=time.strftime, gmtime=time.gmtime)
+    monkeypatch.setattr(files, "time", clock)
 
 
 def snapshot(time_s: int, *fields: bytes) -> bytes:
