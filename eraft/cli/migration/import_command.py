@@ -148,10 +148,8 @@ def run(args: argparse.Namespace) -> int:
     _check_flags(args, server, only)
     nodes = all_nodes(args)
     addresses = restoring.client_addresses(nodes)
-    cluster_id, own = nodes.ask("STATUS")["cluster_id"], {*addresses, *addresses.values()}
-    if server and not args.without_source and server.is_in(cluster_id, own):
-        # A large collection would be replaced by its first piece before the rest is read.
-        raise ConfigError(f"{server.where} is this cluster itself: give the address of the source")
+    if server and not args.without_source:
+        _refuse_itself(server, nodes, {*addresses, *addresses.values()})
     accounts = _users_of(server) if server and args.users else None
     with interruptible(), closing(_report_file(args.report)) as report:
         with target.opened(nodes, only, args.into, report) as cluster:
@@ -166,6 +164,12 @@ def run(args: argparse.Namespace) -> int:
             _offer_users(server)
         check_complete(destination)
     return 0
+
+
+def _refuse_itself(server: Server, nodes: Nodes, addresses: set[str]) -> None:
+    """A large collection would be replaced by its first piece before the rest is read."""
+    if server.is_in(nodes.ask("STATUS")["cluster_id"], addresses):
+        raise ConfigError(f"{server.where} is this cluster itself: give the address of the source")
 
 
 def _check_flags(args: argparse.Namespace, server: Server | None, only: int | None) -> None:
