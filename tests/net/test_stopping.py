@@ -44,6 +44,21 @@ def test_a_write_that_takes_longer_than_the_transfers_is_answered(mode: str, mon
     assert (client.received, client.closed) == (b":1\r\n", "this node stops")
 
 
+def test_a_job_is_confirmed_even_if_its_grace_outlasts_the_transfers(monkeypatch) -> None:
+    world = opened(nodes=1)
+    monkeypatch.setattr(limits, "STOP_TRANSFER_S", 0)
+    worker = world.connect(1)
+    worker.ask("RPUSH q a", "BLPOP q 0")
+    world.until(lambda: worker.received.endswith(b"a\r\n"))
+    world.stalled.add(1)
+    stop = begin(world, 1)
+    assert not ends_within(world, stop, limits.TICKET_GRACE_S)
+    world.stalled.clear()
+    assert ends_within(world, stop, 1)
+    tickets = world.nodes[1].service.context.count_tickets()
+    assert (tickets.undelivered, tickets.returned) == (0, 0)
+
+
 def test_a_write_that_was_never_proposed_does_not_delay_the_end() -> None:
     world = opened(nodes=1)
     busy, client = world.connect(1), world.connect(1)

@@ -98,6 +98,28 @@ async def test_a_job_is_confirmed_if_it_is_read_only_after_the_node_has_ended_th
         assert await count_returned(server) == 0
 
 
+async def test_a_job_is_confirmed_if_its_connection_ends_before_the_kernel_has_it(
+    tmp_path: Path,
+) -> None:
+    async with serving_tls(tmp_path) as server:
+        with socket.create_server(("127.0.0.1", 0)) as listener, socket.socket() as worker:
+            worker.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 2 * limits.KIB)
+            worker.connect(listener.getsockname())
+            accepted, _ = listener.accept()
+            accepted.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4 * limits.KIB)
+            accepted.setblocking(False)
+            server.ports.accepts["client"](accepted)
+            traffic = server.shell.traffic
+            await asyncio.to_thread(
+                worker.sendall, command("RPUSH", "k", JOB) + POP + command("QUIT")
+            )
+            await until(lambda: server.node.service.tickets.graces)
+            await until(lambda: all(it.transport.is_closing() for it in traffic.clients))
+            assert traffic.count_unsent()
+            assert (await asyncio.to_thread(read, worker)).endswith(b"x\r\n+OK\r\n")
+            assert await count_returned(server) == 0
+
+
 async def test_a_worker_may_connect_for_each_job_and_close_with_a_reset(tmp_path, tls) -> None:
     def pop_once(server: Server) -> bytes:
         with connect(server, tls) as worker:

@@ -210,6 +210,16 @@ def test_cluster_clients_get_only_redirections_in_an_outage(
     assert world.now_s - mended_s < limits.HOLD_LONGEST_S
 
 
+def test_a_write_that_may_have_been_executed_is_not_redirected() -> None:
+    world = patient("cluster", 1)
+    leader = world.leader(1)
+    for other in world.others(leader):
+        world.network.block(other, leader)
+    client = sent(world, leader, "INCR n")
+    assert followed(world, client, "INCR n") == b"-TIMEOUT outcome unknown\r\n"
+    assert followed(world, sent(world, world.leader(1), "GET n"), "GET n") == b"$1\r\n1\r\n"
+
+
 def test_the_commands_of_a_pipeline_share_the_patience() -> None:
     world = patient("cluster", 3)
     follower = world.others(world.leader(1))[0]
