@@ -42,6 +42,16 @@ def test_temporary_data_replaces_no_other(tmp_path: Path) -> None:
         assert not os.path.islink(path)
 
 
+def test_temporary_data_on_another_file_system_is_not_called_kept(tmp_path: Path) -> None:
+    if os.stat("/dev/shm").st_dev == tmp_path.stat().st_dev:
+        pytest.skip("/dev/shm is no other file system")
+    with ExitStack() as stack:
+        os.mkdir(path := temporary_data.make(stack, "/dev/shm"))
+        with pytest.raises(ConfigError, match="another file system"):
+            temporary_data.keep(path, str(tmp_path))
+    assert not os.listdir(tmp_path)
+
+
 @pytest.mark.system
 def test_acl_save_and_load_use_the_aclfile(tmp_path: Path) -> None:
     file, flags = tmp_path / "users.acl", (*DEV, "--aclfile", "users.acl")
