@@ -30,7 +30,7 @@ cdef enum:
 
 cdef Bulk _entries = Bulk(b"x", 1)
 cdef uint64_t MAX_READ = 1ULL << 62  # a group's count of entries that is known, and cannot overflow
-cdef uint64_t UNKNOWN = UINT64_MAX, NEVER = UINT64_MAX  # see `eraft.shardkv.types.stream_groups`
+cdef uint64_t UNKNOWN = UINT64_MAX  # see `eraft.shardkv.types.stream_groups`
 cdef uint64_t SEEN_STEP_MS = limits.CONSUMER_SEEN_MS
 cdef object _streams_7_4 = features.STREAMS_7_4
 
@@ -231,17 +231,11 @@ cdef uint64_t _read_after(
     return added if last_id == tree.state[:ID_BYTES] else UNKNOWN
 
 
-cdef int _note_idle(Key key, Tree tree, bytes name) except -1:
-    """Note that the consumer with this item has got nothing."""
-    cdef bytes old = _get(tree, name), active = _packed(NEVER, TIME_BYTES)
-    if old is None and key._notifier is not None or old is not None and len(old) < TIME_BYTES:
-        raise SlowPath
-    if old is None or key.clock_ms - _number(old, 0) >= SEEN_STEP_MS:
-        active = active if old is None else old[len(old) - TIME_BYTES:]
-        if _number(active, 0) == key.clock_ms:
-            raise SlowPath
-        _put(tree, name, _packed(key.clock_ms, TIME_BYTES) + active)
-    return key.store(tree, STREAM, None)
+cdef bint _was_just_seen(Key key, bytes consumer) noexcept:
+    """Return whether a consumer with this value, if any, needs no new time for getting nothing."""
+    return consumer is not None and len(consumer) >= TIME_BYTES and (
+        key.clock_ms - _number(consumer, 0) < SEEN_STEP_MS
+    )
 
 
 cdef object _xreadgroup(Key key, const Bulk *args, int count):
@@ -261,7 +255,9 @@ cdef object _xreadgroup(Key key, const Bulk *args, int count):
     wanted = min(wanted, <int64_t>tree.count() - rank)
     read = _number(position, ID_BYTES)
     if not wanted and is_as_in_7_4:
-        _note_idle(key, tree, b"c" + group + consumer[1:])
+        if not _was_just_seen(key, _get(tree, b"c" + group + consumer[1:])):
+            raise SlowPath
+        key.write_pages()
         return NO_ARRAY
     if (
         not 0 < wanted <= DELIVERED or (read >= MAX_READ and not (is_as_in_7_4 and read == UNKNOWN))

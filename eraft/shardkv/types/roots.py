@@ -31,6 +31,8 @@ class Root:
     expiry_ms: int = 0
     field_expiry_ms: int = 0
     """The `FIELD_EXPIRY` of a hash, 0 for none."""
+    keeps_version: bool = False
+    """Whether the command only changes statistics, which WATCH is not to see."""
 
     @property
     def is_empty(self) -> bool:
@@ -42,6 +44,8 @@ class Root:
         if self.is_empty:
             return None
         header = self.header or bytes(codec.ROW_HEADER_BYTES)
+        if self.keeps_version:
+            version = codec.decode_header(header)[1]
         is_paged = self.tree.paged or self.type is PAGED_STRING
         flags = header[0] & ~layout.PAGED | self.type.number | layout.PAGED * is_paged
         header, fields = header[1 : codec.ROW_HEADER_BYTES], header[codec.ROW_HEADER_BYTES :]

@@ -101,6 +101,26 @@ def test_a_consumer_that_polls_is_not_idle_and_changes_few_rows() -> None:
     assert found == [(0, limits.CONSUMER_SEEN_MS)]
 
 
+@pytest.mark.parametrize(
+    ("command", "is_change"),
+    [
+        (READ.format(""), False),
+        ("XREADGROUP GROUP g new STREAMS s s > >", False),
+        ("XAUTOCLAIM s g c 1000000 0", False),
+        ("XCLAIM s g c 1000000 1", False),
+        ("XCLAIM s g c 1000000 1 LASTID 9", True),
+        ("XREADGROUP GROUP g c STREAMS s 0", True),
+    ],
+)
+def test_a_consumer_that_gets_nothing_changes_no_watched_stream(command, is_change) -> None:
+    run = runner(group := configured())
+    run(*FIVE, READ.format(""))
+    watched = run("WATCH s")
+    group.wall_ms += limits.CONSUMER_SEEN_MS
+    assert min(fields(run(command, "XINFO CONSUMERS s g"), b"idle")) == (0,)
+    assert (run("WATCH s") != watched) == is_change
+
+
 @pytest.mark.slow
 def test_random_commands_get_the_recorded_replies() -> None:
     group = configured()
