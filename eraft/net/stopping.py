@@ -39,8 +39,7 @@ class Stop:
             return False
         self.takes_commands = False
         clients = list(node.service.clients.values())
-        for client in clients:
-            client.close("this node stops")
+        node.service.close_clients()
         # The commands of a client that does not read wait for that client, and have no deadline.
         unanswered = sum(
             bool(len(it.replies) or it.replies.output) and not it.output_full for it in clients

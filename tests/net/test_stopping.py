@@ -44,19 +44,35 @@ def test_a_write_that_takes_longer_than_the_transfers_is_answered(mode: str, mon
     assert (client.received, client.closed) == (b":1\r\n", "this node stops")
 
 
-def test_a_job_is_confirmed_even_if_its_grace_outlasts_the_transfers(monkeypatch) -> None:
+def test_a_job_is_confirmed_even_if_its_verdict_outlasts_the_transfers(monkeypatch) -> None:
     world = opened(nodes=1)
     monkeypatch.setattr(limits, "STOP_TRANSFER_S", 0)
     worker = world.connect(1)
     worker.ask("RPUSH q a", "BLPOP q 0")
     world.until(lambda: worker.received.endswith(b"a\r\n"))
     world.stalled.add(1)
+    world.tick(round(limits.TICKET_GRACE_S / limits.TICK_S))
     stop = begin(world, 1)
     assert not ends_within(world, stop, limits.TICKET_GRACE_S)
     world.stalled.clear()
     assert ends_within(world, stop, 1)
     tickets = world.nodes[1].service.context.count_tickets()
     assert (tickets.undelivered, tickets.returned) == (0, 0)
+
+
+@pytest.mark.parametrize(("grace_s", "queue"), [(0.1, b"*1\r\n$1\r\na\r\n"), (0.7, b"*0\r\n")])
+def test_a_job_returns_if_the_node_closes_its_connections_in_its_grace(grace_s, queue) -> None:
+    world = opened(nodes=1)
+    producer, worker = world.connect(1), world.connect(1)
+    worker.ask("BLPOP q 0")
+    world.tick(2)
+    producer.ask("RPUSH q a")
+    world.until(lambda: worker.received)
+    world.tick(round(grace_s / limits.TICK_S))
+    with world.acting(1) as node:
+        node.service.close_clients()
+    world.until(lambda: node.service.tickets.is_settled)
+    assert world.connect(1).ask("LRANGE q 0 -1") == queue
 
 
 def test_a_write_that_was_never_proposed_does_not_delay_the_end() -> None:

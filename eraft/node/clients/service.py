@@ -211,6 +211,12 @@ class Service:
             if client.session.standalone and (fault or client.session.blocked or not has_more):
                 client.close(fault or "this node stops")
 
+    def close_clients(self) -> None:
+        """Close all connections behind their pending replies, as the node ends."""
+        self._verdicts.on_closing()
+        for client in list(self.clients.values()):
+            client.close("this node stops")
+
     def _close_idle(self, since_s: float) -> None:
         """Close the connections that have neither sent nor expected anything since then."""
         for client in list(self.clients.values()):

@@ -62,10 +62,15 @@ class Verdicts:
         self._pause = pause
         self._dismissed_s = self._cluster_error_s = -inf
         self._database_error_s: dict[int, float] = {}
+        self._closed_s = inf
 
     def on_dismissal(self) -> None:
         """Called when a fault makes this node close connections."""
         self._dismissed_s = self._turn.now_s
+
+    def on_closing(self) -> None:
+        """Called when this node stops, and takes no more commands."""
+        self._closed_s = min(self._closed_s, self._turn.now_s)
 
     def on_error(self, client: Session) -> None:
         """Called when a client gets one of the `OUTAGE_ERRORS`."""
@@ -108,6 +113,8 @@ class Verdicts:
         since_s = max(began_s, evidence.excused_s)
         stalled_s = max(self._turn.now_s - since_s, grace.hung_up_s - began_s)
         if stalled_s >= limits.TICKET_STALL_S or self._dismissed_s >= began_s:
+            return True
+        if self._closed_s < began_s + limits.TICKET_GRACE_S:
             return True
         if client.standalone:
             return self._database_error_s.get(grace.database, -inf) >= began_s
