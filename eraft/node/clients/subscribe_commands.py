@@ -101,7 +101,7 @@ def _hold(
 ) -> None:
     """Wait for leaders; in standalone mode for as long as a relayed command does."""
     session, now_s = connection.session, connection.turn.now_s
-    if session.standalone and now_s - session.postponed(since_s) < limits.HOLD_LONGEST_S:
+    if session.standalone and not session.has_held_longest(since_s, now_s):
         connection.hold(spec, args, min(since_s, now_s))
         connection.service.waiting.hold(connection)
     else:

@@ -132,6 +132,10 @@ class Session(shared_state.SessionBase):
             return time_s + self.patience_s
         return max(time_s, min(time_s, self.active_s + limits.HOLD_LONGEST_S) + self.patience_s)
 
+    def has_held_longest(self, since_s: float, now_s: float) -> bool:
+        """Return whether a command of standalone mode, held since then, may wait no longer."""
+        return now_s - self.postponed(since_s) >= limits.HOLD_LONGEST_S
+
     @property
     def allows_fast_path(self) -> bool:
         """Whether all commands are executed and answered, as the fast path assumes."""

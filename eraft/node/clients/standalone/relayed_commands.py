@@ -154,16 +154,12 @@ def enter(
         connection.hold_for_replies(spec, args)
     elif not queue.batch.full:
         return queue
-    elif queue.is_stuck and _is_late(connection, since_s):
+    elif queue.is_stuck and connection.session.has_held_longest(since_s, connection.turn.now_s):
         connection.reply(CLUSTER_DOWN)
     else:
         connection.hold(spec, args, min(since_s, connection.turn.now_s))
         service.waiting.wait_for_batch(connection, connection.has_little_input)
     return None
-
-
-def _is_late(connection: Connection, since_s: float) -> bool:
-    return connection.turn.now_s - connection.session.postponed(since_s) >= limits.HOLD_LONGEST_S
 
 
 def send(
