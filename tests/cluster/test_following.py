@@ -480,12 +480,13 @@ def test_users_are_offered_and_brought(moving, redis) -> None:
 
 def test_a_restricted_default_user_is_brought_unless_it_locks_operators_out(tmp_path, redis):
     call(redis, "ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-@admin", "+acl")
-    call(redis, "ACL", "SETUSER", "default", "resetkeys", "-@all", "+ping")
     where = f"app:secret@{redis}"
     with running(tmp_path / "c", "--mode", "standalone", "--nodes", 1, "--replicas", 1) as cluster:
         words = ("import", f"redis://{where}", "--users", "--report", tmp_path / "left")
-        done = eraft(*words, "--dir", cluster.directory)
-        assert (done.returncode, "still lets clients in" in done.stderr) == (1, True), done.stderr
+        for rules in (["off"], ["on", "resetkeys", "-@all", "+ping"]):
+            call(where, "ACL", "SETUSER", "default", *rules)
+            done = eraft(*words, "--dir", cluster.directory)
+            assert (done.returncode, "still lets" in done.stderr) == (1, True), done.stderr
         call(where, "ACL", "SETUSER", "operator", "on", ">secret", "+@all")
         done = eraft(*words, "--dir", cluster.directory)
         assert (done.returncode, "users imported: 3" in done.stdout) == (0, True), done.stderr
@@ -598,8 +599,8 @@ def test_a_flush_forgets_the_keys_that_stay_behind_only_in_its_database(moving) 
 @pytest.mark.parametrize(
     ("end", "complaint"),
     [
-        (admin.encode("SET", "c", "3")[:-3], "truncate -s 50"),
-        (admin.encode("MULTI") + admin.encode("DEL", "a"), "truncate -s 50"),
+        (admin.encode("SET", "c", "3")[:-3], "at byte 50. If"),
+        (admin.encode("MULTI") + admin.encode("DEL", "a"), "add --allow-partial"),
         (bytes(10), "is damaged: byte 50"),
         (admin.encode("EVAL", "return 1", 0), "the source has sent EVAL"),
     ],
@@ -611,6 +612,19 @@ def test_an_append_only_file_is_loaded_whole_or_not_at_all(moving, end, complain
     status, said = moving.run(moving.directory)
     assert status and complaint in said and "0 keys were loaded" in said, said
     assert call(moving.front, "DBSIZE") == 0
+
+
+def test_only_the_end_of_the_last_part_may_be_left_out(moving) -> None:
+    whole = admin.encode("SELECT", 0) + admin.encode("INCR", "n")
+    cut = whole + admin.encode("MULTI") + admin.encode("INCR", "n")
+    manifest = moving.directory / "a.manifest"
+    manifest.write_text("file 1.aof seq 1 type i\nfile 2.aof seq 2 type i\n")
+    for parts, status, text in (((cut, whole), 2, "copy it again"), ((whole, cut), 0, "36 bytes")):
+        for number, data in enumerate(parts, 1):
+            (moving.directory / f"{number}.aof").write_bytes(data)
+        found, said = moving.run(manifest, "--allow-partial")
+        assert (found, text in said) == (status, True), said
+    assert call(moving.front, "GET", "n") == b"2"
 
 
 # The way out

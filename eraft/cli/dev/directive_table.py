@@ -18,14 +18,11 @@ HONOURED: Final = (
     *("port", "bind", "protected-mode", "unixsocket", "unixsocketperm", "unixsocketgroup"),
     *("requirepass", "user", "aclfile", "acl-pubsub-default"),
     *("loglevel", "logfile", "pidfile", "daemonize", "supervised", "include"),
-    *("dir", "dbfilename", "appenddirname", "appendfilename"),
+    *("dir", "dbfilename", "appenddirname", "appendfilename", "aof-load-truncated"),
     *("maxclients", "proto-max-bulk-len", "client-output-buffer-limit"),
 )
 
 _NEEDLESS: Final = {
-    "eraft never loads a truncated append-only file; `redis-check-aof --fix` repairs it": (
-        "aof-load-truncated"
-    ),
     "eraft writes no RDB or append-only file: it logs each write to disk before it replies": (
         "save appendonly appendfsync no-appendfsync-on-rewrite auto-aof-rewrite-* aof-* rdb-*"
         " rdbchecksum rdbcompression stop-writes-on-bgsave-error shutdown-on-sigint"

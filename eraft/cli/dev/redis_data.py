@@ -93,7 +93,7 @@ def _has_data(path: Path) -> bool:
         return True  # the import says what is wrong
 
 
-def load(source: Path, options: NodeOptions) -> None:
+def load(source: Path, settings: RedisSettings, options: NodeOptions) -> None:
     """Make the node's directory, with all keys of Redis's files or not at all."""
     target = Path(options.data_dir)
     work = target.with_name(f"{target.name}.loading")
@@ -106,7 +106,7 @@ def load(source: Path, options: NodeOptions) -> None:
         try:
             filled = Event()
             staged = _staging_options(options, work / "node")
-            if dev_node.run(staged, partial(_fill, source, work, filled)):
+            if dev_node.run(staged, partial(_fill, source, _waivers(settings), work, filled)):
                 raise CommandFailed(f"{source} was not loaded: the node failed")
             if not filled.is_set():  # a signal has stopped the node
                 raise KeyboardInterrupt(f"{source} was not loaded")
@@ -114,6 +114,12 @@ def load(source: Path, options: NodeOptions) -> None:
             sync_directory(str(target.parent))
         finally:
             shutil.rmtree(work, ignore_errors=True)
+
+
+def _waivers(settings: RedisSettings) -> list[Waiver]:
+    """The settings have chosen the file, so accept it if Redis would start with it."""
+    is_strict = settings.get("appendonly") == "yes" and settings.get("aof-load-truncated") == "no"
+    return [Waiver.STALE] if is_strict else [*Waiver]
 
 
 @contextmanager
@@ -135,14 +141,16 @@ def _staging_options(options: NodeOptions, path: Path) -> NodeOptions:
     return replace(options, data_dir=str(path), **values)
 
 
-async def _fill(source: Path, work: Path, filled: Event, server: Server) -> None:
+async def _fill(
+    source: Path, waivers: list[Waiver], work: Path, filled: Event, server: Server
+) -> None:
     """Import into a node that only the import can use."""
     password = secrets.token_hex(32).encode()
     (work / "password").write_bytes(password)
     await dev_node.set_users(server, configured_users.only_default(password))
     for name in ("admin", "client"):
         server.listeners.resume(name, server.ports.accepts[name])
-    status, output = await _import(source, server.node.address.admin, work / "password")
+    status, output = await _import(source, waivers, server.node.address.admin, work / "password")
     for name in ("admin", "client"):
         server.listeners.pause(name)
     if status:
@@ -155,13 +163,14 @@ async def _fill(source: Path, work: Path, filled: Event, server: Server) -> None
     filled.set()
 
 
-async def _import(source: Path, admin: str, password_file: Path) -> tuple[int, str]:
+async def _import(
+    source: Path, waivers: list[Waiver], admin: str, password_file: Path
+) -> tuple[int, str]:
     """Return the exit status and the output of `eraft import`, which shows its own errors."""
     credentials = {*map(environment.variable, ("user", *node_settings.TLS_FILES))}
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-P", "-m", "eraft", "import", str(source.absolute())),
-        *("--node", admin, f"--password-file={password_file}"),
-        *Waiver,  # the settings have chosen the file, and Redis would start with it
+        *("--node", admin, f"--password-file={password_file}", *waivers),
         stdin=asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.PIPE,
         env={name: it for name, it in os.environ.items() if name not in credentials},

@@ -66,7 +66,7 @@ class Start:
         if is_formatted(options.data_dir):
             redis_data.warn_of_newer(directory, self.plan.settings, options.data_dir)
         elif source := redis_data.find(directory, self.plan.settings):
-            redis_data.load(source, options)
+            redis_data.load(source, self.plan.settings, options)
 
     def _options(self, sockets: Sockets, stack: ExitStack) -> NodeOptions:
         options, port = self.plan.options, self.plan.endpoints.port

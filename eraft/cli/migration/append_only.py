@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
@@ -15,8 +15,10 @@ from eraft.cli.migration.rdb import loading, records
 from eraft.cli.migration.redis_files import Kind
 from eraft.cli.migration.replay.command_stream import CommandStream
 from eraft.cli.migration.replay.replayer import Replayer
+from eraft.cli.migration.soundness.flaws import Waiver, warn
 from eraft.cli.migration.soundness.shards import Shard
 from eraft.errors import ProtocolError
+from eraft.quoting import counted
 
 _REPAIR: Final = "copy it again, or repair it with `redis-check-aof --fix`, which truncates it"
 
@@ -50,13 +52,17 @@ def open_parts(manifest: Path, stack: ExitStack) -> list[Part]:
         raise Damaged(f"{manifest} lists {error.filename}, which is missing") from None
 
 
-def check(parts: Sequence[Part]) -> list[_Checked]:
-    """Read all parts to their ends; Damaged if one is cut off or damaged."""
+def check(parts: Sequence[Part], waivers: Collection[Waiver]) -> list[_Checked]:
+    """Read all parts to their ends; Damaged if one is cut off or damaged.
+
+    A crash can cut off only the last part. So no waiver covers another one, as in Redis.
+    """
     meter = Meter("check", sum(os.fstat(it.file.fileno()).st_size for it in parts))
-    return [_check(part, meter) for part in parts]
+    *earlier, last = parts
+    return [*(_check(it, meter, None) for it in earlier), _check(last, meter, waivers)]
 
 
-def _check(part: Part, meter: Meter) -> _Checked:
+def _check(part: Part, meter: Meter, waivers: Collection[Waiver] | None) -> _Checked:
     file, name = part
     end = file.seek(0, os.SEEK_END)
     snapshot = None
@@ -72,12 +78,17 @@ def _check(part: Part, meter: Meter) -> _Checked:
     except ProtocolError as error:
         raise Damaged(f"{name} is damaged: {error}; {_REPAIR}") from None
     if stream.offset < end:
-        raise Damaged(
-            f"{name} is truncated, in the command or transaction at byte {stream.offset}. If a"
-            " copy was interrupted, copy it again. If Redis crashed while writing it, drop these"
-            f" {end - stream.offset} bytes: truncate -s {stream.offset} FILE"
-        )
-    return _Checked(snapshot, range(start, end))
+        what = f"{name} is truncated, in the command or transaction at byte {stream.offset}"
+        rest = counted(end - stream.offset, "byte")
+        if waivers is None:
+            raise Damaged(f"{what}, and is not the last part: copy it again")
+        if Waiver.PARTIAL not in waivers:
+            raise Damaged(
+                f"{what}. If a copy was interrupted, copy it again. If Redis crashed while writing"
+                f" it, add {Waiver.PARTIAL} to leave out the last {rest}"
+            )
+        warn(f"{what}: leaving out the last {rest}")
+    return _Checked(snapshot, range(start, stream.offset))
 
 
 def load(

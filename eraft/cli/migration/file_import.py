@@ -42,7 +42,10 @@ def load(name: str, target: Target, waivers: Collection[Waiver] = ()) -> tuple[D
             if kind is not None:
                 flaws.enforce(files.flaws_of(name, kind, file), waivers, Damaged)
         shard = Shard()
-        loaded = _replay(parts, target, shard) if parts else _load(file, name, kind, target, shard)
+        if parts:
+            loaded = _replay(parts, target, shard, waivers)
+        else:
+            loaded = _load(file, name, kind, target, shard)
     if kind and (sign := shard.evidence([] if name == "-" else files.homes_of(Path(name), kind))):
         flaws.warn(
             f"{name} seems to be from one master of a Redis Cluster, as {sign}: import the file of"
@@ -164,11 +167,13 @@ def _rewound(file: BinaryIO, head: bytes, stack: ExitStack, *, seeks: bool) -> B
     return copy
 
 
-def _replay(parts: Sequence[Part], target: Target, shard: Shard) -> tuple[Destination, Meter]:
+def _replay(
+    parts: Sequence[Part], target: Target, shard: Shard, waivers: Collection[Waiver]
+) -> tuple[Destination, Meter]:
     """Load an append-only file, all of it or nothing."""
     replayer = target.replayer()
     with _before_any_effect(parts[0].name):
-        checked = append_only.check(parts)
+        checked = append_only.check(parts, waivers)
     try:
         replayer.checkpoints.begin(replayer.tags.values(), secrets.token_hex(8))
         meter = append_only.load(parts, checked, replayer, shard)

@@ -51,7 +51,7 @@ def bring(users: dict[bytes, list[bytes]], nodes: Nodes, notes: set[str]) -> int
                 _check_change(key, user, known)
                 group_copies.ask_metaserver(nodes, "SETUSER", name, "reset", *rules)
                 known[key] = user
-                if name == _DEFAULT and user.any_password and not _is_operator(user):
+                if name == _DEFAULT and not _is_operator(user):
                     warn("the default user is restricted now: give eraft's commands another --user")
             count += 1
         except (ProtocolError, admin.Refused) as error:
@@ -65,8 +65,8 @@ def _check_change(name: str, user: User, known: dict[str, User]) -> None:
     """Raise Refused if a user must not be set. Only an open default user is replaced."""
     if name in known and not (name == DEFAULT and _lets_all_in(known[name])):
         raise admin.Refused("the cluster keeps its own user of that name")
-    if name == DEFAULT and _lets_all_in(user):
-        if not _is_operator(known[name]):
+    if name == DEFAULT:
+        if _lets_all_in(user) and not _is_operator(known[name]):
             raise admin.Refused("the cluster keeps its own restrictions of that user")
         if not any(map(_is_operator, (known | {name: user}).values())):
             raise admin.Refused(

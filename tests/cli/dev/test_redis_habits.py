@@ -138,6 +138,23 @@ def test_the_settings_choose_a_file_that_an_import_would_refuse(tmp_path: Path) 
         assert Redis.from_url(it.url).incr("n") == 2
 
 
+@pytest.mark.system
+@needs_redis
+def test_a_file_that_a_crash_has_truncated_is_loaded_as_by_redis(tmp_path: Path) -> None:
+    flags = ["--appendonly", "yes"]
+    with redis_server(tmp_path, cluster=False, flags=flags) as redis:
+        redis.pipeline([(b"SET", b"n", b"1"), (b"SET", b"n", b"10")])
+    (part,) = tmp_path.glob("appendonlydir/*.incr.aof")
+    os.truncate(part, part.stat().st_size - 3)
+    words = ["dev", "--port", "0", "--dir", str(tmp_path), *flags]
+    strict = eraft(*words, "--aof-load-truncated", "no")
+    assert (strict.returncode, "is truncated" in strict.stderr) == (1, True)
+    with serving(tmp_path, *words) as it:
+        assert Redis.from_url(it.url).get("n") == b"1"
+    with redis_server(tmp_path, cluster=False, flags=flags) as redis:
+        assert redis.execute(b"GET", b"n") == b"1"
+
+
 @needs_redis
 def test_an_append_only_file_is_not_left_aside_for_good(tmp_path: Path) -> None:
     with redis_server(tmp_path, cluster=False, flags=["--appendonly", "yes"]) as redis:
