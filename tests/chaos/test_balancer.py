@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import socket
+import ssl
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from random import Random
@@ -20,6 +22,9 @@ from tests.cli.local import WAIT_S, wait_until
 from tests.clients.library import Missing
 
 pytestmark = [pytest.mark.system, real]
+
+SOURCES = [f"127.0.1.{it}" for it in range(1, 61)]
+"""So many that the balancer's draws reach each node."""
 
 
 @pytest.fixture(scope="module")
@@ -63,11 +68,19 @@ def node_of(cluster: ChaosCluster, client: redis.Redis) -> ChaosNode:
     return next(it for it in cluster.nodes if it.client_tls == client.client_info()["laddr"])
 
 
-def reached(cluster: ChaosCluster, balancer: Balancer) -> set[ChaosNode]:
-    """Return the nodes at which six new connections arrive."""
+def reached(cluster: ChaosCluster, balancer: Balancer, sources=SOURCES) -> set[ChaosNode]:
+    """Return the nodes at which a new connection from each of these addresses arrives."""
+    tls = ssl.create_default_context(cafile=cluster.directory / "ca.crt")
     with ExitStack() as stack:
-        clients = [stack.enter_context(connected(cluster, balancer)) for _ in range(6)]
-        return {node_of(cluster, it) for it in clients}
+        cluster.network.enter(BALANCER)
+        stack.callback(cluster.network.enter, SWITCH)
+        told = ""
+        for source in sources:
+            plain = socket.create_connection((balancer.address, TLS_PORT), WAIT_S, (source, 0))
+            client = stack.enter_context(tls.wrap_socket(plain, server_hostname=balancer.address))
+            client.sendall(b"CLIENT INFO\r\n")
+            told += client.recv(4096).decode()
+    return {it for it in cluster.nodes if f"laddr={it.client_tls} " in told}
 
 
 def blocked(node: ChaosNode) -> int:
@@ -99,7 +112,19 @@ def test_new_connections_avoid_a_failed_node_until_it_is_back(cluster, balancer,
         wait_until(lambda: balancer.down() == {"m1"}, "only the node fails its checks")
         assert reached(cluster, balancer) == {*target.others}
     wait_until(lambda: not balancer.down(), "all nodes pass their checks")
-    assert reached(cluster, balancer) == {*cluster.nodes}
+    assert reached(cluster, balancer) == {*target.others}
+    newcomers = [it.replace(".1.", ".2.") for it in SOURCES]
+    assert reached(cluster, balancer, newcomers) == {*cluster.nodes}
+
+
+def test_all_connections_from_one_address_go_to_one_node_also_after_its_death(cluster, balancer):
+    worker = SOURCES[:1] * 12
+    (first,) = reached(cluster, balancer, worker)
+    with faults.kill(Target(cluster, first, Random(0))):
+        (second,) = reached(cluster, balancer, worker)
+    cluster.wait_ready()
+    wait_until(lambda: not balancer.down(), "all nodes pass their checks")
+    assert reached(cluster, balancer, worker) == {second} != {first}
 
 
 def test_a_killed_node_fails_no_new_connection_even_before_its_checks_fail(cluster, balancer):
@@ -157,7 +182,7 @@ def test_clients_still_connect_when_all_disks_are_full(cluster, balancer) -> Non
         for node in cluster.nodes:
             node.disk.fill()
         wait_until(lambda: len(balancer.down()) == len(cluster.nodes), "no node is ready")
-        assert reached(cluster, balancer)
+        assert len(reached(cluster, balancer, SOURCES[:1] * 12)) == 1
     finally:
         for node in cluster.nodes:
             node.disk.empty()

@@ -150,6 +150,7 @@ def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet, mode: str) 
     plain = ["redis-cli", "-p", "7379", "--tls", "--cacert", "/etc/eraft/tls/ca.crt", "PING"]
     assert "NOAUTH" in pods["eraft-1"].do(*plain)  # at loopback, as for `kubectl port-forward`
 
+    assert plane.ask("GET", f"{API}/services/eraft")["spec"]["sessionAffinity"] == "ClientIP"
     # The Service leaves out a pod that is cut off from the others, and only that one.
     network = kubelet.runtime.network
     hosts = {address: host for host, address in network.addresses.items()}

@@ -24,6 +24,10 @@ metadata:
   labels:
     {{- include "eraft.labels" . | nindent 4 }}
 spec:
+  # A node returns a job if it has refused the worker's next command, so it must see all
+  # connections of that worker. A day is the longest time that Kubernetes allows.
+  sessionAffinity: ClientIP
+  sessionAffinityConfig: {clientIP: {timeoutSeconds: 86400}}
   selector:
     {{- include "eraft.selector" . | nindent 4 }}
   ports:
