@@ -35,8 +35,8 @@ OUTAGES = [Step("cut_off", True, 6.0), Step("lose_majority", True, LONG_S)]
 """The first is long enough for errors, and too short for the other nodes to return jobs."""
 PLANNED = ("move", "rolling_restart")
 GUIDED = ("celery", "sidekiq", "rq", "bullmq")
-BEFORE_A_PUSH = ("failed as planned", "ran the first task of its chain")
-"""Celery and Sidekiq drop a job that has run if they cannot enqueue its retry or its next task."""
+REFUSING = ("cut_off", "lose_majority")
+"""The faults in which a node answers with errors, unless it has patience."""
 
 pytestmark = [pytest.mark.downloads, real]
 
@@ -52,13 +52,12 @@ def tried(directory: Path, scenario: Scenario, plan: Sequence[Step], batch: int 
 
 
 def check_losses(report: Report) -> None:
-    """Allow only the losses that no server can see, and only where a fault has hit the worker."""
-    can_drop = report.scenario.library in ("celery", "sidekiq")
-    hit = [it.batch for it in report.rounds if it.hits_clients and it.fault not in PLANNED]
+    """Allow only the loss that README names: Sidekiq drops a job whose retry is refused."""
+    refused = [it.batch for it in report.rounds if it.fault in REFUSING]
     for job in report.lost:
         last = max(report.journal.events[job], key=lambda it: (it.text != "acknowledged", it.at_s))
-        assert can_drop and last.text in BEFORE_A_PUSH, job
-        assert any(job in report.journal.acknowledged[it] for it in hit), job
+        assert (report.scenario.library, last.text) == ("sidekiq", "failed as planned"), job
+        assert any(job in report.journal.acknowledged[it] for it in refused), job
 
 
 @pytest.mark.parametrize("name", BUSY)
@@ -83,9 +82,8 @@ def test_with_patience_no_library_notices_an_outage(tmp_path: Path, name: str) -
     assert (report.lost, report.without_result, report.errors, report.exits) == ([], {}, 0, 0)
 
 
-def test_sidekiq_drops_scheduled_jobs_and_retries_with_redis_too(tmp_path: Path) -> None:
-    """About two of three kills meet a job between two commands."""
-    report = tried(tmp_path, Scenario("sidekiq", "redis"), [Step("kill", True, SHORT_S)] * 10, 600)
-    ends = ("failed as planned; in no key", "taken by the scheduler; in no key")
-    assert not report.passed
-    assert any(line.endswith(ends) for line in report.details())
+def test_sidekiq_drops_a_job_whose_retry_redis_refuses(tmp_path: Path) -> None:
+    """About two of three faults meet a job between two commands."""
+    plan = [Step("lose_majority", True, SHORT_S)] * 10
+    report = tried(tmp_path, Scenario("sidekiq", "redis"), plan, 600)
+    assert any(line.endswith("failed as planned; in no key") for line in report.details())

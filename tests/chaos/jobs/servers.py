@@ -133,7 +133,8 @@ class Nodes(ExitStack):
 class OneRedis(ExitStack):
     """A context with a Redis that syncs each write, so that it loses nothing itself.
 
-    It has no peers. So a lost majority becomes a kill, and a cut parts it from its clients.
+    It has no peers. So a cut parts it from its clients, and for a lost majority it refuses writes,
+    as a master does that has too few replicas.
     """
 
     def __init__(self, directory: Path) -> None:
@@ -175,7 +176,8 @@ class OneRedis(ExitStack):
         killed = self._killed, "Redis, killed"
         parted = self._parted, "Redis, parted from its clients"
         paused = self._paused, "Redis, paused"
-        by_name = {"kill": killed, "lose_majority": killed, "cut_off": parted, "away": parted}
+        alone = self._alone, "Redis, with too few replicas"
+        by_name = {"kill": killed, "lose_majority": alone, "cut_off": parted, "away": parted}
         context, victim = (by_name | {"pause": paused})[fault]
         return Harm(context(), victim, True)
 
@@ -186,6 +188,13 @@ class OneRedis(ExitStack):
         self._end()
         yield
         self._start()
+
+    @contextmanager
+    def _alone(self) -> Iterator[None]:
+        with self.connect() as client:
+            client.config_set("min-replicas-to-write", 1)
+            yield
+            client.config_set("min-replicas-to-write", 0)
 
     @contextmanager
     def _paused(self) -> Iterator[None]:
