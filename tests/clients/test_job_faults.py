@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from itertools import repeat, takewhile
 from pathlib import Path
 
 import pytest
 
 from eraft import limits
+from tests.chaos.cluster import BALANCER
 from tests.chaos.jobs.application import WORKERS
 from tests.chaos.jobs.report import Report, Scenario
-from tests.chaos.jobs.run import Step, run
+from tests.chaos.jobs.run import Step, Trial, run, started
 from tests.chaos.privileges import real
 from tests.clients.library import Missing
 
@@ -36,34 +39,54 @@ OUTAGES = [Step("cut_off", True, 6.0), Step("lose_majority", True, LONG_S)]
 PLANNED = ("move", "rolling_restart")
 GUIDED = ("celery", "sidekiq", "rq", "bullmq")
 REFUSING = ("cut_off", "lose_majority")
-"""The faults in which a node answers with errors, unless it has patience."""
+"""The faults in which a command fails although the guide's settings repeat it."""
+BEFORE_A_PUSH = ("failed as planned", "ran the first task of its chain")
 
 pytestmark = [pytest.mark.downloads, real]
 
 
-def tried(directory: Path, scenario: Scenario, plan: Sequence[Step], batch: int = 60) -> Report:
+@contextmanager
+def skipping() -> Iterator[None]:
     try:
-        report = run(directory, scenario, plan, batch * len(plan), seed=1)
+        yield
     except Missing as why:
         pytest.skip(str(why))
+
+
+def tried(directory: Path, scenario: Scenario, plan: Sequence[Step], batch: int = 60) -> Report:
+    with skipping():
+        return checked(run(directory, scenario, plan, batch * len(plan), seed=1))
+
+
+def tried_on_workers(directory: Path, name: str, harm: Callable[[Trial], None]) -> Report:
+    with skipping(), started(directory, Scenario(name, "sentinels"), 1, BALANCER) as trial:
+        return checked(trial.run([lambda: harm(trial)]))
+
+
+def checked(report: Report) -> Report:
     print(*report.details(), report.row(), sep="\n")
     assert not report.stuck
     return report
 
 
 def check_losses(report: Report) -> None:
-    """Allow only the loss that README names: Sidekiq drops a job whose retry is refused."""
+    """Allow only the loss that README names: a job has run, and its retry cannot be enqueued."""
     refused = [it.batch for it in report.rounds if it.fault in REFUSING]
     for job in report.lost:
-        last = max(report.journal.events[job], key=lambda it: (it.text != "acknowledged", it.at_s))
-        assert (report.scenario.library, last.text) == ("sidekiq", "failed as planned"), job
+        assert report.scenario.library in ("celery", "sidekiq"), job
+        assert last_event(report, job) in BEFORE_A_PUSH, job
         assert any(job in report.journal.acknowledged[it] for it in refused), job
+
+
+def last_event(report: Report, job: str) -> str:
+    return max(report.journal.events[job], key=lambda it: (it.text != "acknowledged", it.at_s)).text
 
 
 @pytest.mark.parametrize("name", BUSY)
 def test_each_job_runs_whichever_node_fails(tmp_path: Path, name: str) -> None:
     report = tried(tmp_path, Scenario(name, "sentinels"), PLAN + OUTAGES)
     check_losses(report)
+    assert not all(it.hits_clients for it in report.rounds)
     for it in report.rounds:
         may_double = it.hits_clients and it.fault not in PLANNED
         twice = [job for job in report.twice(it.batch) if not report.was_requeued(job)]
@@ -82,8 +105,26 @@ def test_with_patience_no_library_notices_an_outage(tmp_path: Path, name: str) -
     assert (report.lost, report.without_result, report.errors, report.exits) == ([], {}, 0, 0)
 
 
-def test_sidekiq_drops_a_job_whose_retry_redis_refuses(tmp_path: Path) -> None:
-    """About two of three faults meet a job between two commands."""
-    plan = [Step("lose_majority", True, SHORT_S)] * 10
-    report = tried(tmp_path, Scenario("sidekiq", "redis"), plan, 600)
-    assert any(line.endswith("failed as planned; in no key") for line in report.details())
+@pytest.mark.parametrize("name", ["celery", "sidekiq", "rq", "rq-two-queues"])
+def test_a_job_that_is_sent_to_a_dead_machine_runs_once_and_soon(tmp_path: Path, name: str) -> None:
+    report = tried_on_workers(tmp_path, name, Trial.lose_idle_machine)
+    assert (report.lost, report.late, report.twice()) == ([], [], [])
+
+
+@pytest.mark.parametrize("name", GUIDED)
+def test_only_the_library_can_recover_the_job_of_a_dead_worker(tmp_path: Path, name: str) -> None:
+    report = tried_on_workers(tmp_path, name, Trial.kill_busy_workers)
+    assert (len(report.lost), len(report.late)) == ((1, 0) if name == "sidekiq" else (0, 1))
+
+
+@pytest.mark.parametrize(("name", "fault"), [("sidekiq", "lose_majority"), ("celery", "flap")])
+def test_a_job_whose_retry_cannot_be_enqueued_is_lost_with_redis_too(tmp_path, name, fault) -> None:
+    """Sidekiq gives up at an error reply, and Celery at its second broken connection."""
+
+    def dropped() -> bool:
+        return any(last_event(trial.report, it) in BEFORE_A_PUSH for it in trial.dropped())
+
+    with skipping(), started(tmp_path, Scenario(name, "redis"), 1) as trial:
+        harms = repeat(lambda: trial.harm(Step(fault, True, SHORT_S), 300), 20)
+        checked(trial.run(takewhile(lambda _: not dropped(), harms)))
+        assert dropped()

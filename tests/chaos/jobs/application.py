@@ -4,6 +4,7 @@ The programs run in one directory, and append what happens to each job to its fi
 lines of `TIME JOB EVENT`. Jobs are called job-0, job-1 and so on, and take the kinds in $KINDS in
 turn. A producer reads a count from each line of its input, and enqueues jobs until so many more are
 acknowledged. It never repeats a job that has failed to be enqueued, but its library may.
+While the file `stall` exists, a job does not end.
 """
 
 from __future__ import annotations
@@ -11,11 +12,12 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import signal
 import subprocess
 import threading
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple, Self
 
@@ -71,9 +73,9 @@ class Application(ExitStack):
         text: str,
         directory: Path,
         hosts: Mapping[str, str],
-        prefix: Sequence[str],
+        prefixes: tuple[Sequence[str], Sequence[str]],
     ) -> None:
-        """`text` is the guide, and `prefix` has the words before each command."""
+        """`text` is the guide. The `prefixes` come before the commands of producer and workers."""
         super().__init__()
         assert library.edit[0] in text, f"the guide has no {library.edit[0]!r}"
         text = guide.with_addresses(text.replace(*library.edit), hosts)
@@ -81,7 +83,8 @@ class Application(ExitStack):
         (directory / "failed").mkdir()
         guide.write_files(text, directory)
         (self._worker,) = guide.workers(text)
-        self._library, self._directory, self._prefix = library, directory, prefix
+        self._library, self._directory = library, directory
+        self._producer_prefix, self._worker_prefix = prefixes
         self._variables = {
             **os.environ,
             **guide.install(library.guide, directory),
@@ -90,6 +93,7 @@ class Application(ExitStack):
         }
         self._ending = threading.Event()
         self._workers = 0
+        self._running: dict[str, subprocess.Popen[bytes]] = {}
         self.journal = Journal(directory / "journal")
         self.ordered = 0
         """How many acknowledged jobs the producer was asked for."""
@@ -97,17 +101,18 @@ class Application(ExitStack):
         """The status of each worker that has exited."""
 
     def __enter__(self) -> Self:
-        self._producer = self._start(self._library.producer, "producer", subprocess.PIPE)
+        words = [*self._producer_prefix, *guide.shell(self._library.producer)]
+        self._producer = self._start(words, "producer", subprocess.PIPE)
         self.enter_context(self._producer)
         self.callback(end_group, self._producer)
         for _ in range(WORKERS):
             self.add_worker()
         return self
 
-    def _start(self, command: str, name: str, stdin: int) -> subprocess.Popen[bytes]:
+    def _start(self, words: Sequence[str], name: str, stdin: int) -> subprocess.Popen[bytes]:
         with (self._directory / f"{name}.log").open("a") as log:
             return subprocess.Popen(
-                [*self._prefix, *guide.shell(command)],
+                words,
                 bufsize=0,
                 cwd=self._directory,
                 env=self._variables,
@@ -126,13 +131,25 @@ class Application(ExitStack):
 
     def _supervise(self, name: str) -> None:
         """Run a worker as systemd would: if it exits, kill its children and start it again."""
+        words = [*self._worker_prefix, *guide.shell(self._worker)]
         while not self._ending.is_set():
-            worker = self._start(self._worker, name, subprocess.DEVNULL)
+            worker = self._running[name] = self._start(words, name, subprocess.DEVNULL)
             while not self._ending.wait(RESTART_S):
                 if end := os.waitid(os.P_PID, worker.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
                     self.exits.append(end.si_status)
                     break
             end_group(worker)
+
+    def kill_workers(self) -> None:
+        for worker in self._running.values():
+            if worker.returncode is None:
+                os.killpg(worker.pid, signal.SIGKILL)
+
+    @contextmanager
+    def stalling(self) -> Iterator[None]:
+        (self._directory / "stall").touch()
+        yield
+        (self._directory / "stall").unlink()
 
     def order(self, jobs: int) -> None:
         """Let the producer begin to enqueue so many jobs."""

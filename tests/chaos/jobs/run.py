@@ -10,7 +10,9 @@ import math
 import re
 import shutil
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import NamedTuple
@@ -32,6 +34,7 @@ QUIET_S = 3.0
 LAST_QUIET_S = 40.0
 """The same before the verdict: a worker may hold a job until the guides' longest timeout ends."""
 POLL_S = 0.5
+ATTEMPTS = 10
 _TIMEOUT = re.compile(
     r'(?:socket_timeout"?(?:: | = |=)|network_timeout: )(5)\b|socketTimeout: (\d+)'
 )
@@ -66,7 +69,19 @@ def with_patience(text: str, patience_s: int) -> str:
 
 
 def run(directory: Path, scenario: Scenario, plan: Sequence[Step], jobs: int, seed: int) -> Report:
-    """Let each fault of the plan meet its share of the jobs. `Missing` if a tool is missing."""
+    """Let each fault of the plan meet its share of the jobs."""
+    with started(directory, scenario, seed) as trial:
+        return trial.run(
+            partial(trial.harm, step, len(range(number, jobs, len(plan))))
+            for number, step in enumerate(plan)
+        )
+
+
+@contextmanager
+def started(
+    directory: Path, scenario: Scenario, seed: int, producer_host: str = CLIENTS
+) -> Iterator[Trial]:
+    """Run the servers and the application. `Missing` if a tool is missing."""
     library, route, patience_s = LIBRARIES[scenario.library], scenario.route, scenario.patience_s
     text = with_patience(guide.read(library.guide, route != "sentinels"), patience_s)
     home = directory / "application"
@@ -80,14 +95,16 @@ def run(directory: Path, scenario: Scenario, plan: Sequence[Step], jobs: int, se
             client.execute_command(*guide.rule_of_app())
         for name, value in re.findall(r"CONFIG SET ([\w-]+) (\w+)", text):
             servers.configure(name, value)
-        app = Application(library, text, home, servers.hosts, servers.network.prefix(CLIENTS))
+        prefixes = servers.network.prefix(producer_host), servers.network.prefix(CLIENTS)
+        app = Application(library, text, home, servers.hosts, prefixes)
         shutil.copy(directory / "ca.crt", home)
         with app:
-            trial = _Trial(library, servers, app, Report(scenario, app.journal), Random(seed))
-            return trial.run(plan, jobs)
+            yield Trial(library, servers, app, Report(scenario, app.journal), Random(seed))
 
 
-class _Trial:
+class Trial:
+    """The faults of a running application, and the count of its jobs."""
+
     def __init__(
         self,
         library: Library,
@@ -97,14 +114,14 @@ class _Trial:
         rng: Random,
     ) -> None:
         self._library, self._servers, self._app = library, servers, app
-        self._report, self._journal, self._rng = report, app.journal, rng
+        self.report, self._journal, self._rng = report, app.journal, rng
 
-    def run(self, plan: Sequence[Step], jobs: int) -> Report:
-        library, report = self._library, self._report
+    def run(self, harms: Iterable[Callable[[], None]]) -> Report:
+        library, report = self._library, self.report
         try:
             self._prove_working()
-            for number, step in enumerate(plan):
-                self._harm(step, len(range(number, jobs, len(plan))))
+            for harm in harms:
+                harm()
             self._prove_working()
             self._settle(LAST_QUIET_S)
             self._recover()
@@ -118,6 +135,12 @@ class _Trial:
             report.without_result = {job: it for job, it in results if it != job}
         return report
 
+    def dropped(self) -> list[str]:
+        """Return the jobs that have not run, and are in no key."""
+        library = self._library
+        kept = self._jobs_in(*library.waiting, *library.recovered, *library.failed)
+        return [it for it in self._journal.read().missing() if it not in kept]
+
     def _prove_working(self) -> None:
         """Wait until a new job has run."""
         first = self._app.ordered
@@ -125,7 +148,7 @@ class _Trial:
         self._wait(lambda: self._done_since(first), "a new job runs")
         self._wait(lambda: not self._app.is_producing(), "the producer enqueues")
 
-    def _harm(self, step: Step, jobs: int) -> None:
+    def harm(self, step: Step, jobs: int) -> None:
         """Begin the fault when a tenth of one kind of jobs is done: a scheduler is then at work."""
         kinds, first = self._library.kinds, self._app.ordered
         harm = self._servers.harm(step.fault, step.is_own, self._rng)
@@ -142,11 +165,43 @@ class _Trial:
         name = f"{step.fault} at {harm.victim}, for {step.length_s:.1f} s"
         print(f"{name}, with {left} of {jobs} jobs left", flush=True)
         batch = slice(first, first + jobs)
-        self._report.rounds.append(Round(name, step.fault, harm.hits_clients, began_s, batch))
+        self.report.rounds.append(Round(name, step.fault, harm.hits_clients, began_s, batch))
         with harm.context:
             time.sleep(step.length_s)
         self._servers.wait_recovered()
         self._settle(QUIET_S)
+
+    def kill_busy_workers(self) -> None:
+        """Kill the workers while one of them runs a job."""
+        self._settle(LAST_QUIET_S)
+        with self._app.stalling():
+            self._app.order(1)
+            self._wait(lambda: not self._app.is_producing(), "the job is enqueued")
+            events = self._journal.events[self._journal.acknowledged[-1]]
+            self._wait(lambda: any(it.text == "stalled" for it in events), "the job has begun")
+            self._wait(lambda: not self._servers.holds_popped_jobs(), "the pop is confirmed")
+            old = self._servers.connections().keys()
+            self._app.kill_workers()
+        # A worker that is still dying would take the next job with it.
+        self._wait(lambda: not old & self._servers.connections().keys(), "the workers are gone")
+
+    def lose_idle_machine(self) -> None:
+        """Send a job to a dead machine. The producer needs a host of its own.
+
+        A pop of Celery waits for only a second, so a job may come too late for it.
+        """
+        servers = self._servers
+        for _ in range(ATTEMPTS):
+            self._settle(LAST_QUIET_S)
+            with servers.without_workers():
+                self._app.order(len(self._library.kinds))
+                self._app.kill_workers()
+                self._wait(lambda: not self._app.is_producing(), "the jobs are enqueued")
+                was_sent = servers.holds_popped_jobs()
+                self._wait(lambda: not servers.holds_popped_jobs(), "the jobs return", POLL_S)
+            if was_sent:
+                return
+        raise Stuck("no job was sent to the dead machine")
 
     def _recover(self) -> None:
         """Let the library take back the jobs that it would recover after a long time."""
@@ -176,7 +231,7 @@ class _Trial:
 
         self._wait(is_settled, "all jobs are enqueued and taken", POLL_S)
         held = self._jobs_in(*self._library.recovered)
-        self._report.held |= {it: held[it] for it in journal.missing() if it in held}
+        self.report.held |= {it: held[it] for it in journal.missing() if it in held}
 
     def _wait(self, condition: Callable[[], object], what: str, poll_s: float = 0.01) -> None:
         """Wait for a condition as long as jobs go on."""

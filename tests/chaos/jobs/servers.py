@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 import subprocess
+import threading
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
@@ -24,6 +25,7 @@ from tests.cli.local import WAIT_S, wait_until
 from tests.clients.library import require
 
 DISK_BYTES = 1024 * limits.MIB
+FLAP_S = 0.02
 
 
 @contextmanager
@@ -114,12 +116,33 @@ class Nodes(ExitStack):
 
     def _own_nodes(self) -> list[ChaosNode]:
         """Return the nodes that get the application's commands, the busiest one first."""
-        host, counts = self.network.addresses[CLIENTS] + ":", Counter[ChaosNode]()
+        counts = Counter(
+            node for node, it in self.connections().values() if not it.startswith("sentinel")
+        )
+        return [node for node, _ in counts.most_common()]
+
+    def connections(self) -> dict[str, tuple[ChaosNode, str]]:
+        """Return the node and the last command of each connection from the workers' host."""
+        host, found = self.network.addresses[CLIENTS] + ":", {}
         for node in self._cluster.nodes:
             with node.connect() as client:
-                commands = [it["cmd"] for it in client.client_list() if it["addr"].startswith(host)]
-            counts[node] = sum(not it.startswith("sentinel") for it in commands)
-        return [node for node, count in counts.most_common() if count]
+                listed = client.execute_command("CLIENT LIST", "LOCAL")
+            own = [it for it in listed if it["addr"].startswith(host)]
+            found |= {it["addr"]: (node, it["cmd"]) for it in own}
+        return found
+
+    @contextmanager
+    def without_workers(self) -> Iterator[None]:
+        """Wait until a worker pops, and then drop all packets from and to the workers' host."""
+        wait_until(self._has_waiting_pop, "a worker waits for a job")
+        self.network.cut(faults.both_ways(CLIENTS, [it.name for it in self._cluster.nodes]))
+        yield
+        self.network.heal()
+
+    def _has_waiting_pop(self) -> bool:
+        with ExitStack() as stack:
+            clients = (stack.enter_context(it.connect()) for it in self._cluster.nodes)
+            return any(it.info("clients")["tickets_waiting"] for it in clients)
 
     def wait_recovered(self) -> None:
         self._cluster.wait_healthy()
@@ -178,7 +201,8 @@ class OneRedis(ExitStack):
         paused = self._paused, "Redis, paused"
         alone = self._alone, "Redis, with too few replicas"
         by_name = {"kill": killed, "lose_majority": alone, "cut_off": parted, "away": parted}
-        context, victim = (by_name | {"pause": paused})[fault]
+        flapping = self._flapping, "Redis, which keeps closing its connections"
+        context, victim = (by_name | {"pause": paused, "flap": flapping})[fault]
         return Harm(context(), victim, True)
 
     @contextmanager
@@ -195,6 +219,22 @@ class OneRedis(ExitStack):
             client.config_set("min-replicas-to-write", 1)
             yield
             client.config_set("min-replicas-to-write", 0)
+
+    @contextmanager
+    def _flapping(self) -> Iterator[None]:
+        is_over = threading.Event()
+
+        def flap() -> None:
+            with self.connect() as client:
+                while not is_over.wait(FLAP_S):
+                    client.client_kill_filter(_type="normal")
+
+        (thread := threading.Thread(target=flap)).start()
+        try:
+            yield
+        finally:
+            is_over.set()
+            thread.join()
 
     @contextmanager
     def _paused(self) -> Iterator[None]:

@@ -17,6 +17,10 @@ const kindOf = (job) => KINDS[job.slice("job-".length) % KINDS.length];
 exports.work = async (job) => {
   note(job, "popped");
   await sleep(20);
+  if (fs.existsSync("stall")) {
+    note(job, "stalled");
+    await new Promise(() => {});
+  }
   if (kindOf(job) === "retried" && !fs.existsSync(`failed/${job}`)) {
     fs.writeFileSync(`failed/${job}`, "");
     note(job, "failed as planned");

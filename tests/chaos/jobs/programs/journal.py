@@ -28,6 +28,8 @@ def kind_of(job: str) -> str:
 def work(job: str) -> str:
     """Run a job. One of the kind `retried` fails the first time."""
     time.sleep(JOB_S)
+    if Path("stall").exists():
+        _stall(job)
     marker = Path("failed", job)
     if kind_of(job) == "retried" and not marker.exists():
         marker.touch()
@@ -35,6 +37,15 @@ def work(job: str) -> str:
         raise RuntimeError("as planned")
     note(job, "done")
     return job
+
+
+def _stall(job: str) -> None:
+    """Wait for the death of the worker. RQ's job has a process group of its own."""
+    parent = os.getppid()
+    note(job, "stalled")
+    while os.getppid() == parent:
+        time.sleep(JOB_S)
+    os._exit(1)
 
 
 def produce(send: Callable[[str], object]) -> None:

@@ -23,6 +23,10 @@ class Work
 
   def perform(job)
     sleep 0.02
+    if File.exist?("stall")
+      note(job, "stalled")
+      sleep
+    end
     if kind_of(job) == "retried" && !File.exist?("failed/#{job}")
       File.write("failed/#{job}", "")
       note(job, "failed as planned")
