@@ -118,6 +118,21 @@ def test_the_cut_over_waits_for_the_last_writer(moving, redis) -> None:
     assert_equal(moving.front, redis)
 
 
+def test_the_cut_over_names_a_server_with_the_writes_that_are_followed(moving, redis) -> None:
+    with source(moving.directory / "other") as other, moving.follow(redis) as following:
+        following.wait_for("caught up")
+        status, said = moving.cut_over(other)
+        assert (status, f"importer follows {redis}" in said) == (1, True), said
+        status, said = moving.cut_over(redis.replace("127.0.0.1", "localhost"))
+        assert (status, following.process.wait(WAIT_S)) == (0, 0), said
+
+
+def test_the_import_of_one_database_names_the_others(moving, redis) -> None:
+    call(redis, "SET", "result", 1, database=1)
+    status, said = moving.run(f"redis://{redis}/0")
+    assert (status, "database 1 of the source stays behind: 1 key" in said) == (0, True), said
+
+
 def test_a_source_that_has_lost_the_missed_writes_is_copied_anew(moving, redis) -> None:
     with moving.follow(redis) as following:
         following.wait_for("caught up")

@@ -36,17 +36,21 @@ _ANEW: Final = f"start without {data_directory.SUBDIRECTORY}, which has the curr
 def find(directory: str, settings: RedisSettings) -> Path | None:
     """Return the file or directory from which Redis would load its keys.
 
-    ConfigError if that would leave a newer append-only file aside: no later start loads one.
+    ConfigError if that might leave a newer append-only file aside: no later start loads one.
     """
     log, dump = _files(directory, settings)
     if log and settings.get("appendonly") == "yes":
         return log
-    if log and _changed_s(log) > _changed_s(dump):
-        raise ConfigError(
-            f"{log} has the newest keys, and eraft imports only at its first start: give"
-            " --appendonly yes to load it, or move it away"
-        )
     if log:
+        from eraft.cli.migration.soundness import files  # slow to import
+
+        newer, facts = files.compare(log, dump) if dump else (log, "there is no dump")
+        if newer != dump:
+            raise ConfigError(
+                f"{log} {'has' if newer else 'may have'} the newest keys, as {facts}. eraft imports"
+                " only at its first start: give --appendonly yes if Redis ran with that to the end,"
+                " or else move the file away"
+            )
         say(f"WARNING: {log} is not loaded. To load it, give --appendonly yes, and {_ANEW}")
     return dump
 
@@ -59,7 +63,7 @@ def has_files(directory: str, settings: RedisSettings) -> bool:
 def warn_of_newer(directory: str, settings: RedisSettings, data_dir: str) -> None:
     """Name the files of Redis that were written after the first start."""
     first_start_s = os.stat(os.path.join(data_dir, "identity.json")).st_mtime
-    for path in _files(directory, settings):
+    for path in filter(None, _files(directory, settings)):
         if _changed_s(path) > first_start_s:
             say(f"WARNING: {path} is new, but is not loaded. To load it, {_ANEW}")
 
@@ -73,10 +77,8 @@ def _files(directory: str, settings: RedisSettings) -> tuple[Path | None, Path |
     return next(logs, None), dump if os.path.lexists(dump) else None
 
 
-def _changed_s(path: Path | None) -> float:
+def _changed_s(path: Path) -> float:
     """Return when a file, or a part of an append-only file, was written last; 0 if unknown."""
-    if path is None:
-        return 0
     with suppress(OSError):
         folder = path.parent if path.suffix == ".manifest" else path
         parts = folder.iterdir() if folder.is_dir() else [path]

@@ -162,6 +162,8 @@ def run(args: argparse.Namespace) -> int:
             print(f"users imported: {brought}")
         elif server and not args.without_source and (args.cut_over or not args.follow):
             _offer_users(server)
+        if server and only is not None and not args.without_source:
+            _name_other_databases(server, only)
         check_complete(destination)
     return 0
 
@@ -209,7 +211,15 @@ def _users_of(server: Server) -> Accounts:
 def _offer_users(server: Server) -> None:
     with suppress(EraftError):
         if count := len(users.read(server)):
-            print(f"the source has {count} ACL users: add --users to import them")
+            print(f"the source has {counted(count, 'ACL user')}: add --users to import its users")
+
+
+def _name_other_databases(server: Server, only: int) -> None:
+    """The URL of an application often ends in /0, though it keeps results in another database."""
+    with suppress(EraftError), server.connect() as connection:
+        for database, keys in source.identify(connection).sizes.items():
+            if database != only:
+                print(f"database {database} of the source stays behind: {counted(keys, 'key')}")
 
 
 def check_complete(destination: Destination) -> None:
@@ -258,8 +268,11 @@ def _follow(
             spool = Spool(path.absolute())
             earlier = spool.load()
             if args.cut_over:
+                if not args.without_source:
+                    _check_followed(spool, server)
                 stack.enter_context(spool.asking_for_cut_over(ignores_clients=args.ignore_clients))
-            _wait_for_spool(spool, stack, may_wait=args.cut_over and not args.without_source)
+            may_wait = args.cut_over and not args.without_source
+            _wait_for_spool(spool, server, stack, may_wait=may_wait)
             follower = Follower(server, cluster, spool, _cut_over_command(args, server), earlier)
             if args.without_source:
                 follower.finish_without_source()
@@ -272,7 +285,8 @@ def _follow(
                 follower.note_users(users.bring(accounts, cluster.nodes, notes))
         except OSError as error:
             raise CommandFailed(f"{path}: {error.strerror}; give another --spool") from error
-    return _Result(follower.replayer, "cut over: start the application on eraft", follower.users)
+    advice = "" if follower.replayer.left.lines() else ": start the application on eraft"
+    return _Result(follower.replayer, f"cut over{advice}", follower.users)
 
 
 def _default_spool(nodes: Nodes, only: int | None) -> Path:
@@ -286,12 +300,29 @@ def _default_spool(nodes: Nodes, only: int | None) -> Path:
     return Path(home, "eraft", f"follow-{name}")
 
 
-def _wait_for_spool(spool: Spool, stack: ExitStack, *, may_wait: bool) -> None:
+def _check_followed(spool: Spool, server: Server) -> None:
+    """Raise CommandFailed if the running importer would cut over from other data than a server's.
+
+    A master and its replicas share their replication id, until one of them is promoted.
+    """
+    while (followed := spool.followed) not in ("", server.name):
+        if history := spool.history:
+            with server.connect() as connection:
+                if source.identify(connection).get("master_replid") == history:
+                    return
+            raise CommandFailed(
+                f"the running importer follows {followed}, and {server.name} has other writes. If"
+                " the source has failed over, stop that importer, and run this command again"
+            )
+        time.sleep(_POLL_S)
+
+
+def _wait_for_spool(spool: Spool, server: Server, stack: ExitStack, *, may_wait: bool) -> None:
     """Become the follower, after the one that runs. Meanwhile show what that one does."""
     meter, told = Meter("import"), ""
     while True:
         with ExitStack() as attempt:
-            if attempt.enter_context(spool.as_follower()):
+            if attempt.enter_context(spool.as_follower(server.name)):
                 stack.push(attempt.pop_all())
                 return
         if not may_wait:

@@ -22,6 +22,7 @@ _COMMANDS: Final = re.compile(
 )
 """The start of an append-only file without a snapshot. No export of eraft starts so."""
 _PART: Final = re.compile(r"\.\d+\.(base\.rdb|base\.aof|incr\.aof)$")
+_INCREMENT: Final = re.compile(r"(.*)\.(\d+)\.incr\.aof")
 _USUAL_DIRECTORY: Final = "appendonlydir"
 
 
@@ -123,6 +124,19 @@ def _all_listed(manifests: Iterable[Path]) -> set[Path]:
         with suppress(OSError, Damaged):
             found.update(listed(manifest))
     return found
+
+
+def unlisted(manifest: Path) -> list[Path]:
+    """Return the increments beside a manifest that have writes, and follow all that it lists."""
+    parts = listed(manifest)
+    stem = _PART.sub("", parts[0].name)
+
+    def number(path: Path) -> int:
+        found = _INCREMENT.fullmatch(path.name)
+        return int(found[2]) if found and found[1] == stem else 0
+
+    last = max(map(number, parts))
+    return [it for it in _entries(manifest.parent) if number(it) > last and it.stat().st_size]
 
 
 def listed(manifest: Path) -> list[Path]:

@@ -227,5 +227,7 @@ class _Copier:
 
 def _unless_refused(reply: Any) -> Any:
     if isinstance(reply, admin.Refused):
+        if str(reply).startswith("NOPERM"):
+            raise admin.Refused(f"{reply}, at the source: give its user `~* +@read`")
         raise reply
     return reply

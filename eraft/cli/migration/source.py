@@ -45,6 +45,11 @@ class Server(NamedTuple):
     url: str
     """Without its secrets."""
 
+    @property
+    def name(self) -> str:
+        """What tells it from other servers, whatever the login."""
+        return f"{self.sentinel.master_name} at {self.where}" if self.sentinel else self.where
+
     def connect(self) -> admin.Connection:
         """Return a new connection. A sentinel is asked each time, as the master may change."""
         where = self.where if self.sentinel is None else self._ask_sentinel(self.sentinel)
@@ -61,7 +66,7 @@ class Server(NamedTuple):
                     "SENTINEL", "GET-MASTER-ADDR-BY-NAME", os.fsencode(sentinel.master_name)
                 )
                 if found is None:
-                    raise _unnamed_master(connection)
+                    raise _unnamed_master(connection, f" that knows no {sentinel.master_name}")
         except admin.Refused as error:
             raise CommandFailed(
                 f"{self.where} does not name the master: {error}. With master_name, the URL's host"
@@ -81,11 +86,11 @@ class Server(NamedTuple):
         return bool(_resolved(own) & _resolved(addresses))
 
 
-def _unnamed_master(sentinel: admin.Connection) -> ConfigError:
+def _unnamed_master(sentinel: admin.Connection, remark: str = "") -> ConfigError:
     listed: Any = sentinel.call("SENTINEL", "MASTERS")
     names = " or ".join(it[it.index(b"name") + 1].decode(errors="replace") for it in listed)
     return ConfigError(
-        f"{sentinel.where} is a sentinel: name one of its masters in the URL's query, as"
+        f"{sentinel.where} is a sentinel{remark}: name one of its masters in the URL's query, as"
         f" master_name={names or 'NAME'}"
     )
 
@@ -204,8 +209,8 @@ def connect(master: Master, server: Server) -> admin.Connection:
     raise Unreached(
         f"the source names {master.addresses[0]} as one of its nodes, which cannot be reached from"
         f" here ({'; '.join(problems)})",
-        "run this command on a host that reaches it, or let that node announce another address"
-        " (CONFIG SET cluster-announce-ip)",
+        "start that node if it is down, run this command on a host that reaches it, or let it"
+        " announce another address (CONFIG SET cluster-announce-ip)",
     )
 
 

@@ -36,8 +36,9 @@ def read(server: Server) -> dict[bytes, list[bytes]]:
 
 def as_user(rules: list[bytes]) -> User:
     """Return the user with these rules; ProtocolError if eraft lacks one."""
+    user = User().changed(read_rules(rules))  # first, as it names a selector for what it is
     check_command_rules(read_rules(rules))
-    return User().changed(read_rules(rules))
+    return user
 
 
 def bring(users: dict[bytes, list[bytes]], nodes: Nodes, notes: set[str]) -> int:

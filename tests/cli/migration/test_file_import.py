@@ -68,7 +68,7 @@ def test_a_dump_that_is_cut_or_changed_anywhere_has_no_effect(importing: Importi
     [
         (SOUND[:-12] + bytes(12), "truncated or damaged: copy it again"),
         (SOUND * 2 + b"\n", "truncated or damaged"),
-        (b"REDIS_URL=redis://localhost\n", "this is not an RDB file"),
+        (b"REDIS_URL=redis://localhost\n", "this is neither an RDB file"),
         (b"REDIS0003\xff", "from a Redis older than 2.6"),
         (gzip.compress(SOUND, mtime=0), "zcat FILE"),
         (rdb(string(b"a"), b"\x63"), "byte 15: .* records of type 99: load it into a redis-server"),

@@ -11,6 +11,9 @@ import pytest
 
 from eraft._impl import hashing
 from eraft.cli import admin
+from eraft.cli.dev import redis_data
+from eraft.cli.dev.directives import Directive, Report
+from eraft.cli.dev.redis_settings import RedisSettings
 from eraft.cli.migration import file_import, redis_files
 from eraft.cli.migration.destination import Destination
 from eraft.cli.migration.redis_files import Kind
@@ -94,6 +97,7 @@ OLD, OLDER = SAVED - 90 * DAY, SAVED - 100 * DAY
         (OLDER, SAVED + 60, "reset", "either", "warned", "warned"),
         (SAVED + 1, SAVED + 60, "copied", LOG, "ok", "refused"),
         (SAVED + 1, SAVED + 60, "reset", LOG, "ok", "refused"),
+        (SAVED, SAVED + 300, "in place", LOG, "ok", "refused"),
         # Redis has saved as it shut down, a minute after the last write.
         (OLDER, SAVED - 60, "in place", DUMP, "warned", "ok"),
     ],
@@ -119,6 +123,51 @@ def test_an_old_single_file_that_is_copied_with_a_fresh_dump_is_not_chosen(tmp_p
     write(tmp_path / DUMP, snapshot(SAVED), SAVED + 30)
     write(tmp_path / "log", snapshot(OLDER, b"\xfa\x0caof-preamble\xc0\1") + WRITES, SAVED + 31)
     assert chosen(tmp_path) == "either"
+
+
+def test_only_the_usual_dump_is_chosen_over_an_append_only_file(tmp_path) -> None:
+    leave_files(tmp_path, OLDER, OLD, "in place")
+    (tmp_path / DUMP).rename(tmp_path / "cache.rdb")
+    assert chosen(tmp_path) == f"name one of these: {tmp_path / LOG}, {tmp_path / 'cache.rdb'}"
+
+
+def test_a_text_that_begins_with_the_word_is_no_dump(tmp_path) -> None:
+    leave_files(tmp_path, OLDER, SAVED + 60, "in place")
+    write(tmp_path / "redis.env", b"REDIS_URL=redis://localhost:6379/0\n")
+    assert (chosen(tmp_path), verdict(tmp_path / LOG)) == (LOG, "ok")
+
+
+@pytest.mark.parametrize(
+    ("name", "data", "complaint"),
+    [
+        ("a.aof.1.base.rdb", b"", "is empty"),
+        ("a.aof.2.incr.aof", WRITES, "does not list"),
+        ("a.aof.manifest", MANIFEST.splitlines()[0], "does not list"),
+        ("a.aof.2.incr.aof", b"", ""),  # Redis has crashed before it could list this
+        ("b.aof.2.incr.aof", WRITES, ""),
+    ],
+    ids=["no base", "later part", "short manifest", "empty part", "part of another"],
+)
+def test_a_manifest_must_cover_all_writes(tmp_path, name, data, complaint) -> None:
+    leave_files(tmp_path, OLDER, SAVED + 60, "in place")
+    write(tmp_path / "appendonlydir" / name, data)
+    with (tmp_path / LOG).open("rb") as file:
+        found = files.flaws_of(str(tmp_path / LOG), Kind.MANIFEST, file)
+        partial = [complaint in it.what for it in found if it.waiver is Waiver.PARTIAL]
+    assert partial == [True] * bool(complaint)
+
+
+@pytest.mark.parametrize(
+    ("written_s", "how", "complaint"),
+    [(SAVED + 60, "in place", "has the newest"), (OLD, "copied", "may have the newest")],
+)
+def test_a_node_starts_from_no_dump_that_may_be_stale(tmp_path, written_s, how, complaint) -> None:
+    settings = RedisSettings([Directive("appendfilename", (b"a.aof",))], Report())
+    leave_files(tmp_path, OLDER, written_s, how)
+    with pytest.raises(ConfigError, match=complaint):
+        redis_data.find(str(tmp_path), settings)
+    leave_files(tmp_path, OLDER, OLD, "in place")
+    assert redis_data.find(str(tmp_path), settings) == tmp_path / DUMP
 
 
 def test_an_append_only_file_with_other_names_is_found(tmp_path) -> None:

@@ -104,8 +104,9 @@ def _load_certificate(made: ssl.SSLContext, options: Options) -> None:
         made.load_cert_chain(certificate, key, password)
     except ssl.SSLError as error:
         if is_encrypted and error.reason != "KEY_VALUES_MISMATCH":
+            advice = "correct" if options.get("ssl_password") else "give its passphrase as"
             raise ConfigError(
-                f"{key or certificate} is encrypted: give its passphrase as ssl_password in the URL"
+                f"{key or certificate} is encrypted: {advice} ssl_password in the URL"
             ) from None
         raise ConfigError(
             "ssl_certfile and ssl_keyfile in the URL need a certificate and its key, in PEM format"

@@ -181,7 +181,8 @@ class Follower:
     def _no_run(self) -> CommandFailed:
         return CommandFailed(
             f"{self._spool.path} has no complete copy for this cluster, so there is nothing to cut"
-            " over. Begin with --follow, and give both commands the same --spool and --database"
+            " over. Begin with --follow, and give both commands the same --spool and database,"
+            " by --database or in the URL"
         )
 
     def _other_history(self, info: Info) -> CommandFailed:

@@ -1,6 +1,7 @@
 """The directory of a follower: what the source has sent, and how much of it is applied.
 
     lock              held by the follower
+    source            the address of the server that it follows
     cut-over          held by a command that asks for the cut-over
     ignore-clients    held by that command too, if it does not wait for the source's clients
     status            the follower's last line, for that command
@@ -35,7 +36,7 @@ SEGMENT_BYTES = 16 * limits.MIB
 _BOOT_ID: Final = Path("/proc/sys/kernel/random/boot_id")
 _LOCK, _CUT_OVER, _STATUS, _PROGRESS = "lock", "cut-over", "status", "progress.json"
 _HISTORY, _PARTIAL, _SNAPSHOT, _STREAM = "history", "snapshot.part", ".rdb", ".stream"
-_IGNORE_CLIENTS, _NOTICE, _ORIGIN = "ignore-clients", "notice", "origin"
+_IGNORE_CLIENTS, _NOTICE, _ORIGIN, _SOURCE = "ignore-clients", "notice", "origin", "source"
 
 
 @dataclass(slots=True)
@@ -92,10 +93,12 @@ class Spool:
             yield is_held
 
     @contextmanager
-    def as_follower(self) -> Iterator[bool]:
-        """Be the follower within the block; yield False if another process is."""
-        with self._locked(_LOCK, fcntl.LOCK_EX | fcntl.LOCK_NB) as is_held:
+    def as_follower(self, source: str) -> Iterator[bool]:
+        """Be the follower of a server within the block; yield False if another process follows."""
+        with self._locked(_LOCK, fcntl.LOCK_EX | fcntl.LOCK_NB) as is_held, ExitStack() as stack:
             if is_held:
+                self._replace(_SOURCE, os.fsencode(source))
+                stack.callback((self.path / _SOURCE).unlink, missing_ok=True)
                 self.notice = ""
                 self._starts = self._offsets(_STREAM)
                 last = self._starts[-1:]
@@ -109,6 +112,11 @@ class Spool:
             for name in (_IGNORE_CLIENTS, _CUT_OVER) if ignores_clients else (_CUT_OVER,):
                 stack.enter_context(self._locked(name, fcntl.LOCK_SH))
             yield
+
+    @property
+    def followed(self) -> str:
+        """The server that another process follows, "" if none does."""
+        return os.fsdecode(self._read(_SOURCE)) if self._is_held(_LOCK) else ""
 
     @property
     def is_cut_over_wanted(self) -> bool:

@@ -85,7 +85,8 @@ class Key(NamedTuple):
 
 def is_rdb(head: bytes) -> bool:
     """Return whether the first bytes of a file, however few, are those of an RDB file."""
-    return bool(head) and any(it.startswith(head[: len(it)]) for it in MAGIC_WORDS)
+    word = head[:_HEADER_BYTES].rstrip(b"0123456789")
+    return word in MAGIC_WORDS or (bool(head) and any(it.startswith(head) for it in MAGIC_WORDS))
 
 
 def is_end(tail: bytes) -> bool:

@@ -27,6 +27,7 @@ _SAVE_INTERVAL_S: Final = 3600
 """By default, Redis saves up to this long after the last write. Such a dump has nothing new."""
 _SAVE_S: Final = 60
 """A dump whose modification time is this close to its snapshot is probably the original."""
+_USUAL_DUMP: Final = "dump.rdb"
 _OLD_S: Final = 86400
 _SECOND_S: Final = 0.999
 """The times inside the files are rounded down by up to this much."""
@@ -54,17 +55,28 @@ def choose(directory: Path) -> Path:
         )
     if not (logs and dumps):
         return _only(logs or dumps)
-    log, (dump, saved) = _only(logs), _newest(dumps)
-    written = _of_log(log, saved)
-    if written.earliest_s >= saved.earliest_s:
-        return log
-    if written.latest_s > saved.earliest_s:
+    log, (dump, _) = _only(logs), _newest(dumps)
+    newer, facts = compare(log, dump)
+    if newer is None:
         raise ConfigError(
-            f"{_compared(dump, saved, log, written)}, so either may be newer. Name the append-only"
-            " file if Redis ran with `appendonly yes` to the end, or else the dump"
+            f"{facts}, so either may be newer. Name the append-only file if Redis ran with"
+            " `appendonly yes` to the end, or else the dump"
         )
-    warn(f"{_compared(_only(dumps), saved, log, written)}: loading the dump")
-    return dump
+    if newer == dump:
+        if [it.name for it in dumps] != [_USUAL_DUMP]:  # it may be from another server
+            _only([log, *dumps])
+        warn(f"{facts}: loading the dump")
+    return newer
+
+
+def compare(log: Path, dump: Path) -> tuple[Path | None, str]:
+    """Return the newer file, None if that is unknown, and a sentence with their times."""
+    saved = _of_dump(dump)
+    written = _of_log(log, saved)
+    facts = _compared(dump, saved, log, written)
+    if written.earliest_s >= saved.earliest_s:
+        return log, facts
+    return None if written.latest_s > saved.earliest_s else dump, facts
 
 
 def _only(paths: list[Path]) -> Path:
@@ -86,6 +98,7 @@ def flaws_of(name: str, kind: Kind, file: BinaryIO) -> Iterator[Flaw]:
     elif path:
         moment = _of_log(path)
         yield from _against_dumps(path, kind)
+        yield from _of_parts(path) if kind is Kind.MANIFEST else ()
     else:
         return
     if time.time() - moment.latest_s > _OLD_S:
@@ -97,6 +110,15 @@ def homes_of(path: Path, kind: Kind) -> list[Path]:
     """Return the directories of which one was Redis's `dir`, if the file is still in its place."""
     above = [path.absolute().resolve().parent.parent] if kind is Kind.MANIFEST else []
     return [path.parent, *above]
+
+
+def _of_parts(manifest: Path) -> Iterator[Flaw]:
+    """Redis starts with these flaws too, but never leaves them itself."""
+    parts, advice = redis_files.listed(manifest), "copy the directory again"
+    if parts[0].suffix == ".rdb" and not parts[0].stat().st_size:
+        yield Flaw(Waiver.PARTIAL, f"{parts[0]} is empty", advice)
+    for path in redis_files.unlisted(manifest):
+        yield Flaw(Waiver.PARTIAL, f"{manifest} does not list the later writes in {path}", advice)
 
 
 def _against_logs(dump: Path, saved: _Moment) -> Iterator[Flaw]:
@@ -176,6 +198,7 @@ def _of_log(path: Path, saved: _Moment | None = None) -> _Moment:
             return _Moment(0, math.inf)
         inside = _inside(files)
         changed = [os.fstat(it.fileno()).st_mtime for it in files]
+        base_lag_s = changed[0] - _created_s(files[0])
     latest_s = min(inside.latest_s, max(changed))
     if saved is None:
         return _Moment(inside.earliest_s, latest_s)
@@ -183,8 +206,11 @@ def _of_log(path: Path, saved: _Moment | None = None) -> _Moment:
         return inside
     if min(changed) < saved.earliest_s:  # so the parts were not copied with the dump
         return _Moment(max(changed), max(changed))
-    if len(files) == 1 and saved.lag_s < _SAVE_S and latest_s > saved.earliest_s + 2 * _SAVE_S:
-        return _Moment(saved.earliest_s, latest_s)  # too late for a copy that came with the dump
+    if saved.lag_s < _SAVE_S and latest_s > saved.earliest_s + 2 * _SAVE_S:
+        if len(files) == 1:  # too late for a copy that came with the dump
+            return _Moment(saved.earliest_s, latest_s)
+        if base_lag_s < _SAVE_S:  # and for one that came with the base
+            return _Moment(latest_s, latest_s)
     return _Moment(inside.earliest_s, latest_s)
 
 
