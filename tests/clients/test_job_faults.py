@@ -117,10 +117,10 @@ def test_only_the_library_can_recover_the_job_of_a_dead_worker(tmp_path: Path, n
     assert (len(report.lost), len(report.late)) == ((1, 0) if name == "sidekiq" else (0, 1))
 
 
-@pytest.mark.parametrize(("name", "fault"), [("sidekiq", "lose_majority"), ("celery", "flap")])
+@pytest.mark.parametrize(
+    ("name", "fault"), [("sidekiq", "lose_majority"), ("celery", "refuse_pushes")]
+)
 def test_a_job_whose_retry_cannot_be_enqueued_is_lost_with_redis_too(tmp_path, name, fault) -> None:
-    """Sidekiq gives up at an error reply, and Celery at its second broken connection."""
-
     def dropped() -> bool:
         return any(last_event(trial.report, it) in BEFORE_A_PUSH for it in trial.dropped())
 

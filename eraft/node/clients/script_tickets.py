@@ -41,9 +41,11 @@ def reserve(connection: Connection) -> int:
 class RelayedScript(PendingScripts):
     """The pending reply to a relayed script that may take a ticket, with its `_AS`."""
 
-    __slots__ = ("connection", "database", "wrapper")
+    __slots__ = ("connection", "database", "is_first", "wrapper")
     connection: Connection
     database: int
+    is_first: bool
+    """Whether its connection awaited no other reply when it came."""
     wrapper: list[bytes]
 
     def resolve(self, replies: list[Any], start: int) -> None:
@@ -51,7 +53,7 @@ class RelayedScript(PendingScripts):
         reply = replies[start]
         if relay_frames.has_ticket(reply):
             data = resp.encode(reply, 1, 2, self.protocol)
-            holder = _Holder(self.connection, self, data, self._run_again)
+            holder = _Holder(self.connection, self, self.is_first, data, self._run_again)
             holder.adopt(databases.BUCKET_OF[self.database], int(self.wrapper[SERIAL_AT]))
         else:
             PendingScripts.resolve(self, replies, start)
@@ -81,7 +83,8 @@ class LoggedPop:
         redirect: Callable[[], None],
     ) -> None:
         self.deadline_s, self.queue, self.pending = pending.deadline_s, pending.queue, pending
-        self._holder = _Holder(connection, pending, data, redirect)
+        is_first = connection.replies.head is pending
+        self._holder = _Holder(connection, pending, is_first, data, redirect)
         self._owner = owner
 
     def resolve(self, replies: list[Any], start: int) -> None:
@@ -108,12 +111,14 @@ class _Holder:
         self,
         connection: Connection,
         pending: PendingReply,
+        is_first: bool,
         data: bytes,
         on_undone: Callable[[], None],
     ) -> None:
         self.client_id = connection.session.id
         self._connection = connection
         self._pending = pending
+        self._is_first = is_first
         self._data = data
         self._on_undone = on_undone
         self._claim: Any = None
@@ -144,11 +149,15 @@ class _Holder:
         return False
 
     def _prolongs_stop(self) -> bool:
-        """A node that stops waits for the end of all graces, so it gives out no further pop."""
+        """A node that stops waits for the end of all graces, so it gives out no further pop.
+
+        But it finishes a pipeline, whose client might otherwise repeat or discard all of it.
+        """
         connection = self._connection
-        if not connection.service.context.availability.stopping:
+        if not (connection.service.context.availability.stopping and self._is_first):
             return False
-        return len(connection.replies) == 1 and not (connection.stopped or connection.input_bytes)
+        has_input = not connection.closed and (connection.stopped or connection.input_bytes)
+        return len(connection.replies) == 1 and not has_input
 
     def on_filled(self, reply: Any, receipt: Receipt) -> None:
         replies = self._connection.replies

@@ -232,6 +232,7 @@ def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
     if data.budget.is_logged and writes_pending:  # or a full disk would never drain
         room = Room(data.budget.room_pages // _PAGES_PER_DELIVERY)
     assert read.group is not None, "`parse` demands one"
+    are_distinct = len({*keys}) == len(keys)
     for key, behind in zip(keys, read.positions(data), strict=True):
         name, group = data.name_of(key), open_group(data, key, read.group)
         if behind != _NEW:
@@ -244,7 +245,7 @@ def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
         is_listed = bool(entries) or (behind != _NEW and not room.exceeded)
         if group.is_as_in_7_4 or entries or (is_listed and not group.has_consumer(read.consumer)):
             is_active = bool(entries) and behind == _NEW and writes_pending
-            group.on_consumer_seen(read.consumer, is_active=is_active)
+            group.on_consumer_seen(read.consumer, is_active=is_active, is_last=are_distinct)
         if is_listed:
             reply.append((name, for_reply(data, entries)))
             room.take([name])

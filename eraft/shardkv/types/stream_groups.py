@@ -164,8 +164,11 @@ class ConsumerGroup:
         active = b"" if active_ms == seen_ms else _ACTIVE.pack(active_ms)
         return self._consumers.put(_checked(name), _SEEN.pack(seen_ms) + active)
 
-    def on_consumer_seen(self, name: bytes, *, is_active: bool) -> None:
-        """Called when a command has acted for a consumer, which that may create."""
+    def on_consumer_seen(self, name: bytes, *, is_active: bool, is_last: bool = True) -> None:
+        """Called when a command has acted for a consumer, which that may create.
+
+        If this `is_last` and only change of the stream, it aborts no WATCH.
+        """
         clock_ms = active_ms = self.stream.view.clock_ms
         if not is_active and self.is_as_in_7_4:
             value = self._consumers.get(name)
@@ -173,7 +176,7 @@ class ConsumerGroup:
             if old is not None and 0 <= clock_ms - old.seen_ms < limits.CONSUMER_SEEN_MS:
                 return
             active_ms = NEVER if old is None else old.active_ms
-            self.stream.root.keeps_version = not self.stream.root.tree.changed
+            self.stream.root.keeps_version = is_last and not self.stream.root.tree.changed
         if self.put_consumer(name, clock_ms, active_ms):
             self.stream.notifying(b"xgroup-createconsumer")
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import signal
 import subprocess
-import threading
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
@@ -25,7 +24,6 @@ from tests.cli.local import WAIT_S, wait_until
 from tests.clients.library import require
 
 DISK_BYTES = 1024 * limits.MIB
-FLAP_S = 0.02
 
 
 @contextmanager
@@ -201,8 +199,8 @@ class OneRedis(ExitStack):
         paused = self._paused, "Redis, paused"
         alone = self._alone, "Redis, with too few replicas"
         by_name = {"kill": killed, "lose_majority": alone, "cut_off": parted, "away": parted}
-        flapping = self._flapping, "Redis, which keeps closing its connections"
-        context, victim = (by_name | {"pause": paused, "flap": flapping})[fault]
+        refusing = self._refusing_pushes, "Redis, which refuses pushes"
+        context, victim = (by_name | {"pause": paused, "refuse_pushes": refusing})[fault]
         return Harm(context(), victim, True)
 
     @contextmanager
@@ -221,20 +219,11 @@ class OneRedis(ExitStack):
             client.config_set("min-replicas-to-write", 0)
 
     @contextmanager
-    def _flapping(self) -> Iterator[None]:
-        is_over = threading.Event()
-
-        def flap() -> None:
-            with self.connect() as client:
-                while not is_over.wait(FLAP_S):
-                    client.client_kill_filter(_type="normal")
-
-        (thread := threading.Thread(target=flap)).start()
-        try:
+    def _refusing_pushes(self) -> Iterator[None]:
+        with self.connect() as client:
+            client.execute_command("ACL SETUSER app -lpush")
             yield
-        finally:
-            is_over.set()
-            thread.join()
+            client.execute_command("ACL SETUSER app +lpush")
 
     @contextmanager
     def _paused(self) -> Iterator[None]:

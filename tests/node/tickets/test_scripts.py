@@ -210,6 +210,28 @@ def test_a_node_that_stops_serves_a_scheduler_within_its_grace_but_no_further_po
     assert (client.received, counts(world), ask(READ)) == (b"", (0, 0), REST)
 
 
+@pytest.mark.parametrize("first", ["LPUSH q x", script()], ids=["push", "pop"])
+def test_a_node_that_stops_finishes_a_pipeline_that_ends_with_a_pop(world, ask, client, first):
+    client.send(first, script())
+    with world.acting(FRONT):
+        world.nodes[FRONT].leave()
+    world.until(lambda: world.nodes[FRONT].left and client.closed)
+    assert client.received == (replies(b"a", b"b") if first == script() else replies(1, b"a"))
+
+
+def test_a_node_that_stops_sends_no_job_to_a_scheduler_that_it_has_dismissed(world, ask, client):
+    lose_answers(world)
+    client.send(script())
+    world.settle()
+    with world.acting(FRONT):
+        world.nodes[FRONT].leave()
+    world.until(lambda: client.closed)
+    release(world, leader_of(world))
+    world.until(lambda: world.nodes[FRONT].left)
+    until_returned(world)
+    assert (client.received, ask(READ)) == (b"", ALL)
+
+
 def test_a_node_that_leads_keeps_a_ticket_of_which_it_has_not_heard_yet(world, ask, client):
     leader = leader_of(world)
     client = world.connect(leader)

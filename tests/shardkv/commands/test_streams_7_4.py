@@ -105,7 +105,8 @@ def test_a_consumer_that_polls_is_not_idle_and_changes_few_rows() -> None:
     ("command", "is_change"),
     [
         (READ.format(""), False),
-        ("XREADGROUP GROUP g new STREAMS s s > >", False),
+        ("XREADGROUP GROUP g new STREAMS s >", False),
+        ("XREADGROUP GROUP g new STREAMS s s 0 >", True),
         ("XAUTOCLAIM s g c 1000000 0", False),
         ("XCLAIM s g c 1000000 1", False),
         ("XCLAIM s g c 1000000 1 LASTID 9", True),

@@ -203,6 +203,7 @@ def send_to_write_set(
         pending = send(connection, queue, wrapper, since_s, script_tickets.RelayedScript)
         pending.connection, pending.wrapper = connection, wrapper
         pending.database = connection.session.database
+        pending.is_first = connection.replies.head is pending
     else:
         pending = send(connection, queue, wrapper, since_s, PendingScripts)
     pending.texts = texts
