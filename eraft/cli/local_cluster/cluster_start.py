@@ -35,8 +35,8 @@ SEGMENTS = 2
 """Log segments of a new node: the active one and a spare."""
 QUIET_S = 10.0
 """A start that takes longer prints its obstacles. Those of a normal start look like faults."""
-_CHANGEABLE = ("skip_commands", "free_disk_bytes")
-"""The settings that a later start can change: the remedies for a stuck group and a full disk."""
+_CHANGEABLE = ("skip_commands", "free_disk_bytes", "patience_s")
+"""The settings that a later start can change: remedies for a stuck group, a full disk, outages."""
 _LOGIN_CODES = ("NOAUTH", "WRONGPASS", "NOPERM")
 """The error codes that only other credentials can mend."""
 

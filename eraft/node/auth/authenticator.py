@@ -73,6 +73,12 @@ class Propagation:
         since_s = self._turn.now_s - limits.PROPAGATION_S
         return all(told >= revision or at_s < since_s for told, at_s in self._announced.values())
 
+    @property
+    def is_in_touch(self) -> bool:
+        """Whether this node would have heard of a change, for which others wait only so long."""
+        since_s = self._turn.now_s - limits.PROPAGATION_S
+        return not self._announced or any(at_s > since_s for _, at_s in self._announced.values())
+
     def wait(self, revision: int, callback: Callable[[], None]) -> None:
         """Call back once all reachable nodes have a revision, or after limits.PROPAGATION_S."""
         self._waiting.append((revision, self._turn.now_s + limits.PROPAGATION_S, callback))

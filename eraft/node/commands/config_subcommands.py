@@ -109,6 +109,7 @@ def _is_in_effect(context: ServerContext, name: bytes, value: bytes) -> bool:
         context.router.protocol < setting.protocol
         or (
             not authenticator.behind
+            and authenticator.propagation.is_in_touch
             and authenticator.propagation.is_complete(authenticator.revision)
         )
     )

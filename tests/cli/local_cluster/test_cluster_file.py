@@ -161,6 +161,13 @@ def test_a_later_start_changes_the_reserve_of_the_disk(cluster):
         cluster_start.change_settings(cluster, {"free_disk_bytes": 2 << 20})
 
 
+def test_a_later_start_changes_the_patience(cluster):
+    flags = given(patience_s=30.0)
+    cluster_start.check_same(cluster, flags)
+    cluster_start.change_settings(cluster, flags.settings)
+    assert {it.setting("patience_s") for it in cluster.nodes} == {"30.0"}
+
+
 def test_a_setting_without_a_value_reaches_the_nodes(tmp_path):
     same = given(insecure=True, base_port=9000)
     cluster = cluster_start.new_cluster(tmp_path, same)

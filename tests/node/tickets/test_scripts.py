@@ -119,6 +119,16 @@ def test_a_script_within_another_request_takes_no_ticket(world, ask, client, com
     assert (ask(READ), counts(world)) == (REST, (0, 0))
 
 
+def test_a_node_that_has_missed_a_change_of_the_setting_still_sets_it(world, ask, client):
+    world.isolate(FRONT)
+    assert ask("CONFIG SET redeliver blocking") == b"+OK\r\n"
+    client.send("CONFIG SET redeliver all")
+    world.settle()
+    world.heal()
+    assert answer(world, client) == b"+OK\r\n"
+    assert b"all" in ask("CONFIG GET redeliver")
+
+
 @pytest.mark.parametrize("mode", ["blocking", "never"])
 def test_scripts_take_no_tickets_with_another_setting(world, ask, client, mode):
     set_redeliver(world, ask, mode)
