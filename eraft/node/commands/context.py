@@ -123,6 +123,7 @@ class ServerContext:
         """Set by the shell, which has the sockets."""
         self.answers: dict[tuple[object, ...], Any] = {}
         """Replies by command, cached until this turn ends: they are the same for all clients."""
+        self.patience_s = options.patience_s
         self.scripts = Scripts(self.authenticator, self.turn, options.script_time_s)
         self.settings = Settings(options, client_address, self.turn)
         self.persistence = Persistence()

@@ -88,7 +88,7 @@ def _clients(context: ServerContext, _session: Session) -> Fields:
         "tracking_clients": len(context.tracking.trackers),
         "clients_in_timeout_table": 0,
         "redeliver": context.redeliver.value,
-        "patience_s": f"{context.options.patience_s:g}",
+        "patience_s": f"{context.patience_s:g}",
         "tickets_waiting": tickets.waiting,
         "tickets_undelivered": tickets.undelivered,
         "returned_elements": tickets.returned,

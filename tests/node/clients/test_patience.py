@@ -51,6 +51,10 @@ def outages(*lengths_s: float) -> list[object]:
     return [pytest.param(it, marks=[pytest.mark.system] * (it > 10)) for it in lengths_s]
 
 
+def test_info_shows_the_patience() -> None:
+    assert b"\npatience_s:8\r" in sent(patient(), 1, "INFO clients").received
+
+
 @pytest.mark.parametrize("length_s", outages(0.7, 3.3, 5, 11, 17, 59.9))
 @pytest.mark.parametrize(("fault", "leads"), [(cut, False), (cut, True), (kill_others, True)])
 def test_standalone_clients_only_wait_through_an_outage(
