@@ -168,7 +168,7 @@ def test_a_key_over_the_limit_is_refused(node: Node) -> None:
 def test_commands_with_too_many_arguments_or_bytes_are_refused(node: Node) -> None:
     value = b"x" * limits.VALUE_SIZE_BYTES
     pairs = [word for n in range(5) for word in (f"{{a}}{n}", value)]
-    with Wire(node.client) as wire:
+    with Wire(node.client, WAIT_S) as wire:
         assert b"more than 327680 arguments" in wire.ask("DEL", *["a"] * limits.COMMAND_ARGS)
         assert b"the command exceeds 33554432 bytes" in wire.ask("MSET", *pairs)
         assert wire.ask("EXISTS", "{a}0") == b":0\r\n"
