@@ -20,8 +20,8 @@ pytestmark = pytest.mark.ci
 
 
 IMPATIENT = [str(Path(__file__).parent / "impatient"), *filter(None, [os.getenv("PYTHONPATH")])]
-VARYING = re.compile(r".*\d.*|-|[cp]ython|([KM]i)?B(/s)?,?")
-"""The words that differ from run to run: numbers, addresses, absent values and units."""
+VARYING = re.compile(r".*\d.*|-|[cp]ython|([KM]i)?B(/s)?,?|(key|group)s?,?")
+"""The words that differ from run to run: numbers, addresses, absent values, and what is counted."""
 
 
 @pytest.fixture(scope="module")

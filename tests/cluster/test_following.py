@@ -479,7 +479,7 @@ def test_ctrl_c_says_how_to_go_on(moving, redis) -> None:
 def test_users_are_offered_and_brought(moving, redis) -> None:
     call(redis, "ACL", "SETUSER", "worker", "on", ">secret", "~jobs:*", "+@all")
     call(redis, "ACL", "SETUSER", "picky", "on", "(+get ~a)")
-    assert "add --users to import them" in moving.run(f"redis://{redis}")[1]
+    assert "2 ACL users: add --users" in moving.run(f"redis://{redis}")[1]
     status, said = moving.run(f"redis://{redis}", "--users")
     try:
         assert (status, "users imported: 1" in said, 'the user "picky"' in said) == (

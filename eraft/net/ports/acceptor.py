@@ -83,10 +83,10 @@ class Acceptor:
                         return
                 loop = asyncio.get_running_loop()
                 await loop.connect_accepted_socket(self._factory, sock, ssl=context)
-        except (ConnectionResetError, asyncio.CancelledError):  # health checks end with a reset
-            sock.close()
         except (OSError, TimeoutError) as error:  # those of TLS are among them
             self._log(host, error)
+            sock.close()
+        except asyncio.CancelledError:
             sock.close()
 
     def _log(self, host: str, error: Exception) -> None:
