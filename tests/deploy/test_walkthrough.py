@@ -84,7 +84,7 @@ def test_the_pages_end_with_a_safe_cluster_and_a_backup(machines: Machines, mode
     application = APPLICATION.format(client_class=CLIENT_CLASSES[mode], url=URL.strip())
     assert machines.do("2", f"{sys.executable} -c '{application}'").split() == ["hello", "NOPERM"]
     assert "eraft_groups_led" in machines.do("3", METRICS)
-    assert " keys from " in machines.do("1", LOGIN + BACKUP)
+    assert "1 key from " in machines.do("1", LOGIN + BACKUP)
     machines.serve("1", in_mode(mode, TRIAL))
     wait_until(lambda: "were restored" in machines.run("1", RESTORE)[1], "the backup is restored")
     assert machines.run("1", RESTORE.splitlines()[1])[1].split() == ["hello"]
