@@ -137,7 +137,7 @@ def test_an_interrupted_run_leaves_nothing_behind(tmp_path: Path, number: signal
     assert run.stdout is not None
     assert any("pause" in line for line in run.stdout)
     namespaces = [name for name in os.listdir(NAMESPACES) if name.startswith(f"chaos{run.pid}-")]
-    assert len(namespaces) == 5
+    assert len(namespaces) == 6
     run.send_signal(number)
     assert run.wait(30) == 128 + number
     run.stdout.close()
