@@ -159,6 +159,16 @@ def test_a_waiting_client_loses_its_connection_to_a_lost_node(cluster, balancer,
     wait_until(lambda: not blocked(node), "the pop has ended")
 
 
+def test_a_command_for_a_dead_node_ends_its_connection(cluster, balancer) -> None:
+    """The kernel sends no keepalive probes while it retransmits."""
+    with connected(cluster, balancer) as worker:
+        node = node_of(cluster, worker)
+        with dark(cluster, node.name):
+            worker.connection.send_command("BRPOP", "never", 0)
+            with pytest.raises(redis.ConnectionError):
+                worker.connection.read_response()
+
+
 def test_the_pop_of_a_dead_machine_ends_and_takes_no_later_job(cluster, balancer) -> None:
     with connected(cluster, balancer) as worker:
         node = start_pop(cluster, worker, "later")
