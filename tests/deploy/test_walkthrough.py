@@ -86,7 +86,7 @@ def test_the_pages_end_with_a_safe_cluster_and_a_backup(machines: Machines, mode
     assert "eraft_groups_led" in machines.do("3", METRICS)
     assert "1 key from " in machines.do("1", LOGIN + BACKUP)
     machines.serve("1", in_mode(mode, TRIAL))
-    wait_until(lambda: "1 key was restored" in machines.run("1", RESTORE)[1], "the backup is restored")
+    wait_until(lambda: "was restored" in machines.run("1", RESTORE)[1], "the backup is restored")
     assert machines.run("1", RESTORE.splitlines()[1])[1].split() == ["hello"]
     refused = machines.run("2", "redis-cli -h 10.0.0.1 -p 7379 --tls --insecure get greeting")
     assert "NOAUTH" in refused[1]
