@@ -13,6 +13,7 @@ from eraft._core.kv.handler_table cimport register_fallback
 from eraft._core.kv.key_cursor cimport FIELD_EXPIRY, HASH, PAGED_STRING, PIECES, STREAM, Key
 from eraft._core.kv.key_index cimport may_be_paged
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian
+from eraft._core.kv.row_codec_h cimport eraft_row_version
 from eraft._core.kv.tree cimport Pages, Tree
 
 from eraft import limits
@@ -61,7 +62,8 @@ cdef class Root:
     cdef readonly object type, old_expiry_ms
     cdef public Tree tree
     cdef public uint64_t field_expiry_ms
-    cdef uint64_t _old_field_expiry_ms
+    cdef public bint keeps_version
+    cdef uint64_t _old_field_expiry_ms, _old_version
     cdef int _kind
 
     @property
@@ -317,6 +319,7 @@ cdef class CursorView:
             self._read_key = row_key if key.value.size else None
         if key.value.size:
             root.old_expiry_ms = key.expiry_ms
+            root._old_version = eraft_row_version(bulk_of(key._row).data)
         if not self._opened:
             _bound(key._pages, self._left_bytes, limits.SMALL_CHANGE_PAGES)
         self._opened.append(root)
@@ -324,6 +327,7 @@ cdef class CursorView:
 
     cdef int _save_roots(self) except -1:
         cdef Key key = self._key
+        cdef uint64_t version = key._version
         cdef Root root
         self.work(key._pages.work_bytes)
         key.write_pages()
@@ -334,7 +338,9 @@ cdef class CursorView:
                 if root.row_key != key._row_key:
                     self._go_to(root.row_key)
                 key.find()
+                key._version = root._old_version if root.keeps_version else version
                 key.store(root.tree, root._kind, None, root.field_expiry_ms)
+                key._version = version
                 key.reindex_fields(
                     root._old_field_expiry_ms, 0 if root.is_empty else root.field_expiry_ms
                 )
