@@ -10,6 +10,7 @@ cdef class Turn(shared_state.TurnBase):
     cdef public bint woken, throttled
     cdef public dict to_drain, to_apply, lingering
     cdef dict _lingers_until_s
+    cdef object _gids
 
     cpdef touch(self, replica)
     cpdef apply_later(self, replica)

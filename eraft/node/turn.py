@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Generator, Sequence
+from itertools import count
 from math import inf
 from typing import Any, Protocol
 
@@ -51,10 +52,10 @@ class Job:
 
 
 class Drainable(Protocol):
-    """A replica, or a queue of the relay: it sends in the first half of a turn."""
+    """A replica, or another part of the node that sends in the first half of a turn."""
 
     gid: int
-    """Negative for a queue."""
+    """From `Turn.new_gid` if it is no replica."""
 
     def drain(self) -> None: ...
 
@@ -115,6 +116,12 @@ class Turn(shared_state.TurnBase):
         """By group: when that ends."""
         self.linger_until_s = inf
         """When the shell has to call `end_linger`."""
+        self._gids = count(-1, -1)
+
+    def new_gid(self) -> int:
+        """Return a number that no group has."""
+        gid: int = next(self._gids)
+        return gid
 
     def touch(self, replica: Drainable) -> None:
         """Drain the replica in this turn."""

@@ -124,10 +124,8 @@ class Service:
         turn, router, relays, context = self.turn, self.router, self.relays, self.context
         self._verdicts = Verdicts(turn, router, relays, availability, context.pause)
         self.tickets = Front(
-            turn,
             router,
-            relays.channel,
-            relays.start,
+            relays,
             Graces(turn, self.clients, self._verdicts.give),
             lambda: context.redeliver is Redeliver.NEVER,
         )

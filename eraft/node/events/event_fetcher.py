@@ -105,9 +105,6 @@ class EventFetcher:
     cluster clients, the groups of these channels are enough.
     """
 
-    gid = -(1 << 20)
-    """Its key as a `Drainable`, below those of the relay."""
-
     def __init__(
         self,
         turn: Turn,
@@ -117,6 +114,7 @@ class EventFetcher:
         delivery: Delivery,
         send: Callable[[int, bytes], None],
     ) -> None:
+        self.gid = turn.new_gid()
         self.handlers: dict[bytes, Handler] = {
             events.MESSAGE: lambda gid, it: delivery.publish(it[1], it[2], self.passed(gid)),
             events.SHARD_MESSAGE: lambda gid, it: delivery.publish_to_shard(

@@ -2,6 +2,7 @@ cimport cython
 from libc.stdint cimport int64_t
 
 from eraft._core.client.write_batch cimport WriteBatch
+from eraft.node.relay.linger cimport Linger
 from eraft.node.turn cimport Turn
 
 
@@ -20,10 +21,11 @@ cdef class _Flight:
 
 @cython.final
 cdef class RelayQueue:
-    cdef readonly object gid, mark
+    cdef readonly object mark
     cdef readonly WriteBatch batch
     cdef object _front, _route, _kind, _start, _number, _served
-    cdef double _delay_s, _share, _linger_until_s
+    cdef double _delay_s
+    cdef Linger _linger
     cdef Turn _turn
     cdef _Flight _flight
     cdef list _backlog
@@ -32,14 +34,11 @@ cdef class RelayQueue:
     cpdef add(self, list args, waiter)
     cpdef wake(self)
 
-    @cython.locals(batch=WriteBatch)
-    cdef bint _lingers(self) except -1
-
     @cython.locals(flight=_Flight)
     cdef _Flight _take(self)
 
     @cython.locals(flight=_Flight)
-    cpdef drain(self)
+    cpdef send(self, bint may_begin)
 
     cdef tuple _take_batch(self)
     cdef tuple _attempt(self, _Flight flight)

@@ -26,7 +26,8 @@ from eraft.node.peers.channel import Channel
 from eraft.node.relay import backlog, relay_frames
 from eraft.node.relay.backlog import Run, Sender
 from eraft.node.relay.leader_route import DatabaseRoute
-from eraft.node.relay.relay_frames import KINDS, LONG_READS, WRITES, Answer, AttemptId
+from eraft.node.relay.linger import Linger
+from eraft.node.relay.relay_frames import LONG_READS, WRITES, Answer, AttemptId
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.patience import postponed
@@ -35,9 +36,6 @@ from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
 
 RELAY_SLOW_COMMAND_BYTES = 4 * limits.KIB  # that a slow-path command counts besides its size
-RELAY_SHARE = 0.85  # of the recent clients, for which a batch lingers
-RELAY_FEW_CLIENTS = 4  # that do not count for that share: so few never wait
-RELAY_LINGER_S = 0.001
 RELAY_BYTES_PER_S = 8 * limits.MIB  # a large batch may take so much longer
 _DONE: Final = Answer.DONE
 
@@ -107,8 +105,7 @@ class _Flight:
 class RelayQueue:
     """The next batch, which parsers fill, and the one that is under way."""
 
-    def __init__(self, front: Front, route: DatabaseRoute, kind: int) -> None:
-        self.gid = -2 - (route.database * KINDS + kind)
+    def __init__(self, front: Front, route: DatabaseRoute, kind: int, linger: Linger) -> None:
         self.mark = resp.RELAYED_WRITES + kind
         """`Queue.writing` of a connection that has unanswered commands here."""
         self.batch = resp.WriteBatch(b"", limits.RELAY_BATCH_BYTES, self.wake)
@@ -118,8 +115,8 @@ class RelayQueue:
         self._kind = kind
         self._start = self._number = 0
         self._flight: _Flight | None = None
-        self._share = self._linger_until_s = 0.0
-        """For how many waiters the next batch lingers, and until when."""
+        self._linger = linger
+        linger.senders.insert(0, self)  # a pop behind its push need not wait in a line
         self._delay_s = 0.0
         """For how long faults of the last batch have delayed the next one."""
         self._backlog: list[Run] = []
@@ -182,11 +179,16 @@ class RelayQueue:
     def wake(self) -> None:
         """Let the next batch leave in this turn, if it can."""
         if self._flight is None and (self.batch.count or self._backlog):
-            self._turn.touch(self)
+            self._turn.touch(self._linger)
 
-    def drain(self) -> None:
-        """Begin the next batch, or repeat the present one if that is due."""
-        if self._flight is None and self._lingers():
+    def count_waiting(self) -> float:
+        """See `linger.Sender`."""
+        return inf if self._backlog or self.batch.full else len(self.batch.waiters)
+
+    def send(self, may_begin: bool) -> None:
+        """Begin the next batch if it may, or repeat the present one if that is due."""
+        if self._flight is None and not (may_begin and (self.batch.count or self._backlog)):
+            self.batch.rearm(0)
             return
         if self._flight is None:
             self._flight = self._take()
@@ -201,19 +203,6 @@ class RelayQueue:
                 self._send(flight, leader)
             elif flight.wants_piece:
                 self._ask_for_piece(flight)
-
-    def _lingers(self) -> bool:
-        """Return whether the next batch waits for the clients that the last one has answered.
-
-        Otherwise the first of them would leave alone, and all others wait for a whole round.
-        """
-        batch = self.batch
-        is_enough = len(batch.waiters) >= self._share or batch.full or bool(self._backlog)
-        if is_enough or self._turn.now_s >= self._linger_until_s:
-            return False
-        batch.rearm(0)
-        self._turn.linger(self, self._linger_until_s)
-        return True
 
     def _take(self) -> _Flight | None:
         now_s, count = self._turn.now_s, self.batch.count
@@ -294,7 +283,7 @@ class RelayQueue:
             return
         if self._flight.leader == reconnected:
             self._flight.leader = 0
-        self._turn.touch(self)
+        self._turn.touch(self._linger)
 
     def tick(self) -> None:
         """Answer the commands that have waited too long, and repeat an unanswered batch."""
@@ -364,14 +353,14 @@ class RelayQueue:
             elif answer is Answer.NO_SCRIPT and not flight.scripts:
                 running = [it for it in flight.waiters if isinstance(it, PendingScripts)]
                 flight.scripts = list({text: None for it in running for text in it.texts})
-                self._turn.touch(self)
+                self._turn.touch(self._linger)
 
     def _on_long(self, flight: _Flight) -> None:
         """Called when a long command is known to delay a batch. Only its first one can be long."""
         flight.alive_s = self._turn.now_s
         if not flight.is_emptied and self._is_abandoned(flight.waiters[0]):
             flight.is_emptied, flight.leader = True, 0
-            self._turn.touch(self)
+            self._turn.touch(self._linger)
 
     def _on_piece(self, flight: _Flight, data: bytes) -> None:
         offset, left_bytes, piece = relay_frames.decode_piece(data)
@@ -385,7 +374,7 @@ class RelayQueue:
         if left_bytes:
             silent_s = limits.RELAY_SILENT_S + len(piece) / RELAY_BYTES_PER_S
             flight.wants_piece, flight.resend_s = True, self._turn.now_s + silent_s
-            self._turn.touch(self)
+            self._turn.touch(self._linger)
             self._on_long(flight)
             return
         self._note_slow(flight, 1)
@@ -417,9 +406,7 @@ class RelayQueue:
     def _finish(self, flight: _Flight, replies: list[Any]) -> None:
         self._flight = None
         flight.drop_pieces()
-        clients = len(flight.waiters) + len(self.batch.waiters)
-        self._share = (clients - RELAY_FEW_CLIENTS) * RELAY_SHARE
-        self._linger_until_s = self._turn.now_s + RELAY_LINGER_S
+        self._linger.on_answered(len(flight.waiters))
         if flight.attempts > 1:
             self._note_delay(self._turn.now_s - flight.alive_s)
         if replies:

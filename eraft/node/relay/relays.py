@@ -16,6 +16,7 @@ from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
 from eraft.node.relay.backlog import Sender
 from eraft.node.relay.leader_route import DatabaseRoute
+from eraft.node.relay.linger import Linger
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES, Answer, AttemptId
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.relay.starts import Start
@@ -50,6 +51,7 @@ class Relays:
         self.queues: dict[tuple[int, int], RelayQueue] = {}
         """By database and kind."""
         self._by_database: list[list[RelayQueue]] = [[] for _ in self.routes]
+        self._lingers: dict[int, Linger] = {}
         self._router = router
         self._node_id = router.node_id
         self.start = start
@@ -60,9 +62,17 @@ class Relays:
         """Return the queue for the commands of this kind."""
         queue = self.queues.get((database, kind))
         if queue is None:
-            queue = self.queues[database, kind] = RelayQueue(self, self.routes[database], kind)
+            route, bucket = self.routes[database], databases.BUCKET_OF[database]
+            linger = self.linger_of(bucket) if kind == WRITES else Linger(self.turn)
+            queue = self.queues[database, kind] = RelayQueue(self, route, kind, linger)
             self._by_database[database].append(queue)
         return queue
+
+    def linger_of(self, bucket: int) -> Linger:
+        """Return the linger that the writes and the tickets of a bucket share."""
+        if bucket not in self._lingers:
+            self._lingers[bucket] = Linger(self.turn)
+        return self._lingers[bucket]
 
     def gets_pieces(self) -> bool:
         """Return whether all leaders send the replies to long reads in pieces."""

@@ -1,6 +1,7 @@
 cimport cython
 from libc.stdint cimport int64_t
 
+from eraft.node.relay.linger cimport Linger
 from eraft.node.turn cimport Turn
 
 
@@ -35,6 +36,7 @@ cdef class BucketSession:
     cdef object _host, _bucket, _route, _serials, _start, _number, _evictions
     cdef object _local_leadership
     cdef Turn _turn
+    cdef Linger _linger
     cdef dict _claims, _held, _confirming
     cdef int64_t _unconfirmed
     cdef _Next _next
@@ -54,12 +56,13 @@ cdef class BucketSession:
     cpdef report(self, serial, bint is_done)
 
     @cython.locals(flight=_Flight, now_s=double)
-    cpdef send(self)
+    cpdef send(self, bint may_begin)
 
     @cython.locals(lists=_Next, claim=Claim, new=list, leave=list, keys=int64_t, size_bytes=int64_t)
     cdef _take(self)
 
     cdef _want_message(self)
+    cdef _wake(self)
     cdef _find_local_leadership(self)
 
     @cython.locals(claim=Claim)

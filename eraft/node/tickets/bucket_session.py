@@ -22,6 +22,7 @@ from eraft._impl import frames, reply_codec, resp
 from eraft.errors import ProtocolError
 from eraft.node.peers.channel import Channel
 from eraft.node.relay.leader_route import LeaderRoute
+from eraft.node.relay.linger import Linger
 from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import do_nothing
@@ -90,7 +91,7 @@ class SessionHost(Protocol):
     confirms_first: Callable[[], bool]
 
     def start_number(self) -> int: ...
-    def wake(self, session: BucketSession) -> None: ...
+    def activate(self, session: BucketSession) -> None: ...
 
 
 class Claim:
@@ -153,8 +154,10 @@ class BucketSession:
     It lives until the node stops, because the numbers of its messages must rise.
     """
 
-    def __init__(self, host: SessionHost, bucket: int) -> None:
+    def __init__(self, host: SessionHost, bucket: int, linger: Linger) -> None:
         self._host = host
+        self._linger = linger
+        linger.senders.append(self)
         self._turn = host.turn
         self._bucket = bucket
         self.delayed_s = -inf
@@ -245,7 +248,7 @@ class BucketSession:
             claim.is_leaving = True
             if claim.serial not in self._next.new:
                 self._next.leave.append(claim.serial)
-                self._host.wake(self)
+                self._wake()
 
     def cancel(self, claim: Claim) -> bool:
         """See `Claim`."""
@@ -253,7 +256,7 @@ class BucketSession:
             self._held.pop(claim.serial, None)
             if self._next.new.pop(claim.serial, None) is None:
                 self._next.back.append(claim.serial)
-            self._host.wake(self)
+            self._wake()
         return not self.is_confirming(claim)
 
     def is_confirming(self, claim: Claim) -> bool:
@@ -274,15 +277,19 @@ class BucketSession:
         """End the ticket of a reply with `done`, or else with `back`."""
         self._unconfirmed -= 1
         (self._next.done if is_done else self._next.back).append(serial)
-        self._host.wake(self)
+        self._wake()
 
     # Sending
 
-    def send(self) -> None:
-        """Begin the next message, or repeat the present one if that is due."""
+    def count_waiting(self) -> float:
+        """See `linger.Sender`."""
+        return len(self._next.new)
+
+    def send(self, may_begin: bool) -> None:
+        """Begin the next message if it may, or repeat the present one if that is due."""
         now_s, host = self._turn.now_s, self._host
         if self._flight is None:
-            if not self.is_sending:
+            if not (may_begin and self._next):
                 return
             self._flight = _Flight(self._take(), now_s)
             self._sent_s = now_s
@@ -320,7 +327,11 @@ class BucketSession:
 
     def _want_message(self) -> None:
         self._next.is_due = True
-        self._host.wake(self)
+        self._wake()
+
+    def _wake(self) -> None:
+        self._host.activate(self)
+        self._turn.touch(self._linger)
 
     def tick(self) -> None:
         """Repeat the message, or send a heartbeat; end the claims that cannot wait for it."""
@@ -351,7 +362,7 @@ class BucketSession:
         if self._flight is not None:
             if self._flight.leader == reconnected:
                 self._flight.leader = 0
-            self._host.wake(self)
+            self._wake()
 
     def on_ownership_changed(self) -> None:
         """Called when this node may have begun or ceased to serve the bucket."""
@@ -428,7 +439,7 @@ class BucketSession:
             if serial in self._claims:
                 self._deliver(self._claims[serial], reply, self._host.confirms_first())
         if self._next:
-            self._host.wake(self)
+            self._wake()
 
     def _note_evictions(self, evictions: int) -> None:
         if evictions > self._evictions:
@@ -445,8 +456,9 @@ class BucketSession:
         router = self._host.router
         if node_id == router.node_id and (shard := router.leader_here(self._bucket)):
             self._leased_s = max(self._leased_s, shard.confirmed_s)
-        confirms_first = self._host.confirms_first()
-        for serial, outcome, body in ticket_frames.decode_outcomes(data):
+        confirms_first, outcomes = self._host.confirms_first(), ticket_frames.decode_outcomes(data)
+        self._linger.on_answered(len(outcomes))
+        for serial, outcome, body in outcomes:
             if (claim := self._claims.get(serial)) is None:
                 pass
             elif outcome is _FILLED:
@@ -469,7 +481,7 @@ class BucketSession:
             del self._claims[serial]
             self._confirming[serial] = holder, reply, self._evictions
             self._next.done.append(serial)
-            self._host.wake(self)
+            self._wake()
         else:
             del self._claims[serial]
             self._unconfirmed += 1

@@ -11,11 +11,8 @@ cdef class Front:
     cdef readonly object router, channel, confirms_first
     cdef readonly Graces graces
     cdef readonly dict sessions
-    cdef object _start, _reserved
+    cdef object _relays, _start, _reserved
     cdef readonly dict _active
-    cdef dict _ticking, _woken
+    cdef dict _ticking
 
     cdef BucketSession _session(self, bucket)
-
-    @cython.locals(woken=dict, session=BucketSession)
-    cpdef drain(self)

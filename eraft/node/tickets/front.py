@@ -1,4 +1,4 @@
-"""The sessions of a front, and when they send. A tick costs nothing for those that only wait."""
+"""The sessions of a front. A tick costs nothing for those that only wait."""
 
 from __future__ import annotations
 
@@ -6,15 +6,11 @@ from collections.abc import Callable
 from itertools import count
 
 from eraft._impl import frames
-from eraft.databases import DATABASES
-from eraft.node.peers.channel import Channel
-from eraft.node.relay.relay_frames import KINDS
-from eraft.node.relay.starts import Start
+from eraft.node.relay.relays import Relays
 from eraft.node.routing.router import Router
 from eraft.node.tickets import ticket_frames
 from eraft.node.tickets.bucket_session import BucketSession, Claim, Holder
 from eraft.node.tickets.graces import Graces
-from eraft.node.turn import Turn
 
 FIRST_RESERVED = 1 << 62  # of the serial numbers for scripts; sessions count their own from 1
 
@@ -22,32 +18,23 @@ FIRST_RESERVED = 1 << 62  # of the serial numbers for scripts; sessions count th
 class Front:
     """The tickets of this node's clients. `confirms_first` tells whether none may come twice."""
 
-    gid = -2 - DATABASES * KINDS
-    """Below those of the relay's queues."""
-
     def __init__(
-        self,
-        turn: Turn,
-        router: Router,
-        channel: Channel,
-        start: Start,
-        graces: Graces,
-        confirms_first: Callable[[], bool],
+        self, router: Router, relays: Relays, graces: Graces, confirms_first: Callable[[], bool]
     ) -> None:
-        self.turn = turn
+        self.turn = relays.turn
         self.router = router
-        self.channel = channel
+        self.channel = relays.channel
         self.confirms_first = confirms_first
         self.graces = graces
         self.sessions: dict[int, BucketSession] = {}
         """By bucket."""
-        self._start = start
+        self._relays = relays
+        self._start = relays.start
         self._reserved = count(FIRST_RESERVED)
         self._active: dict[BucketSession, None] = {}
         """The sessions that have tickets or messages."""
         self._ticking: dict[BucketSession, None] = {}
-        self._woken: dict[BucketSession, None] = {}
-        channel.handlers[frames.TICKETED] = self._on_frame
+        self.channel.handlers[frames.TICKETED] = self._on_frame
 
     @property
     def waiting(self) -> int:
@@ -75,7 +62,7 @@ class Front:
 
     def _session(self, bucket: int) -> BucketSession:
         if bucket not in self.sessions:
-            self.sessions[bucket] = BucketSession(self, bucket)
+            self.sessions[bucket] = BucketSession(self, bucket, self._relays.linger_of(bucket))
         return self.sessions[bucket]
 
     def looks_after(self, bucket: int, start: int) -> bool:
@@ -88,16 +75,9 @@ class Front:
             self._start.count(self.route_again)
         return self._start.number
 
-    def wake(self, session: BucketSession) -> None:
-        """Let a session send in this turn, if it has something."""
-        self._active[session] = self._ticking[session] = self._woken[session] = None
-        self.turn.touch(self)
-
-    def drain(self) -> None:
-        """Send the messages that are due."""
-        woken, self._woken = self._woken, {}
-        for session in woken:
-            session.send()
+    def activate(self, session: BucketSession) -> None:
+        """Called when a session has something to send."""
+        self._active[session] = self._ticking[session] = None
 
     def tick(self) -> None:
         """Repeat messages, and send heartbeats."""

@@ -5,7 +5,7 @@ import pytest
 from eraft import limits
 from eraft._impl import resp
 from eraft.metaserver.table import ConfigTable
-from eraft.node.relay.relay_queue import RELAY_LINGER_S
+from eraft.node.relay.linger import LINGER_S
 from tests.node.relay.fronts import FRONT, OK, answer, replies, shard_of
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
@@ -224,5 +224,5 @@ def test_a_batch_lingers_only_for_many_clients(world, count, lingers):
     world.settle()
     assert all(client.received for client in clients)
     assert bool(clients[0].ask("INCR n")) != lingers
-    world.run_for(round(2e6 * RELAY_LINGER_S))
+    world.run_for(round(2e6 * LINGER_S))
     assert clients[0].received.endswith(replies(count + 1))

@@ -1,10 +1,11 @@
-"""A pop that has to wait anyway shares its entry with a push that follows at once."""
+"""Pops linger, so that they share an entry with each other and with pushes."""
 
 import pytest
 
+from eraft.node.relay.linger import GAP_S, GATHER_S, LINGER_S
 from eraft.node.shards.proposing import UNHURRIED_S
-from tests.node.relay.fronts import leader_of, shard_of
-from tests.node.tickets.workers import FRONT, JOB, PRODUCER, counts, standalone
+from tests.node.relay.fronts import leader_of, replies, shard_of
+from tests.node.tickets.workers import FRONT, JOB, PRODUCER, counts, standalone, worker
 
 
 @pytest.fixture
@@ -38,3 +39,69 @@ def test_rows_of_a_partly_applied_entry_are_not_looked_at(world):
     while not rows.torn:
         world.step()
     assert worker.ask("BLPOP q 0") == JOB
+
+
+def busy(world, count):
+    """Return workers that have just got a job from a queue with many more, and its producers."""
+    workers = [worker(world) for _ in range(count)]
+    producers = [world.connect(FRONT) for _ in range(count)]
+    for producer in producers:
+        producer.send("RPUSH q a a a a")
+    world.settle()
+    assert all(it.received == JOB for it in workers)
+    return workers, producers
+
+
+@pytest.mark.parametrize("are_pops_first", [False, True])
+def test_the_pushes_and_pops_of_many_clients_are_one_entry(world, are_pops_first):
+    workers, producers = busy(world, 4)
+    entries = shard_of(world).entries
+    before = entries.last_index
+    pops, pushes = [(it, "BLPOP q 0") for it in workers], [(it, "RPUSH q a") for it in producers]
+    early, late = (pops, pushes) if are_pops_first else (pushes, pops)
+    assert [client.ask(command) for client, command in early[:3]] == [b""] * 3
+    for client, command in (early[3], *late):
+        client.send(command)
+    world.settle()
+    assert [it.received for it in workers] == [JOB * 2] * 4
+    assert entries.last_index == before + 1
+
+
+def test_a_few_workers_and_producers_never_wait(world):
+    (first, _), _ = busy(world, 2)
+    assert first.ask("BLPOP q 0") == JOB
+
+
+def test_a_pop_lingers_only_for_a_moment(world):
+    workers, _ = busy(world, 10)
+    assert workers[0].ask("BLPOP q 0") == b""
+    world.run_for(round(LINGER_S * 1e6) + 1)
+    assert workers[0].received == JOB * 2
+
+
+def test_deliveries_that_keep_coming_do_not_prolong_the_linger(world):
+    for _ in range(40):
+        worker(world)
+    producer, client = world.connect(PRODUCER), world.connect(FRONT)
+    producer.ask("RPUSH q" + " a" * 10)
+    assert client.ask("INCR n") == b""
+    for _ in range(3):
+        world.run_for(round(0.4e6 * LINGER_S))
+        producer.ask("RPUSH q" + " a" * 10)
+    assert client.received == replies(1)
+
+
+@pytest.mark.parametrize(("count", "end_s"), [(3, 3 * GAP_S), (70, GATHER_S)])
+def test_a_late_batch_gathers_input_while_that_keeps_coming(world, count, end_s):
+    clients = [world.connect(FRONT) for _ in range(100)]
+    for client in clients:
+        client.send("INCR n")
+    world.settle()
+    world.run_for(round(2e6 * LINGER_S))
+    began_us, answered_us = world.now_us, []
+    clients[0].on_data = lambda: answered_us.append(world.now_us)
+    for client in clients[:count]:
+        client.ask("INCR n")
+        world.run_for(round(GAP_S * 1e6) - 1)
+    world.run_for(round(GAP_S * 1e6))
+    assert answered_us[0] - began_us == pytest.approx(end_s * 1e6, abs=5)

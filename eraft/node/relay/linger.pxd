@@ -1,0 +1,22 @@
+cimport cython
+
+from eraft.node.turn cimport Turn
+
+
+@cython.final
+cdef class Linger:
+    cdef readonly object gid
+    cdef readonly list senders
+    cdef Turn _turn
+    cdef double _clients, _answered_s, _held_s, _waiting, _heard_s
+
+    cpdef on_answered(self, Py_ssize_t clients)
+
+    @cython.locals(until_s=double, is_held=bint)
+    cpdef drain(self)
+
+    @cython.locals(now_s=double, waiting=double, expected_s=double)
+    cdef double _find_end_s(self) except? -1
+
+    @cython.locals(waiting=double)
+    cdef double _count_waiting(self) except -1
