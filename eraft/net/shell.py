@@ -27,6 +27,8 @@ logger = logging.getLogger("eraft")
 _ANSWERS: Final = wal_writer.ANSWERS
 _TIMER_RESOLUTION_S: Final = 0.001
 """uvloop rounds to that, and would spin until the end of a shorter wait."""
+_POLLED_S: Final = 100e-6
+"""For so long that spinning is cheaper than a timer."""
 
 
 class Clients(Protocol):
@@ -135,9 +137,14 @@ class Shell:
         """Called when clients have sent something: what follows for other nodes leaves at once."""
         if self.log_writer.quiet:
             self._hear()
-        if self._node_turn.to_drain and not self._scheduled:
+        if self._scheduled:
+            return
+        if self._node_turn.to_drain:
             self.flush()
+        elif self.node.needs_cleanup or self.traffic.full_buffers:
+            self.schedule()
         else:
+            self._clients.flush()  # a command that is answered already needs no turn
             self.schedule_if_needed()
 
     def on_relayed(self) -> None:
@@ -291,7 +298,8 @@ class Shell:
             self._linger_timer.cancel()
         turn = self._node_turn
         self._linger_until_s = turn.linger_until_s
-        wait_s = max(_TIMER_RESOLUTION_S, turn.linger_until_s - turn.now_s)
+        wait_s = turn.linger_until_s - turn.now_s
+        wait_s = 0 if wait_s <= _POLLED_S else max(wait_s, _TIMER_RESOLUTION_S)
         self._linger_timer = self._loop.call_later(wait_s, self._on_linger_timer)
 
     def _turn(self) -> None:

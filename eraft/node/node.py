@@ -363,6 +363,11 @@ class Node:
             or (self.journal.next.items and self.journal.flight is None)
         )
 
+    @property
+    def needs_cleanup(self) -> bool:
+        """Whether commands that are answered have left something that only a turn clears."""
+        return bool(self.service.context.answers) or self.service.memory.full
+
     def drain(self) -> Outputs:
         """Do the first half of a turn; return the record to log and the frames to send.
 

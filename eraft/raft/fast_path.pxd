@@ -5,6 +5,7 @@ from eraft.raft.rules cimport ReplicaRules
 cpdef bint step_leader(ReplicaRules raft, CMessage message) except -1
 cpdef CMessage step_follower(ReplicaRules raft, node_id, CMessage message)
 cpdef bint is_quiet(ReplicaRules raft) except -1
+cpdef bint may_read(ReplicaRules raft) except -1
 cpdef tuple lead(ReplicaRules raft, list messages)
 cpdef tuple take_for_log(ReplicaRules raft, Py_ssize_t first_index)
 cdef bint _is_settled(ReplicaRules raft) except -1

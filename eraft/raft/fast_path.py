@@ -61,6 +61,12 @@ def is_quiet(raft: ReplicaRules) -> bool:
     return raft._is_quiet()
 
 
+def may_read(raft: ReplicaRules) -> bool:
+    """Return whether the lease would give a read index now, and that index is applied."""
+    leadership, commit = raft._leadership, raft.commit
+    return leadership is not None and raft.applied >= commit and leadership.is_leased(commit)
+
+
 def lead(raft: ReplicaRules, messages: list[Message]) -> Run:
     """As leader, add to `messages` a new round of reads, and appends with the newest entries.
 

@@ -37,6 +37,7 @@ cdef class Leadership:
     cpdef send_appends(self, commit, tuple run, list messages, list fetches)
 
     cpdef read(self, read_id, int64_t commit)
+    cpdef bint is_leased(self, int64_t commit) except -1
     cpdef ask_quorum(self, commit, list messages)
 
     @cython.locals(peer=Progress)

@@ -282,8 +282,12 @@ class Leadership:
     def read(self, read_id: int, commit: int) -> None:
         """Confirm a read at once if the lease allows that, otherwise by the next round."""
         self.reads.add(read_id)
-        if commit >= self.first_index and self.lease.is_valid():
+        if self.is_leased(commit):
             self.reads.confirm_all(commit)
+
+    def is_leased(self, commit: int) -> bool:
+        """Return whether the lease makes the commit index a read index at this moment."""
+        return commit >= self.first_index and self.lease.is_valid()
 
     def on_read_index(self, message: Message, read_id: int, commit: int) -> None:
         """Handle a follower's request for a read index; ignore it beyond `READS_OPEN`."""

@@ -56,6 +56,8 @@ class Peer:
 class Node:
     """A real shell, turn and journal; `told` has what the shell asks of the rest of the server."""
 
+    needs_cleanup = False
+
     def __init__(self, path: Path) -> None:
         told = self.told = []
 
@@ -78,7 +80,8 @@ class Node:
 
         async def make_shell() -> Shell:
             clients = SimpleNamespace(flush=lambda: told.append("replies"))
-            return Telling(self, SimpleNamespace(slept_s=1000.0), SimpleNamespace(sockets=clients))
+            traffic = SimpleNamespace(sockets=clients, full_buffers=0)
+            return Telling(self, SimpleNamespace(slept_s=1000.0), traffic)
 
         self.file = path.open("w+b", buffering=0)
         segment = SimpleNamespace(

@@ -71,3 +71,15 @@ async def test_work_that_follows_an_answer_gets_a_turn_at_once(
             replica.turn.apply_later(replica)
             shell.flush()
             assert shell._scheduled
+
+
+async def test_a_reply_that_is_kept_for_one_turn_is_not_kept_longer(node: Node) -> None:
+    async with serving(node.options()) as server:
+        await open_cluster(server)
+        shell = server.shell
+        await until(lambda: not shell._scheduled and not server.node.has_work)
+        shell.on_requests()
+        assert not shell._scheduled
+        server.node.service.context.answers[("COMMAND",)] = []
+        shell.on_requests()
+        assert shell._scheduled

@@ -7,6 +7,7 @@ import pytest
 from eraft import limits
 from eraft.raft.kinds import HEARTBEAT
 from tests.sim.conditions import Conditions
+from tests.sim.conversation import Conversation
 from tests.sim.lease_faults import enable_leases, rush
 from tests.sim.opening import opened, reopened
 from tests.sim.world import World
@@ -18,6 +19,7 @@ SEED = 2
 """With that of the copied disks, nodes would use the ids of their first requests again."""
 STEP_US = 5_000
 OK = b"+OK\r\n"
+GET = b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n"
 OLD = b"$3\r\nold\r\n"
 
 
@@ -174,3 +176,53 @@ def test_the_setting_waits_for_the_end_of_an_upgrade(monkeypatch: pytest.MonkeyP
     world = opened()
     assert b"upgrade finish" in ask(world, 1, "CONFIG SET lease-reads yes")
     assert ask(world, 1, "CONFIG SET lease-reads no") == OK
+
+
+def output_before_a_turn(world: World, client: Conversation, command: bytes) -> bytes:
+    with world.acting(client.node_id):
+        client.client.receive(command)
+    return b"".join(client.client.replies.output)
+
+
+def reader(world: World, leader: int) -> Conversation:
+    """Return a client whose reads are known to be small."""
+    client = world.connect(leader)
+    assert client.ask(GET) == OLD
+    world.run_for(1)
+    return client
+
+
+@pytest.mark.parametrize("mode", ["cluster", "standalone"])
+def test_a_leased_read_needs_no_turn_and_is_counted(mode: str) -> None:
+    world, leader = leased(mode)
+    client, node = reader(world, leader), world.nodes[leader]
+    counted = sum(node.turn.timings.reads.counts), node.replicas[GID].loads.total
+    assert output_before_a_turn(world, client, GET) == OLD
+    assert sum(node.turn.timings.reads.counts) == counted[0] + 1
+    assert node.replicas[GID].loads.total == counted[1] + 1
+
+
+def test_a_read_waits_for_a_turn_once_the_lease_has_ended() -> None:
+    world, leader = leased()
+    client = reader(world, leader)
+    silence(world, leader)
+    world.until(lambda: not has_lease(world, leader))
+    assert world.nodes[leader].replicas[GID].serving
+    assert output_before_a_turn(world, client, GET) == b""
+
+
+def test_a_leased_read_waits_for_a_committed_write_that_is_not_applied() -> None:
+    world, leader = leased()
+    client, replica = reader(world, leader), world.nodes[leader].replicas[GID]
+    world.nodes[leader].throttle.on_measured = lambda *_: None
+    world.nodes[leader].turn.throttled = True
+    world.connect(leader).ask("SET k new")
+    assert has_lease(world, leader) and replica.applied < replica.raft.commit
+    assert output_before_a_turn(world, client, GET) == b""
+
+
+def test_a_leased_read_follows_the_write_of_its_connection() -> None:
+    world, leader = leased()
+    client = reader(world, leader)
+    client.send("SET k new")
+    assert client.ask(GET) == OK + b"$3\r\nnew\r\n"

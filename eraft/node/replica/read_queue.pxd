@@ -2,6 +2,7 @@ cimport cython
 
 cimport eraft._base_classes.shared_state as shared_state
 from eraft.node.turn cimport Turn
+cimport eraft.raft.fast_path as fast_path
 from eraft.raft.rules cimport ReplicaRules
 
 
@@ -14,8 +15,9 @@ cdef class ReadQueue(shared_state.ReadsBase):
     cdef object _replica, _applied
     cdef Turn _turn
     cdef ReplicaRules _raft
-    cdef double _asked_s
+    cdef double _asked_s, _leased_s
 
+    cdef bint _serve_leased(self) except -1
     cpdef ask(self, bint led)
     cdef _ask(self, bint led)
     cpdef on_read_index(self, read_id, index)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from math import inf
 from typing import Protocol
 
 from eraft import limits
@@ -12,6 +13,7 @@ from eraft.errors import NotLeader
 from eraft.node.replica.backlog import ReadBacklog, take_late
 from eraft.node.replica.read_request import Read
 from eraft.node.turn import LocalReplica, Turn
+from eraft.raft import fast_path
 
 
 class Reader(LocalReplica, Protocol):
@@ -23,6 +25,7 @@ class Reader(LocalReplica, Protocol):
     def leading(self) -> bool: ...
     def serve_reads(self, reads: list[Read]) -> None: ...
     def serve_read(self, read: Read) -> None: ...
+    def serve_at_once(self, read: Read) -> bool: ...
 
 
 class ReadQueue(shared_state.ReadsBase):
@@ -47,14 +50,32 @@ class ReadQueue(shared_state.ReadsBase):
         """By read id: reads that have asked for their read index."""
         self._asked_s = 0.0
         """When a read index was last asked for without waiting for others."""
+        self._leased_s = -inf
+        """When a read was last tried under the lease."""
 
     def on_first(self) -> None:
-        """Called with the first read for the next read index: schedule the request."""
+        """Called with the first read for the next read index: serve it, or schedule the request."""
+        if self._serve_leased():
+            return
         turn, until_s = self._turn, self._asked_s + limits.BATCH_LINGER_S
         if self._asked and turn.now_s < until_s:
             turn.linger(self._replica, until_s)
         else:
             turn.touch(self._replica)
+
+    def _serve_leased(self) -> bool:
+        """Serve the only collected read without a turn, if a lease allows; return whether it is.
+
+        Further reads that arrive at the same time are cheaper together.
+        """
+        turn = self._turn
+        if not fast_path.may_read(self._raft) or self._leased_s == turn.now_s:
+            return False
+        self._leased_s = turn.now_s
+        if len(self.collecting) > 1 or not self._replica.serve_at_once(self.collecting[0]):
+            return False
+        turn.timings.reads.add(turn.now_s + turn.answer_s - self.collecting.pop(0).deadline_s)
+        return True
 
     def ask(self, led: bool) -> None:
         """Request a read index, unless earlier reads still wait for theirs.

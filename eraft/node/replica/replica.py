@@ -253,6 +253,10 @@ class Replica:
         """Serve reads whose confirmed read index is applied."""
         self.reads.serve(reads)
 
+    def serve_at_once(self, read: Read) -> bool:
+        """Serve a read that needs no read index, if that is little work; return whether it is."""
+        return False
+
     def serve_read(self, read: Read) -> None:
         """Serve a read for which the work budget has room."""
         if not self.serving and not self.following:

@@ -96,28 +96,44 @@ class ShardReplica(ShardBase):
 
     def serve_reads(self, reads: list[Read]) -> None:
         """Serve reads as every replica does, but those that are little work in one call."""
-        waited_s = self.turn.now_s + self.turn.answer_s - reads[0].deadline_s if reads else 0
-        if waited_s >= self.turn.slow_s:
+        others = self._serve_small(reads)
+        self._count_reads(reads, others)
+        if others:
+            super().serve_reads(others)
+
+    def serve_at_once(self, read: Read) -> bool:
+        reads = [read]
+        if others := self._serve_small(reads):
+            return False
+        self._count_reads(reads, others)
+        return True
+
+    def _serve_small(self, reads: list[Read]) -> list[Read]:
+        """Serve the reads that are little work and wait for nothing; return the others."""
+        if not self.serving:
+            return reads
+        state_machine, turn = self.state_machine, self.turn
+        return connection_input.serve(
+            reads,
+            self.applying.applied,
+            state_machine.ownership.version,
+            self.rows,
+            state_machine.clock_ms,
+            self._clock.read(turn.now_s),
+            turn.read_budget,
+        )
+
+    def _count_reads(self, reads: list[Read], others: list[Read]) -> None:
+        """Count reads in the statistics; `others` are those of them that are not small."""
+        turn, count = self.turn, len(reads)
+        waited_s = turn.now_s + turn.answer_s - reads[0].deadline_s if reads else 0
+        if waited_s >= turn.slow_s:
             self._slow_reads.note(reads)
-        count = len(reads)
-        self.loads.on_reads(reads, self.turn.now_s)
-        if self.serving:
-            state_machine = self.state_machine
-            reads = connection_input.serve(
-                reads,
-                self.applied,
-                state_machine.ownership.version,
-                self.rows,
-                state_machine.clock_ms,
-                self._clock.read(self.turn.now_s),
-                self.turn.read_budget,
-            )
+        self.loads.on_reads(reads, turn.now_s)
         if self.host.table.mode == databases.STANDALONE:
-            for read in reads:
+            for read in others:
                 count -= not isinstance(read, connection_input.PendingRead)
-            self.turn.timings.front_reads.add(waited_s, count)  # the direct reads
-        if reads:
-            super().serve_reads(reads)
+            turn.timings.front_reads.add(waited_s, count)  # the direct reads
 
     def read_behind_clock(self, read: Any) -> None:
         if self.leading:
