@@ -7,7 +7,7 @@ cdef object _EXACT
 
 @cython.final
 cdef class Runtime:
-    cdef object guard, _error, _lua, _compiled, _libraries, _call, _authorize, _failure, _pace
+    cdef object guard, _error, _lua, _compiled, _libraries, _calls, _authorize, _failure, _pace
     cdef object memory_bytes, _reply_items
     cdef dict _box
     cdef list _words, _parts

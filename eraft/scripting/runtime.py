@@ -216,7 +216,7 @@ class Runtime:
         self._compiled: Final[OrderedDict[bytes, None]] = OrderedDict()
         """The SHA1 of the scripts that Lua has in compiled form."""
         self._libraries: Final[OrderedDict[bytes, list[Function]]] = OrderedDict()
-        self._call: Call = _no_call
+        self._calls: Any = calls
         self._authorize: Authorize = _no_call
         self._protocol = 2
         self._words: list[Any] = []
@@ -224,7 +224,7 @@ class Runtime:
         self._logged = 0
         self._failure: BaseException | None = None
         python: dict[bytes, Callable[..., Any]] = {
-            b"command": self._command,
+            b"any_command": self._command,
             b"may_call": self._may_call,
             b"words": self._take_words,
             b"more": self._part,
@@ -234,12 +234,13 @@ class Runtime:
             b"set_protocol": self._set_protocol,
         }
         callbacks = {name: calls.leave(method) for name, method in python.items()}
+        callbacks[b"command"] = calls.leave_for_commands(self._convert)
         box = load_sandbox(self._lua, callbacks, guard, calls, self.memory_bytes)
         self._box = {name: calls.enter(function) for name, function in box.items()}
 
     def close(self) -> None:
         """Free the memory at once: Lua and Python refer to each other."""
-        self._lua = self.guard = None
+        self._lua = self.guard = self._calls = None
         self._box.clear()
 
     def is_full(self) -> bool:
@@ -325,7 +326,7 @@ class Runtime:
 
     def _begin(self, values: list[bytes], call: Call, authorize: Authorize) -> list[bytes]:
         """Prepare a run, and return the values that it gets directly: only a few small ones."""
-        self._call, self._authorize, self._protocol, self._logged = call, authorize, 2, 0
+        self._calls.target, self._authorize, self._protocol, self._logged = call, authorize, 2, 0
         if len(values) <= _PART and _estimate_bytes(values) <= _SMALL_BYTES:
             return values
         for start in range(0, len(values), _PART):
@@ -390,20 +391,27 @@ class Runtime:
         return _UNKNOWN if answer is None else answer
 
     def _command(self, before: float, *args: Any) -> Any:
-        """Return the reply to a command if it is a single value, otherwise None: see `_part`.
-
-        Behind the None may come the text of a status, or False and the items of a short list.
-        """
+        """Execute a command, and return its converted reply."""
         try:
             words = self._all_words(before, args)
-            reply = self._call(words) if words else _NO_COMMAND
+            reply = self._calls.target(words) if words else _NO_COMMAND
         except _NotAWord:
             reply = resp.ReplyError(b"ERR " + _NOT_WORDS)
         except BaseException as error:
-            self._failure = error
-            return None
+            reply = error
+        return self._convert(reply)
+
+    def _convert(self, reply: Any) -> Any:
+        """Return the reply to a command if it is a single value, otherwise None: see `_part`.
+
+        Behind the None may come the text of a status, or False and the items of a short list.
+        An exception in place of a reply ends the script.
+        """
         if type(reply) is int or (type(reply) is bytes and len(reply) < _SMALL_BYTES):
             return reply
+        if isinstance(reply, BaseException):
+            self._failure = reply
+            return None
         if reply is None and self._protocol == 2:
             return False
         if type(reply) is resp.Simple and len(reply) < _SMALL_BYTES:

@@ -179,12 +179,18 @@ local redis = {
   REPL_ALL = 3,
 }
 
+local command = python.command
+
+local function any_command(...)
+  return with_words(python.any_command, ...)
+end
+
 function redis.pcall(...)
-  return as_reply(with_words(python.command, ...))
+  return as_reply(command(memory_kib, any_command, ...))
 end
 
 function redis.call(...)
-  return (unless_error(with_words(python.command, ...)))
+  return (unless_error(command(memory_kib, any_command, ...)))
 end
 
 function redis.acl_check_cmd(...)

@@ -1,5 +1,7 @@
 """The calls of a script on the rows of a replica."""
 
+from types import SimpleNamespace
+
 from eraft.metaserver.users import User
 from eraft.node.shards.script_calls import ScriptCalls
 from eraft.shardkv.permissions import Permissions
@@ -14,6 +16,6 @@ PLAIN = Permissions(User(commands=("+@all",), keys=("~*",)), PROTOCOL).fast_comm
 
 def calls_on(rows: ReplicaRows, index: int, clock_ms: int, *, plain: bool) -> ScriptCalls:
     calls = ScriptCalls(new_write_set(rows, index, clock_ms), BUCKET, int)
-    calls.authorize = lambda spec, args: None
+    calls.caller = SimpleNamespace(authorize=lambda spec, args: None)
     calls.fast_path_commands = PLAIN if plain else None
     return calls

@@ -1,11 +1,13 @@
 """Compiled code executes the calls of scripts as the declared functions of the commands do."""
 
 import random
+from functools import partial
 
 import pytest
 
 import eraft
 from eraft._impl import resp
+from eraft.scripting import Lua, Script
 from eraft.shardkv import transactions
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
 from eraft.shardkv.errors import Aborted
@@ -117,3 +119,31 @@ def test_a_value_that_looks_like_a_key_does_not_hide_the_next_key() -> None:
     group.execute("SET", "{k}b", "old")
     calls = calls_on(group.rows, 9, START_MS, plain=True)
     assert calls([b"MSETNX", b"{k}a", b"{k}value", b"{k}b", b"new"]) == 0
+
+
+WORDS = (
+    *("''", "'a\\0b'", "string.rep('x', 16000)", "string.rep('x', 17000)"),
+    *("0", "-0", "7", "-7", "2.5", "1e15 - 1", "1 - 1e15", "1e15", "2^53", "2^63", "0/0", "1/0"),
+    *("true", "nil", "{}", "unpack({1, 2, 3}, 1, 3)", "string.rep('x', 30):byte(1, 30)"),
+    "string.rep('x', 31):byte(1, 31)",
+)
+
+
+@pytest.mark.parametrize("word", WORDS)
+def test_words_from_the_stack_of_lua_are_those_that_python_gets(word: str) -> None:
+    """Only the calls themselves, and no function around them, take words from the stack."""
+    text = "return {redis.pcall('rpush', KEYS[1], %s), redis.call('LRANGE', KEYS[1], 0, -1)}"
+    script, group = Script.of((text % word).encode()), Group()
+    group.configure()
+    direct, wrapped = (calls_on(group.rows, 9, START_MS, plain=True) for _ in range(2))
+    reply = Lua().run(script, [KEYS[0]], [], direct)
+    assert reply == Lua().run(script, [KEYS[0]], [], partial(wrapped))
+    assert direct.writes.commands == wrapped.writes.commands
+    assert direct.writes.count == (word not in ("true", "nil", "{}"))
+
+
+def test_no_script_catches_an_abort_of_its_command() -> None:
+    script = Script.of(b"pcall(redis.call, 'SETRANGE', KEYS[1], 2^28, 'x') return 1")
+    calls = calls_on(Group().rows, 9, START_MS, plain=True)
+    with pytest.raises(Aborted):
+        Lua().run(script, [KEYS[0]], [], calls)

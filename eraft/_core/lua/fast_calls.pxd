@@ -5,6 +5,7 @@ from eraft._core.client.request_scanner cimport Measure
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.key_index cimport KeyIndex
+from eraft._core.kv.row_codec cimport Bulk
 
 
 cdef class FastCalls:
@@ -14,11 +15,14 @@ cdef class FastCalls:
     cdef KeyIndex _index
     cdef dict _changed
     cdef set _large
-    cdef WriteBatch _encoded
+    # The present command as the script has given it, and as the log would get it.
+    cdef WriteBatch _encoded, _logged
     cdef Measure _measure
 
+    cdef bint _encode(self, const Bulk *words, int count) except -1
     cdef object _execute(
-        self, CommandTable table, list args, int bucket, bytes tag, WriteBatch writes
+        self, CommandTable table, const Bulk *words, int count, int bucket, bytes tag,
+        WriteBatch writes,
     )
     cdef bint _known(self, int bucket) except -1
 
@@ -31,3 +35,5 @@ cdef class CallsBase:
     cdef public bint reads_only
     cdef public WriteBatch writes
     cdef public object write_reply
+
+    cdef object call(self, const Bulk *words, int count, list args)

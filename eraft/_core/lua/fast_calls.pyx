@@ -1,18 +1,21 @@
 """Compiled twin of `eraft._pure.lua.fast_calls`, which has the documentation."""
 
 from libc.stdint cimport uint64_t
+from libc.string cimport memcpy
 
 from eraft._core.client.fast_commands cimport Call, CommandTable, FastCommand, inspect
 from eraft._core.kv.key_index cimport Position, may_be_paged
 from eraft._core.kv.key_table_h cimport (
     eraft_keytable_expiry, eraft_keytable_has, eraft_keytable_put, eraft_keytable_remove,
 )
+from eraft._core.client.multi cimport append_tagged
 from eraft._core.client.write_batch cimport WriteBatch
-from eraft._core.client.request_scanner cimport ARRAY, FAST_ARGS, Measure
+from eraft._core.client.request_scanner cimport FAST_ARGS, Measure
 from eraft._core.kv.handler_table cimport Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
-from eraft._core.kv.row_codec cimport Bulk
+from eraft._core.kv.row_codec cimport Bulk, bulk_of
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
+from eraft._core.wire.resp_h cimport eraft_bulk_bytes, eraft_write_bulk, eraft_write_length
 
 from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
@@ -27,6 +30,14 @@ cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
 cdef Py_ssize_t _max_bytes = limits.CACHED_ROW_BYTES
 
 
+cdef inline bytes _text(const Bulk *word):
+    return (<const char *>word.data)[:word.size]
+
+
+cdef list _texts(const Bulk *words, int count):
+    return [_text(&words[i]) for i in range(count)]
+
+
 cdef class FastCalls:
     def __init__(self, write_set, rows, uint64_t index, uint64_t clock_ms):
         self._key = Key(write_set, _served)
@@ -35,40 +46,56 @@ cdef class FastCalls:
         self._index = rows.key_index
         self._changed = write_set.rows
         self._large = rows.large
-        self._encoded = WriteBatch(b"", _max_bytes)
+        self._encoded, self._logged = WriteBatch(b"", _max_bytes), WriteBatch(b"", _max_bytes)
         self._measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
 
+    cdef bint _encode(self, const Bulk *words, int count) except -1:
+        """Let `_encoded` and `_measure` have a command; return False if it is too large."""
+        cdef Measure measure = self._measure
+        cdef size_t size = eraft_bulk_bytes(<size_t>count) - <size_t>count - 2
+        cdef unsigned char *start
+        cdef unsigned char *pos
+        cdef int i
+        for i in range(count):
+            size += eraft_bulk_bytes(<size_t>words[i].size)
+        if size > <size_t>_max_bytes:
+            return False
+        self._encoded.clear()
+        start = self._encoded.room(<Py_ssize_t>size)
+        pos = eraft_write_length(start, b"*", <size_t>count)
+        for i in range(count):
+            pos = eraft_write_bulk(pos, words[i].data, <size_t>words[i].size)
+            measure.offsets[i] = <int>(pos - 2 - words[i].size - start)
+            measure.sizes[i] = <int>words[i].size
+        measure.size, measure.args = <Py_ssize_t>size, count
+        return True
+
     cdef object _execute(
-        self, CommandTable table, list args, int bucket, bytes tag, WriteBatch writes
+        self, CommandTable table, const Bulk *words, int count, int bucket, bytes tag,
+        WriteBatch writes,
     ):
         """Return the reply to a command, or `_left` without a change.
 
         `writes` takes the command as it is logged if it writes; it is None if it must not write.
         """
         cdef Measure measure = self._measure
-        cdef WriteBatch encoded = self._encoded
+        cdef WriteBatch encoded = self._encoded, logged = self._logged
         cdef Key key = self._key
         cdef Bulk[FAST_ARGS] bulks
         cdef const Command *command
         cdef FastCommand inspected
         cdef Call call
-        cdef int count = 0, keys, at
+        cdef int keys, at
         cdef bint is_write
         cdef object name, reply, syntax
         cdef list existing = None
-        if self.left_bytes <= 0 or len(args) > FAST_ARGS:
-            return _left
-        encoded.clear()
-        encoded.add(args)
-        measure.clear()
-        if measure.measure(encoded.data(), encoded.size_bytes) != ARRAY:
-            measure.error = None
+        if self.left_bytes <= 0 or not self._encode(words, count):
             return _left
         if not table.find(measure, encoded.data(), &call):
-            name = args[0].upper()
+            name = _text(&words[0]).upper()
             if name not in table.inspectors:
                 return _left
-            syntax = inspect(table.inspectors[name], args, &inspected, &call, True)
+            syntax = inspect(table.inspectors[name], _texts(words, count), &inspected, &call, True)
             if syntax is None or syntax.name != name or call.keys == 0:
                 return _left
         name, keys, is_write = <object>call.command.text, call.keys, not call.shape
@@ -78,13 +105,9 @@ cdef class FastCalls:
             return _left
         if is_write and writes is None:
             return _left
-        if tag:
-            args = args[:]
-            for at in range(1, keys + 1):
-                args[at] = tag + args[at]
-            encoded.clear()
-            encoded.add(args)
-        if read_args(encoded.data(), encoded.data() + encoded.size_bytes, bulks, &count) == NULL:
+        logged.clear()
+        append_tagged(logged, tag, &call, measure, encoded.data())
+        if read_args(logged.data(), logged.data() + logged.size_bytes, bulks, &count) == NULL:
             return _left
         command = find_command(bulks, count)
         if command == NULL:
@@ -98,7 +121,7 @@ cdef class FastCalls:
             if not self._known(bucket):
                 return _left
             if existing is not None and key.find():
-                existing.append(args[at])
+                existing.append(_text(&bulks[at]))
         if existing is not None:
             key.move(&bulks[1])
         key.reply_bytes = _max_bytes
@@ -106,13 +129,13 @@ cdef class FastCalls:
             reply = command.function(key, bulks, count)
         except SlowPath:
             return _left
-        self.left_bytes -= encoded.size_bytes + key.work_bytes
+        self.left_bytes -= logged.size_bytes + key.work_bytes
         key.work_bytes = 0
         self.size_bytes = key._size_bytes
         if existing:
             writes.add([name, *reversed(existing)])
         elif is_write and existing is None:
-            writes.add(args)
+            memcpy(writes.room(logged.size_bytes), logged.data(), <size_t>logged.size_bytes)
         return reply
 
     cdef bint _known(self, int bucket) except -1:
@@ -139,15 +162,25 @@ cdef class FastCalls:
 
 cdef class CallsBase:
     def __call__(self, list args not None):
+        cdef Bulk[FAST_ARGS] words
+        cdef int count = len(args) if len(args) <= FAST_ARGS else 0, i
+        for i in range(count):
+            words[i] = bulk_of(<bytes?>args[i])
+        return self.call(words, count, args)
+
+    cdef object call(self, const Bulk *words, int count, list args):
+        """Return the reply to a command. With `args`, `words` may be none; otherwise vice versa."""
         cdef bint is_before_writes = self.writes.count == 0
         reply = _left
-        if self.fast is not None and self.fast_path_commands is not None:
-            writes = None if self.reads_only else self.writes
-            reply = self.fast._execute(self.fast_path_commands, args, self.bucket, self.tag, writes)
+        if count and self.fast is not None and self.fast_path_commands is not None:
+            reply = self.fast._execute(
+                self.fast_path_commands, words, count, self.bucket, self.tag,
+                None if self.reads_only else self.writes,
+            )
         if reply is _left:
-            reply = self.call_declared(args)
-        else:
-            self.key = self.key or args[1]
+            reply = self.call_declared(_texts(words, count) if args is None else args)
+        elif not self.key:
+            self.key = _text(&words[1])
         if is_before_writes:
             self.write_reply = reply
         return reply

@@ -11,11 +11,14 @@ typedef int (*lua_CFunction)(lua_State *);
 #define LUA_REGISTRYINDEX (-10000)
 #define LUA_FIRST_UPVALUE (-10003)
 #define LUA_EVERY_RESULT (-1)
+#define LUA_GCCOUNT 3
 
 #define CALL_FUNCTIONS(DO) \
+    DO(void, lua_call, (lua_State *, int args, int results)) \
     DO(int, lua_checkstack, (lua_State *, int count)) \
     DO(void, lua_createtable, (lua_State *, int items, int fields)) \
     DO(int, lua_error, (lua_State *)) \
+    DO(int, lua_gc, (lua_State *, int what, int data)) \
     DO(int, lua_gettop, (lua_State *)) \
     DO(size_t, lua_objlen, (lua_State *, int pos)) \
     DO(int, lua_pcall, (lua_State *, int args, int results, int handler)) \
@@ -47,10 +50,13 @@ static void *offered;       /* a callable of Python */
 /* Calls a callable with Lua's stack. Returns a borrowed reference to its result, or to an error text. */
 typedef PyObject *(*CallPython)(lua_State *, void *callable, int *failed);
 static CallPython call_python;
+/* The same for the words of a command, behind two other values. Returns NULL unless they are short. */
+static CallPython call_short;
 
-static void eraft_lua_answer(CallPython call)
+static void eraft_lua_answer(CallPython call, CallPython short_call)
 {
     call_python = call;
+    call_short = short_call;
 }
 
 static void eraft_lua_offer(void *callable)
@@ -107,6 +113,21 @@ static int call_out(lua_State *lua)
     return failed ? lua_error_(lua) : count;
 }
 
+/* command(memory_kib, slow, ...) */
+static int call_command(lua_State *lua)
+{
+    int failed = 0;
+    PyObject *result = NULL;
+    if (lua_gc_(lua, LUA_GCCOUNT, 0) < lua_tonumber_(lua, 1))
+        result = call_short(lua, lua_touserdata_(lua, LUA_FIRST_UPVALUE), &failed);
+    if (result == NULL) {
+        lua_call_(lua, lua_gettop_(lua) - 2, LUA_EVERY_RESULT);
+        return lua_gettop_(lua) - 1;
+    }
+    int count = push_values(lua, result);
+    return failed ? lua_error_(lua) : count;
+}
+
 /* Return the function in the closure's upvalue, and the items of the tuple that is the argument. */
 static int prepare_call(lua_State *lua)
 {
@@ -132,11 +153,12 @@ __attribute__((visibility("default"))) int eraft_lua_keep(lua_State *lua)
     return 0;
 }
 
-/* wrap(): returns a function that calls what is offered */
+/* wrap(for_commands): returns a function that calls what is offered */
 __attribute__((visibility("default"))) int eraft_lua_wrap(lua_State *lua)
 {
+    lua_CFunction function = lua_toboolean_(lua, 1) ? call_command : call_out;
     lua_pushlightuserdata_(lua, offered);
-    lua_pushcclosure_(lua, call_out, 1);
+    lua_pushcclosure_(lua, function, 1);
     return 1;
 }
 

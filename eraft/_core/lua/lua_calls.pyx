@@ -8,10 +8,13 @@ from cpython.object cimport PyObject, PyObject_CallObject
 from cpython.ref cimport Py_INCREF
 from cpython.tuple cimport PyTuple_New, PyTuple_SET_ITEM
 
+from eraft._core.kv.row_codec cimport Bulk
+from eraft._core.lua.fast_calls cimport CallsBase
 from eraft._core.lua.lua_calls_h cimport (
     eraft_lua_answer, eraft_lua_call, eraft_lua_offer, eraft_lua_reach, kept, lua_gettop,
     lua_settop, lua_State, lua_toboolean, lua_tolstring, lua_tonumber, lua_type, reached,
 )
+from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES, eraft_write_number
 
 cdef extern from "lua_values.h":
     pass  # Lua loads its functions by their names
@@ -20,8 +23,16 @@ cdef enum:
     _BOOLEAN = 1
     _NUMBER = 3
     _STRING = 4
+    # Where the words of a command begin on Lua's stack, and how much a short one has.
+    _WORDS_AT = 3
+    _SHORT_WORDS = 32
+    _SHORT_BYTES = 16384
 
 cdef object _result = None  # of the last callback; owned here while Lua copies it
+
+
+cdef inline bint _is_whole(double number) noexcept:
+    return -1e15 < number < 1e15 and <double><long long>number == number
 
 
 cdef object _taken(lua_State *lua, int pos):
@@ -35,7 +46,7 @@ cdef object _taken(lua_State *lua, int pos):
         return PyBytes_FromStringAndSize(data, <Py_ssize_t>size)
     if kind == _NUMBER:
         number = lua_tonumber(lua, pos)
-        if -1e15 < number < 1e15 and <double><long long>number == number:
+        if _is_whole(number):
             return <long long>number
         return number
     if kind == _BOOLEAN:
@@ -63,7 +74,52 @@ cdef PyObject *_call_python(lua_State *lua, void *callable, int *failed) noexcep
         _result = repr(error).encode(errors="replace")
     return <PyObject *>_result
 
-eraft_lua_answer(_call_python)
+
+cdef bint _read_word(lua_State *lua, int pos, Bulk *word, unsigned char *line) noexcept:
+    """Point to a string of Lua, or to the digits of an integer in `line`; False for all else."""
+    cdef int kind = lua_type(lua, pos)
+    cdef size_t size = 0
+    cdef double number
+    if kind == _STRING:
+        word.data = <const unsigned char *>lua_tolstring(lua, pos, &size)
+        word.size = <Py_ssize_t>size
+        return True
+    number = lua_tonumber(lua, pos)
+    if kind != _NUMBER or not _is_whole(number):
+        return False
+    word.data = line + 1  # behind the type byte, and without the line's end
+    word.size = eraft_write_number(line, b":", <size_t>abs(number), number < 0) - line - 3
+    return True
+
+
+cdef PyObject *_call_short(lua_State *lua, void *offered, int *failed) noexcept:
+    global _result
+    cdef Calls calls = <Calls><PyObject *>offered
+    cdef int count = lua_gettop(lua) - _WORDS_AT + 1, i
+    cdef unsigned char[_SHORT_WORDS][ERAFT_LINE_BYTES] lines
+    cdef Bulk[_SHORT_WORDS] words
+    cdef Py_ssize_t size_bytes = 0
+    cdef object target = calls.target
+    if not (0 < count <= _SHORT_WORDS and isinstance(target, CallsBase)):
+        return NULL
+    for i in range(count):
+        if not _read_word(lua, _WORDS_AT + i, &words[i], lines[i]):
+            return NULL
+        size_bytes += words[i].size
+    if size_bytes > _SHORT_BYTES:
+        return NULL
+    try:
+        try:
+            reply = (<CallsBase>target).call(words, count, None)
+        except BaseException as failure:
+            reply = failure
+        _result = calls._convert(reply)
+    except BaseException as error:
+        failed[0] = True
+        _result = repr(error).encode(errors="replace")
+    return <PyObject *>_result
+
+eraft_lua_answer(_call_python, _call_short)
 
 
 cdef class _Entry:
@@ -93,6 +149,8 @@ cdef class _Entry:
 
 cdef class Calls:
     cdef readonly object flatten_short, unpack_short
+    cdef public object target
+    cdef object _convert
     cdef object _keep
     cdef object _wrap
     cdef object _error
@@ -122,4 +180,10 @@ cdef class Calls:
     def leave(self, function):
         self._offered.append(function)
         eraft_lua_offer(<void *><PyObject *>function)
-        return self._wrap()
+        return self._wrap(False)
+
+    def leave_for_commands(self, convert):
+        self._convert = convert
+        self._offered.append(self)
+        eraft_lua_offer(<void *><PyObject *>self)
+        return self._wrap(True)

@@ -19,7 +19,7 @@ cdef extern from "lua_calls.h":
     int kept
     ctypedef PyObject *(*CallPython)(lua_State *lua, void *callable, int *failed) noexcept
 
-    void eraft_lua_answer(CallPython call) noexcept
+    void eraft_lua_answer(CallPython call, CallPython short_call) noexcept
     int eraft_lua_call(lua_State *lua, int number, tuple values) noexcept
     void eraft_lua_offer(void *callable) noexcept
     bint eraft_lua_reach(const char *path) noexcept

@@ -18,6 +18,9 @@ class Calls:
         self.flatten_short = self.unpack_short = lua.eval(b"function() end")
         """Functions of Lua that may return the flat list of a reply (values.lua), and the value of
         a message (cmsgpack.lua). If they return nothing, those files do it; here they always do."""
+        self.target: Callable[[list[bytes]], Any] | None = None
+        """Executes the commands of the present script."""
+        self._call_slowly = lua.eval(b"function(_, slow, ...) return slow(...) end")
 
     def enter(self, function: Any) -> Callable[..., Any]:
         """Return what calls a function of Lua. It raises LuaError if that fails."""
@@ -27,3 +30,11 @@ class Calls:
     def leave(self, function: Callable[..., Any]) -> Any:
         """Return a function of Lua that calls one of Python, which never raises."""
         return function
+
+    def leave_for_commands(self, convert: Callable[[Any], Any]) -> Any:
+        """Return a function of Lua, `command(memory_kib, slow, ...)`, that returns `slow(...)`.
+
+        While Lua uses less memory, it may instead pass a few short strings and integers to the
+        `target`. It then returns what `convert` makes of the reply, or of the exception.
+        """
+        return self._call_slowly

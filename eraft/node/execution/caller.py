@@ -15,6 +15,7 @@ from eraft.node.wrong_mode import NOT_STANDALONE
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import error
 from eraft.shardkv.permissions import Denied
+from eraft.shardkv.pubsub import Scope
 
 _TAKES_TURNS = error(b"this reply takes too long for a script: send the command by itself")
 
@@ -35,6 +36,10 @@ class Caller:
             return NOT_STANDALONE[args[0].upper()]
         reply = dispatch.call(self.context, replace(self.session), args)
         return _TAKES_TURNS if isinstance(reply, Later) else reply
+
+    def count_receivers(self, scope: Scope, channel: bytes) -> int:
+        """Return how many subscribers would get a message."""
+        return self.context.subscriber_counts.receivers(scope, channel)
 
     def authorize(
         self, spec: CommandSpec, args: list[bytes], where: bytes = b"lua"

@@ -60,12 +60,8 @@ class WriteSetRequest:
         return reply
 
     def _run(self, calls: ScriptCalls) -> Any:
-        caller, args, context = self.caller, self.args, self.caller.context
-        calls.protocol, calls.count_receivers = (
-            context.router.protocol,
-            context.subscriber_counts.receivers,
-        )
-        calls.authorize, calls.call_server = caller.authorize, caller.call_server
+        caller, args = self.caller, self.args
+        calls.caller, calls.protocol = caller, caller.context.router.protocol
         if self.invocation is not None:
             return self.invocation.run(calls)
         if args[0] == EXEC:

@@ -4,8 +4,7 @@ cimport eraft._core.lua.fast_calls as fast_calls
 
 
 cdef class ScriptCalls(fast_calls.CallsBase):
-    cdef public object now_ms, protocol, work_limit_bytes, authorize, count_receivers
-    cdef public object call_server, origin
+    cdef public object now_ms, protocol, work_limit_bytes, caller, origin
     cdef public double left_s
     cdef public int64_t work_bytes, later_writes
     cdef public list refusals

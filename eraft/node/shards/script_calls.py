@@ -1,7 +1,7 @@
 """The commands that a script calls."""
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from eraft import databases, features, limits
 from eraft._impl import fast_calls, hashing, resp
@@ -55,6 +55,14 @@ class TooLong(Aborted):
     """The end of a script or transaction that may succeed as a long one."""
 
 
+class Caller(Protocol):
+    """The user and the client of a script; see `eraft.node.execution.caller`."""
+
+    def authorize(self, spec: CommandSpec, args: list[bytes]) -> Denied | None: ...
+    def call_server(self, args: list[bytes]) -> Any: ...
+    def count_receivers(self, scope: pubsub.Scope, channel: bytes) -> int: ...
+
+
 class ScriptCalls(fast_calls.CallsBase):
     """Executes the commands of one script, and keeps its writes for the log.
 
@@ -64,11 +72,8 @@ class ScriptCalls(fast_calls.CallsBase):
     and `check_reply` looks at how the script has ended.
     """
 
-    authorize: Callable[[CommandSpec, list[bytes]], Denied | None]
-    """Returns why the script's user may not call a command. Each request sets it."""
-    count_receivers: pubsub.CountReceivers
-    call_server: Callable[[list[bytes]], Any]
-    """Returns the reply to a server command."""
+    caller: Caller
+    """Each request sets it."""
 
     def __init__(
         self, data: WriteSet | None, bucket: int, epoch_of: Callable[[int], int], now_ms: int = 0
@@ -138,7 +143,7 @@ class ScriptCalls(fast_calls.CallsBase):
             if not refusal.command:
                 return False if _is_of_redis(_name(args)) else None
             spec = ALL_COMMANDS[refusal.command]  # the number of its arguments is wrong
-        return self.authorize(spec, args) is None
+        return self.caller.authorize(spec, args) is None
 
     def changed(self, watched: bytes) -> bool:
         """Return whether one of the encoded keys has changed since it was watched."""
@@ -157,7 +162,7 @@ class ScriptCalls(fast_calls.CallsBase):
             if database in range(databases.DATABASES) and b"{db%b}" % args[1] != self.tag:
                 raise self._refuse(TWO_DATABASES.removeprefix(b"ERR "))
         if spec.kind is Kind.LOCAL:
-            return self.call_server(args)
+            return self.caller.call_server(args)
         if self.tag:
             admitted = validation.admit(spec, args, self.tag)
             return self.execute(spec, tags.add(spec, admitted, self.tag))
@@ -197,7 +202,7 @@ class ScriptCalls(fast_calls.CallsBase):
             raise self._refuse(b"%b: '%b'" % (_REFUSED, spec.name.lower()))
         if self.reads_only and (is_logged or "write" in spec.flags):
             raise CommandError(_READS_ONLY)
-        denied = self.authorize(spec, args)
+        denied = self.caller.authorize(spec, args)
         if denied is not None:
             raise CommandError(_DENIALS[denied.reason])
         return spec
@@ -208,7 +213,7 @@ class ScriptCalls(fast_calls.CallsBase):
         if data is None and spec.kind is Kind.PUBLISH and self.bucket < 0:
             if not self.writes.count:  # a key may still follow, and decide on the bucket
                 self._add_write(args)
-            return self.count_receivers(pubsub.Scope.CHANNEL, args[1])
+            return self.caller.count_receivers(pubsub.Scope.CHANNEL, args[1])
         if data is None:
             raise Aborted(_FOUND if self.bucket >= 0 else _NO_BUCKET % spec.name)
         try:
@@ -252,7 +257,7 @@ class ScriptCalls(fast_calls.CallsBase):
     def _publish(self, spec: CommandSpec, args: list[bytes]) -> int:
         key = self.tag or pubsub.key_in(self.bucket)
         self.key = self.key or key
-        return self.add_message(pubsub.logged(spec, args, key, self.count_receivers))
+        return self.add_message(pubsub.logged(spec, args, key, self.caller.count_receivers))
 
     def add_message(self, logged: list[bytes]) -> int:
         """Add a `_PUBLISH` to the writes, so that it takes effect with them; return its reply."""
