@@ -95,6 +95,8 @@ def draw(rng: random.Random, now_ms: int) -> list[bytes]:
     if name in (b"BLPOP", b"BRPOP"):
         keys = rng.sample((key, other, b"{k}none", b"{k}s"), rng.randint(1, 3))
         return [name, *keys, rng.choice(TIMEOUTS)]
+    if name == b"BZPOPMIN":
+        return [name, rng.choice((key, key, b"{k}none", b"{k}s")), rng.choice(TIMEOUTS)]
     if name in (b"LMOVE", b"BLMOVE", b"BRPOPLPUSH"):
         ends = rng.choices((b"LEFT", b"RIGHT", b"left", b"Right", b"UP"), k=2 * (b"MOVE" in name))
         return [name, key, other, *ends, *rng.choices(TIMEOUTS, k=name != b"LMOVE")]
@@ -155,11 +157,36 @@ def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyP
         RPUSH {k}l e f | BLPOP {k}l 0 | BRPOP {k}none {k}l 5 | LMOVE {k}m {k}l left RIGHT
         BLMOVE {k}l {k}m RIGHT RIGHT 1 | BRPOPLPUSH {k}m {k}l 0
         ZADD z 1 a 2 b | ZPOPMIN z | XREADGROUP GROUP g c COUNT 1 STREAMS q > | XACK q g 1-1
+        BZPOPMIN z 5 | ZPOPMIN z
     """
     commands = [it.encode().split() for it in lines.replace("\n", "|").split("|") if it.strip()]
     replies: list[Any] = group.entry(*commands)
     assert not any(isinstance(reply, resp.ReplyError) for reply in replies)
     assert {args[0] for args in commands} >= set(NAMES)
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+@pytest.mark.parametrize("size", [1, 300, 5000])
+def test_streams_are_trimmed_in_the_same_blocks(
+    is_upgraded: bool, size: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    add = [b"XADD", b"q", b"*", b"f", bytes(size)]
+    capped = [*add[:2], b"MAXLEN", b"~", b"7", *add[2:]]
+    read = [b"XREADGROUP", b"GROUP", b"g", b"c", b"COUNT", b"8", b"STREAMS", b"q", b">"]
+    trim, length = [b"XTRIM", b"q", b"MAXLEN", b"~", b"3"], [b"XLEN", b"q"]
+    commands = [*[add] * 20, read, *[capped, length] * 130, *[add] * 110, trim, length, trim]
+    found = []
+    for implementation in (compiled, pure):
+        monkeypatch.setattr(apply, "apply_fast_path", implementation.apply_fast_path)
+        group = Group()
+        if is_upgraded:
+            group.configure()
+        group.execute("RPUSH", "first pages of the group", bytes(1000))
+        group.entry(_admitted(GROUP_CHANGES[0], b"q", b"g"))
+        replies = group.entry(*commands)
+        assert replies[-3] > 0 and replies[-1] == 0
+        found.append((resp.encode(replies, 0, len(replies), 3), group.rows.digest, group.dump()))
+    assert found[0] == found[1]
 
 
 @pytest.mark.parametrize("bounds", [(0, 5), (5, 5), (5, 9)])

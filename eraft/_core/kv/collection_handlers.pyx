@@ -7,7 +7,7 @@ any time before that.
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.stdint cimport INT32_MAX, int64_t, uint64_t
-from libc.string cimport memcmp, memcpy
+from libc.string cimport memchr, memcmp, memcpy
 
 from eraft._core.kv.cursor_view cimport run_declared
 from eraft._core.kv.handler_table cimport MAX_ARGS, is_word, read_integer, register
@@ -287,9 +287,13 @@ cdef object _rpop(Key key, const Bulk *args, int count):
 register(b"RPOP", 2, 2, _rpop)
 
 
+cdef bint _is_seconds(const Bulk *text) except -1:
+    """Return whether a timeout is in whole seconds."""
+    return not memchr(text.data, b".", <size_t>text.size) and 0 <= read_integer(text) <= INT32_MAX
+
+
 cdef int _check_timeout(const Bulk *text) except -1:
-    """Raise SlowPath unless a timeout is in whole seconds."""
-    if not 0 <= read_integer(text) <= INT32_MAX:
+    if not _is_seconds(text):
         raise SlowPath
     return 0
 
@@ -501,25 +505,44 @@ cdef object _zscore(Key key, const Bulk *args, int count):
 register(b"ZSCORE", 3, 3, _zscore)
 
 
-cdef object _zpopmin(Key key, const Bulk *args, int count):
+cdef list _pop_lowest(Key key):
+    """Remove and return the lowest member with its score, if there is any."""
     cdef Tree tree = key.open(SORTED_SET)
     cdef int64_t length = <int64_t>tree.count() // 2
     cdef bytes by_score, member
     cdef Bulk text
     cdef Name name
-    if length < 2 or key.reply_bytes < 0:
-        return run_declared(key, args, count)
+    if key.reply_bytes < 0:
+        raise SlowPath
+    if length == 0:
+        return []
     by_score = tree.items(length, 1)[0][0]
     if not 1 + SCORE_BYTES <= PyBytes_GET_SIZE(by_score) <= key._pages.name_bytes:
         raise SlowPath
     member = key.returned(by_score[1 + SCORE_BYTES:])
-    text = bulk_of(member)
-    tree.change(_hashed(key, &name, b"m", &text), NULL)
-    tree.remove_ranks(length - 1, 1)
+    if length == 1:
+        tree.remove_ranks(0, 2)
+    else:
+        text = bulk_of(member)
+        tree.change(_hashed(key, &name, b"m", &text), NULL)
+        tree.remove_ranks(length - 1, 1)
     key.store(tree, SORTED_SET, b"zpopmin")
     return [member, score_of(_read_score(by_score[1:1 + SCORE_BYTES]))]
 
+
+cdef object _zpopmin(Key key, const Bulk *args, int count):
+    return _pop_lowest(key)
+
 register(b"ZPOPMIN", 2, 2, _zpopmin)
+
+
+cdef object _bzpopmin(Key key, const Bulk *args, int count):
+    """Handle only one key that exists, and a timeout in whole seconds."""
+    if not (_is_seconds(&args[2]) and key.find()) or key.tag is None:
+        return run_declared(key, args, count)
+    return [args[1].data[:args[1].size][len(key.tag):], *_pop_lowest(key)]
+
+register(b"BZPOPMIN", 3, 3, _bzpopmin)
 
 
 cdef object _zrangebyscore(Key key, const Bulk *args, int count):

@@ -1,7 +1,7 @@
 """Compiled handlers of streams, as `collection_handlers` has them for the other types."""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from libc.stdint cimport INT32_MAX, UINT64_MAX, int64_t, uint64_t
+from libc.stdint cimport INT32_MAX, INT64_MAX, UINT64_MAX, int64_t, uint64_t
 from libc.string cimport memchr, memcpy
 
 from eraft._core.kv.cursor_view cimport run_declared
@@ -32,7 +32,7 @@ cdef Bulk _entries = Bulk(b"x", 1)
 cdef uint64_t MAX_READ = 1ULL << 62  # a group's count of entries that is known, and cannot overflow
 cdef uint64_t UNKNOWN = UINT64_MAX  # see `eraft.shardkv.types.stream_groups`
 cdef uint64_t SEEN_STEP_MS = limits.CONSUMER_SEEN_MS
-cdef object _streams_7_4 = features.STREAMS_7_4
+cdef object _redis_7_4 = features.REDIS_7_4, _streams_7_4 = features.STREAMS_7_4
 
 
 cdef bytes _array(const Bulk *args, int count):
@@ -62,20 +62,34 @@ cdef inline bint _is_approximate(const Bulk *args) noexcept:
     return by_length and is_word(&args[1], b"~")
 
 
-cdef bint _has_slack(Tree tree, const Bulk *length, bytes added) except -1:
-    """Return whether `MAXLEN ~` has nothing to trim yet, perhaps with a further entry."""
-    cdef int64_t wanted = read_integer(length), excess
-    if wanted <= 0:
-        return False
-    excess = <int64_t>(tree.count() - tree.rank_below(&_entries)) + (added is not None) - wanted
-    if excess <= 0 or excess >= limits.TRIM_SLACK:
-        return excess <= 0
-    last = tree.items(tree.count() - 1, 1)[0][1] if added is None else added
-    return (excess + 1) * len(last) <= limits.TRIM_SLACK_BYTES
+cdef int64_t _trim(Key key, Tree tree, int64_t wanted, bytes last) except -1:
+    """Apply `MAXLEN ~` with a positive length, and return how many entries go.
+
+    `last` is the last entry, if the caller has it.
+    """
+    cdef int64_t first, excess, block = limits.TRIM_SLACK
+    cdef uint64_t added
+    if <int64_t>tree.count() <= wanted:
+        return 0
+    if key._rows.protocol >= _redis_7_4:
+        last = tree.items(tree.count() - 1, 1)[0][1] if last is None else last
+        block = min(max(<int64_t>limits.TRIM_SLACK_BYTES // max(len(last), 1), 1), block)
+    if <int64_t>tree.count() - wanted < block:  # the items of groups count too, but need no search
+        return 0
+    first = <int64_t>tree.rank_below(&_entries)
+    excess = <int64_t>tree.count() - first - wanted
+    if excess < block:
+        return 0
+    added = _number(tree.state, ADDED_AT) if len(tree.state) == STREAM_STATE else 0
+    if not <uint64_t>wanted <= added < MAX_READ:
+        raise SlowPath
+    excess -= (<int64_t>added - wanted) % block
+    tree.remove_ranks(first, excess)
+    return excess
 
 
 cdef object _xadd(Key key, const Bulk *args, int count):
-    """Handle only the id `*`, perhaps behind a `MAXLEN ~` that has nothing to trim yet."""
+    """Handle only the id `*`, perhaps behind a `MAXLEN ~`."""
     cdef Tree tree = key.open(STREAM)
     cdef unsigned char[STREAM_STATE] state
     cdef unsigned char[1 + ID_BYTES] stored
@@ -83,9 +97,10 @@ cdef object _xadd(Key key, const Bulk *args, int count):
     cdef bytes old = tree.state or bytes(STREAM_STATE), fields
     cdef uint64_t time_ms, sequence
     cdef int id_at = 5 if count > 5 and _is_approximate(args + 2) else 2
+    cdef int64_t wanted = read_integer(&args[4]) if id_at > 2 else INT64_MAX, trimmed
     if (
         not is_word(&args[id_at], b"*") or count - id_at < 3 or (count - id_at) % 2 == 0
-        or PyBytes_GET_SIZE(old) != STREAM_STATE
+        or PyBytes_GET_SIZE(old) != STREAM_STATE or wanted <= 0
     ):
         return run_declared(key, args, count)
     memcpy(state, PyBytes_AS_STRING(old), STREAM_STATE)
@@ -101,23 +116,28 @@ cdef object _xadd(Key key, const Bulk *args, int count):
     fields = _array(args + id_at + 1, count - id_at - 1)
     if PyBytes_GET_SIZE(fields) > limits.STREAM_ENTRY_BYTES:
         raise SlowPath
-    if id_at > 2 and not _has_slack(tree, &args[4], fields):
-        return run_declared(key, args, count)
     value = bulk_of(fields)
     tree.change(&name, &value)
     tree.state = PyBytes_FromStringAndSize(<const char *>state, STREAM_STATE)
+    trimmed = _trim(key, tree, wanted, fields)
     key.store(tree, STREAM, b"xadd")
+    if trimmed:
+        key.notify(b"xtrim")
     return _id_text(time_ms, sequence) if key.answers else None
 
 register(b"XADD", 5, MAX_ARGS, _xadd)
 
 
 cdef object _xtrim(Key key, const Bulk *args, int count):
-    """Handle only a `MAXLEN ~` that has nothing to trim yet."""
-    if not (_is_approximate(args + 2) and _has_slack(key.open(STREAM), &args[4], None)):
+    """Handle only a `MAXLEN ~`."""
+    cdef int64_t wanted = read_integer(&args[4]) if _is_approximate(args + 2) else 0, trimmed
+    cdef Tree tree
+    if wanted <= 0:
         return run_declared(key, args, count)
-    key.write_pages()
-    return 0
+    tree = key.open(STREAM)
+    trimmed = _trim(key, tree, wanted, None)
+    key.store(tree, STREAM, b"xtrim")
+    return trimmed
 
 register(b"XTRIM", 5, 5, _xtrim)
 
@@ -256,7 +276,7 @@ cdef object _xreadgroup(Key key, const Bulk *args, int count):
     read = _number(position, ID_BYTES)
     if not wanted and is_as_in_7_4:
         if not _was_just_seen(key, _get(tree, b"c" + group + consumer[1:])):
-            raise SlowPath
+            return run_declared(key, args, count)
         key.write_pages()
         return NO_ARRAY
     if (
