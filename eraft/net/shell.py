@@ -141,10 +141,11 @@ class Shell:
             return
         if self._node_turn.to_drain:
             self.flush()
-        elif self.node.needs_cleanup or self.traffic.full_buffers:
+            return
+        self._clients.flush()  # a command that is answered already needs no turn
+        if self.node.needs_cleanup or self.traffic.full_buffers:
             self.schedule()
         else:
-            self._clients.flush()  # a command that is answered already needs no turn
             self.schedule_if_needed()
 
     def on_relayed(self) -> None:

@@ -1,6 +1,8 @@
 """Compiled code executes the calls of scripts as the declared functions of the commands do."""
 
+import gc
 import random
+import weakref
 from functools import partial
 
 import pytest
@@ -147,3 +149,17 @@ def test_no_script_catches_an_abort_of_its_command() -> None:
     calls = calls_on(Group().rows, 9, START_MS, plain=True)
     with pytest.raises(Aborted):
         Lua().run(script, [KEYS[0]], [], calls)
+
+
+def test_a_closed_runtime_is_freed_without_the_collector() -> None:
+    """The collector does not see the memory of Lua, so it would come far too late."""
+    lua, call = Lua(), partial(calls_on(Group().rows, 9, START_MS, plain=True))
+    lua.run(Script.of(b"return redis.call('GET', KEYS[1])"), [KEYS[0]], [], call)
+    last_call = weakref.ref(call)
+    gc.disable()
+    try:
+        del call
+        lua.close()
+        assert last_call() is None
+    finally:
+        gc.enable()

@@ -339,8 +339,10 @@ cdef class CursorView:
                     self._go_to(root.row_key)
                 key.find()
                 key._version = root._old_version if root.keeps_version else version
-                key.store(root.tree, root._kind, None, root.field_expiry_ms)
-                key._version = version
+                try:
+                    key.store(root.tree, root._kind, None, root.field_expiry_ms)
+                finally:
+                    key._version = version
                 key.reindex_fields(
                     root._old_field_expiry_ms, 0 if root.is_empty else root.field_expiry_ms
                 )

@@ -128,7 +128,7 @@ cdef class _Entry:
     cdef lua_State *_lua
     cdef int _number
     cdef object _error
-    cdef list _offered  # what it may call
+    cdef Calls _calls  # has what it may call
 
     def __call__(self, *values):
         cdef lua_State *lua = self._lua
@@ -174,7 +174,7 @@ cdef class Calls:
         entry._lua = reached
         entry._number = kept
         entry._error = self._error
-        entry._offered = self._offered
+        entry._calls = self
         return entry
 
     def leave(self, function):
@@ -184,6 +184,5 @@ cdef class Calls:
 
     def leave_for_commands(self, convert):
         self._convert = convert
-        self._offered.append(self)
         eraft_lua_offer(<void *><PyObject *>self)
         return self._wrap(True)

@@ -79,6 +79,7 @@ cdef class BucketSession:
     cdef _on_outcomes(self, node_id, evictions, data)
 
     cdef _deliver(self, Claim claim, reply, bint confirms_first)
+    cdef _fill(self, holder, reply, receipt)
 
 
 cdef list _take_serials(list serials)

@@ -429,7 +429,7 @@ class BucketSession:
             if serial in self._confirming:
                 holder, reply, evictions_then = self._confirming.pop(serial)
                 if evictions_before // RETURN == evictions_then // RETURN:
-                    holder.on_filled(reply, do_nothing)
+                    self._fill(holder, reply, do_nothing)
                 elif holder.is_move:  # `done` has deleted its ticket, undone or not
                     holder.on_failed(OUTCOME_UNKNOWN)
                 else:
@@ -456,9 +456,8 @@ class BucketSession:
         router = self._host.router
         if node_id == router.node_id and (shard := router.leader_here(self._bucket)):
             self._leased_s = max(self._leased_s, shard.confirmed_s)
-        confirms_first, outcomes = self._host.confirms_first(), ticket_frames.decode_outcomes(data)
-        self._linger.on_answered(len(outcomes))
-        for serial, outcome, body in outcomes:
+        confirms_first = self._host.confirms_first()
+        for serial, outcome, body in ticket_frames.decode_outcomes(data):
             if (claim := self._claims.get(serial)) is None:
                 pass
             elif outcome is _FILLED:
@@ -486,7 +485,11 @@ class BucketSession:
             del self._claims[serial]
             self._unconfirmed += 1
             grace = self._host.graces.begin(self, serial, holder, reply)
-            holder.on_filled(reply, grace.on_receipt)
+            self._fill(holder, reply, grace.on_receipt)
+
+    def _fill(self, holder: Holder, reply: Any, receipt: Receipt) -> None:
+        self._linger.on_answered(1)
+        holder.on_filled(reply, receipt)
 
 
 def _take_serials(serials: list[int]) -> list[int]:

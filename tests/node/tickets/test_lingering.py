@@ -4,7 +4,7 @@ import pytest
 
 from eraft.node.relay.linger import GAP_S, GATHER_S, LINGER_S
 from eraft.node.shards.proposing import UNHURRIED_S
-from tests.node.relay.fronts import leader_of, replies, shard_of
+from tests.node.relay.fronts import answer, leader_of, replies, shard_of
 from tests.node.tickets.workers import FRONT, JOB, PRODUCER, counts, standalone, worker
 
 
@@ -105,3 +105,10 @@ def test_a_late_batch_gathers_input_while_that_keeps_coming(world, count, end_s)
         world.run_for(round(GAP_S * 1e6) - 1)
     world.run_for(round(GAP_S * 1e6))
     assert answered_us[0] - began_us == pytest.approx(end_s * 1e6, abs=5)
+
+
+def test_jobs_that_wait_for_their_confirmation_do_not_delay_it(world):
+    assert answer(world, world.connect(PRODUCER), "CONFIG SET redeliver never") == b"+OK\r\n"
+    workers = [worker(world) for _ in range(10)]
+    world.connect(PRODUCER).ask("RPUSH q" + " a" * 10)
+    assert [it.received for it in workers] == [JOB] * 10
