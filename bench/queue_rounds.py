@@ -57,21 +57,26 @@ def _of(job: Job, clients: int) -> Callable[[Store, float], Figures]:
 
 
 GENERATED = {
-    "queue-list": Load("LPUSH, BRPOP; 32 + 32 clients", _of(JOBS["list"], 32), 0.5),
-    "queue-list-1": Load("LPUSH, BRPOP; 1 + 1 clients", _of(JOBS["list"], 1), 0.5),
+    "queue-list": Load("LPUSH, BRPOP; 32 + 32 clients", _of(JOBS["list"], 32), 0.65),
+    "queue-list-1": Load("LPUSH, BRPOP; 1 + 1 clients", _of(JOBS["list"], 1), 0.65),
     # At each XADD, Kvrocks ends the wait of all workers of a group.
     "queue-stream": Load(
-        "XADD, XREADGROUP, XACK; 32 + 32 clients", _of(JOBS["stream"], 32), 0.5, without=(KVROCKS,)
+        "XADD, XREADGROUP, XACK; 32 + 32 clients", _of(JOBS["stream"], 32), 0.55, without=(KVROCKS,)
     ),
-    "queue-zset": Load("ZADD, ZPOPMIN; 64 clients", _of(JOBS["zset"], 64), 0.45),
-    "queue-scripts": Load("two scripts like BullMQ's; 32 clients", _of(JOBS["scripts"], 32), 0.4),
-    "queue-limiter": Load("a rate limiter as a script; 64 clients", _of(JOBS["limiter"], 64), 0.35),
+    "queue-zset": Load("ZADD, ZPOPMIN; 64 clients", _of(JOBS["zset"], 64), 0.6),
+    "queue-scripts": Load("two scripts like BullMQ's; 32 clients", _of(JOBS["scripts"], 32), 0.6),
+    "queue-limiter": Load("a rate limiter as a script; 64 clients", _of(JOBS["limiter"], 64), 0.55),
     "queue-get": Load("GET; 1 client", _of(queues.GET, 1), 0.22, relayed_share=None),
+    "queue-leased-get": Load(
+        "GET with lease-reads; 1 client", queues.measure_leased_get, 0.65, None
+    ),
 }
 LIBRARIES = {
-    "bullmq": Load("BullMQ", queues.measure_bullmq, 0.6, without=PEERS),
-    "celery": Load("Celery", partial(queues.measure_application, "celery", 1000), without=PEERS),
-    "rq": Load("RQ", partial(queues.measure_application, "rq", 400), without=PEERS),
+    "bullmq": Load("BullMQ", queues.measure_bullmq, 0.7, without=PEERS),
+    "celery": Load(
+        "Celery", partial(queues.measure_application, "celery", 1000), 0.7, without=PEERS
+    ),
+    "rq": Load("RQ", partial(queues.measure_application, "rq", 400), 0.7, without=PEERS),
 }
 """They send no WAITAOF, so they are not run on PEERS."""
 LOADS = GENERATED | LIBRARIES

@@ -15,7 +15,7 @@ from bench.clients import HOST, KEYS, VALUE_BYTES, LoadFailed, output
 from bench.goals import Figure, Figures, Goal
 from bench.mixes import Mix, Setup
 from bench.pipelines import connected, receive
-from bench.systems import Store, System
+from bench.systems import SETTLE_S, Eraft, Store, System, wait_until
 from eraft.cli import admin
 from eraft.cli.benchmark import jobs
 from eraft.cli.benchmark.bench_command import cpu_s
@@ -95,6 +95,27 @@ def measure_jobs(job: Job, clients: int, store: Store, scale: float) -> Figures:
         SERVERS_US: run.cpu_us_per_op,
         CLIENT_BUSY: run.client_cpu_us_per_op * run.ops_per_s / 1e4,
     }
+
+
+def measure_leased_get(store: Store, scale: float) -> Figures:
+    """Return the rate and the costs of one client's GET, for which eraft has `lease-reads`."""
+    if not isinstance(store, Eraft):
+        return measure_jobs(GET, 1, store, scale)
+    _set_leases(store, "yes")
+    try:
+        return measure_jobs(GET, 1, store, scale)
+    finally:
+        _set_leases(store, "no")
+
+
+def _set_leases(store: Eraft, value: str) -> None:
+    with admin.Connection(f"{HOST}:{store.target().port}") as leader:
+        leader.call("CONFIG", "SET", "lease-reads", value)
+
+        def is_in_effect() -> bool:
+            return (b"groups_leased:0" in leader.call("INFO", "eraft")) == (value == "no")
+
+        wait_until(is_in_effect, SETTLE_S, lambda: f"lease-reads {value}")
 
 
 def measure_bullmq(store: Store, scale: float) -> Figures:

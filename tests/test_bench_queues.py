@@ -90,6 +90,6 @@ def test_the_table_of_a_load_has_ratios_within_rounds_and_goals() -> None:
         RATE: {store.name: it for store, it in zip(stores, rates, strict=True)},
         LEADER_US: {store.name: [40.0 if "older" in store.name else 20.0] * 3 for store in stores},
     }
-    _, leader, relayed, *_ = queue_rounds.table(queue_rounds.LOADS["queue-list"], found, stores)
-    assert leader.split() == ["eraft", "90", "20", "0.45", "6.00", "0.50", ">=", "0.5", "MISSED"]
-    assert relayed.split()[3:] == ["45", "20", "0.45", "1.00", "0.50", ">=", "0.4"]
+    _, leader, relayed, *_ = queue_rounds.table(queue_rounds.LOADS["queue-stream"], found, stores)
+    assert leader.split() == ["eraft", "90", "20", "0.45", "6.00", "0.50", ">=", "0.55", "MISSED"]
+    assert relayed.split()[3:] == ["45", "20", "0.45", "1.00", "0.50", ">=", "0.44"]
