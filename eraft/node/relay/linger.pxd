@@ -10,12 +10,13 @@ cdef class Linger:
     cdef Turn _turn
     cdef double _clients, _answered_s, _held_s, _waiting, _heard_s
 
+    @cython.locals(now_s=double)
     cpdef on_answered(self, Py_ssize_t clients)
 
     @cython.locals(until_s=double, is_held=bint)
     cpdef drain(self)
 
-    @cython.locals(now_s=double, waiting=double, expected_s=double)
+    @cython.locals(now_s=double, waiting=double, expected_s=double, is_over=bint)
     cdef double _find_end_s(self) except? -1
 
     @cython.locals(waiting=double)

@@ -16,7 +16,7 @@ SHARE = 0.85  # of the recent clients, for which senders linger
 FEW_CLIENTS = 4  # that do not count for that share: so few never wait
 LINGER_S = 0.001  # behind an answer
 GAP_S = 50e-6  # behind any input: a busy node spends most of LINGER_S on sending the answers
-GATHER_S = 0.003  # in all
+GATHER_S = 0.003  # in all; for so long clients count as recent
 
 
 class Sender(Protocol):
@@ -46,8 +46,11 @@ class Linger:
 
     def on_answered(self, clients: int) -> None:
         """Called when clients get their replies, so that they may soon send again."""
-        self._clients = (self._clients or self._count_waiting()) + clients
-        self._answered_s = self._turn.now_s
+        now_s = self._turn.now_s
+        if not self._clients or now_s >= self._answered_s + GATHER_S:
+            self._clients = self._count_waiting()
+        self._clients += clients
+        self._answered_s = now_s
 
     def drain(self) -> None:
         """Let the senders send."""
@@ -62,11 +65,12 @@ class Linger:
 
     def _find_end_s(self) -> float:
         now_s, waiting = self._turn.now_s, self._count_waiting()
-        if waiting >= (self._clients - FEW_CLIENTS) * SHARE:
+        self._held_s = min(self._held_s, now_s)
+        is_over = self._held_s >= self._answered_s + GATHER_S
+        if is_over or waiting >= (self._clients - FEW_CLIENTS) * SHARE:
             return -inf
         if waiting != self._waiting:
             self._waiting, self._heard_s = waiting, now_s
-        self._held_s = min(self._held_s, now_s)
         expected_s = min(self._answered_s, self._held_s) + LINGER_S
         return min(max(expected_s, self._heard_s + GAP_S), self._held_s + GATHER_S)
 

@@ -112,3 +112,9 @@ def test_jobs_that_wait_for_their_confirmation_do_not_delay_it(world):
     workers = [worker(world) for _ in range(10)]
     world.connect(PRODUCER).ask("RPUSH q" + " a" * 10)
     assert [it.received for it in workers] == [JOB] * 10
+
+
+def test_a_single_client_does_not_wait_for_those_of_long_ago(world):
+    workers, _ = busy(world, 10)
+    world.run_for(round(GATHER_S * 1e6) + 1)
+    assert workers[0].ask("BLPOP q 0") == JOB
