@@ -12,10 +12,11 @@ from eraft.types import PROTOCOL
 BUCKET = 7629
 """That of all keys."""
 PLAIN = Permissions(User(commands=("+@all",), keys=("~*",)), PROTOCOL).fast_commands
+ANYBODY = SimpleNamespace(authorize=lambda spec, args: None)
 
 
 def calls_on(rows: ReplicaRows, index: int, clock_ms: int, *, plain: bool) -> ScriptCalls:
     calls = ScriptCalls(new_write_set(rows, index, clock_ms), BUCKET, int)
-    calls.caller = SimpleNamespace(authorize=lambda spec, args: None)
+    calls.caller = ANYBODY
     calls.fast_path_commands = PLAIN if plain else None
     return calls

@@ -11,7 +11,7 @@ from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.shardkv.errors import Aborted
 from eraft.shardkv.write_set import new_write_set
 from eraft.storage.memory_store import MemoryStore
-from tests.shardkv.calling import BUCKET, calls_on
+from tests.shardkv.calling import ANYBODY, BUCKET, calls_on
 from tests.shardkv.group import START_MS, Group
 
 KEY = b"{k}1"
@@ -51,7 +51,7 @@ def test_what_a_script_writes_fits_into_an_entry() -> None:
     for last in (value[: limits.MIB], value):
         data = new_write_set(Group().rows, 2, START_MS)
         calls = ScriptCalls(data, BUCKET, int)
-        calls.authorize = lambda spec, args: None
+        calls.caller = ANYBODY
         data.limit_work(inf)
         assert [calls([b"SET", KEY, value]) for _ in range(2)] == [resp.OK] * 2
         with pytest.raises(Aborted, match=f"too much .{limits.TRANSACTION_BYTES} bytes"):

@@ -163,7 +163,7 @@ def test_each_error_of_tls_names_the_option_that_mends_it(secured, monkeypatch) 
         (f"{CA}&{ANY_NAME}", "ssl_certfile=FILE&ssl_keyfile=FILE"),
         ("ssl_certfile=client.crt&ssl_keyfile=server.key", "a certificate and its key"),
         (locked, "as ssl_password"),
-        (f"{locked}&ssl_password=wrong", "as ssl_password"),
+        (f"{locked}&ssl_password=wrong", "correct ssl_password"),
     ):
         with pytest.raises(EraftError, match=complaint):
             copied(f"rediss://{secured[0]}?{query}")
