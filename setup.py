@@ -32,9 +32,9 @@ LIBRARY = {**PY, "binding": True, "auto_pickle": None}
 
 COLD_ERRORS = "eraft/_core/cold_errors.h"
 FLAGS = ["-g0", "-fno-plt", "-include", COLD_ERRORS]
-# Most Python files have no inner loops in C. With -Os they are as fast, and compile a third faster.
-LEVELS = {".pyx": "2", ".py": "s"}
-MOSTLY_C = ("histogram.py", "shared_state.py", "wal_tail.py")
+# Python files have no inner loops in C, and these passes would be a third of their build. Lower
+# levels build as fast, but make a node up to a tenth slower: with -Os, each Py_DECREF is a call.
+PY_FLAGS = ["-fno-gcse", "-fno-tree-vrp", "-fno-schedule-insns2", "-fno-expensive-optimizations"]
 # No runtime is linked: `make sanitize` preloads that of GCC, and `make fuzz` that of atheris.
 SANITIZER_FLAGS = [
     *("-O1", "-g1", "-fno-omit-frame-pointer"),
@@ -60,13 +60,14 @@ def extension(path: Path, sources: list[Path]) -> Extension:
     is_stamp = path == Path("eraft/_core/stamp.pyx")
     if is_stamp:
         macros += [("ERAFT_SOURCES", f"{SOURCES['digest']()}UL"), ("ERAFT_TRACED", str(int(TRACE)))]
-    level = os.environ.get("ERAFT_OPTIMIZE", "2" if path.name in MOSTLY_C else LEVELS[path.suffix])
+    flags = ["-O" + os.environ.get("ERAFT_OPTIMIZE", "2"), *FLAGS]
+    flags += PY_FLAGS if path.suffix == ".py" else []
     return Extension(
         ".".join(path.with_suffix("").parts),
         [str(path)],
         depends=[str(source) for source in sources] if is_stamp else [COLD_ERRORS],
         define_macros=macros,
-        extra_compile_args=SANITIZER_FLAGS if SANITIZE else ["-O" + level, *FLAGS],
+        extra_compile_args=SANITIZER_FLAGS if SANITIZE else flags,
     )
 
 
