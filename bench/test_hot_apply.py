@@ -6,6 +6,7 @@ import pytest
 
 from bench.conftest import BATCH, Hot, Measure
 from eraft._impl import apply
+from eraft._shared.pending_replies import Counts
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
 from eraft.types import Form
@@ -54,7 +55,7 @@ def test_read_commands(hot: Hot, measure: Measure, payload: bytes) -> None:
 def test_encode_replies(hot: Hot, measure: Measure) -> None:
     row = hot.row_codec.encode_row(7, 0, VALUE)
     rows = [row, row, row, None] * (BATCH // 4)
-    encode, counts = hot.fast_reads.encode, hot.pending_replies.Counts()
+    encode, counts = hot.fast_reads.encode, Counts()
     data = measure("forms: replies to GETs", encode, rows, 0, BATCH, Form.VALUE, 1, 2, 2, counts)
     assert data.count(VALUE) == BATCH * 3 // 4
 

@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from eraft._pure.client import connection_input as connection_input
     from eraft._pure.client import fast_reads as fast_reads
     from eraft._pure.client import inline_commands as inline_commands
-    from eraft._pure.client import pending_replies as pending_replies
     from eraft._pure.client import relayed as relayed
     from eraft._pure.client import resp as resp
     from eraft._pure.client import sockets as sockets
@@ -34,7 +33,6 @@ if TYPE_CHECKING:
     from eraft._pure.kv import row_cache as row_cache
     from eraft._pure.kv import row_codec as row_codec
     from eraft._pure.kv import row_slices as row_slices
-    from eraft._pure.kv import ticket_index as ticket_index
     from eraft._pure.kv import tree as tree
     from eraft._pure.log import commit as commit
     from eraft._pure.log import entry_log as entry_log

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 import eraft
+from eraft._sources import PACKAGE
 from eraft.cli.local_cluster.free_ports import PORTS_VARIABLE, port_range
 from tests import forking, guard
 from tests.sim.internal_errors import raise_internal_errors
@@ -59,16 +60,20 @@ def _take_signals() -> None:
 
 
 class NotCompiled:
-    """Skips tests that import a compiled module, with ERAFT_IMPL=python if there are none."""
+    """Skips tests that import a compiled module, with ERAFT_IMPL=python.
+
+    Most of them cimport `_shared`, which is interpreted then.
+    """
 
     @staticmethod
     def find_spec(name: str, *_: object) -> None:
-        if name.startswith("eraft._core."):
-            pytest.skip(f"{name} is not compiled", allow_module_level=True)
+        is_stamp = name == "eraft._core.stamp" and any(PACKAGE.glob("_core/stamp.*.so"))
+        if name.startswith("eraft._core.") and not is_stamp:
+            pytest.skip(f"{name} is not loaded with ERAFT_IMPL=python", allow_module_level=True)
 
 
 if os.environ.get("ERAFT_IMPL") == "python":
-    sys.meta_path.append(NotCompiled)  # asked last, for what nobody has found
+    sys.meta_path.insert(0, NotCompiled)
 
 
 @pytest.fixture(scope="session")

@@ -64,7 +64,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("_sources",),
     ("_core",),
     ("_pure",),
-    ("_base_classes",),
+    ("_shared",),
     ("schema",),
     ("databases",),
     ("quoting",),

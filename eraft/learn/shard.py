@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from eraft._impl import pending_replies, resp
+from eraft._impl import resp
+from eraft._shared import pending_replies
 from eraft.learn.metaserver import Metaserver
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.disk.writing import Writing

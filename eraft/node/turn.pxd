@@ -1,12 +1,12 @@
 cimport cython
 
-cimport eraft._base_classes.shared_state as shared_state
+cimport eraft._shared.base_classes as base_classes
 
 
-cdef class Turn(shared_state.TurnBase):
+cdef class Turn(base_classes.TurnBase):
     cdef public double hold_s, slow_s, scripts_s, linger_until_s
     cdef public object timings, counts, jobs
-    cdef readonly shared_state.Budget apply_budget, read_budget
+    cdef readonly base_classes.Budget apply_budget, read_budget
     cdef public bint woken, throttled
     cdef public dict to_drain, to_apply, lingering
     cdef dict _lingers_until_s

@@ -9,15 +9,14 @@ from math import inf
 from typing import Any, Protocol
 
 from eraft import limits
-from eraft._base_classes import shared_state
-from eraft._impl import pending_replies
+from eraft._shared import base_classes, pending_replies
 from eraft.node.timings import Timings
 from eraft.raft import RaftReplica
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import Message
 
 JOB_SLICES = 16
-Budget = shared_state.Budget
+Budget = base_classes.Budget
 
 
 class Job:
@@ -84,7 +83,7 @@ def hold_of(election_s: float) -> float:
     return max(limits.HOLD_NO_LEADER_S, min(3 * election_s, limits.HOLD_LONGEST_S))
 
 
-class Turn(shared_state.TurnBase):
+class Turn(base_classes.TurnBase):
     """The time of the turn that is under way, its budgets, and the work for it and the next one."""
 
     def __init__(self, wall_ms: int, now_s: float, hold_s: float = limits.HOLD_NO_LEADER_S) -> None:
@@ -164,6 +163,10 @@ class Turn(shared_state.TurnBase):
     def scripts_wait(self) -> bool:
         """Whether the next script has to wait for the next turn."""
         return self.scripts_s >= limits.TURN_SCRIPTS_S
+
+    def count_script(self, used_s: float) -> None:
+        """Count the CPU time of a script, or of its compilation."""
+        self.scripts_s += used_s
 
     def wake(self) -> None:
         """Schedule a turn for something other than a replica."""

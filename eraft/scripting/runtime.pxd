@@ -22,6 +22,7 @@ cdef class Runtime:
 
 
 cdef class Lua:
+    cdef readonly double last_s
     cdef readonly Runtime _runtime
     cdef object _count_time, _pace
 

@@ -96,6 +96,8 @@ class Lua:
 
         With a `pace` the scripts are long ones: that limits their time, and they have more memory.
         """
+        self.last_s = 0.0
+        """The CPU time of the last script."""
         self._pace = pace
         self._runtime: Runtime | None = None  # made when there is a first script
         self._count_time = count_time
@@ -190,7 +192,8 @@ class Lua:
                 self.close()
                 if pace is None:
                     self._runtime = Runtime(None)  # takes milliseconds, which count too
-            self._count_time(guard.used_s())
+            self.last_s = used_s = guard.used_s()
+            self._count_time(used_s)
 
 
 class Runtime:
@@ -234,7 +237,7 @@ class Runtime:
             b"set_protocol": self._set_protocol,
         }
         callbacks = {name: calls.leave(method) for name, method in python.items()}
-        callbacks[b"command"] = calls.leave_for_commands(self._convert)
+        callbacks[b"new_command"] = calls.leave_for_commands(self._convert)
         box = load_sandbox(self._lua, callbacks, guard, calls, self.memory_bytes)
         self._box = {name: calls.enter(function) for name, function in box.items()}
 
@@ -274,8 +277,8 @@ class Runtime:
         """Return the script's reply; `Interrupted` or `Stopped` at a limit."""
         self.compile(script)
         values = self._begin(keys + args, call, authorize)
-        result = self._enter(b"run", (script.sha1, len(keys), *values))
-        return self._reply(result, script.sha1)
+        sha1 = script.sha1
+        return self._reply(self._enter(b"run", (sha1, len(keys), *values)), sha1)
 
     def load(self, library: Library) -> list[Function]:
         """Return the functions of a library; ScriptError if it does not work."""

@@ -179,19 +179,12 @@ local redis = {
   REPL_ALL = 3,
 }
 
-local command = python.command
-
 local function any_command(...)
   return with_words(python.any_command, ...)
 end
 
-function redis.pcall(...)
-  return as_reply(command(memory_kib, any_command, ...))
-end
-
-function redis.call(...)
-  return (unless_error(command(memory_kib, any_command, ...)))
-end
+redis.pcall = python.new_command(memory_kib, any_command, as_reply)
+redis.call = python.new_command(memory_kib, any_command, unless_error)
 
 function redis.acl_check_cmd(...)
   if select("#", ...) == 0 then

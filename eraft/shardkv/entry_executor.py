@@ -9,8 +9,9 @@ from types import GeneratorType
 from typing import Any
 
 from eraft import limits
-from eraft._impl import apply, resp, ticket_index
+from eraft._impl import apply, resp
 from eraft._impl import row_codec as codec
+from eraft._shared import ticket_index
 from eraft.shardkv import batches, pubsub
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
 from eraft.shardkv.fiber import Steps, YieldTurn, in_slices

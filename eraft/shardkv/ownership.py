@@ -12,8 +12,8 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from eraft import databases
-from eraft._base_classes import shared_state
 from eraft._impl import resp
+from eraft._shared import base_classes
 from eraft.shardkv.errors import parse_int
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
@@ -63,7 +63,7 @@ class Run(NamedTuple):
     """The other group of the move of `epoch`."""
 
 
-class Ownership(shared_state.OwnershipBase):
+class Ownership(base_classes.OwnershipBase):
     """The state of every bucket in one group."""
 
     def __init__(self, rows: ReplicaRows) -> None:

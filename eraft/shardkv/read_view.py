@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
-from eraft._impl import pending_replies
+from eraft._shared import pending_replies
 from eraft.shardkv import transactions
 from eraft.shardkv.errors import REPLY_TOO_LARGE
 from eraft.shardkv.handlers import READS

@@ -8,8 +8,9 @@ from math import inf
 from typing import Any
 
 from eraft import limits
-from eraft._impl import hashing, pending_replies, reply_codec, resp
+from eraft._impl import hashing, reply_codec, resp
 from eraft._impl import row_codec as codec
+from eraft._shared import pending_replies
 from eraft.shardkv import batches, group_config, idempotency, ownership, replay, transactions
 from eraft.shardkv.changed_keys import EVERYTHING, note_change
 from eraft.shardkv.commands import hash_expiry

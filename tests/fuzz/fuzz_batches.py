@@ -8,6 +8,7 @@ from typing import Any, Final
 from eraft import databases
 from eraft._pure.kv.apply import read_command
 from eraft._pure.kv.row_codec import data_key
+from eraft._shared.pending_replies import Counts
 from eraft.shardkv import batches, transactions
 from eraft.shardkv.command_table.specs import spec_of
 from tests.fuzz.client_commands import EXAMPLES, canonical, command_table
@@ -46,7 +47,7 @@ def _compare_reads(compiled: Replica, python: Replica, commands: bytes) -> None:
     """Compare the scanner's replies with those of the commands' functions: its twin gives none."""
     times_ms = compiled.now_ms, compiled.now_ms + _CLOCK_LAG_MS
     scanner, parts = _scanner(compiled, commands), []
-    counts, expected_counts = (it.impl.pending_replies.Counts() for it in (compiled, python))
+    counts, expected_counts = Counts(), Counts()
     scanner.answer_reads(compiled.rows, *times_ms, parts, counts, _READ_BYTES)
     expected, offset = b"", 0
     for _ in range(scanner.count):

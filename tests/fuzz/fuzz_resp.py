@@ -6,11 +6,10 @@ from types import ModuleType
 from typing import Any, Final
 
 from eraft import databases, limits
-from eraft._core.client import pending_replies as compiled_replies
 from eraft._core.client import resp as compiled
-from eraft._pure.client import pending_replies as pure_replies
 from eraft._pure.client import resp as pure
 from eraft._pure.kv.row_codec import data_key
+from eraft._shared.pending_replies import Queue
 from eraft.types import BUCKETS
 from tests.fuzz.client_commands import EXAMPLES, canonical, command_table, key_patterns
 from tests.fuzz.inputs import Target, number, steps
@@ -27,7 +26,7 @@ _REDIRECTS: Final = dict.fromkeys(range(0, BUCKETS, 3), b"-MOVED 1 a:1\r\n")
 class _Connection:
     """The parser of one twin, on a node that leads two groups. Its methods are the steps."""
 
-    def __init__(self, resp: ModuleType, replies: ModuleType) -> None:
+    def __init__(self, resp: ModuleType) -> None:
         self._resp = resp
         self._admit = bytearray(b"\1\2") * (BUCKETS // 2)
         self._batches = [resp.WriteBatch(prefix, _BATCH_BYTES) for prefix in PREFIXES]
@@ -40,7 +39,7 @@ class _Connection:
         self._parser.relayed = tuple(resp.WriteBatch(b"", _RELAYED_BYTES) for _ in range(2))
         self._batches += self._parser.relayed
         self._parser.admits_multi = True
-        self._parser.replies = replies.Queue(print, print, print, print)
+        self._parser.replies = Queue(resp, print, print, print, print)
 
     def observe(self, action: Callable[..., Any], argument: bytes) -> Any:
         """Take a step, and return its result and the state after it."""
@@ -142,7 +141,7 @@ _ACTIONS: Final[dict[bytes, Callable[[_Connection, bytes], Any]]] = {
 
 
 def check(data: bytes) -> None:
-    twins = _Connection(compiled, compiled_replies), _Connection(pure, pure_replies)
+    twins = _Connection(compiled), _Connection(pure)
     for action, argument in steps(data + b"|~p|~t", _ACTIONS):
         same(twins, _Connection.observe, action, argument)
     same(twins, _Connection.statistics)

@@ -3,8 +3,9 @@
 from types import ModuleType
 from typing import Any, Final
 
-from eraft._core.client import pending_replies, resp
+from eraft._core.client import resp
 from eraft._pure.kv.apply import COMMANDS_OFFSET
+from eraft._shared import pending_replies
 from eraft.storage import rows as layout
 from eraft.types import BUCKETS
 from tests.fuzz.client_commands import canonical, command_table
@@ -34,7 +35,7 @@ class Replica:
         self.machine = machine.ShardStateMachine(self.rows)
         self._not_owned = machine.NotOwned
         self.impl = impl
-        self.counts = impl.pending_replies.Counts()
+        self.counts = pending_replies.Counts()
         self._index = 0
         self.now_ms = _START_MS
         self.apply(canonical(b"_OWN 1 %d %d" % (bucket, bucket)))
@@ -71,7 +72,7 @@ def admitted(text: bytes, tag: bytes = b"") -> bytes:
     parser = resp.Parser(command_table(resp), _ADMIT, [None, batch], *[_LIMIT] * 4)
     parser.admits_multi, parser.tag, parser.relayed = True, tag, (batch, batch)
     if tag:  # it stays empty, so no command waits for those of the last call
-        parser.replies = pending_replies.Queue(print, print, print, print)
+        parser.replies = pending_replies.Queue(resp, print, print, print, print)
     parser.feed(canonical(text))
     while parser.parse(False):
         pass

@@ -10,10 +10,12 @@ import pytest
 from eraft._impl import IMPL, load_twin
 from eraft._sources import PACKAGE
 
-IN_PLACE: Final = {"histogram": "node", "shared_state": "_base_classes", "wal_tail": "storage"}
+IN_PLACE: Final = {
+    "histogram": "node",
+    "wal_tail": "storage",
+    **dict.fromkeys(("base_classes", "pending_replies", "ticket_index"), "_shared"),
+}
 """The packages of the modules that have one source, which is compiled or interpreted."""
-NEED_COMPILED: Final = {*IN_PLACE, "connection_input", "sockets"}
-"""Compiled modules that ERAFT_IMPL=python rules out: the last two cimport `shared_state`."""
 
 
 class Twin:
@@ -23,7 +25,7 @@ class Twin:
         self.impl = impl
 
     def __getattr__(self, name: str) -> ModuleType:
-        if self.impl == "cython" and IMPL == "python" and name in NEED_COMPILED:
+        if self.impl == "cython" and IMPL == "python":
             pytest.skip(f"the compiled {name} cannot be loaded with ERAFT_IMPL=python")
         module = self._load_in_place(name) if name in IN_PLACE else load_twin(name, self.impl)
         setattr(self, name, module)

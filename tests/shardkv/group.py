@@ -5,7 +5,8 @@ from functools import partial
 from typing import Any
 
 from eraft import limits
-from eraft._impl import pending_replies, resp
+from eraft._impl import resp
+from eraft._shared import pending_replies
 from eraft.shardkv import group_config, scan
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind

@@ -90,6 +90,11 @@ def draw(rng: random.Random, now_ms: int) -> list[bytes]:
     if name == b"LTRIM":
         start = rng.choice((b"0", b"0", b"1", b"-9", b"-90", b"12"))
         return [name, key, start, rng.choice((b"-1", b"-1", b"-2", b"-90", b"9", b"90", b"x"))]
+    if name in (b"ZRANGE", b"ZREVRANGE", b"ZREMRANGEBYRANK"):
+        start = rng.choice((b"0", b"0", b"1", b"3", b"-1", b"-3", b"-90", b"90"))
+        stop = rng.choice((start, start, start, b"0", b"-1", b"-4", b"7", b"x"))
+        options = ("",) if b"REM" in name else ("", "", "WITHSCORES", "withscores", "REV")
+        return [name, key, start, stop, *rng.choice(options).encode().split()]
     if name == b"LREM":
         return [name, key, rng.choice((b"1", b"-1", b"-1", b"0", b"2")), text(rng, 10)]
     if name in (b"BLPOP", b"BRPOP"):
@@ -157,7 +162,8 @@ def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyP
         RPUSH {k}l e f | BLPOP {k}l 0 | BRPOP {k}none {k}l 5 | LMOVE {k}m {k}l left RIGHT
         BLMOVE {k}l {k}m RIGHT RIGHT 1 | BRPOPLPUSH {k}m {k}l 0
         ZADD z 1 a 2 b | ZPOPMIN z | XREADGROUP GROUP g c COUNT 1 STREAMS q > | XACK q g 1-1
-        BZPOPMIN z 5 | ZPOPMIN z
+        BZPOPMIN z 5 | ZPOPMIN z | ZADD z 1 a 2 b | ZRANGE z 0 0 WITHSCORES | ZREVRANGE z 1 -1
+        ZREMRANGEBYRANK z 0 -2
     """
     commands = [it.encode().split() for it in lines.replace("\n", "|").split("|") if it.strip()]
     replies: list[Any] = group.entry(*commands)

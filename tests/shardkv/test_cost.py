@@ -5,7 +5,8 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft._impl import pending_replies, resp
+from eraft._impl import resp
+from eraft._shared import pending_replies
 from eraft.shardkv import cost, transactions
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS

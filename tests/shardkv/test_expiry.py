@@ -3,8 +3,9 @@
 import pytest
 
 from eraft import limits
-from eraft._impl import pending_replies, resp
+from eraft._impl import resp
 from eraft._impl import row_codec as codec
+from eraft._shared import pending_replies
 from eraft.shardkv.shard_state_machine import ClockBehind
 from eraft.storage import rows as layout
 from tests.shardkv.group import START_MS, Group

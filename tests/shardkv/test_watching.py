@@ -2,7 +2,8 @@
 
 import pytest
 
-from eraft._impl import pending_replies, resp
+from eraft._impl import resp
+from eraft._shared import pending_replies
 from eraft.shardkv import transactions
 from eraft.shardkv.ownership import Run, State
 from eraft.shardkv.types.keyspace import EntryUnfinished

@@ -2,9 +2,9 @@
 
 from libc.stdint cimport int64_t
 
-from eraft._base_classes.shared_state cimport MemoryBase, SessionBase, TurnBase
+from eraft._shared.base_classes cimport MemoryBase, SessionBase, TurnBase
 from eraft._core.client.resp cimport Parser
-from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
+from eraft._shared.pending_replies cimport Counts, Queue, PendingReply
 
 
 cdef class Callbacks:
@@ -29,7 +29,7 @@ cdef class PendingRead(PendingReply):
     cdef public int64_t barrier
     cdef public int64_t now_ms
 
-    cdef int _begin(
+    cdef int _begin_read(
         self, ConnectionInput client, list keys, int64_t shape, int64_t ownership, double deadline_s
     ) except -1
 

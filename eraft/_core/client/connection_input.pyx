@@ -6,14 +6,14 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t
 
 from eraft import limits
-from eraft._base_classes.shared_state cimport Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
+from eraft._shared.base_classes cimport Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._core.client.fast_reads cimport count_replies, encode
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.client.resp cimport (
     _ANSWERED, _COMMAND, _DIRECT_READ, _MIXED, _MOVED, _OVERSIZED, _READS, _RELAYED_WRITES, _WRITES,
     Parser,
 )
-from eraft._core.client.pending_replies cimport Counts, Queue, PendingReply
+from eraft._shared.pending_replies cimport Counts, Queue, PendingReply
 from eraft._core.client.row_finder cimport RowFinder
 from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
@@ -54,16 +54,15 @@ cdef class PendingRead(PendingReply):
         self, ConnectionInput client not None, list keys not None, int64_t shape, int64_t ownership,
         double deadline_s,
     ):
-        self._begin(client, keys, shape, ownership, deadline_s)
+        self._begin_read(client, keys, shape, ownership, deadline_s)
 
-    cdef int _begin(
+    cdef int _begin_read(
         self, ConnectionInput client, list keys, int64_t shape, int64_t ownership, double deadline_s
     ) except -1:
-        self.queue = client.replies
-        self.count = count_replies(shape, len(keys))
-        self.protocol = client.session.protocol
-        self.deadline_s = deadline_s
-        self.name = b""
+        self._begin(
+            client.replies, count_replies(shape, len(keys)), client.session.protocol, deadline_s,
+            False, b"",
+        )
         self.client = client
         self.keys = keys
         self.shape = shape
@@ -117,7 +116,7 @@ cdef class ConnectionInput:
             self.parser.keep(data, size)
             self._callbacks.wait_for_turn(self)
             return 0
-        if self.replies.length() == 0:
+        if len(self.replies) == 0:
             self.parser.reserved_bytes = 0
         if self.memory.scarce:
             self.parser.reserved_bytes += _max_reserved_bytes
@@ -177,7 +176,7 @@ cdef class ConnectionInput:
         cdef object shard = self._shards[subject & 0xFF]
         cdef ReadsBase reads = shard.reads
         cdef PendingRead pending = PendingRead.__new__(self._read_type)
-        pending._begin(
+        pending._begin_read(
             self, keys, subject >> 8, reads.ownership.version,
             self._turn.now_s + self._turn.answer_s,
         )
@@ -195,7 +194,7 @@ cdef class ConnectionInput:
 
     cpdef bint begin_read(self) except -1:
         cdef Py_ssize_t reads = self.reads
-        self._after_writes = self.replies.length() > reads or (self._after_writes and reads > 0)
+        self._after_writes = len(self.replies) > reads or (self._after_writes and reads > 0)
         self.reads += 1
         return self._after_writes
 
@@ -278,7 +277,7 @@ cdef class _Serving(RowFinder):
         if not data:
             return False
         self.left_bytes -= self.work_bytes
-        pending.put(data)
+        PendingReply.fill(pending, data)
         client.on_read_done()
         return True
 

@@ -2,7 +2,7 @@
 
 from libc.stdint cimport int64_t, uint64_t
 
-from eraft._core.client.pending_replies cimport Counts
+from eraft._shared.pending_replies cimport Counts
 
 
 cpdef Py_ssize_t count_replies(int64_t shape, Py_ssize_t keys) noexcept

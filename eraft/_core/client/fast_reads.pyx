@@ -8,7 +8,7 @@ from libc.string cimport memcpy, strlen
 from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES, eraft_write_bulk, eraft_write_number
 from eraft._core.kv.row_codec cimport check_row
 from eraft._core.kv.row_codec_h cimport ERAFT_ROW_HEADER_BYTES, eraft_row_expiry
-from eraft._core.client.pending_replies cimport Counts
+from eraft._shared.pending_replies cimport Counts
 
 from eraft._core.wire.reply import encode_null
 from eraft.fast_syntax import ReplyShape

@@ -32,7 +32,7 @@ cdef class Multi:
 
     cdef Py_ssize_t read(
         self, CommandTable table, bytes tag, Measure measure, const unsigned char *data,
-        Py_ssize_t size,
+        Py_ssize_t size, log_message,
     ) except -1
     cdef bint cheap(self, WriteBatch batch) except -1
     cdef int write(self, WriteBatch batch) except -1
@@ -40,8 +40,9 @@ cdef class Multi:
     cdef bint _add(
         self, CommandTable table, const unsigned char *data, Py_ssize_t size
     ) except -1
+    cdef bint _publish(self, const unsigned char *data, log_message) except -1
     cdef bint _transaction(
-        self, CommandTable table, const unsigned char *data, Py_ssize_t size
+        self, CommandTable table, const unsigned char *data, Py_ssize_t size, log_message
     ) except -1
     cdef bint _once(
         self, CommandTable table, Measure measure, const unsigned char *data

@@ -3,7 +3,7 @@
 That is a whole transaction from MULTI to EXEC, as most clients send it, or a command with an
 idempotency token. The parser admits a transaction of fast-path writes, which may also have reads of
 the kinds that ride, and a token with a fast-path write that returns no value. In standalone mode it
-admits only transactions, whose keys get the tag of their database.
+admits only transactions, whose keys get the tag of their database. These may also publish.
 `eraft.shardkv.transactions` and `idempotency` say what the log has.
 """
 
@@ -25,6 +25,7 @@ from eraft import limits
 cdef enum:
     # ERAFT.ONCE key token
     TOKEN_ARGS = 3
+    PUBLISH_ARGS = 3
 
 eraft_checksum_init()
 
@@ -67,7 +68,7 @@ cdef class Multi:
 
     cdef Py_ssize_t read(
         self, CommandTable table, bytes tag, Measure measure, const unsigned char *data,
-        Py_ssize_t size,
+        Py_ssize_t size, log_message,
     ) except -1:
         """Read what begins with a measured command; return its size, 0 for the slow path."""
         cdef bint found = False
@@ -92,18 +93,18 @@ cdef class Multi:
         )
         if measure.args > 1:
             return measure.size if self._once(table, measure, data) else 0
-        if not self._transaction(table, data + measure.size, size - measure.size):
+        if not self._transaction(table, data + measure.size, size - measure.size, log_message):
             return 0
         return measure.size + self._measure.size
 
     cdef bint _transaction(
-        self, CommandTable table, const unsigned char *data, Py_ssize_t size
+        self, CommandTable table, const unsigned char *data, Py_ssize_t size, log_message
     ) except -1:
         """Read commands up to EXEC, where `_measure` then ends; False for the slow path."""
         cdef Measure measure = self._measure
         cdef Py_ssize_t pos = 0
         self.names.append(b"MULTI")
-        while self._add(table, data + pos, size - pos):
+        while self._add(table, data + pos, size - pos) or self._publish(data + pos, log_message):
             pos += measure.size
         if not self._writes or self.values > _max_values or measure.args != 1 or not is_named(
             measure, data + pos, b"EXEC"
@@ -181,13 +182,26 @@ cdef class Multi:
         if call.copies or values:
             for at in call.key_at[:call.keys]:
                 self._copied.append((data + measure.offsets[at])[:measure.sizes[at]])
-        if self._inner.count == 0:
+        if not self._args:
             self._args.append(self._tag + (data + measure.offsets[1])[:measure.sizes[1]])
         if self._tag:
             append_tagged(self._inner, self._tag, &call, measure, data)
         else:
             measure.copy(data, call.command.name.data, self._inner.room(measure.size))
         self.names.append(<object>call.command.text)
+        return self._inner.size_bytes <= _max_bytes
+
+    cdef bint _publish(self, const unsigned char *data, log_message) except -1:
+        """Add the command that `_add` has measured, if it is a PUBLISH that may be logged."""
+        cdef Measure measure = self._measure
+        if (
+            log_message is None or measure.args != PUBLISH_ARGS
+            or not is_named(measure, data, b"PUBLISH")
+            or (logged := log_message(measure.arguments(data), self._tag)) is None
+        ):
+            return False
+        self._inner.add(logged)
+        self.names.append(b"PUBLISH")
         return self._inner.size_bytes <= _max_bytes
 
     cdef bint cheap(self, WriteBatch batch) except -1:

@@ -9,7 +9,7 @@ from eraft._core.client.fast_commands cimport (
     Call, CommandTable, FastCommand, appends, inspect, may_be_large, may_be_logged, values_of,
 )
 from eraft._core.client.fast_reads cimport count_replies, encode as encode_rows
-from eraft._core.client.pending_replies cimport Counts
+from eraft._shared.pending_replies cimport Counts
 from eraft._core.client.request_scanner cimport FAST_ARGS, Measure
 from eraft._core.client.row_finder cimport RowFinder
 from eraft._core.client.write_batch cimport WriteBatch

@@ -5,7 +5,7 @@ from libc.stdint cimport int64_t
 from eraft._core.client.fast_commands cimport Call, CommandTable as CTable, FastCommand
 from eraft._core.client.write_batch cimport WriteBatch as CBatch
 from eraft._core.client.request_scanner cimport Measure
-from eraft._core.client.pending_replies cimport Calls, Queue
+from eraft._shared.pending_replies cimport Calls, Queue
 
 cdef enum:
     _NEED_DATA = 0
@@ -40,6 +40,10 @@ cdef class Parser:
     cdef public Queue replies
     cdef public int64_t reserved_bytes
     cdef readonly Py_ssize_t inspections
+    cdef public object log_message
+    # The command of `remember`, also as a client sends it.
+    cdef list _repeated
+    cdef bytes _repeated_bytes
     cdef list _batches
     cdef Py_buffer _admit_view
     cdef const unsigned char *_admit

@@ -11,7 +11,7 @@ from cpython.dict cimport PyDict_GetItemWithError
 from cpython.mem cimport PyMem_Free, PyMem_Realloc
 from cpython.ref cimport PyObject
 from libc.stdint cimport int64_t, uint64_t
-from libc.string cimport memcpy, memmove
+from libc.string cimport memcmp, memcpy, memmove
 
 from eraft import limits
 from eraft._core.client import inline_commands
@@ -24,7 +24,7 @@ from eraft._core.client.multi cimport Multi, append_tagged
 from eraft._core.kv.row_codec cimport write_big_endian
 from eraft._core.client.write_batch cimport WriteBatch as CBatch, row_key
 from eraft._core.client.request_scanner cimport ARRAY, INCOMPLETE, LINE, FAST_ARGS, Measure
-from eraft._core.client.pending_replies cimport Calls
+from eraft._shared.pending_replies cimport Calls
 from eraft._core.client.fast_commands import CommandTable
 from eraft._core.client.write_batch import WriteBatch
 from eraft._core.wire.reply import (
@@ -137,6 +137,7 @@ cdef class Parser:
         self.queue_bucket = -1
         self.tag = b""
         self.relayed = ()
+        self._repeated_bytes = b""
         self._batches = batches
         self._measure = Measure(
             value_limit_bytes, command_limit_bytes, args_limit, inline_limit_bytes
@@ -154,6 +155,9 @@ cdef class Parser:
         self, Py_ssize_t value_limit_bytes, Py_ssize_t command_limit_bytes, Py_ssize_t args_limit
     ):
         self._measure.limit(value_limit_bytes, command_limit_bytes, args_limit)
+
+    def remember(self, list args):
+        self._repeated, self._repeated_bytes = args, b"" if args is None else encode_command(args)
 
     # Input
 
@@ -316,7 +320,12 @@ cdef class Parser:
     cdef int _array(
         self, Measure measure, const unsigned char *data, Py_ssize_t size
     ) except -1:
-        cdef int outcome = self._fast(measure, data, size)
+        cdef int outcome
+        if measure.size == len(self._repeated_bytes) and not memcmp(
+            data, PyBytes_AS_STRING(self._repeated_bytes), <size_t>measure.size
+        ):
+            return self._emit(self._repeated)
+        outcome = self._fast(measure, data, size)
         if outcome == GENERAL and self.admits_multi and self.fast and self.queue is None:
             outcome = self._multi(measure, data, size)
         if outcome == GENERAL:
@@ -468,7 +477,8 @@ cdef class Parser:
         cdef Calls calls
         cdef CBatch batch
         cdef Py_ssize_t k, size_bytes
-        size = command.read(self.table, self.tag, measure, data, size)
+        log_message = self.log_message if self.tag else None
+        size = command.read(self.table, self.tag, measure, data, size, log_message)
         if size == 0:
             return GENERAL
         if self.tag:
@@ -732,6 +742,8 @@ cdef class Parser:
             return HELD
         if not args:
             return ADMITTED
+        if args == self._repeated:
+            return self._emit(self._repeated)
         if len(args) <= FAST_ARGS:
             typed = b"*%d\r\n" % len(args)
             typed += b"".join([b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in args])

@@ -24,6 +24,13 @@ cdef extern from "<sys/epoll.h>" nogil:
     int epoll_ctl(int epoll, int operation, int fd, epoll_event *event)
     int epoll_wait(int epoll, epoll_event *events, int max_events, int timeout_ms)
 
+cdef extern from "<poll.h>" nogil:
+    struct pollfd:
+        int fd
+        short events, revents
+    short POLLRDHUP
+    int poll(pollfd *fds, unsigned long count, int timeout_ms)
+
 cdef extern from "<sys/socket.h>" nogil:
     int MSG_NOSIGNAL
     Py_ssize_t recv(int fd, void *data, size_t size, int flags)
@@ -64,6 +71,7 @@ cdef class Socket:
     cdef readonly int64_t written_bytes
     cdef public bint splits_next
     cdef public RecordLayer records
+    cdef public bint _closing, _lost
     # The records that are leaving, if any; how much of them has left; the size of their plaintext.
     cdef bytes _batch
     cdef Py_ssize_t _batch_sent, _batch_plaintext
@@ -109,6 +117,19 @@ cdef class Socket:
     @property
     def blocked(self):
         return self._batch is not None
+
+    def is_closing(self):
+        return self._closing
+
+    def has_eof(self):
+        return self._lost or Socket._reports(self, POLLRDHUP)
+
+    cpdef bint _reports(self, short events) except -1:
+        cdef pollfd asked = pollfd(self.fd, events, 0)
+        while poll(&asked, 1, 0) < 0:
+            if errno != EINTR:
+                raise _error()
+        return asked.revents != 0
 
     def send(self, data):
         cdef Py_buffer view

@@ -9,7 +9,7 @@ from libc.string cimport memcpy
 from eraft._core.wire.checksum_h cimport eraft_checksum_init
 from eraft._core.wire.resp_h cimport eraft_bulk_bytes, eraft_write_bulk, eraft_write_length
 from eraft._core.kv.row_codec_h cimport ERAFT_KEY_HEADER_BYTES, eraft_write_key
-from eraft._core.client.pending_replies cimport PendingReply
+from eraft._shared.pending_replies cimport PendingReply
 
 from eraft import limits
 from eraft.errors import Overloaded

@@ -13,13 +13,13 @@ from eraft._core.kv.cursor_view cimport run_declared
 from eraft._core.kv.handler_table cimport MAX_ARGS, is_word, read_integer, register
 from eraft._core.kv.key_cursor cimport HASH, LIST, SET, SORTED_SET, Key
 from eraft._core.kv.primitives cimport score_of, stored_score
-from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_endian
+from eraft._core.kv.row_codec cimport Bulk, bulk_of, digits_of, read_big_endian, write_big_endian
 from eraft._core.kv.tree cimport Tree
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
-from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES, eraft_write_number
+from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES
 
 from eraft._core.kv.key_cursor import SlowPath
-from eraft._core.wire.reply import OK
+from eraft._core.wire.reply import OK, Pairs
 
 cdef extern from "Python.h":
     double PyOS_string_to_double(const char *text, char **end, void *overflow) except? -1
@@ -36,6 +36,8 @@ cdef enum:
     KIND_AT = 4
     # A search among more elements may have to pause.
     SEARCHED = 1024
+    # Each member of a range has its own descent.
+    RANGED = 8
 
 cdef struct Name:
     Bulk bulk
@@ -108,6 +110,15 @@ cdef object _change_all(
     return changed
 
 
+cdef int64_t _ranks_between(const Bulk *ends, int64_t length, int64_t *first) except -1:
+    """See `eraft.shardkv.command_table.arguments.ranks_between`."""
+    cdef int64_t start = read_integer(&ends[0]), stop = read_integer(&ends[1])
+    start = max(start + length, 0) if start < 0 else start
+    stop = stop + length if stop < 0 else min(stop, length - 1)
+    first[0] = start if start <= stop else 0
+    return max(stop - start + 1, 0)
+
+
 # Hashes
 
 cdef object _hset(Key key, const Bulk *args, int count):
@@ -148,8 +159,7 @@ cdef object _hincrby(Key key, const Bulk *args, int count):
     if old is not None:
         text = bulk_of(old)
         number += read_integer(&text)
-    text.data = line + 1  # behind the type byte, and without the line's end
-    text.size = eraft_write_number(line, b":", <uint64_t>abs(number), number < 0) - line - 3
+    text = digits_of(number, line)
     tree.change(field, &text)
     key.store(tree, HASH, b"hincrby")
     return number
@@ -396,14 +406,10 @@ register(b"LREM", 4, 4, _lrem)
 
 cdef object _ltrim(Key key, const Bulk *args, int count):
     cdef Tree tree = key.open(LIST)
-    cdef int64_t length = <int64_t>tree.count()
-    cdef int64_t start = read_integer(&args[2]), stop = read_integer(&args[3])
-    start = max(start + length, 0) if start < 0 else start
-    stop = stop + length if stop < 0 else min(stop, length - 1)
-    if start > stop:
-        start, stop = 0, -1
-    tree.remove_ranks(0, start)
-    tree.remove_ranks(stop + 1 - start, length - stop - 1)
+    cdef int64_t length = <int64_t>tree.count(), first = 0
+    cdef int64_t kept = _ranks_between(args + 2, length, &first)
+    tree.remove_ranks(0, first)
+    tree.remove_ranks(kept, length - first - kept)
     tree.changed = length > 0  # WATCH sees it, even if all elements stay
     key.store(tree, LIST, b"ltrim")
     return _ok
@@ -505,29 +511,37 @@ cdef object _zscore(Key key, const Bulk *args, int count):
 register(b"ZSCORE", 3, 3, _zscore)
 
 
-cdef list _pop_lowest(Key key):
-    """Remove and return the lowest member with its score, if there is any."""
-    cdef Tree tree = key.open(SORTED_SET)
-    cdef int64_t length = <int64_t>tree.count() // 2
-    cdef bytes by_score, member
-    cdef Bulk text
-    cdef Name name
-    if key.reply_bytes < 0:
-        raise SlowPath
-    if length == 0:
-        return []
-    by_score = tree.items(length, 1)[0][0]
+cdef tuple _scored(Key key, Tree tree, int64_t rank):
+    """Return the member at an existing rank, with its score."""
+    cdef bytes by_score = tree.items(<int64_t>tree.count() // 2 + rank, 1)[0][0]
     if not 1 + SCORE_BYTES <= PyBytes_GET_SIZE(by_score) <= key._pages.name_bytes:
         raise SlowPath
-    member = key.returned(by_score[1 + SCORE_BYTES:])
+    return by_score[1 + SCORE_BYTES:], score_of(_read_score(by_score[1:1 + SCORE_BYTES]))
+
+
+cdef int _remove_member(Key key, Tree tree, int64_t rank, bytes member) except -1:
+    cdef int64_t length = <int64_t>tree.count() // 2
+    cdef Bulk text = bulk_of(member)
+    cdef Name name
     if length == 1:
         tree.remove_ranks(0, 2)
     else:
-        text = bulk_of(member)
         tree.change(_hashed(key, &name, b"m", &text), NULL)
-        tree.remove_ranks(length - 1, 1)
+        tree.remove_ranks(length - 1 + rank, 1)
+    return 0
+
+
+cdef list _pop_lowest(Key key):
+    """Remove and return the lowest member with its score, if there is any."""
+    cdef Tree tree = key.open(SORTED_SET)
+    if key.reply_bytes < 0:
+        raise SlowPath
+    if tree.count() == 0:
+        return []
+    member, score = _scored(key, tree, 0)
+    _remove_member(key, tree, 0, key.returned(member))
     key.store(tree, SORTED_SET, b"zpopmin")
-    return [member, score_of(_read_score(by_score[1:1 + SCORE_BYTES]))]
+    return [member, score]
 
 
 cdef object _zpopmin(Key key, const Bulk *args, int count):
@@ -565,6 +579,49 @@ cdef object _zrangebyscore(Key key, const Bulk *args, int count):
     return _read(key, [])
 
 register(b"ZRANGEBYSCORE", 4, 7, _zrangebyscore)
+
+
+cdef object _range(Key key, const Bulk *args, int count, bint backwards):
+    """Handle only a few ranks."""
+    cdef Tree tree = key.open(SORTED_SET)
+    cdef int64_t length = <int64_t>tree.count() // 2, first = 0, number, rank
+    cdef list found = []
+    if count == 5 and not is_word(&args[4], b"WITHSCORES"):
+        return _read_declared(key, args, count)
+    number = _ranks_between(args + 2, length, &first)
+    if number > RANGED:
+        return _read_declared(key, args, count)
+    for rank in range(first, first + number):
+        scored = _scored(key, tree, length - 1 - rank if backwards else rank)
+        key.returned(scored[0])
+        found.append(scored if count == 5 else scored[0])
+    return _read(key, Pairs(found) if count == 5 else found)
+
+
+cdef object _zrange(Key key, const Bulk *args, int count):
+    return _range(key, args, count, False) if key.answers else None
+
+register(b"ZRANGE", 4, 5, _zrange)
+
+
+cdef object _zrevrange(Key key, const Bulk *args, int count):
+    return _range(key, args, count, True) if key.answers else None
+
+register(b"ZREVRANGE", 4, 5, _zrevrange)
+
+
+cdef object _zremrangebyrank(Key key, const Bulk *args, int count):
+    """Handle only one rank or none: job queues keep their last results that way."""
+    cdef Tree tree = key.open(SORTED_SET)
+    cdef int64_t first = 0, number = _ranks_between(args + 2, <int64_t>tree.count() // 2, &first)
+    if number > 1:
+        return run_declared(key, args, count)
+    if number:
+        _remove_member(key, tree, first, _scored(key, tree, first)[0])
+    key.store(tree, SORTED_SET, b"zremrangebyrank")
+    return number
+
+register(b"ZREMRANGEBYRANK", 4, 4, _zremrangebyrank)
 
 
 cdef object _zcard(Key key, const Bulk *args, int count):

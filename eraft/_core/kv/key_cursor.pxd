@@ -70,6 +70,9 @@ cdef class Key:
     cdef Py_ssize_t _size_bytes
     cdef Py_ssize_t _replaced
     cdef bytes _row_key
+    # The row key and the bucket of the last `move`.
+    cdef bytes _named
+    cdef int _named_bucket
     cdef bytes _row
     cdef bint _known
     cdef Position _pos

@@ -13,7 +13,7 @@ from cpython.bytes cimport (
 from cpython.dict cimport PyDict_GetItemWithError
 from cpython.ref cimport PyObject
 from libc.stdint cimport INT64_MAX, uint64_t
-from libc.string cimport memcpy
+from libc.string cimport memcmp, memcpy
 
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 from eraft._core.kv.key_index cimport may_be_paged, put_at, remove_at
@@ -27,7 +27,7 @@ from eraft._core.kv.row_codec cimport (
     bulk_of, check_row, digest_row, new_key, new_row, read_big_endian, write_big_endian,
 )
 from eraft._core.kv.row_codec_h cimport (
-    ERAFT_ROW_FIELD_BYTES, ERAFT_ROW_HEADER_BYTES, eraft_update_row_header,
+    ERAFT_KEY_HEADER_BYTES, ERAFT_ROW_FIELD_BYTES, ERAFT_ROW_HEADER_BYTES, eraft_update_row_header,
 )
 
 from eraft import limits
@@ -95,9 +95,15 @@ cdef class Key:
 
     cdef int move(self, const Bulk *key) except -1:
         """Go to a client's key."""
-        cdef int bucket = eraft_bucket(key.data, <size_t>key.size)
-        self._row_key = new_key(self._prefix, bucket, key.data, key.size)
-        return self._move(bucket)
+        cdef Py_ssize_t name_at = PyBytes_GET_SIZE(self._prefix) + ERAFT_KEY_HEADER_BYTES
+        if (  # the commands of a queue all name one key, whose row key has its hash already
+            self._named is None or PyBytes_GET_SIZE(self._named) != name_at + key.size
+            or memcmp(PyBytes_AS_STRING(self._named) + name_at, key.data, <size_t>key.size)
+        ):
+            self._named_bucket = eraft_bucket(key.data, <size_t>key.size)
+            self._named = new_key(self._prefix, self._named_bucket, key.data, key.size)
+        self._row_key = self._named
+        return self._move(self._named_bucket)
 
     cdef int move_to_row(self, const Bulk *row_tail) except -1:
         """Go to the key whose row has this key, from the bucket on."""

@@ -4,7 +4,7 @@ Modules that make keys or digests call `eraft_checksum_init` first.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
-from libc.stdint cimport uint32_t, uint64_t
+from libc.stdint cimport int64_t, uint32_t, uint64_t
 from libc.string cimport memcpy
 
 from eraft._core.kv.row_codec_h cimport (
@@ -14,6 +14,7 @@ from eraft._core.kv.row_codec_h cimport (
     eraft_write_key,
     eraft_write_row_header,
 )
+from eraft._core.wire.resp_h cimport eraft_bulk_bytes, eraft_write_number
 
 
 cdef struct Bulk:
@@ -23,6 +24,25 @@ cdef struct Bulk:
 
 cdef inline Bulk bulk_of(bytes data) noexcept:
     return Bulk(<const unsigned char *>PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
+
+
+cdef inline bytes text_of(const Bulk *bulk):
+    return (<const char *>bulk.data)[:bulk.size]
+
+
+cdef inline Bulk digits_of(int64_t number, unsigned char *line) noexcept:
+    """Return a number in decimal. It points into `line`, which has ERAFT_LINE_BYTES."""
+    cdef unsigned char *end = eraft_write_number(line, b":", <uint64_t>abs(number), number < 0)
+    return Bulk(line + 1, end - line - 3)  # behind the type byte, and without the line's end
+
+
+cdef inline size_t array_bytes(const Bulk *items, int count) noexcept:
+    """Return the size of an array of RESP."""
+    cdef size_t size = eraft_bulk_bytes(<size_t>count) - <size_t>count - 2
+    cdef int i
+    for i in range(count):
+        size += eraft_bulk_bytes(<size_t>items[i].size)
+    return size
 
 
 cdef extern from * nogil:

@@ -7,11 +7,12 @@ from libc.string cimport memchr, memcpy
 from eraft._core.kv.cursor_view cimport run_declared
 from eraft._core.kv.handler_table cimport MAX_ARGS, is_word, read_integer, register
 from eraft._core.kv.key_cursor cimport STREAM, Key
-from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_endian
+from eraft._core.kv.row_codec cimport (
+    Bulk, array_bytes, bulk_of, read_big_endian, text_of, write_big_endian,
+)
 from eraft._core.kv.tree cimport Tree
 from eraft._core.wire.resp_h cimport (
-    ERAFT_LINE_BYTES, eraft_bulk_bytes, eraft_read_length, eraft_write_bulk, eraft_write_length,
-    eraft_write_number,
+    ERAFT_LINE_BYTES, eraft_read_length, eraft_write_bulk, eraft_write_length, eraft_write_number,
 )
 
 from eraft import features, limits
@@ -37,13 +38,9 @@ cdef object _redis_7_4 = features.REDIS_7_4, _streams_7_4 = features.STREAMS_7_4
 
 cdef bytes _array(const Bulk *args, int count):
     """Return arguments as an array of RESP."""
-    cdef size_t size = eraft_bulk_bytes(<size_t>count) - <size_t>count - 2
+    cdef bytes array = PyBytes_FromStringAndSize(NULL, <Py_ssize_t>array_bytes(args, count))
     cdef unsigned char *pos
-    cdef bytes array
     cdef int i
-    for i in range(count):
-        size += eraft_bulk_bytes(<size_t>args[i].size)
-    array = PyBytes_FromStringAndSize(NULL, <Py_ssize_t>size)
     pos = eraft_write_length(<unsigned char *>PyBytes_AS_STRING(array), b"*", <size_t>count)
     for i in range(count):
         pos = eraft_write_bulk(pos, args[i].data, <size_t>args[i].size)
@@ -142,14 +139,10 @@ cdef object _xtrim(Key key, const Bulk *args, int count):
 register(b"XTRIM", 5, 5, _xtrim)
 
 
-cdef inline bytes _text(const Bulk *arg):
-    return (<const char *>arg.data)[:arg.size]
-
-
 cdef bytes _sized(const Bulk *name):
     if name.size > limits.CONSUMER_NAME_BYTES:
         raise SlowPath
-    return _packed(<uint64_t>name.size, 1) + _text(name)
+    return _packed(<uint64_t>name.size, 1) + text_of(name)
 
 
 cdef bytes _packed(uint64_t number, size_t size):
@@ -301,7 +294,7 @@ cdef object _xreadgroup(Key key, const Bulk *args, int count):
     if _put(tree, b"c" + group + consumer[1:], now) and key._notifier is not None:
         raise SlowPath
     key.store(tree, STREAM, None)
-    return NamedPairs([(_text(&args[count - 2])[len(key.tag):], entries)])
+    return NamedPairs([(text_of(&args[count - 2])[len(key.tag):], entries)])
 
 register(b"XREADGROUP", 7, 11, _xreadgroup, keyed=False)
 

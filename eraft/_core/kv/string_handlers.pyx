@@ -4,12 +4,12 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t, uint64_t
 from libc.string cimport memcpy, memset
 
-from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES, eraft_write_number
+from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES
 from eraft._core.kv.cursor_view cimport run_declared
 from eraft._core.kv.handler_table cimport MAX_ARGS, read_integer, read_positive, register
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.key_index cimport may_be_paged
-from eraft._core.kv.row_codec cimport Bulk
+from eraft._core.kv.row_codec cimport Bulk, digits_of
 from eraft._core.kv.row_codec_h cimport ERAFT_KEY_HEADER_BYTES
 
 from eraft import limits
@@ -241,8 +241,7 @@ cdef object _add(Key key, int64_t amount):
     if key.find():
         key.read()
         number += read_integer(&key.value)
-    text.data = line + 1  # behind the type byte, and without the line's end
-    text.size = eraft_write_number(line, b":", <uint64_t>abs(number), number < 0) - line - 3
+    text = digits_of(number, line)
     key.set(&text, key.expiry_ms)
     key.notify(b"incrby")
     return number

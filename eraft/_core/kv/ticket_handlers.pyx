@@ -9,16 +9,16 @@ from libc.string cimport memcmp
 
 from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args, register
 from eraft._core.kv.key_cursor cimport Key
-from eraft._core.kv.row_codec cimport Bulk, bulk_of, digest_row, read_big_endian
+from eraft._core.kv.row_codec cimport Bulk, bulk_of, digest_row, read_big_endian, write_big_endian
 from eraft._core.kv.stream_handlers cimport has_new_entry
-from eraft._core.kv.ticket_index cimport Ticket, TicketIndex
+from eraft._shared.ticket_index cimport Ticket, TicketIndex
 from eraft._core.wire.checksum_h cimport eraft_checksum_init
 from eraft._core.wire.reply_codec cimport encode as encode_kept
 
 from eraft import features, limits
 from eraft._core.kv.key_cursor import SlowPath
 from eraft._core.wire.reply import NO_ARRAY
-from eraft._pure.kv.ticket_index import Answer, State
+from eraft._shared.ticket_index import Answer, State
 
 cdef enum:
     GENERATION_BYTES = 4
@@ -38,6 +38,7 @@ cdef enum:
     NEW_BYTES = 10
     SERIAL_BYTES = 8
     SESSION_BYTES = 32
+    ROW_HEAD_BYTES = 37  # `ticket_index.HEAD`
     # Each ticket is found by a look at all signalled keys and their lines. Python has a heap.
     MAX_LOOKS = 8
     # The work of a step, and of each key that its ticket waits for.
@@ -82,10 +83,19 @@ cdef bint _holds(Key key, bytes row_key, condition) except -1:
     return holds
 
 
-cdef int _put(Key key, TicketIndex index, Ticket ticket, bytes reply) except -1:
-    cdef bytes row_key = index.row_key(ticket), covered = ticket.covered()
-    cdef uint32_t digest = digest_row(key._digest, row_key, covered)
-    key._change(row_key, covered + reply if reply else covered)
+cdef int _put(Key key, Ticket ticket, bytes reply) except -1:
+    cdef unsigned char[ROW_HEAD_BYTES] head
+    cdef uint32_t digest
+    cdef bytes covered
+    head[0] = ticket.state
+    write_big_endian(head + 1, ticket.node, 8)
+    write_big_endian(head + 9, ticket.serial, 8)
+    write_big_endian(head + 17, ticket.place, 8)
+    write_big_endian(head + 25, ticket.expiry_ms, 8)
+    write_big_endian(head + 33, <uint64_t>len(ticket._encoded), 4)
+    covered = (<const char *>head)[:ROW_HEAD_BYTES] + ticket._encoded
+    digest = digest_row(key._digest, ticket.key, covered)
+    key._change(ticket.key, covered + reply if reply else covered)
     key._digest = digest
     return 0
 
@@ -129,7 +139,7 @@ cdef int _settle(
 ) except -1:
     ticket.expiry_ms = expiry_ms
     index.mark_settled(ticket, _FILLED)
-    return _put(key, index, ticket, reply)
+    return _put(key, ticket, reply)
 
 
 cdef Ticket _oldest_ready(Key key, dict signalled, dict awaited):
@@ -210,7 +220,7 @@ cdef int _issue(Key key, TicketIndex index, tuple front, serial, call) except -1
         index.entry_bytes -= len(reply)
     ticket = index.issue(front[0], front[1], serial, call)
     index.enter_lines(ticket)
-    return _put(key, index, ticket, b"")
+    return _put(key, ticket, b"")
 
 
 cdef list _delete(Key key, TicketIndex index, tuple front, const Bulk *serials, bint spares_filled):
@@ -227,7 +237,7 @@ cdef list _delete(Key key, TicketIndex index, tuple front, const Bulk *serials, 
             spared.append(ticket.serial)
         else:
             _begin_step(key, ticket._conditions)
-            key._change(index.row_key(ticket), None)
+            key._change(ticket.key, None)
             index.forget(ticket)
     return spared
 

@@ -40,11 +40,14 @@ cdef enum:
     LAST = 1
     LONG_ROW = 255
     ELEMENTS_PER_MEASURED_PAGE = 4
+    RECENT_KEYS = 256
 
 eraft_checksum_init()
 
 cdef object _unknown = object()
 cdef bytes _empty_page = bytes(PAGE_HEAD)
+# The commands of a queue pass the same pages. A key that is kept has its hash already.
+cdef list _recent_keys = [bytes(PREFIX + 8)] * RECENT_KEYS
 cdef Bulk _no_name = Bulk(b"", 0)
 
 
@@ -89,10 +92,13 @@ cdef class Pages:
         return 0
 
     cdef bytes _key(self, unsigned char kind, uint64_t number):
-        cdef bytes key = PyBytes_FromStringAndSize(NULL, PREFIX + 8)
-        memcpy(data_of(key), self._prefix, PREFIX)
-        data_of(key)[KIND_AT] = kind
-        write_big_endian(data_of(key) + PREFIX, number, 8)
+        cdef unsigned char[PREFIX + 8] wanted
+        cdef bytes key = _recent_keys[number % RECENT_KEYS]
+        memcpy(wanted, self._prefix, PREFIX)
+        wanted[KIND_AT] = kind
+        write_big_endian(wanted + PREFIX, number, 8)
+        if memcmp(data_of(key), wanted, sizeof(wanted)):
+            key = _recent_keys[number % RECENT_KEYS] = (<const char *>wanted)[:sizeof(wanted)]
         return key
 
     cdef object _get(self, bytes key):

@@ -13,9 +13,9 @@ from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.client.request_scanner cimport FAST_ARGS, Measure
 from eraft._core.kv.handler_table cimport Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
-from eraft._core.kv.row_codec cimport Bulk, bulk_of
+from eraft._core.kv.row_codec cimport Bulk, array_bytes, bulk_of, text_of
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
-from eraft._core.wire.resp_h cimport eraft_bulk_bytes, eraft_write_bulk, eraft_write_length
+from eraft._core.wire.resp_h cimport eraft_write_bulk, eraft_write_length
 
 from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
@@ -30,12 +30,8 @@ cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
 cdef Py_ssize_t _max_bytes = limits.CACHED_ROW_BYTES
 
 
-cdef inline bytes _text(const Bulk *word):
-    return (<const char *>word.data)[:word.size]
-
-
 cdef list _texts(const Bulk *words, int count):
-    return [_text(&words[i]) for i in range(count)]
+    return [text_of(&words[i]) for i in range(count)]
 
 
 cdef class FastCalls:
@@ -52,12 +48,10 @@ cdef class FastCalls:
     cdef bint _encode(self, const Bulk *words, int count) except -1:
         """Let `_encoded` and `_measure` have a command; return False if it is too large."""
         cdef Measure measure = self._measure
-        cdef size_t size = eraft_bulk_bytes(<size_t>count) - <size_t>count - 2
+        cdef size_t size = array_bytes(words, count)
         cdef unsigned char *start
         cdef unsigned char *pos
         cdef int i
-        for i in range(count):
-            size += eraft_bulk_bytes(<size_t>words[i].size)
         if size > <size_t>_max_bytes:
             return False
         self._encoded.clear()
@@ -92,7 +86,7 @@ cdef class FastCalls:
         if self.left_bytes <= 0 or not self._encode(words, count):
             return _left
         if not table.find(measure, encoded.data(), &call):
-            name = _text(&words[0]).upper()
+            name = text_of(&words[0]).upper()
             if name not in table.inspectors:
                 return _left
             syntax = inspect(table.inspectors[name], _texts(words, count), &inspected, &call, True)
@@ -121,7 +115,7 @@ cdef class FastCalls:
             if not self._known(bucket):
                 return _left
             if existing is not None and key.find():
-                existing.append(_text(&bulks[at]))
+                existing.append(text_of(&bulks[at]))
         if existing is not None:
             key.move(&bulks[1])
         key.reply_bytes = _max_bytes
@@ -180,7 +174,7 @@ cdef class CallsBase:
         if reply is _left:
             reply = self.call_declared(_texts(words, count) if args is None else args)
         elif not self.key:
-            self.key = _text(&words[1])
+            self.key = text_of(&words[1])
         if is_before_writes:
             self.write_reply = reply
         return reply

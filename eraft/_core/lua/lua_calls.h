@@ -12,6 +12,7 @@ typedef int (*lua_CFunction)(lua_State *);
 #define LUA_FIRST_UPVALUE (-10003)
 #define LUA_EVERY_RESULT (-1)
 #define LUA_GCCOUNT 3
+#define LUA_NIL 0
 
 #define CALL_FUNCTIONS(DO) \
     DO(void, lua_call, (lua_State *, int args, int results)) \
@@ -20,6 +21,7 @@ typedef int (*lua_CFunction)(lua_State *);
     DO(int, lua_error, (lua_State *)) \
     DO(int, lua_gc, (lua_State *, int what, int data)) \
     DO(int, lua_gettop, (lua_State *)) \
+    DO(void, lua_insert, (lua_State *, int pos)) \
     DO(size_t, lua_objlen, (lua_State *, int pos)) \
     DO(int, lua_pcall, (lua_State *, int args, int results, int handler)) \
     DO(void, lua_pushboolean, (lua_State *, int)) \
@@ -50,7 +52,7 @@ static void *offered;       /* a callable of Python */
 /* Calls a callable with Lua's stack. Returns a borrowed reference to its result, or to an error text. */
 typedef PyObject *(*CallPython)(lua_State *, void *callable, int *failed);
 static CallPython call_python;
-/* The same for the words of a command, behind two other values. Returns NULL unless they are short. */
+/* The same for the words of a command. Returns NULL unless they are short. */
 static CallPython call_short;
 
 static void eraft_lua_answer(CallPython call, CallPython short_call)
@@ -113,19 +115,43 @@ static int call_out(lua_State *lua)
     return failed ? lua_error_(lua) : count;
 }
 
-/* command(memory_kib, slow, ...) */
+/* Call the function in an upvalue with all values of the stack. */
+static void call_upvalue(lua_State *lua, int upvalue, int results)
+{
+    lua_checkstack_(lua, 1); /* it refuses only 8000 arguments, behind which Lua has left room */
+    lua_pushvalue_(lua, upvalue);
+    lua_insert_(lua, 1);
+    lua_call_(lua, lua_gettop_(lua) - 1, results);
+}
+
+/* redis.call(...), whose upvalues are those of new_command, and its arguments. */
 static int call_command(lua_State *lua)
 {
+    enum { CALLS = LUA_FIRST_UPVALUE, MEMORY_KIB = CALLS - 1, SLOW = CALLS - 2, FINISH = CALLS - 3 };
     int failed = 0;
     PyObject *result = NULL;
-    if (lua_gc_(lua, LUA_GCCOUNT, 0) < lua_tonumber_(lua, 1))
-        result = call_short(lua, lua_touserdata_(lua, LUA_FIRST_UPVALUE), &failed);
+    if (lua_gc_(lua, LUA_GCCOUNT, 0) < lua_tonumber_(lua, MEMORY_KIB))
+        result = call_short(lua, lua_touserdata_(lua, CALLS), &failed);
     if (result == NULL) {
-        lua_call_(lua, lua_gettop_(lua) - 2, LUA_EVERY_RESULT);
-        return lua_gettop_(lua) - 1;
+        call_upvalue(lua, SLOW, LUA_EVERY_RESULT);
+    } else {
+        lua_settop_(lua, 0);
+        push_values(lua, result);
     }
-    int count = push_values(lua, result);
-    return failed ? lua_error_(lua) : count;
+    if (failed)
+        return lua_error_(lua);
+    if (lua_gettop_(lua) != 1 || lua_type_(lua, 1) == LUA_NIL)
+        call_upvalue(lua, FINISH, 1);
+    return 1;
+}
+
+/* new_command(memory_kib, slow, finish) */
+static int new_command(lua_State *lua)
+{
+    lua_pushvalue_(lua, LUA_FIRST_UPVALUE);
+    lua_insert_(lua, 1);
+    lua_pushcclosure_(lua, call_command, 4);
+    return 1;
 }
 
 /* Return the function in the closure's upvalue, and the items of the tuple that is the argument. */
@@ -156,7 +182,7 @@ __attribute__((visibility("default"))) int eraft_lua_keep(lua_State *lua)
 /* wrap(for_commands): returns a function that calls what is offered */
 __attribute__((visibility("default"))) int eraft_lua_wrap(lua_State *lua)
 {
-    lua_CFunction function = lua_toboolean_(lua, 1) ? call_command : call_out;
+    lua_CFunction function = lua_toboolean_(lua, 1) ? new_command : call_out;
     lua_pushlightuserdata_(lua, offered);
     lua_pushcclosure_(lua, function, 1);
     return 1;

@@ -8,13 +8,13 @@ from cpython.object cimport PyObject, PyObject_CallObject
 from cpython.ref cimport Py_INCREF
 from cpython.tuple cimport PyTuple_New, PyTuple_SET_ITEM
 
-from eraft._core.kv.row_codec cimport Bulk
+from eraft._core.kv.row_codec cimport Bulk, digits_of
 from eraft._core.lua.fast_calls cimport CallsBase
 from eraft._core.lua.lua_calls_h cimport (
     eraft_lua_answer, eraft_lua_call, eraft_lua_offer, eraft_lua_reach, kept, lua_gettop,
     lua_settop, lua_State, lua_toboolean, lua_tolstring, lua_tonumber, lua_type, reached,
 )
-from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES, eraft_write_number
+from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES
 
 cdef extern from "lua_values.h":
     pass  # Lua loads its functions by their names
@@ -23,8 +23,7 @@ cdef enum:
     _BOOLEAN = 1
     _NUMBER = 3
     _STRING = 4
-    # Where the words of a command begin on Lua's stack, and how much a short one has.
-    _WORDS_AT = 3
+    # How much a short command has.
     _SHORT_WORDS = 32
     _SHORT_BYTES = 16384
 
@@ -32,7 +31,7 @@ cdef object _result = None  # of the last callback; owned here while Lua copies 
 
 
 cdef inline bint _is_whole(double number) noexcept:
-    return -1e15 < number < 1e15 and <double><long long>number == number
+    return -2.0**53 < number < 2.0**53 and <double><long long>number == number
 
 
 cdef object _taken(lua_State *lua, int pos):
@@ -87,15 +86,14 @@ cdef bint _read_word(lua_State *lua, int pos, Bulk *word, unsigned char *line) n
     number = lua_tonumber(lua, pos)
     if kind != _NUMBER or not _is_whole(number):
         return False
-    word.data = line + 1  # behind the type byte, and without the line's end
-    word.size = eraft_write_number(line, b":", <size_t>abs(number), number < 0) - line - 3
+    word[0] = digits_of(<long long>number, line)
     return True
 
 
 cdef PyObject *_call_short(lua_State *lua, void *offered, int *failed) noexcept:
     global _result
     cdef Calls calls = <Calls><PyObject *>offered
-    cdef int count = lua_gettop(lua) - _WORDS_AT + 1, i
+    cdef int count = lua_gettop(lua), i
     cdef unsigned char[_SHORT_WORDS][ERAFT_LINE_BYTES] lines
     cdef Bulk[_SHORT_WORDS] words
     cdef Py_ssize_t size_bytes = 0
@@ -103,7 +101,7 @@ cdef PyObject *_call_short(lua_State *lua, void *offered, int *failed) noexcept:
     if not (0 < count <= _SHORT_WORDS and isinstance(target, CallsBase)):
         return NULL
     for i in range(count):
-        if not _read_word(lua, _WORDS_AT + i, &words[i], lines[i]):
+        if not _read_word(lua, 1 + i, &words[i], lines[i]):
             return NULL
         size_bytes += words[i].size
     if size_bytes > _SHORT_BYTES:

@@ -10,9 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, Literal, Protocol, Self, TypeVar
 
 from eraft import limits
-from eraft._base_classes.shared_state import Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
 from eraft._pure.client import fast_reads
-from eraft._pure.client.pending_replies import Counts, PendingReply, Queue
 from eraft._pure.client.request_reader import Item
 from eraft._pure.client.resp import (
     ANSWERED,
@@ -30,6 +28,8 @@ from eraft._pure.client.resp import (
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.key_index import KeyIndex
 from eraft._pure.kv.row_cache import RowCache
+from eraft._shared.base_classes import Budget, MemoryBase, ReadsBase, SessionBase, TurnBase
+from eraft._shared.pending_replies import Counts, PendingReply, Queue
 from eraft.fast_syntax import ReplyShape
 
 __all__ = ["Callbacks", "ConnectionInput", "PendingRead", "serve"]

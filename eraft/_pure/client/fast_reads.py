@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
-from eraft._pure.client.pending_replies import Counts
 from eraft._pure.kv.row_codec import decode_row
 from eraft._pure.wire.reply import Reply, Simple, encode_null
 from eraft._pure.wire.reply import encode as encode_replies
+from eraft._shared.pending_replies import Counts
 from eraft.fast_syntax import ReplyShape, range_of
 
 __all__ = ["count_replies", "encode"]

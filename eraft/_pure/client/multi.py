@@ -3,13 +3,13 @@
 That is a whole transaction from MULTI to EXEC, as most clients send it, or a command with an
 idempotency token. The parser admits a transaction of fast-path writes, which may also have reads of
 the kinds that ride, and a token with a fast-path write that returns no value. In standalone mode it
-admits only transactions, whose keys get the tag of their database.
+admits only transactions, whose keys get the tag of their database. These may also publish.
 `eraft.shardkv.transactions` and `idempotency` say what the log has.
 """
 
 import re
-from collections.abc import Iterator, Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple, TypeAlias
 from zlib import crc32
 
 from eraft import limits
@@ -18,9 +18,12 @@ from eraft._pure.wire.hashing import bucket_of
 from eraft._pure.wire.reply import encode
 from eraft.fast_syntax import READ, WRITE
 
-__all__ = ["Limits", "Multi", "commands_from", "read"]
+__all__ = ["Limits", "LogMessage", "Multi", "commands_from", "read"]
 
-_TOKEN_ARGS = 3
+LogMessage: TypeAlias = Callable[[list[bytes], bytes], list[bytes] | None]
+"""Returns a PUBLISH as the log has it, given the tag of its database; None for the slow path."""
+
+_TOKEN_ARGS = _PUBLISH_ARGS = 3
 _NO_COMMAND = [b""], 0
 # Like Redis, these do not look at the byte after CR.
 _COUNT = re.compile(rb"\*([1-9]\d{0,17})\r.", re.DOTALL)
@@ -57,11 +60,12 @@ def read(
     data: bytes | bytearray,
     pos: int,
     limit: Limits,
+    log_message: LogMessage | None,
 ) -> Multi | None:
     """Return what begins with a command, None for the slow path; `data` goes on at `pos`."""
     name = args[0].upper()
     if name == b"MULTI" and len(args) == 1 and table.transactions:
-        return _transaction(table, tag, commands_from(data, pos, limit))
+        return _transaction(table, tag, commands_from(data, pos, limit), log_message)
     if name == b"ERAFT.ONCE" and len(args) > _TOKEN_ARGS and table.tokens and not tag:
         return _once(table, args, pos)
     return None
@@ -86,14 +90,25 @@ def commands_from(
 
 
 def _transaction(
-    table: CommandTable, tag: bytes, sent: Iterator[tuple[list[bytes], int]]
+    table: CommandTable,
+    tag: bytes,
+    sent: Iterator[tuple[list[bytes], int]],
+    log_message: LogMessage | None,
 ) -> Multi | None:
     calls: list[Call] = []
-    commands = b""
+    names, commands = [], b""
     args, end = next(sent, _NO_COMMAND)
-    while call := table.find(args):
-        calls.append(call)
-        commands += encode([call.tagged(tag, args)], 0, 1, 2)
+    while True:
+        logged = None
+        if call := table.find(args):
+            calls.append(call)
+            logged = call.tagged(tag, args)
+        elif log_message and len(args) == _PUBLISH_ARGS and args[0].upper() == b"PUBLISH":
+            logged = log_message(args, tag)
+        if logged is None:
+            break
+        names.append(args[0].upper())
+        commands += encode([logged], 0, 1, 2)
         if len(commands) > limits.CACHED_ROW_BYTES:
             return None
         args, end = next(sent, _NO_COMMAND)
@@ -106,11 +121,11 @@ def _transaction(
     if sum(call.values for call in calls) > limits.TRANSACTION_VALUES:
         return None
     return Multi(
-        [b"MULTI", *(call.command.name for call in calls), b"EXEC"],
+        [b"MULTI", *names, b"EXEC"],
         [b"_EXEC", tag + calls[0].keys[0], b"", commands],
         bucket,
         calls,
-        b"+OK\r\n" + b"+QUEUED\r\n" * len(calls),
+        b"+OK\r\n" + b"+QUEUED\r\n" * len(names),
         end,
     )
 

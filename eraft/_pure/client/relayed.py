@@ -8,10 +8,10 @@ from contextlib import suppress
 
 from eraft import limits
 from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable, inspect
-from eraft._pure.client.pending_replies import Counts
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.apply import Rows, read_command
 from eraft._pure.kv.row_codec import data_key
+from eraft._shared.pending_replies import Counts
 from eraft.errors import InvariantViolation
 from eraft.fast_syntax import FAST_ARGS
 

@@ -32,7 +32,6 @@ from eraft import limits
 from eraft._pure.client import multi
 from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable, inspect
 from eraft._pure.client.oversized import Limit
-from eraft._pure.client.pending_replies import Calls, Queue
 from eraft._pure.client.request_reader import (
     ANSWERED,
     BATCH_FULL,
@@ -65,6 +64,7 @@ from eraft._pure.wire.reply import (
     encode,
     encode_command,
 )
+from eraft._shared.pending_replies import Calls, Queue
 from eraft.fast_syntax import CALL_OFFSET, CALLS, FAST_ARGS, ReplyShape
 from eraft.types import BUCKETS
 
@@ -178,6 +178,9 @@ class Parser(RequestReader):
         rides. The caller resets it when all are answered."""
         self.inspections = 0
         """How many commands the last call has given to an inspector."""
+        self.log_message: multi.LogMessage | None = None
+        """Set if a relayed transaction may have a PUBLISH."""
+        self._repeated: list[bytes] | None = None
         self._admit = admit
         self._batches = batches
         self._pending = bytearray()
@@ -191,6 +194,10 @@ class Parser(RequestReader):
     def buffered_bytes(self) -> int:
         """Bytes of commands that are incomplete or not yet parsed."""
         return self._taken_bytes + len(self._pending)
+
+    def remember(self, args: list[bytes] | None) -> None:
+        """Return this very list for the same command from now on. It must take no fast path."""
+        self._repeated = args
 
     def feed(self, data: bytes | bytearray | memoryview) -> None:
         """Take bytes for a later `parse`."""
@@ -424,7 +431,8 @@ class Parser(RequestReader):
         """
         found = None
         if self.fast and self.queue is None and not self._is_inline:
-            found = multi.read(self.table, self.tag, self._args, data, pos, self._limits)
+            args, log_message = self._args, self.log_message if self.tag else None
+            found = multi.read(self.table, self.tag, args, data, pos, self._limits, log_message)
         if found is None:
             return None
         if found.replies:
@@ -595,8 +603,11 @@ class Parser(RequestReader):
 
     def _emit(self, following: _Following) -> bool:
         """Admit the command in `_args` or make it an item; return whether to continue."""
-        args = self._args
-        call = (self.table.find(args) or self._inspect(args)) if self.fast else None
+        args, call = self._args, None
+        if args == self._repeated:
+            args = self._repeated
+        elif self.fast:
+            call = self.table.find(args) or self._inspect(args)
         admitted = False
         if call is not None:
             bulks = [b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in (call.command.name, *args[1:])]

@@ -79,6 +79,9 @@ class Socket:
         """Whether the next write is to leave in two segments."""
         self.records: RecordLayer | None = None
         """Set if the client speaks TLS."""
+        self._closing = False
+        self._lost = False
+        """Whether it is closed, so that another socket may have its number."""
         self._ciphertext = b""
         """Records that the kernel has not taken yet."""
         self._plaintext_bytes = 0
@@ -88,6 +91,20 @@ class Socket:
     def blocked(self) -> bool:
         """Whether TLS records wait for the next call of `send`."""
         return bool(self._ciphertext)
+
+    def is_closing(self) -> bool:
+        """Return whether the connection has ended, or will."""
+        return self._closing
+
+    def has_eof(self) -> bool:
+        """Return whether the kernel has the client's FIN or RST, perhaps behind other input."""
+        return self._lost or self._reports(select.POLLRDHUP)
+
+    def _reports(self, events: int) -> bool:
+        """Return whether the kernel reports one of these events of `poll`, or a broken socket."""
+        poll = select.poll()
+        poll.register(self.fd, events)
+        return bool(poll.poll(0))
 
     def send(self, data: bytes | memoryview) -> int:
         """Send as much as the kernel takes; return how much that is. OSError if it is broken.

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from math import inf
 
 from eraft import limits
-from eraft._pure.client.pending_replies import Waiter
+from eraft._shared.pending_replies import Waiter
 from eraft.errors import Overloaded
 
 __all__ = ["WriteBatch"]

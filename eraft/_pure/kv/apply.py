@@ -28,8 +28,8 @@ from typing import Final, Protocol, TypeAlias
 
 from eraft._pure.kv.key_index import KeyIndex
 from eraft._pure.kv.row_codec import data_key, encode_row
-from eraft._pure.kv.ticket_index import TicketIndex
 from eraft._pure.wire.reply import OK, Reply
+from eraft._shared.ticket_index import TicketIndex
 from eraft.errors import InvariantViolation
 from eraft.types import EntryKind
 

@@ -20,7 +20,9 @@ class Calls:
         a message (cmsgpack.lua). If they return nothing, those files do it; here they always do."""
         self.target: Callable[[list[bytes]], Any] | None = None
         """Executes the commands of the present script."""
-        self._call_slowly = lua.eval(b"function(_, slow, ...) return slow(...) end")
+        self._new_command = lua.eval(
+            b"function(_, slow, finish) return function(...) return (finish(slow(...))) end end"
+        )
 
     def enter(self, function: Any) -> Callable[..., Any]:
         """Return what calls a function of Lua. It raises LuaError if that fails."""
@@ -32,9 +34,10 @@ class Calls:
         return function
 
     def leave_for_commands(self, convert: Callable[[Any], Any]) -> Any:
-        """Return a function of Lua, `command(memory_kib, slow, ...)`, that returns `slow(...)`.
+        """Return a function of Lua, `new_command(memory_kib, slow, finish)`, to make `redis.call`.
 
-        While Lua uses less memory, it may instead pass a few short strings and integers to the
-        `target`. It then returns what `convert` makes of the reply, or of the exception.
+        That returns `finish(slow(...))`, and may skip `finish` unless the first value is nil. While
+        Lua uses less memory, it may also pass a few short strings and integers to the `target`, and
+        take what `convert` makes of the reply or of the exception, in place of `slow`.
         """
-        return self._call_slowly
+        return self._new_command

@@ -13,7 +13,6 @@ import struct
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
-from functools import cached_property
 from typing import cast
 
 from eraft import limits
@@ -50,8 +49,6 @@ class PlainTransport(sockets.Socket):
         self._reads = True
         self._ended = False
         """Whether the client sends no more."""
-        self._closing = False
-        self._lost = False
         self._acknowledged_bytes = 0
         """The kernel's last answer, which outlasts the socket."""
 
@@ -78,16 +75,6 @@ class PlainTransport(sockets.Socket):
             return bool(self._sock.recv(1, socket.MSG_PEEK))
         except OSError:
             return False
-
-    def has_eof(self) -> bool:
-        """Return whether the kernel has the client's FIN or RST, perhaps behind other input."""
-        return self._lost or bool(self._eof_poll.poll(0))
-
-    @cached_property
-    def _eof_poll(self) -> select.poll:
-        poll = select.poll()
-        poll.register(self._sock, select.POLLRDHUP)
-        return poll
 
     # As a `ClientSocket`
 
@@ -123,10 +110,6 @@ class PlainTransport(sockets.Socket):
     def set_write_buffer_limits(self, high: int) -> None:
         """Let the connection know when more than `high` bytes wait to be sent."""
         self._high_bytes = high
-
-    def is_closing(self) -> bool:
-        """Return whether the connection has ended, or will."""
-        return self._closing
 
     def get_write_buffer_size(self) -> int:
         """Return how many bytes wait to be sent."""
@@ -234,13 +217,10 @@ class PlainTransport(sockets.Socket):
         """
         if self._lost:
             return
-        if self.connection.awaits_acknowledgement and not self._is_broken():
+        if self.connection.awaits_acknowledgement and not self._reports(select.POLLHUP):
             self._loop.call_later(limits.TICK_S, self._finish_when_acknowledged)
         else:
             self._finish()
-
-    def _is_broken(self) -> bool:
-        return any(events & select.POLLHUP for _, events in self._eof_poll.poll(0))
 
     def _finish(self) -> None:
         """End the connection, whose last reply is sent."""

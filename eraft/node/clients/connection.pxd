@@ -1,7 +1,7 @@
 cimport cython
 
 cimport eraft._core.client.connection_input as connection_input
-from eraft._core.client.pending_replies cimport Queue
+from eraft._shared.pending_replies cimport Queue
 from eraft._core.client.resp cimport Parser
 from eraft.node.turn cimport Turn
 
@@ -10,7 +10,8 @@ cdef object _ON, _SKIP
 
 
 cdef class Connection(connection_input.ConnectionInput):
-    cdef public object service, caller, hung_up, has_eof, editor
+    cdef public object service, caller, hung_up, has_eof, editor, repeated
+    cdef readonly double unblocked_s
     cdef public Turn turn
     cdef public tuple held
     cdef public frozenset allowed
@@ -18,6 +19,7 @@ cdef class Connection(connection_input.ConnectionInput):
     cdef object _retry, _reroute, _on_close
     cdef object __weakref__
 
+    cpdef remember(self, repeated, list args)
     cpdef pause(self)
     cpdef resume(self)
 

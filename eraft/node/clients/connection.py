@@ -125,6 +125,10 @@ class Connection(connection_input.ConnectionInput):
         """Whether an old copy of the users has authenticated the connection; its commands wait."""
         self.editor: Any = None
         """The `Editor` for the reply to the present command, if that is not final."""
+        self.repeated: Any = None
+        """Its last `Blocked`, which a worker repeats; that class lies above."""
+        self.unblocked_s = -NEVER
+        """When its last blocking command ended."""
         self._retry = retry
         self._reroute = reroute
         self._on_close = on_close
@@ -216,7 +220,13 @@ class Connection(connection_input.ConnectionInput):
         self.allowed = parser_setup.follow_user(
             self.parser, account, self.service, self.provisional
         )
+        self.remember(None, None)
         self.sync_session()
+
+    def remember(self, repeated: Any, args: list[bytes] | None) -> None:
+        """Let the same arguments begin a blocking command again, until permissions may change."""
+        self.repeated = repeated
+        self.parser.remember(args)
 
     def _log_in_as_default(self) -> None:
         """Let the connection act for the default user, if that needs no password."""
@@ -409,6 +419,7 @@ class Connection(connection_input.ConnectionInput):
     def unblock(self) -> None:
         """Called when the blocking command has ended."""
         self.session.blocked, self.blocked = None, False
+        self.session.active_s = self.unblocked_s = self.turn.now_s  # its idle time begins now
         if not self._end_hold():
             self.service.waiting.resume_later(self)
 
@@ -430,8 +441,8 @@ class Connection(connection_input.ConnectionInput):
             session.reply_mode = _ON
             self.sync_session()
         deadline_s = since_s + self.turn.answer_s
-        pending = kind(self.replies, 1, session.protocol, deadline_s, muted, session.last_command)
-        self.replies.add(pending)
+        name = session.last_command
+        pending = self.replies.open(1, session.protocol, deadline_s, muted, name, kind)
         if self.editor is not None:
             pending.editor, self.editor = self.editor, None
         if (tracker := session.tracker) is not None:
@@ -484,7 +495,7 @@ class Connection(connection_input.ConnectionInput):
     def _discard(self, *, replies: bool) -> None:
         """Take no more commands, and drop those that wait; with `replies`, answer none either."""
         self.closed = True
-        self.held = self.backlog = None
+        self.held = self.backlog = self.repeated = None
         if replies:
             self.postponed.clear()
             self.replies.close()

@@ -1,8 +1,8 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft._base_classes.shared_state cimport Budget
-from eraft._core.client.pending_replies cimport Queue
+from eraft._shared.base_classes cimport Budget
+from eraft._shared.pending_replies cimport Queue
 from eraft._core.client.resp cimport Parser
 from eraft.node.clients.connection cimport Connection
 

@@ -59,8 +59,9 @@ def follow_user(
         value_bytes = limits.ANONYMOUS_VALUE_BYTES
         parser.limit(value_bytes, 2 * value_bytes, limits.ANONYMOUS_ARGS)
     if account is None or not service.authenticator.admits(account) or is_provisional:
-        parser.table = _NO_COMMANDS
+        parser.table, parser.log_message = _NO_COMMANDS, None
         return frozenset()
     permissions, takes_tickets = account.permissions, service.context.redeliver is Redeliver.ALL
     parser.table = permissions.fast_without_pops if takes_tickets else permissions.fast_commands
+    parser.log_message = service.log_message if b"PUBLISH" in permissions.unrestricted else None
     return permissions.unrestricted

@@ -105,7 +105,7 @@ class _Holder:
 
     keys = 0
     takes_elements = follows_leader = True
-    is_move = is_followed = False
+    is_move = is_followed = is_prompt = False
 
     def __init__(
         self,

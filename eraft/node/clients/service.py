@@ -34,7 +34,9 @@ from eraft.node.tickets.verdicts import OUTAGE_ERRORS, Verdicts
 from eraft.node.tracking.change_feed import ChangeFeed
 from eraft.node.tracking.change_source import ChangeSource
 from eraft.node.tracking.tracking_table import TrackingTable
-from eraft.shardkv import scan
+from eraft.shardkv import pubsub, scan
+from eraft.shardkv.command_table.specs import COMMANDS
+from eraft.shardkv.errors import CommandError
 
 
 class Service:
@@ -159,6 +161,15 @@ class Service:
         if reply.startswith(OUTAGE_ERRORS):
             self.tickets.graces.refused_s = self.turn.now_s
             self._verdicts.on_error(session)
+
+    def log_message(self, args: list[bytes], tag: bytes) -> list[bytes] | None:
+        """See `Parser.log_message`. Patterns can make it much work to count the receivers."""
+        if self.turn.answer_budget.spent:
+            return None
+        try:
+            return pubsub.logged(COMMANDS[b"PUBLISH"], args, tag, self.count_receivers)
+        except CommandError:
+            return None
 
     def is_stalled(self, replies: ReplyQueue) -> bool:
         """Return whether a connection has no room for further replies."""

@@ -7,7 +7,8 @@ from functools import partial
 from typing import Any, Protocol
 
 from eraft import limits
-from eraft._impl import apply, connection_input, fast_reads, pending_replies, resp
+from eraft._impl import apply, connection_input, fast_reads, resp
+from eraft._shared import pending_replies
 from eraft.fast_syntax import CALL_OFFSET, ReplyShape, range_of
 from eraft.node.clients.client_states import READS, State
 from eraft.node.execution import reading

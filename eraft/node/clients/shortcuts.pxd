@@ -1,15 +1,12 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-cimport eraft.node.clients.blocking.blocked_command as blocked_command
 cimport eraft.node.clients.cluster.script_commands as script_commands
 cimport eraft.node.clients.standalone.relayed_commands as relayed_commands
-from eraft._core.client.pending_replies cimport Calls
-from eraft.node.clients.blocking.blocked_command cimport Blocked, BlockingCall
+from eraft._shared.pending_replies cimport Calls
+from eraft.node.clients.blocking.blocked_command cimport Blocked
 from eraft.node.clients.connection cimport Connection
 
-
-cdef Py_ssize_t _KEYS_AT
 
 cpdef admit(dispatch, Connection connection, list args)
 cdef bint _may_skip_dispatch(Connection connection) except -1
@@ -21,7 +18,8 @@ cdef _count_call(Connection connection, name, int64_t work_bytes)
 cpdef bint _run_script(Connection connection, name, list args) except -1
 cdef bint _allows_only_key(Connection connection, spec, list args) except -1
 cpdef bint _publish(Connection connection, name, list args) except -1
+cdef bint _repeat(Connection connection, Blocked blocked) except -1
 
 
-@cython.locals(call=BlockingCall)
-cpdef bint _block_again(Connection connection, name, list args) except -1
+@cython.locals(blocked=Blocked)
+cdef bint _take_shortcut(Connection connection, list args) except -1

@@ -10,33 +10,38 @@ from collections.abc import Callable
 from typing import Final
 
 from eraft import databases, features, limits
-from eraft._impl import pending_replies
+from eraft._shared import pending_replies
 from eraft.fast_syntax import READ, WRITE
-from eraft.node.clients.blocking import blocked_command
 from eraft.node.clients.blocking.blocked_command import Blocked
 from eraft.node.clients.cluster import script_commands
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.standalone import relayed_commands
+from eraft.node.execution.invocation import KEYS_AT, SCRIPTS
 from eraft.node.relay.relay_frames import WRITES
 from eraft.shardkv import pubsub
-from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
+from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import CommandError
-from eraft.shardkv.waits import BLOCKING_COMMANDS
 
 BRING_SCRIPTS: Final = frozenset((b"EVAL", b"EVAL_RO"))
 """The commands that have the text of their script."""
 _CHANNEL: Final = pubsub.Scope.CHANNEL
-_KEYS_AT: Final = 3
 
 
 def admit(
     dispatch: Callable[[Connection, list[bytes]], None], connection: Connection, args: list[bytes]
 ) -> None:
     """Admit a command by its shortcut, or else pass it to `dispatch`."""
+    if not (_may_skip_dispatch(connection) and _take_shortcut(connection, args)):
+        dispatch(connection, args)
+
+
+def _take_shortcut(connection: Connection, args: list[bytes]) -> bool:
+    blocked = connection.repeated
+    if blocked is not None and args is blocked.args:
+        return _repeat(connection, blocked)
     name = args[0] if args[0] in SHORTCUTS else args[0].upper()
     shortcut = SHORTCUTS.get(name)
-    if not (shortcut and _may_skip_dispatch(connection) and shortcut(connection, name, args)):
-        dispatch(connection, args)
+    return shortcut is not None and shortcut(connection, name, args)
 
 
 def _may_skip_dispatch(connection: Connection) -> bool:
@@ -55,13 +60,13 @@ def _count_call(connection: Connection, name: bytes, work_bytes: int) -> None:
 
 def _run_script(connection: Connection, name: bytes, args: list[bytes]) -> bool:
     """Admit a cached script with keys. Any other is compiled or run at once, so it may wait."""
-    if len(args) <= _KEYS_AT or args[2] == b"0":
+    if len(args) <= KEYS_AT or args[2] == b"0":
         return False
-    service, spec = connection.service, COMMANDS[name]
+    service, spec = connection.service, SCRIPTS[name]
     if (
         not (name in connection.allowed or _allows_only_key(connection, spec, args))
         or service.authenticator.behind
-        or spec.protocol > service.router.protocol
+        or spec.protocol > service.router.table.protocol
         or (name in BRING_SCRIPTS and not service.context.scripts.has(args[1]))
     ):
         return False
@@ -82,7 +87,7 @@ def _allows_only_key(connection: Connection, spec: CommandSpec, args: list[bytes
     account = connection.session.account
     return (
         args[2] == b"1"
-        and connection.parser.table.matches(args[_KEYS_AT], rights)
+        and connection.parser.table.matches(args[KEYS_AT], rights)
         and account is not None
         and spec.name in account.permissions.commands
     )
@@ -116,26 +121,21 @@ def _publish(connection: Connection, name: bytes, args: list[bytes]) -> bool:
     return True
 
 
-def _block_again(connection: Connection, name: bytes, args: list[bytes]) -> bool:
+def _repeat(connection: Connection, blocked: Blocked) -> bool:
     """Begin the blocking command that a worker repeats."""
-    call = connection.session.last_call
     if (
-        call is None
-        or (args != call.args and (name != call.name or args[1:] != call.args[1:]))
-        or name not in connection.allowed
-        or call.tag != connection.parser.tag
+        blocked.tag is not connection.parser.tag
         or len(connection.replies)
-        or not blocked_command.has_room(connection, call)
+        or not blocked.has_room()
     ):
         return False
-    _count_call(connection, name, limits.REQUEST_WORK_BYTES)
-    Blocked(connection, call).resume()
+    _count_call(connection, blocked.name, limits.REQUEST_WORK_BYTES)
+    blocked.begin()
     return True
 
 
 SHORTCUTS: Final[dict[bytes, Callable[[Connection, bytes, list[bytes]], bool]]] = {
-    **{name: _run_script for name, spec in COMMANDS.items() if spec.kind is Kind.SCRIPT},
+    **dict.fromkeys(SCRIPTS, _run_script),
     b"PUBLISH": _publish,
-    **dict.fromkeys(BLOCKING_COMMANDS, _block_again),
 }
 """By the name of the command, in upper case."""

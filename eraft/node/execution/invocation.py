@@ -11,13 +11,16 @@ from eraft.node.execution.caller import Caller
 from eraft.node.scripts.function_cache import CachedFunction
 from eraft.node.shards.long_scripts import LongCalls
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
-from eraft.scripting import Exceeded, Stopped
+from eraft.scripting import Exceeded, Lua, Stopped
 from eraft.shardkv.command_table import validation
-from eraft.shardkv.command_table.specs import CommandSpec
+from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.idempotency import without_sets
 
-_KEYS_AT: Final = 3
+SCRIPTS: Final = {name: spec for name, spec in COMMANDS.items() if spec.kind is Kind.SCRIPT}
+"""The commands that run a script or function, by name."""
+KEYS_AT: Final = 3
+_FEW_KEYS: Final = {b"%d" % count: count for count in range(100)}
 _WRITES: Final = resp.ReplyError(
     b"ERR Can not execute a script with write flag using *_ro command."
 )
@@ -26,35 +29,46 @@ _NO_CLUSTER: Final = resp.ReplyError(
 )
 
 
+def count_keys(args: list[bytes]) -> int:
+    """Return the number of keys in a command that runs a script; CommandError if it is wrong."""
+    count = _FEW_KEYS.get(args[KEYS_AT - 1])
+    if count is not None and KEYS_AT + count <= len(args):
+        return count
+    return validation.count_script_keys(args)
+
+
 class Invocation:
     """A script or function with its keys and arguments."""
 
     def __init__(self, caller: Caller, spec: CommandSpec, args: list[bytes]) -> None:
         """Find the script of a command; CommandError if it is unknown, or may not run so."""
-        self._caller = caller
-        self._args = args
+        self._caller, self._session, self._monitors = caller, caller.session, caller.monitors
         self._scripts = caller.context.scripts
         self._script = spec.function(self._scripts, args)
-        has_one = args[2] == b"1" and len(args) > _KEYS_AT  # as most have
-        count = 1 if has_one else validation.count_script_keys(args)
-        self.keys = args[_KEYS_AT : _KEYS_AT + count]
+        self._args, self.keys = args, args[KEYS_AT : KEYS_AT + count_keys(args)]
         self._reads_only = _reads_only(caller, self._script, spec)
+
+    def take(self, args: list[bytes]) -> bool:
+        """Take the keys and arguments of a command, if that runs the same script alike."""
+        if args is not self._args:
+            if args[0] != self._args[0] or args[1] != self._args[1]:
+                return False
+            self._args, self.keys = args, args[KEYS_AT : KEYS_AT + count_keys(args)]
+        return True
 
     def run(self, calls: ScriptCalls) -> Any:
         """Return the reply; Aborted if the script has to be stopped."""
         if type(calls) is not LongCalls:
-            return self._run(calls)
+            return self._run(calls, self._scripts.lua)
         with self._scripts.running(calls.pace, self._script, self._args):
-            return self._run(calls)
+            return self._run(calls, calls.lua)
 
-    def _run(self, calls: ScriptCalls) -> Any:
-        caller, script, keys = self._caller, self._script, self.keys
-        runner = calls if type(calls) is LongCalls else self._scripts
-        lua, rest = runner.lua, self._args[_KEYS_AT + len(keys) :]
+    def _run(self, calls: ScriptCalls, lua: Lua) -> Any:
+        caller, script, keys, monitors = self._caller, self._script, self.keys, self._monitors
+        rest = self._args[KEYS_AT + len(keys) :]
         calls.reads_only = self._reads_only
-        if (account := caller.session.account) is not None:
+        if (account := self._session.account) is not None:
             calls.fast_path_commands = account.permissions.fast_commands
-        monitors = caller.monitors
         is_shown = monitors.active or caller.front in monitors.fronts
         recorded = RecordedCalls(calls) if is_shown else None
         call = calls if recorded is None else recorded
@@ -70,7 +84,7 @@ class Invocation:
         except Stopped as stop:
             raise Aborted(stop.text) from None
         finally:
-            calls.left_s -= runner.last_s
+            calls.left_s -= lua.last_s
         if recorded is not None:
             monitors.on_script(recorded, caller.front)
         if calls.refusals:

@@ -67,10 +67,10 @@ class AdmittedCalls(fast_calls.CallsBase):
         return self._script(spec, args) if spec.kind is Kind.SCRIPT else calls.execute(spec, args)
 
     def _script(self, spec: CommandSpec, args: list[bytes]) -> Any:
-        calls, scripts = self._calls, self._caller.context.scripts
+        calls, turn = self._calls, self._caller.context.turn
         if calls.left_s <= 0:
             raise TooLong(_TOO_LONG % (1000 * limits.TRANSACTION_SCRIPTS_S))
-        before_s = scripts.used_s
+        before_s = turn.scripts_s
         try:
             invocation = Invocation(self._caller, spec, args)
         except Aborted:
@@ -78,5 +78,5 @@ class AdmittedCalls(fast_calls.CallsBase):
         except validation.CommandError as refusal:
             return refusal.reply
         finally:
-            calls.left_s -= scripts.used_s - before_s  # it may have been compiled
+            calls.left_s -= turn.scripts_s - before_s  # it may have been compiled
         return invocation.run(calls)

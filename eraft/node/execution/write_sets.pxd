@@ -6,13 +6,20 @@ from eraft.node.shards.script_queue cimport Outcome, QueuedRequest
 from eraft.node.turn cimport Turn
 
 
+cdef bytes _ONCE
+
+
 @cython.final
 cdef class WriteSetRequest:
     cdef public object caller, once, cost_bytes, ticket
     cdef public list args
     cdef public Invocation invocation
     cdef Turn _turn
+    cdef object _router
+    cdef bint _is_timed
     cdef double _began_s, _scripts_s
+
+    cpdef take(self, list args, once)
 
     @cython.locals(duration_s=double)
     cpdef note_if_slow(self)

@@ -7,20 +7,19 @@ from typing import Any, Final
 from eraft import features, limits
 from eraft._impl import apply, reply_codec
 from eraft.node.execution.caller import Caller
-from eraft.node.execution.invocation import Invocation
+from eraft.node.execution.invocation import SCRIPTS, Invocation
 from eraft.node.execution.transaction_calls import TOO_MUCH_WORK, AdmittedCalls, run_transaction
 from eraft.node.session.slow_commands import note_slow
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.node.shards.script_queue import Outcome, QueuedRequest, Retry
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import idempotency, transactions
-from eraft.shardkv.command_table.specs import Kind, spec_of
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.tickets import takes
-from eraft.shardkv.transactions import EXEC, WITHOUT_ROWS
+from eraft.shardkv.transactions import EXEC
 from eraft.shardkv.write_set import WriteSet
 
-_SCRIPT: Final = Kind.SCRIPT
+_ONCE: Final = idempotency.ONCE
 _TOO_LARGE: Final = b"the writes and the reply to keep exceed %d bytes together"
 
 
@@ -30,19 +29,25 @@ class WriteSetRequest:
     def __init__(
         self, caller: Caller, args: list[bytes], once: idempotency.Token | None = None
     ) -> None:
-        if args[0] == idempotency.ONCE:
-            once, args = idempotency.Token(*args[1:4]), next(transactions.split(args[-1]))
-        self.caller, self.args, self.once = caller, args, once
+        self.caller = caller
         self.invocation: Invocation | None = None
-        """The script, if the transport has looked it up already."""
+        """Its script, or that of an earlier request, once that is looked up."""
         self.cost_bytes = 0
         """The estimate for a transaction, if there is one."""
-        self.ticket: tuple[int, int, int] | None = None
-        """The node, the start and the serial number of a script's ticket, if it may take one."""
-        self._turn = caller.context.turn
+        self._turn, self._router = caller.context.turn, caller.context.router
+        self._is_timed = not caller.front  # a front times the commands of its clients by itself
         self._began_s = self._turn.now_s
         self._scripts_s = 0.0
         """The CPU time of its scripts in the last run: the turn's clock stands still meanwhile."""
+        self.take(args, once)
+
+    def take(self, args: list[bytes], once: idempotency.Token | None) -> None:
+        """Stand for a request. The next one of the same batch often has the same script."""
+        if args[0] == _ONCE:
+            once, args = idempotency.Token(*args[1:4]), next(transactions.split(args[-1]))
+        self.args, self.once = args, once
+        self.ticket: tuple[int, int, int] | None = None
+        """The node, the start and the serial number of a script's ticket, if it may take one."""
 
     def note_if_slow(self) -> None:
         """Add the request to the SLOWLOG if it has taken long; it is not going to run again."""
@@ -61,8 +66,8 @@ class WriteSetRequest:
 
     def _run(self, calls: ScriptCalls) -> Any:
         caller, args = self.caller, self.args
-        calls.caller, calls.protocol = caller, caller.context.router.protocol
-        if self.invocation is not None:
+        calls.caller, calls.protocol = caller, self._router.protocol
+        if self.invocation is not None and self.invocation.take(args):
             return self.invocation.run(calls)
         if args[0] == EXEC:
             if (
@@ -71,8 +76,9 @@ class WriteSetRequest:
             ):
                 raise Aborted(TOO_MUCH_WORK)
             return run_transaction(caller, args[3], args[2], calls)
-        if args[0] not in WITHOUT_ROWS and (spec := spec_of(args)).kind is _SCRIPT:
-            return Invocation(caller, spec, args).run(calls)
+        if args[0] in SCRIPTS:
+            self.invocation = Invocation(caller, SCRIPTS[args[0]], args)
+            return self.invocation.run(calls)
         return AdmittedCalls(caller, calls)(args)
 
     def execute(
@@ -85,7 +91,7 @@ class WriteSetRequest:
             Aborted: it has met a limit, but `script` may run it again with more room.
         """
         once = self.once
-        if not self.caller.front:  # a front times the commands of its clients by itself
+        if self._is_timed:
             script.timed = self
         if once is not None:
             if once.name in data.tokens:

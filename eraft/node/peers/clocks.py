@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import TypeAlias
 
-from eraft._base_classes import shared_state
+from eraft._shared import base_classes
 from eraft.node.peers.known import Peers
 
 Span: TypeAlias = tuple[int, int]
 """The earliest and the latest time that it can be, in ms."""
 
-UNBOUNDED_MS = shared_state.UNBOUNDED_MS
+UNBOUNDED_MS = base_classes.UNBOUNDED_MS
 """The second time of a span that is open at the end."""
 UNKNOWN: Span = (0, UNBOUNDED_MS)
 """The span without bounds: a clock that is steered by it just runs."""

@@ -5,7 +5,8 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple, Protocol
 
 from eraft import limits
-from eraft._impl import apply, pending_replies
+from eraft._impl import apply
+from eraft._shared import pending_replies
 from eraft.node.session.reply_queue import PendingReply
 
 

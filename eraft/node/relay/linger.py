@@ -17,6 +17,7 @@ FEW_CLIENTS = 4  # that do not count for that share: so few never wait
 LINGER_S = 0.001  # behind an answer
 GAP_S = 50e-6  # behind any input: a busy node spends most of LINGER_S on sending the answers
 GATHER_S = 0.003  # in all; for so long clients count as recent
+PROMPT_S = 0.005  # senders linger for a worker only if it has come back so soon for its last job
 
 
 class Sender(Protocol):

@@ -20,7 +20,8 @@ from math import inf
 from typing import Any, Final, Protocol, cast
 
 from eraft import limits
-from eraft._impl import apply, frames, pending_replies, reply_codec, resp
+from eraft._impl import apply, frames, reply_codec, resp
+from eraft._shared import pending_replies
 from eraft.errors import ProtocolError
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import backlog, relay_frames

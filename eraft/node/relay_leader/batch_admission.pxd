@@ -2,6 +2,10 @@ cimport cython
 from libc.stdint cimport int64_t
 
 
+cdef bytes _AS, _AS_START
+cdef Py_ssize_t _AS_ARGS
+
+
 @cython.final
 cdef class Admission:
     cdef readonly Py_ssize_t count
@@ -13,3 +17,9 @@ cdef class Admission:
     cdef bint _is_expensive
 
     cdef _skip_cheap(self, scanner, max_values)
+
+    @cython.locals(is_full=bint, end=Py_ssize_t)
+    cdef _admit(self, scanner, bytes commands)
+
+    cdef bint _add(self, list args, checker, bint is_first) except -1
+    cdef bint _use_write_set(self) except -1

@@ -18,7 +18,9 @@ from eraft.shardkv import transactions
 from eraft.shardkv.command_table.specs import Kind, spec_of
 
 _KINDS: Final = (Kind.READ, Kind.WRITE)
+_AS: Final = relay_frames.AS
 _AS_ARGS: Final = 4
+_AS_START: Final = b"*%d\r\n$%d\r\n%b\r\n" % (_AS_ARGS, len(_AS), _AS)
 _EXEC_ARGS: Final = 4
 
 
@@ -57,14 +59,15 @@ class Admission:
             if not self._add(args, checker, end == 0):
                 break
             self.count += 1
-            self._skip_cheap(scanner, self._left_bytes // self._value_bytes)
+            if not commands.startswith(_AS_START, scanner.offset):  # scripts come in crowds
+                self._skip_cheap(scanner, self._left_bytes // self._value_bytes)
         return end
 
     def _add(self, args: list[bytes], checker: checks.Checker, is_first: bool) -> bool:
         """Admit a command, or return False."""
-        if args[0] == relay_frames.AS and len(args) != _AS_ARGS:
+        if args[0] == _AS and len(args) != _AS_ARGS:
             relay_frames.check_serial(args)
-        if args[0] == relay_frames.AS or args == [b"FLUSHDB"]:
+        if args[0] == _AS or args == [b"FLUSHDB"]:
             return self._use_write_set()  # it may be long, so it is checked then
         is_cheap = self._is_cheap_transaction(args)
         if is_cheap and not args[2]:

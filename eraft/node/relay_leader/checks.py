@@ -14,7 +14,7 @@ from eraft.shardkv import idempotency, pubsub, scan, transactions, watching
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.inspection import inspectors
-from eraft.shardkv.command_table.specs import COMMANDS, Kind
+from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import CommandError, parse_int
 from eraft.shardkv.transactions import KEYLESS
 from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest
@@ -59,12 +59,6 @@ def _read_blocking(command: bytes, tag: bytes) -> BlockingRequest:
     if request is None or len(request.conditions) > limits.WAIT_KEYS:
         raise ProtocolError(f"relay: this {args[0][:20]!r} cannot wait")
     return request
-
-
-def is_script(args: list[bytes]) -> bool:
-    """Return whether a command runs a script: its calls are checked as it makes them."""
-    spec = COMMANDS.get(args[0])
-    return spec is not None and spec.kind is _SCRIPT and spec.accepts(len(args))
 
 
 class Checker:

@@ -1,12 +1,13 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft._base_classes.shared_state cimport Budget
+from eraft._shared.base_classes cimport Budget
 from eraft.node.execution.write_sets cimport WriteSetRequest
 from eraft.node.relay_leader.request cimport Request
 from eraft.node.shards.script_calls cimport ScriptCalls
 from eraft.node.shards.script_queue cimport Outcome, QueuedRequest
 from eraft.node.turn cimport Turn
+from eraft.storage.overlay cimport Overlay
 
 
 cdef bytes _AS, _EXEC, _TAKE
@@ -17,20 +18,20 @@ cdef class WriteSetBatch(QueuedRequest):
     cdef Request _batch
     cdef list _commands
     cdef object _caller, _scripts
-    cdef dict _texts
+    cdef bytes _user
+    cdef dict _texts, _cache
 
     cdef list _uncached(self, bytes sha1s)
     cpdef Outcome execute(self, ScriptCalls calls, data)
 
     @cython.locals(
-        replies=list, writes=list, turn=Turn, budget=Budget, calls=ScriptCalls, args=list,
+        replies=list, writes=list, turn=Turn, budget=Budget, rows=Overlay, args=list,
         request=WriteSetRequest, reply=bytes, is_dropped=bint, is_enough=bint, stop_bytes=int64_t,
         outcome=Outcome,
     )
-    cdef tuple _execute_all(self, ScriptCalls total, data)
+    cdef tuple _execute_all(self, ScriptCalls calls, data)
 
-    @cython.locals(request=WriteSetRequest)
-    cdef WriteSetRequest _prepare(self, list args, ScriptCalls calls, data)
+    cdef _prepare(self, WriteSetRequest request, list args, ScriptCalls calls, data)
 
     @cython.locals(encoded=bytes, command_bytes=Py_ssize_t)
     cpdef bytes encode(self, reply, list command)
@@ -41,4 +42,4 @@ cdef class WriteSetBatch(QueuedRequest):
     cpdef settled(self, bytes reply)
 
 
-cdef bytes _in_batch(list command, data)
+cdef bytes _in_batch(list command, tag, bint wakes_ticket)

@@ -14,12 +14,13 @@ from eraft._impl import reply_codec, resp
 from eraft.errors import InvariantViolation
 from eraft.node.execution import reading
 from eraft.node.execution.caller import Caller
+from eraft.node.execution.invocation import KEYS_AT, SCRIPTS
 from eraft.node.execution.transaction_calls import TOO_MUCH_WORK
 from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import SHA1_CHARS, Answer
 from eraft.node.relay_leader import absent_keys
-from eraft.node.relay_leader.checks import Checker, is_script
+from eraft.node.relay_leader.checks import Checker
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import LoneRead, Read
@@ -54,7 +55,9 @@ class WriteSetBatch(QueuedRequest):
         self._commands = list(transactions.split(commands))
         session = Session(0, "relay:0", "relay:0", now_s, database=batch.database, standalone=True)
         self._caller = Caller(context.server, context.monitors, session, batch.front)
-        self._scripts = context.server.scripts
+        self._user: bytes | None = None
+        """The name of the caller's user."""
+        self._scripts, self._cache = context.server.scripts, context.server.scripts.cache
         self._texts = {Script.sha1_of(text): text for text in texts}
         self.slack_bytes = limits.CACHED_ROW_BYTES  # the replies to a batch have to fit a frame
 
@@ -65,11 +68,10 @@ class WriteSetBatch(QueuedRequest):
         return any(it not in self._texts for sha1s in named for it in self._uncached(sha1s))
 
     def _uncached(self, sha1s: bytes) -> list[bytes]:
-        cache = self._scripts.cache
-        if sha1s in cache:  # most commands have one script
+        if sha1s in self._cache:  # most commands have one script
             return []
         names = [sha1s[at : at + SHA1_CHARS] for at in range(0, len(sha1s), SHA1_CHARS)]
-        return [sha1 for sha1 in names if sha1 not in cache]
+        return [sha1 for sha1 in names if sha1 not in self._cache]
 
     def row_keys(self) -> list[bytes]:
         commands, left_bytes = [], _PREFETCHED_BYTES
@@ -97,49 +99,52 @@ class WriteSetBatch(QueuedRequest):
         is_logged = bool(writes) or not batch.is_first
         return Outcome(kept, batch.command(writes, kept) if is_logged else None, is_dropped)
 
-    def _execute_all(self, total: ScriptCalls, data: WriteSet) -> tuple[list[bytes], bytes, bool]:
+    def _execute_all(self, calls: ScriptCalls, data: WriteSet) -> tuple[list[bytes], bytes, bool]:
         """Return the replies, the writes, and whether the write set has further ones."""
-        replies, writes, self.used_bytes = [], [], 0
+        replies: list[bytes] = []
+        writes: list[bytes] = []
+        self.used_bytes = self.earlier_writes = self.earlier_work_bytes = 0
         shard, turn, budget = self._batch.shard, self._batch.turn, self._batch.turn.answer_budget
-        epoch_of, rows = shard.state_machine.ownership.epoch_of, data.rows
-        calls, stop_bytes = total, rows.work_bytes + limits.APPLY_WORK_BYTES
+        rows, request = data.rows, WriteSetRequest(self._caller, self._commands[0])
+        stop_bytes, self._user = rows.work_bytes + limits.APPLY_WORK_BYTES, None
         for args in self._commands:
             try:
-                request = self._prepare(args, calls, data)
+                self._prepare(request, args, calls, data)
                 outcome = request.execute(shard, self, calls, data)
             except (Retry, Aborted) as end:
-                if calls is total and type(end) is TooLong:
+                if not replies and type(end) is TooLong:
                     raise
                 data.restore_absences()
                 is_dropped = True
                 break
-            finally:
-                if calls is not total:
-                    total.later_writes += calls.writes.count
-                    total.work_bytes += calls.work_bytes
             budget.left_bytes -= limits.PART_WORK_BYTES
             reply, is_dropped = outcome.reply, outcome.drops_writes
             if outcome.command is not None and outcome.command[0] == _TAKE:
                 reply = relay_frames.with_ticket(reply)
             replies.append(reply)
-            writes.append(_in_batch(outcome.command, data))
+            writes.append(_in_batch(outcome.command, self._batch.tag, bool(rows.signalled)))
             self.used_bytes += len(reply) + len(writes[-1])
             is_enough = self.used_bytes >= limits.RELAY_BATCH_BYTES or rows.work_bytes >= stop_bytes
             if is_dropped or is_enough or self.is_long or turn.scripts_wait or budget.spent:
                 break
-            if len(replies) == len(self._commands) or not data.serve():
+            if len(replies) == len(self._commands) or (rows.signalled and not data.serve()):
                 break
-            calls = ScriptCalls(data, self.bucket, epoch_of)
+            self.earlier_writes += calls.writes.count
+            self.earlier_work_bytes += calls.work_bytes
+            calls.begin(self.bucket)
         return replies, b"".join(writes), is_dropped
 
-    def _prepare(self, args: list[bytes], calls: ScriptCalls, data: WriteSet) -> WriteSetRequest:
-        request = WriteSetRequest(self._caller, self._unwrap(args, data))
+    def _prepare(
+        self, request: WriteSetRequest, args: list[bytes], calls: ScriptCalls, data: WriteSet
+    ) -> None:
+        """Let the request stand for the next command."""
+        request.take(self._unwrap(args, data), None)
         if len(args) == _SERIAL_AT + 2 and args[0] == _AS:
             request.ticket = self._batch.front, self._batch.start, int(args[_SERIAL_AT])
-        args, calls.key, calls.tag = request.args, data.tag, data.tag
+        args, tag = request.args, self._batch.tag
+        calls.key = calls.tag = tag
         if args[0] == _EXEC and self._is_only_forgotten(args[2], calls, data):
             request.args = transactions.command(_EXEC, args[1], args[3], None)
-        return request
 
     def encode(self, reply: Any, command: list[bytes] | None) -> bytes:
         encoded = reply_codec.encode(reply)
@@ -165,10 +170,12 @@ class WriteSetBatch(QueuedRequest):
                 raise Retry
             with suppress(CommandError):  # the command then lacks its script
                 self._scripts.add(self._texts[sha1])
-        self._caller.session.account = self._batch.context.server.authenticator.accounts.get(user)
+        if user != self._user:
+            accounts = self._batch.context.server.authenticator.accounts
+            self._user, self._caller.session.account = user, accounts.get(user)
         args = relay_frames.decode_command(command)
         try:
-            if not is_script(args):
+            if args[0] not in SCRIPTS or len(args) < KEYS_AT:  # its calls are checked one by one
                 Checker(data.tag, _KINDS, data.work).check(args)
         except TurnOver:
             raise TooLong(TOO_MUCH_WORK) from None
@@ -181,7 +188,7 @@ class WriteSetBatch(QueuedRequest):
         return _Unlogged(self._batch, reply)
 
 
-def _in_batch(command: list[bytes] | None, data: WriteSet) -> bytes:
+def _in_batch(command: list[bytes] | None, tag: bytes, wakes_ticket: bool) -> bytes:
     """Return the log command of a request as a batch has it.
 
     A batch is atomic without `_EXEC`, except that tickets are served between its commands.
@@ -189,9 +196,9 @@ def _in_batch(command: list[bytes] | None, data: WriteSet) -> bytes:
     if command is None:
         return b""
     if command[0] == _EXEC:
-        if not data.rows.signalled:
+        if not wakes_ticket:
             return command[-1]
-        command = transactions.command(_EXEC, data.tag, command[-1], None)
+        command = transactions.command(_EXEC, tag, command[-1], None)
     return resp.encode_command(command)
 
 

@@ -7,7 +7,8 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final, Protocol, TypeAlias
 
 from eraft import limits
-from eraft._impl import pending_replies, resp
+from eraft._impl import resp
+from eraft._shared import pending_replies
 from eraft.errors import NotApplied, OutcomeUnknown, RequestError
 from eraft.node.session.patience import postponed
 

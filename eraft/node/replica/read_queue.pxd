@@ -1,12 +1,12 @@
 cimport cython
 
-cimport eraft._base_classes.shared_state as shared_state
+cimport eraft._shared.base_classes as base_classes
 from eraft.node.turn cimport Turn
 cimport eraft.raft.fast_path as fast_path
 from eraft.raft.rules cimport ReplicaRules
 
 
-cdef class ReadQueue(shared_state.ReadsBase):
+cdef class ReadQueue(base_classes.ReadsBase):
     cdef dict __dict__  # the simulator wraps methods of instances
     cdef public list behind_writes
     cdef readonly object confirmed, backlog

@@ -8,7 +8,7 @@ from math import inf
 from typing import Protocol
 
 from eraft import limits
-from eraft._base_classes import shared_state
+from eraft._shared import base_classes
 from eraft.errors import NotLeader
 from eraft.node.replica.backlog import ReadBacklog, take_late
 from eraft.node.replica.read_request import Read
@@ -28,7 +28,7 @@ class Reader(LocalReplica, Protocol):
     def serve_at_once(self, read: Read) -> bool: ...
 
 
-class ReadQueue(shared_state.ReadsBase):
+class ReadQueue(base_classes.ReadsBase):
     """The pending reads of a replica, by stage.
 
     First they wait until earlier writes are in an entry, then for a read index, and once that is

@@ -52,12 +52,8 @@ class Scripts:
         self.functions = Functions(authenticator)
         self.cache: dict[bytes, Script] = {}
         """By SHA1 in lower-case hexadecimal digits, the most recently used one last."""
-        self.used_s = 0.0
-        """The CPU time that all scripts and functions have taken."""
-        self.last_s = 0.0
-        """The CPU time of the last script or function."""
         self._turn = turn
-        self.lua = Lua(self._count_time)
+        self.lua = Lua(turn.count_script)
         self._by_source: dict[bytes, Script] = {}
         self._loaded: set[bytes] = set()
         """The SHA1 of the scripts from SCRIPT LOAD: clients count on them."""
@@ -159,11 +155,6 @@ class Scripts:
     def has(self, source: bytes) -> bool:
         """Return whether the script of this text is cached, and need not be compiled."""
         return source in self._by_source
-
-    def _count_time(self, used_s: float) -> None:
-        self.last_s = used_s
-        self.used_s += used_s
-        self._turn.scripts_s += used_s
 
     def find(self, sha1: bytes) -> Script:
         """Return the script with this SHA1; CommandError if it is not cached."""

@@ -10,8 +10,8 @@ import logging
 from collections.abc import Callable
 
 from eraft import limits
-from eraft._base_classes import shared_state
-from eraft._impl import pending_replies
+from eraft._impl import resp
+from eraft._shared import base_classes, pending_replies
 from eraft.errors import stops_node
 from eraft.node.session.session import Session
 
@@ -68,7 +68,7 @@ class ReplyQueue(pending_replies.Queue):
         memory: ClientMemory,
         count_error: Callable[[bytes, bytes], None] = lambda name, error: None,
     ) -> None:
-        super().__init__(on_output, self._on_large, self._on_error, self.close_on_error)
+        super().__init__(resp, on_output, self._on_large, self._on_error, self.close_on_error)
         self._memory = memory
         self._on_aborted = on_aborted
         self._count_error = count_error
@@ -186,7 +186,7 @@ class ReplyQueue(pending_replies.Queue):
         self.on_error, self.on_exception = self._count_error, _log_exception
 
 
-class ClientMemory(shared_state.MemoryBase):
+class ClientMemory(base_classes.MemoryBase):
     """The memory of commands that are not executed yet, and of replies that clients have not read.
 
     All connections share one half of it. Each may take more input while twice as much as it holds

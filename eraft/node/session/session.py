@@ -2,11 +2,11 @@
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, Protocol
+from typing import Protocol
 
 from eraft import limits
-from eraft._base_classes import shared_state
 from eraft._impl import resp
+from eraft._shared import base_classes
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.metaserver.users import DEFAULT
 from eraft.node.auth.authenticator import Account
@@ -56,7 +56,7 @@ class BlockedCommand(Protocol):
 
 
 @dataclass(slots=True)
-class Session(shared_state.SessionBase):
+class Session(base_classes.SessionBase):
     """One client connection; `addr` and `laddr` are host:port of its two ends.
 
     Times are monotonic seconds of the node. `closing` asks for the end of
@@ -78,8 +78,6 @@ class Session(shared_state.SessionBase):
     stored: bool = False
     """Whether the client has asked for the stored keys, as in cluster mode."""
     last_command: bytes = b""
-    last_call: Any = None
-    """Its last `BlockingCall`, which a worker repeats; that class lies above."""
     reply_mode: ReplyMode = ReplyMode.ON
     closing: bool = False
     encrypted: bool = False
@@ -111,7 +109,7 @@ class Session(shared_state.SessionBase):
     """Whether it has been sent an element that had a ticket."""
 
     def __post_init__(self) -> None:
-        shared_state.SessionBase.__init__(self, self.created_s)
+        base_classes.SessionBase.__init__(self, self.created_s)
 
     def reset(self) -> None:
         """Restore the defaults that RESET restores."""

@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 
 from eraft import databases
-from eraft._impl import pending_replies
+from eraft._shared import pending_replies
 from eraft.node.session.reply_queue import PendingReply, session_of
 from eraft.node.session.session import Session
 from eraft.node.turn import Turn

@@ -7,7 +7,7 @@ do. They only steer it, as far as a majority of the group's nodes agrees on the 
 from __future__ import annotations
 
 from eraft import limits
-from eraft._base_classes import shared_state
+from eraft._shared import base_classes
 from eraft.node.peers.clocks import Span
 
 CLOCK_STEER_SHARE = 0.01  # by which a group's clock may run faster or slower than real time
@@ -16,7 +16,7 @@ _STEER_MS_PER_S = 1000 * CLOCK_STEER_SHARE
 """By how many ms a second a leader's clock may run faster or slower than time passes."""
 
 
-class GroupClock(shared_state.ClockBase):
+class GroupClock(base_classes.ClockBase):
     """One replica's clock of its group, in ms; the one that counts is the leader's.
 
     Followers adopt the leader's time, and continue from there when they

@@ -31,8 +31,6 @@ class LongCalls(ScriptCalls):
     """The calls of a long script, which yield to the event loop, and the Lua that runs it."""
 
     lua: Lua
-    last_s = 0.0
-    """The CPU time of the last script."""
     pace: Pace
 
     @contextmanager
@@ -41,14 +39,11 @@ class LongCalls(ScriptCalls):
     ) -> Iterator[None]:
         """Let the scripts and commands of this block, on a write set, yield to the event loop."""
         pace = self.pace = Pace(yield_turn, script_s, lambda: self.writes.count)
-        self.lua, self.left_s = Lua(self._count_time, pace), inf
+        self.lua, self.left_s = Lua(pace=pace), inf
         if data is not None:
             data.limit_work(limits.APPLY_WORK_BYTES, pace.end_slice)
         with closing(self.lua):
             yield
-
-    def _count_time(self, used_s: float) -> None:
-        self.last_s = used_s
 
     def execute(self, spec: CommandSpec, args: list[bytes]) -> Any:
         self.pace.begin_command()

@@ -1,7 +1,7 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft._base_classes.shared_state cimport ClockBase
+from eraft._shared.base_classes cimport ClockBase
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft.node.shards.bucket_loads cimport Loads
 from eraft.node.shards.pacing cimport Pacing

@@ -64,7 +64,7 @@ class Caller(Protocol):
 
 
 class ScriptCalls(fast_calls.CallsBase):
-    """Executes the commands of one script, and keeps its writes for the log.
+    """Executes the commands of a script, and keeps its writes for the log; then those of the next.
 
     An error that Redis would give too is the reply to its command. A limit that only eraft has
     raises `Aborted`, which no script can catch: none is written to expect it. But scripts do try
@@ -84,32 +84,33 @@ class ScriptCalls(fast_calls.CallsBase):
         and the first key aborts it. `now_ms` is the time then.
         """
         self.now_ms = now_ms if data is None else data.now_ms
+        self.protocol = PROTOCOL
+        """The version that the cluster uses: newer commands are unknown."""
+        self.writes = resp.WriteBatch(b"", 0)
+        self.fast = None if data is None else data.fast
+        self._data = data
+        self._epoch_of = epoch_of
+        self.begin(bucket)
+
+    def begin(self, bucket: int) -> None:
+        """Forget the last request, and begin the next one on the same write set."""
         self.bucket = bucket
         self.key = self.tag = b""
-        self.writes = resp.WriteBatch(b"", 0)
-        self.write_reply = None
+        self.writes.clear()
+        self.write_reply = self.fast_path_commands = None
+        self.reads_only = False
         self.origin = 0
         """That of the writes, if their transaction has one."""
-        self.later_writes = 0
-        """How many writes the commands behind this one in a relayed batch have made."""
         self.left_s = limits.TRANSACTION_SCRIPTS_S
-        """CPU time that all scripts with these calls may still take."""
+        """CPU time that all scripts of the request may still take."""
         self.work_limit_bytes = limits.TRANSACTION_WORK_BYTES
         """The limit of `work_bytes` before features.LONG_SCRIPTS."""
         self.work_bytes = 0
         """The work of the commands that were left to their declared functions."""
-        self._data = data
-        self.protocol = PROTOCOL
-        """The version that the cluster uses: newer commands are unknown."""
-        self.reads_only = False
-        self.fast_path_commands = None
         self.refusals: list[bytes] = []
         """The texts of the errors that the present script would not have got from Redis."""
-        self._epoch_of = epoch_of
-        self.fast = None
-        if data is not None:
-            self.fast = data.fast
-            data.begin_script()
+        if self._data is not None:
+            self._data.begin_script()
 
     def call_declared(self, args: list[bytes]) -> Any:
         """Return the reply to a command that is left to its declared function."""

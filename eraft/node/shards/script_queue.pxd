@@ -1,7 +1,7 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft._base_classes.shared_state cimport Budget
+from eraft._shared.base_classes cimport Budget
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft.node.replica.replica cimport Replica
 from eraft.node.turn cimport Turn
@@ -18,7 +18,8 @@ cdef class Outcome:
 cdef class QueuedRequest:
     cdef readonly object client, bucket
     cdef readonly double deadline_s
-    cdef public object slack_bytes, used_bytes, timed
+    cdef public object slack_bytes, timed
+    cdef public int64_t used_bytes, earlier_writes, earlier_work_bytes
     cdef public bint is_long
     cdef bint dry_run_done
 
@@ -43,11 +44,14 @@ cdef class ScriptQueue:
 
     @cython.locals(
         shard=Replica, turn=Turn, budget=Budget, script=QueuedRequest, usable=bint, has_room=bint,
+        calls=ScriptCalls,
     )
     cpdef take(self, WriteBatch batch, index, clock_ms)
 
-    @cython.locals(calls=ScriptCalls, outcome=Outcome)
-    cdef bint _run(self, QueuedRequest script, data, WriteBatch batch, index) except -1
+    @cython.locals(outcome=Outcome)
+    cdef bint _run(
+        self, QueuedRequest script, ScriptCalls calls, data, WriteBatch batch, index
+    ) except -1
 
     @cython.locals(shard=Replica, reply=bytes, is_dropped=bint, writes=int64_t, work_bytes=int64_t)
     cpdef bint conclude(

@@ -74,6 +74,8 @@ class QueuedRequest:
         """When it has waited for too long."""
         self.used_bytes = 0
         """The size of the writes and replies of its requests before the present one."""
+        self.earlier_writes = self.earlier_work_bytes = 0
+        """How many writes these have made, and their `ScriptCalls.work_bytes`."""
         self.is_long = False
         """Whether it has proved too much for a turn."""
         self.dry_run_done = False
@@ -157,6 +159,7 @@ class ScriptQueue:
         shard, turn = self._shard, self._shard.turn
         budget = turn.answer_budget
         data = new_write_set(shard.rows, index, clock_ms)
+        calls = ScriptCalls(data, -1, shard.state_machine.ownership.epoch_of)
         later: deque[QueuedRequest] = deque()
         usable = True
         self.running = True
@@ -173,7 +176,7 @@ class ScriptQueue:
                 self.long, usable = script, False
             else:
                 try:
-                    usable = self._run(script, data, batch, index)
+                    usable = self._run(script, calls, data, batch, index)
                 except Retry:
                     later.append(script)
         self.waiting, self.running = later, False
@@ -181,11 +184,15 @@ class ScriptQueue:
             turn.touch(shard)
 
     def _run(
-        self, script: QueuedRequest, data: WriteSet, batch: resp.WriteBatch, index: int
+        self,
+        script: QueuedRequest,
+        calls: ScriptCalls,
+        data: WriteSet,
+        batch: resp.WriteBatch,
+        index: int,
     ) -> bool:
         """Run a script; return False if the write set has writes of it that are not logged."""
-        epoch_of = self._shard.state_machine.ownership.epoch_of
-        calls = ScriptCalls(data, script.bucket, epoch_of)
+        calls.begin(script.bucket)
         try:
             outcome = script.execute(calls, data)
         except Retry:
@@ -217,8 +224,9 @@ class ScriptQueue:
         """Put the writes of a script that has run into `batch`; return as `_run` does."""
         shard, client = self._shard, script.client
         reply, command, is_dropped = outcome.reply, outcome.command, outcome.drops_writes
-        writes = calls.writes.count + calls.later_writes
-        work_bytes = calls.work_bytes + writes * limits.COMMAND_WORK_BYTES
+        writes = script.earlier_writes + calls.writes.count
+        work_bytes = script.earlier_work_bytes + calls.work_bytes
+        work_bytes += writes * limits.COMMAND_WORK_BYTES
         shard.turn.answer_budget.left_bytes -= SCRIPT_WORK_BYTES + work_bytes + len(reply)
         if (
             data.large

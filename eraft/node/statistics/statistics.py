@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from operator import add
 from typing import Final, NamedTuple
 
-from eraft._impl import pending_replies
+from eraft._shared import pending_replies
 from eraft.node.peers.gossip import KeyspaceCounts
 from eraft.node.wrong_mode import Advice
 

@@ -1,7 +1,9 @@
 cimport cython
 from libc.stdint cimport int64_t
 
+cimport eraft.node.tickets.ticket_frames as ticket_frames
 from eraft.node.relay.linger cimport Linger
+from eraft.node.tickets.graces cimport Graces
 from eraft.node.turn cimport Turn
 
 
@@ -37,6 +39,7 @@ cdef class BucketSession:
     cdef object _local_leadership
     cdef Turn _turn
     cdef Linger _linger
+    cdef Graces _graces
     cdef dict _claims, _held, _confirming
     cdef int64_t _unconfirmed
     cdef _Next _next

@@ -53,6 +53,8 @@ class Holder(Protocol):
     is_move: bool
     follows_leader: bool
     """Whether it may wait at another node. Otherwise it is redirected there."""
+    is_prompt: bool
+    """Whether its client is expected to ask again at once; see `linger.PROMPT_S`."""
 
     @property
     def is_followed(self) -> bool:
@@ -155,7 +157,7 @@ class BucketSession:
     """
 
     def __init__(self, host: SessionHost, bucket: int, linger: Linger) -> None:
-        self._host = host
+        self._host, self._graces = host, host.graces
         self._linger = linger
         linger.senders.append(self)
         self._turn = host.turn
@@ -236,7 +238,7 @@ class BucketSession:
         return claim
 
     def _add_claim(self, holder: Holder, serial: int, call: bytes) -> Claim:
-        if not (self.has_tickets or self.is_sending):
+        if not (self._claims or self._unconfirmed or self.is_sending):
             self._route.forget()
             self._local_leadership = self._find_local_leadership()
         claim = self._claims[serial] = Claim(self, holder, serial, call, self._turn.now_s)
@@ -473,10 +475,10 @@ class BucketSession:
         holder, serial = claim.holder, claim.serial
         if not holder.takes_reply():
             return
-        if holder.takes_elements and self._turn.now_s - self._leased_s >= limits.TICKET_LEASE_S:
+        if self._turn.now_s - self._leased_s >= limits.TICKET_LEASE_S and holder.takes_elements:
             self._held[serial] = reply
             self._want_message()
-        elif holder.takes_elements and confirms_first:
+        elif confirms_first and holder.takes_elements:
             del self._claims[serial]
             self._confirming[serial] = holder, reply, self._evictions
             self._next.done.append(serial)
@@ -484,11 +486,12 @@ class BucketSession:
         else:
             del self._claims[serial]
             self._unconfirmed += 1
-            grace = self._host.graces.begin(self, serial, holder, reply)
+            grace = self._graces.begin(self, serial, holder, reply)
             self._fill(holder, reply, grace.on_receipt)
 
     def _fill(self, holder: Holder, reply: Any, receipt: Receipt) -> None:
-        self._linger.on_answered(1)
+        if holder.is_prompt:
+            self._linger.on_answered(1)
         holder.on_filled(reply, receipt)
 
 

@@ -28,6 +28,8 @@ class Deliveries:
         self._table = shard.state_machine.tickets
         self._due: dict[Ticket, tuple[float, float]] = {}
         """When each is sent next, and the pause after that."""
+        self._bodies: dict[tuple[int, int], bytearray] = {}
+        """By bucket and front: the outcomes that leave next."""
         self._ownership = -1
 
     def on_filled(self) -> None:
@@ -51,33 +53,38 @@ class Deliveries:
                         self._due.setdefault(ticket, (now_s, RESEND_S))
         self._due = {ticket: it for ticket, it in self._due.items() if table.index.holds(ticket)}
         self._send_filled([it for it, due in self._due.items() if due[0] <= now_s], RESENT_BYTES)
-        ended = table.find_ended(shard.clock_ms)
-        self._send([(ticket, Outcome.ENDED, bytes(error)) for ticket, error in ended])
+        for ticket, error in table.find_ended(shard.clock_ms):
+            self._add(ticket, Outcome.ENDED, bytes(error))
+        self._flush()
 
     def _send_filled(self, tickets: Iterable[Ticket], left_bytes: int) -> None:
-        index, now_s, outcomes = self._table.index, self._shard.turn.now_s, []
+        index, now_s = self._table.index, self._shard.turn.now_s
+        first = now_s + RESEND_S, min(2 * RESEND_S, RESEND_LONGEST_S)
         for ticket in tickets:
             if left_bytes > 0 and index.holds(ticket):
-                _, pause_s = self._due.get(ticket, (0, RESEND_S))
-                self._due[ticket] = now_s + pause_s, min(2 * pause_s, RESEND_LONGEST_S)
+                if (due := self._due.setdefault(ticket, first)) is not first:
+                    self._due[ticket] = now_s + due[1], min(2 * due[1], RESEND_LONGEST_S)
                 reply = index.reply(ticket)
                 left_bytes -= len(reply)
-                outcome = Outcome.AGAIN if ticket.state is _AGAIN else _FILLED
-                outcomes.append((ticket, outcome, reply))
-        self._send(outcomes)
+                self._add(ticket, Outcome.AGAIN if ticket.state is _AGAIN else _FILLED, reply)
+        self._flush()
 
-    def _send(self, outcomes: list[tuple[Ticket, Outcome, bytes]]) -> None:
-        bodies: dict[tuple[int, int], bytearray] = {}
-        for ticket, outcome, data in outcomes:
-            body = bodies.setdefault((ticket.bucket, ticket.node), bytearray())
-            if body and len(body) + len(data) > limits.PEER_BULK_BYTES // 2:
-                self._send_frame(ticket.bucket, ticket.node, body)
-                body.clear()
-            body += ticket_frames.encode_outcome(ticket.serial, outcome, data)
-        for (bucket, node), body in bodies.items():
-            self._send_frame(bucket, node, body)
+    def _add(self, ticket: Ticket, outcome: Outcome, data: bytes) -> None:
+        """Add an outcome to the next frame for its front."""
+        front = ticket.bucket, ticket.node
+        body = self._bodies.get(front)
+        if body is None or len(body) + len(data) > limits.PEER_BULK_BYTES // 2:
+            if body is not None:
+                self._send_frame(front, body)
+            body = self._bodies[front] = bytearray()
+        body += ticket_frames.encode_outcome(ticket.serial, outcome, data)
 
-    def _send_frame(self, bucket: int, node: int, data: bytearray) -> None:
-        head = Head(bucket, node, *self._table.records.session(bucket, node)[:3])
+    def _flush(self) -> None:
+        bodies, self._bodies = self._bodies, {}
+        for front, body in bodies.items():
+            self._send_frame(front, body)
+
+    def _send_frame(self, front: tuple[int, int], data: bytearray) -> None:
+        head = Head(*front, *self._table.records.session(*front)[:3])
         body = ticket_frames.encode(Notice.OUTCOMES, head, bytes(data))
-        self._channel.send(node, frames.TICKETED, body)
+        self._channel.send(head.node, frames.TICKETED, body)

@@ -15,4 +15,5 @@ cdef class Front:
     cdef readonly dict _active
     cdef dict _ticking
 
+    cpdef ask(self, holder, bucket, call)
     cdef BucketSession _session(self, bucket)

@@ -16,7 +16,7 @@ cdef class Grace:
     cdef public double began_s
     cdef public object evidence
     cdef Graces _graces
-    cdef object _holder
+    cdef object _holder, _client_id
 
     cpdef close(self, bint is_done)
 
@@ -28,6 +28,7 @@ cdef class Graces:
     cdef public double refused_s
     cdef object _judge, _open
 
+    @cython.locals(grace=Grace)
     cpdef Grace begin(self, session, serial, holder, reply)
     cpdef bint holds(self, Grace grace) except -1
     cpdef forget(self, Grace grace)

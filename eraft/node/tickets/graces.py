@@ -57,8 +57,8 @@ class Grace:
     def __init__(
         self, graces: Graces, session: TicketSession, serial: int, holder: Recipient, reply: Any
     ) -> None:
-        self.session, self.serial = session, serial
-        self.client = graces.clients[holder.client_id].session
+        self.session, self.serial, self._client_id = session, serial, holder.client_id
+        self.client = graces.clients[self._client_id].session
         self.database = self.client.database
         self.has_elements = holder.takes_elements and _has_elements(reply)
         """Whether `back` would return anything."""
@@ -118,9 +118,11 @@ class Graces:
 
     def begin(self, session: TicketSession, serial: int, holder: Recipient, reply: Any) -> Grace:
         """Return the grace of a reply that goes to its client now."""
-        self.end(holder.client_id)
-        self._open.pop(holder.client_id, None)  # an earlier reply waits only for its receipt
-        grace = self._open[holder.client_id] = Grace(self, session, serial, holder, reply)
+        client_id = holder.client_id
+        if client_id in self._open:
+            self.end(client_id)
+            self._open.pop(client_id, None)  # an earlier reply waits only for its receipt
+        grace = self._open[client_id] = Grace(self, session, serial, holder, reply)
         if grace.has_elements and not grace.client.has_popped:
             # A worker may connect for each job, and close with a reset, as Jedis does. That drops
             # a delayed acknowledgement, so its job would return for ever.
@@ -130,12 +132,12 @@ class Graces:
 
     def holds(self, grace: Grace) -> bool:
         """Return whether a grace is that of its client's newest reply, and is not closed."""
-        return self._open.get(grace.client.id) is grace
+        return self._open.get(grace._client_id) is grace
 
     def forget(self, grace: Grace) -> None:
         """Forget a grace that is closed."""
         if self.holds(grace):
-            del self._open[grace.client.id]
+            del self._open[grace._client_id]
 
     def end(self, client_id: int) -> None:
         """Called when a client pops again."""

@@ -14,6 +14,7 @@ from eraft.errors import ProtocolError
 from eraft.shardkv.tickets.messages import HEAD_BYTES, Head
 
 _OUTCOME: Final = struct.Struct(">QBI")
+_pack_outcome, _unpack_outcome, _OUTCOME_BYTES = _OUTCOME.pack, _OUTCOME.unpack_from, _OUTCOME.size
 
 
 class Notice(IntEnum):
@@ -60,16 +61,16 @@ def decode(body: bytes) -> tuple[Notice, Head, bytes]:
 
 def encode_outcome(serial: int, outcome: Outcome, data: bytes) -> bytes:
     """Return a part of the data of `Notice.OUTCOMES`."""
-    return _OUTCOME.pack(serial, outcome, len(data)) + data
+    return _pack_outcome(serial, outcome, len(data)) + data
 
 
 def decode_outcomes(data: bytes) -> list[tuple[int, Outcome, bytes]]:
     """Return the arguments of each `encode_outcome`; ProtocolError if a part is malformed."""
     outcomes, end = [], 0
     while end < len(data):
-        if (start := end + _OUTCOME.size) > len(data):
+        if (start := end + _OUTCOME_BYTES) > len(data):
             raise ProtocolError(f"tickets: an outcome at byte {end} of {len(data)}")
-        serial, outcome, size = _OUTCOME.unpack_from(data, end)
+        serial, outcome, size = _unpack_outcome(data, end)
         if (end := start + size) > len(data) or outcome >= len(_OUTCOMES):
             raise ProtocolError(f"tickets: outcome {outcome} of {size} bytes, in {len(data)}")
         outcomes.append((serial, _OUTCOMES[outcome], data[start:end]))

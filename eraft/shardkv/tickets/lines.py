@@ -11,7 +11,8 @@ from collections.abc import Container, Iterator
 from functools import partial
 
 from eraft import limits
-from eraft._impl import resp, ticket_index
+from eraft._impl import resp
+from eraft._shared import ticket_index
 from eraft.shardkv import waits
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.tickets.records import Ticket

@@ -25,7 +25,7 @@ from collections.abc import Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple, TypeAlias
 
-from eraft._impl import ticket_index
+from eraft._shared import ticket_index
 from eraft.errors import ProtocolError
 from eraft.shardkv.tickets import calls
 from eraft.types import BUCKETS

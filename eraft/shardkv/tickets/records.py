@@ -19,7 +19,9 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import Final, NamedTuple, TypeAlias
 
-from eraft._impl import reply_codec, resp, ticket_index
+from eraft._impl import reply_codec, resp
+from eraft._impl import row_codec as codec
+from eraft._shared import ticket_index
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.tickets import calls
@@ -74,6 +76,12 @@ class Records:
     def _session_key(self, bucket: int, node: int) -> bytes:
         return _SESSION_KEY.pack(self._rows.generation, layout.SESSIONS, bucket, node)
 
+    def put_row(self, key: bytes, covered: bytes, reply: bytes) -> None:
+        """Write a row of which the digest covers only the first part."""
+        digest = codec.digest_change(self._rows.digest, key, covered)
+        self._rows.put(key, covered + reply)
+        self._rows.digest = digest
+
     def use(self) -> None:
         """Note that the group has such rows."""
         if not self._is_used:
@@ -114,7 +122,7 @@ class Records:
                 self._rows.delete(key)
             else:
                 size = _covered_bytes(args[3]) if kind == layout.TICKETS else len(args[3])
-                ticket_index.put_row(self._rows, key, args[3][:size], args[3][size:])
+                self.put_row(key, args[3][:size], args[3][size:])
         return resp.OK
 
 

@@ -7,8 +7,9 @@ from operator import attrgetter
 from typing import Any, Final
 
 from eraft import features, limits
-from eraft._impl import reply_codec, resp, ticket_index
+from eraft._impl import reply_codec, resp
 from eraft._impl import row_codec as codec
+from eraft._shared import ticket_index
 from eraft.shardkv import batches, waits
 from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.fiber import Steps
@@ -48,7 +49,7 @@ class TicketTable:
     ) -> None:
         self.records = Records(rows)
         prefix = layout.prefix(rows.generation, layout.TICKETS)
-        self.index = ticket_index.TicketIndex(rows, prefix, calls.read)
+        self.index = ticket_index.TicketIndex(rows, prefix, calls.read, self.records.put_row)
         self.of_fronts, self.filled = self.index.of_fronts, self.index.filled
         self.returned = 0
         """How many elements were returned since the replica has taken this number."""

@@ -5,11 +5,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from eraft._core.client import fast_reads as compiled
-from eraft._core.client import pending_replies
 from eraft._impl import resp
 from eraft._pure.client import fast_reads as pure
-from eraft._pure.client import pending_replies as pure_slots
 from eraft._pure.kv.row_codec import data_key, encode_row
+from eraft._shared import pending_replies
 from eraft.fast_syntax import ReplyShape, range_shape
 from eraft.shardkv.shard_state_machine import ClockBehind, ShardStateMachine
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
@@ -80,7 +79,8 @@ def test_replies(
         hits_misses = counts.hits, counts.misses
     except ClockBehind:
         expected, hits_misses = None, (0, 0)
-    for twin, counts in ((compiled, pending_replies.Counts()), (pure, pure_slots.Counts())):
+    for twin in (compiled, pure):
+        counts = pending_replies.Counts()
         data = twin.encode(found, 0, len(found), shape, clock_ms, now_ms, protocol, counts)
         assert data == expected
         assert (counts.hits, counts.misses) == hits_misses

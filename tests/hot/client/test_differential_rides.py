@@ -6,19 +6,18 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft._core.client import pending_replies as compiled_replies
 from eraft._core.client import resp as compiled
 from eraft._core.kv import row_codec
-from eraft._pure.client import pending_replies as pure_replies
 from eraft._pure.client import resp as pure
 from eraft._pure.wire.hashing import bucket_of
+from eraft._shared.pending_replies import Queue
 from eraft.types import BUCKETS
 from tests.hot.parsing import PLAIN_COMMANDS, PREFIXES, Connection, command
 
 pytestmark = pytest.mark.slow
 
 
-TWINS = ((compiled, compiled_replies), (pure, pure_replies))
+TWINS = (compiled, pure)
 GET, SET = command(b"GET", b"a"), command(b"SET", b"a", b"v")
 REQUESTS = [
     *["GET #"] * 6,
@@ -26,14 +25,18 @@ REQUESTS = [
     *("DEL" + " #" * count for count in (8, 9, 98, 99, 127, 128)),
     *("SET # v", "SET # v", "SET # v GET", "APPEND # v", "DEL # b", "ERAFT.ONCE # t GET #"),
     *("MULTI,GET #,SET # v,EXEC", "MULTI,APPEND # v,EXISTS #,SET # v GET,EXEC", "MULTI,GET #,EXEC"),
+    *("MULTI,SET # v,PUBLISH # m,EXEC", "MULTI,publish # m,SET # v,EXEC", "MULTI,PUBLISH # m,EXEC"),
+    *("MULTI,GET #,PUBLISH # m,EXEC", "MULTI,SET # v,PUBLISH #,EXEC", "BLPOP # 0"),
 ]
 
 
-def connected(resp: Any, replies: Any) -> Connection:
+def connected(resp: Any) -> Connection:
     connection = Connection(resp, lane_bytes=20_000)
     parser = connection.parser
     parser.table = resp.CommandTable(PLAIN_COMMANDS, wrappers=(b"MULTI", b"EXEC", b"ERAFT.ONCE"))
-    parser.admits_multi, parser.replies = True, replies.Queue(print, print, print, print)
+    parser.admits_multi, parser.replies = True, Queue(resp, print, print, print, print)
+    parser.log_message = lambda args, tag: None if args[1] == b"b" else [b"_SENT", tag, *args[1:]]
+    parser.remember([b"BLPOP", b"a", b"0"])
     for batch in connection.batches[1:]:
         batch.large_rows = {row_codec.data_key(PREFIXES[1], b"{a}large")}
         batch.bucket_states = bytearray(b"\1") * BUCKETS
@@ -62,7 +65,7 @@ def step(connection: Connection, seed: int, data: bytes) -> Any:
 def test_random_pipelines() -> None:
     rng, kinds = random.Random(1), set()
     for _ in range(300):
-        ours, theirs = (connected(*twin) for twin in TWINS)
+        ours, theirs = (connected(twin) for twin in TWINS)
         data = random_input(rng)
         cut = rng.randint(0, len(data))
         for piece in (data[:cut], data[cut:], b"", b"", b""):
@@ -73,9 +76,9 @@ def test_random_pipelines() -> None:
     assert {pure.MIXED, pure.ANSWERED, pure.READS} <= kinds
 
 
-def relayed_steps(twins: Any, seed: int, pieces: list[bytes]) -> list[Any]:
-    rng, connection, found = random.Random(seed), connected(*twins), []
-    parser, batches = connection.parser, [twins[0].WriteBatch(b"", 1500) for _ in range(3)]
+def relayed_steps(twin: Any, seed: int, pieces: list[bytes]) -> list[Any]:
+    rng, connection, found = random.Random(seed), connected(twin), []
+    parser, batches = connection.parser, [twin.WriteBatch(b"", 1500) for _ in range(3)]
     parser.tag, parser.relayed, parser.admits_multi = b"{db12}", tuple(batches[:2]), True
     parser.queue = rng.choice((None, None, batches[2]))
     parser.queue_bucket = rng.choice((-1, *map(bucket_of, (b"a", b"b", b"c"))))
@@ -99,15 +102,15 @@ def test_random_pipelines_of_standalone_mode() -> None:
     assert pure.READS in kinds
 
 
-@pytest.mark.parametrize("twins", TWINS, ids=["compiled", "pure"])
+@pytest.mark.parametrize("twin", TWINS, ids=["compiled", "pure"])
 @pytest.mark.parametrize(("excess", "kind"), [(0, pure.MIXED), (1, pure.READS)])
-def test_the_search_for_a_write_is_limited(twins: Any, excess: int, kind: int) -> None:
+def test_the_search_for_a_write_is_limited(twin: Any, excess: int, kind: int) -> None:
     data = GET * (limits.READS_BEFORE_WRITE + excess) + SET
-    assert [item[0] for item in connected(*twins).parser.feed_and_parse(data, False)] == [kind]
+    assert [item[0] for item in connected(twin).parser.feed_and_parse(data, False)] == [kind]
 
 
-@pytest.mark.parametrize("twins", TWINS, ids=["compiled", "pure"])
+@pytest.mark.parametrize("twin", TWINS, ids=["compiled", "pure"])
 @pytest.mark.parametrize(("excess", "kind"), [(0, pure.WRITES), (1, pure.COMMAND)])
-def test_the_values_of_a_transaction_are_limited(twins: Any, excess: int, kind: int) -> None:
+def test_the_values_of_a_transaction_are_limited(twin: Any, excess: int, kind: int) -> None:
     data = command(b"MULTI") + SET + GET * (limits.TRANSACTION_VALUES + excess) + command(b"EXEC")
-    assert connected(*twins).parser.feed_and_parse(data, False)[-1][0] == kind
+    assert connected(twin).parser.feed_and_parse(data, False)[-1][0] == kind

@@ -191,3 +191,18 @@ def test_a_command_that_is_handed_out_gives_a_transaction_no_bucket(connection: 
         connection.parse(command(b"SET", b"a", bytes(limits.CHEAP_WRITE_BYTES)))[0][0] == "COMMAND"
     )
     assert connection.parser.queue_bucket == -1
+
+
+@pytest.mark.parametrize("is_refused", [False, True])
+def test_a_relayed_transaction_may_publish(twin: Any, connection: Connection, is_refused) -> None:
+    parser, batches = connection.parser, [twin.resp.WriteBatch(b"", 10_000) for _ in range(2)]
+    parser.tag, parser.relayed = b"{db1}", tuple(batches)
+    parser.log_message = lambda args, tag: None if is_refused else [b"_PUBLISH", tag, *args[1:]]
+    items = parser.feed_and_parse(MULTI + command(b"publish", b"c", b"m") + SET + EXEC, False)
+    if is_refused:
+        assert (items[0][1], batches[0].count) == ([b"MULTI"], 0)
+        return
+    logged = command(b"_PUBLISH", b"{db1}", b"c", b"m") + command(b"SET", b"{db1}{a}1", b"x")
+    assert items[0][1] == b"+OK\r\n+QUEUED\r\n+QUEUED\r\n"
+    assert batches[0].commands == command(b"_EXEC", b"{db1}{a}1", b"", logged)
+    assert connection.calls[b"PUBLISH"] == (1, 0, 0)

@@ -14,6 +14,7 @@ class Owner:
         self.outputs = 0
         self.told: list[Any] = []
         self.queue = twin.pending_replies.Queue(
+            twin.resp,
             self._on_output,
             lambda: self.told.append("large"),
             lambda name, reply: self.told.append((name, reply)),

@@ -580,3 +580,16 @@ def test_going_on_is_not_quadratic(connection: Connection) -> None:
         parser.feed(ping)
     assert parser.buffered_bytes == backlog * len(ping)
     assert time.process_time() - start < 8
+
+
+def test_a_command_that_is_remembered_comes_as_the_same_list(twin: Any) -> None:
+    parser, pop = Connection(twin.resp).parser, [b"BLPOP", b"q", b"0"]
+
+    def parsed(*args: bytes) -> list[bytes]:
+        return parser.feed_and_parse(command(*args), False)[0][1]
+
+    parser.remember(pop)
+    assert parsed(*pop) is pop
+    assert parsed(b"BLPOP", b"q", b"1") == [b"BLPOP", b"q", b"1"]
+    parser.remember(None)
+    assert parsed(*pop) is not pop

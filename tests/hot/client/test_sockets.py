@@ -81,14 +81,14 @@ class Client:
         batches = [None, batch]
         parser = twin.resp.Parser(table, bytearray(b"\1") * BUCKETS, batches, *sizes)
         self.counts = twin.pending_replies.Counts()
-        self.turn = twin.shared_state.TurnBase(0, 5.0, 2.5, twin.shared_state.Budget(10_000))
+        self.turn = twin.base_classes.TurnBase(0, 5.0, 2.5, twin.base_classes.Budget(10_000))
         self.client_input = twin.connection_input.ConnectionInput(
             parser,
-            twin.pending_replies.Queue(self.on_output, ignore, ignore, ignore),
+            twin.pending_replies.Queue(twin.resp, self.on_output, ignore, ignore, ignore),
             SimpleNamespace(by_number=batches, shards=[]),
-            twin.shared_state.SessionBase(0.0),
+            twin.base_classes.SessionBase(0.0),
             self.turn,
-            twin.shared_state.MemoryBase(),
+            twin.base_classes.MemoryBase(),
             self.counts,
             twin.connection_input.PendingRead,
             callbacks,
@@ -236,7 +236,7 @@ def test_an_error_concerns_one_connection(twin: Any, server: Server) -> None:
         def take(self) -> bytes:
             raise MemoryError
 
-    failing.client_input.replies = Queue(failing.on_output, ignore, ignore, ignore)
+    failing.client_input.replies = Queue(twin.resp, failing.on_output, ignore, ignore, ignore)
     for client in server.clients:
         client.client_input.replies.open(1, 2, 1.0).fill(b"+OK")
     server.sockets.flush()

@@ -1,4 +1,4 @@
-"""Both twins of the index of tickets make the same rows, and serve in the same order."""
+"""The index of tickets does the same with its C types as without."""
 
 import random
 from types import SimpleNamespace
@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 import pytest
 
-from eraft._core.kv import ticket_index as compiled
-from eraft._pure.kv import ticket_index as pure
+from eraft.shardkv.tickets.records import Records
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
+from tests.hot.twin import Twin
 
 pytestmark = pytest.mark.slow
 
@@ -24,7 +24,7 @@ def run(twin, seed):
     """Yield all that can be seen, after each random step."""
     rng, rows = random.Random(seed), ReplicaRows(MemoryStore(), 1)
     rows.key_index = SimpleNamespace(lacks=lambda key: key == b"c" and rng.random() < 0.5)
-    index = twin.TicketIndex(rows, b"prefix", print)
+    index = twin.TicketIndex(rows, b"prefix", print, Records(rows).put_row)
     for _ in range(600):
         tickets = [it for bucket in index.buckets() for it in index.of_bucket(bucket)]
         step, ticket = rng.randrange(8), rng.choice(tickets) if tickets else None
@@ -40,11 +40,11 @@ def run(twin, seed):
             for served in twin.ready(rows, lambda *_: rng.random() < 0.8, ()):
                 index.leave_lines(served)
                 served.expiry_ms = rng.randrange(2**63)
-                index.settle(served, pure.State.FILLED, rng.randbytes(4))
+                index.settle(served, twin.State.FILLED, rng.randbytes(4))
                 rows.signalled[rng.choice(KEYS)] = None
                 yield served.serial, index.reply(served)
-        elif step == 4 and ticket.state != pure.State.WAITING:
-            index.restate(ticket, pure.State.FLUSHED)
+        elif step == 4 and ticket.state != twin.State.WAITING:
+            index.restate(ticket, twin.State.FLUSHED)
         elif step == 5:
             kept = index.of_bucket(ticket.bucket)
             for it in kept:
@@ -58,6 +58,7 @@ def run(twin, seed):
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_the_twins_do_the_same(seed):
+def test_it_does_the_same_compiled_and_interpreted(seed):
+    compiled, pure = (Twin(it).ticket_index for it in ("cython", "python"))
     for found, expected in zip(run(compiled, seed), run(pure, seed), strict=True):
         assert found == expected

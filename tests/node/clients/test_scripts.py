@@ -232,7 +232,7 @@ def after_each(world: World, method: str, then: Callable[[], object]) -> None:
         finally:
             then()
 
-    scripts.lua = SimpleNamespace(**{**methods, method: call})
+    scripts.lua = SimpleNamespace(**{**methods, method: call}, last_s=0.0)
 
 
 @pytest.mark.slow

@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 
 from eraft import limits
-from eraft._impl import pending_replies
+from eraft._shared import pending_replies
 from eraft.node.statistics.statistics import Statistics
 from tests.sim.opening import opened
 

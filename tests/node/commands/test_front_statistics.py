@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from eraft._impl import pending_replies
+from eraft._shared import pending_replies
 from eraft.node.peers.gossip import KeyspaceCounts
 from eraft.node.statistics.statistics import KeyspaceStatistics
 from tests.node.relay.fronts import FRONT, answer, leader_of, standalone

@@ -2,10 +2,18 @@
 
 import pytest
 
-from eraft.node.relay.linger import GAP_S, GATHER_S, LINGER_S
+from eraft.node.relay.linger import GAP_S, GATHER_S, LINGER_S, PROMPT_S
 from eraft.node.shards.proposing import UNHURRIED_S
 from tests.node.relay.fronts import answer, leader_of, replies, shard_of
-from tests.node.tickets.workers import FRONT, JOB, PRODUCER, counts, standalone, worker
+from tests.node.tickets.workers import (
+    FRONT,
+    JOB,
+    PRODUCER,
+    counts,
+    let_tickets_be_logged,
+    standalone,
+    worker,
+)
 
 
 @pytest.fixture
@@ -41,9 +49,23 @@ def test_rows_of_a_partly_applied_entry_are_not_looked_at(world):
     assert worker.ask("BLPOP q 0") == JOB
 
 
+def prompt(world, count, think_s=0.0):
+    """Return workers that wait for their second job, and have been busy for so long before."""
+    workers = [worker(world) for _ in range(count)]
+    world.connect(PRODUCER).ask("RPUSH q" + " a" * count)
+    world.run_for(round(think_s * 1e6))
+    for it in workers:
+        it.received = b""
+        it.send("BLPOP q 0")
+    let_tickets_be_logged(world)
+    world.run_for(round(GATHER_S * 1e6))
+    assert counts(world) == (count, 0)
+    return workers
+
+
 def busy(world, count):
     """Return workers that have just got a job from a queue with many more, and its producers."""
-    workers = [worker(world) for _ in range(count)]
+    workers = prompt(world, count)
     producers = [world.connect(FRONT) for _ in range(count)]
     for producer in producers:
         producer.send("RPUSH q a a a a")
@@ -80,8 +102,7 @@ def test_a_pop_lingers_only_for_a_moment(world):
 
 
 def test_deliveries_that_keep_coming_do_not_prolong_the_linger(world):
-    for _ in range(40):
-        worker(world)
+    prompt(world, 40)
     producer, client = world.connect(PRODUCER), world.connect(FRONT)
     producer.ask("RPUSH q" + " a" * 10)
     assert client.ask("INCR n") == b""
@@ -89,6 +110,14 @@ def test_deliveries_that_keep_coming_do_not_prolong_the_linger(world):
         world.run_for(round(0.4e6 * LINGER_S))
         producer.ask("RPUSH q" + " a" * 10)
     assert client.received == replies(1)
+
+
+def test_a_single_client_does_not_wait_for_workers_whose_jobs_take_long(world):
+    prompt(world, 10, think_s=2 * PROMPT_S)
+    client = world.connect(FRONT)
+    assert client.ask("RPUSH q" + " a" * 10) == replies(10)
+    client.received = b""
+    assert client.ask("INCR n") == replies(1)
 
 
 @pytest.mark.parametrize(("count", "end_s"), [(3, 3 * GAP_S), (70, GATHER_S)])

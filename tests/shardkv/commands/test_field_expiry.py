@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from eraft._impl import pending_replies
+from eraft._shared import pending_replies
 from eraft.shardkv.shard_state_machine import ClockBehind
 from eraft.storage import rows as layout
 from tests.shardkv.group import Group

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from eraft._impl import hashing, pending_replies, resp
+from eraft._impl import hashing, resp
+from eraft._shared import pending_replies
 from eraft.shardkv import transactions
 from eraft.shardkv.moves.bucket_export import Page
 from eraft.shardkv.moves.bucket_transfer import ACTIVATED

@@ -6,8 +6,9 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft._impl import apply, hashing, pending_replies, resp
+from eraft._impl import apply, hashing, resp
 from eraft._pure.kv import apply as pure
+from eraft._shared import pending_replies
 from eraft.errors import ProtocolError
 from eraft.shardkv import group_config
 from eraft.shardkv.errors import Aborted

@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft._impl import apply, hashing, pending_replies, resp, tree
+from eraft._impl import apply, hashing, resp, tree
 from eraft._pure.kv import apply as pure
+from eraft._shared import pending_replies
 from eraft.errors import ProtocolError
 from eraft.node.moves.move_target import check_rows
 from eraft.shardkv.row_checks import check_row

@@ -11,7 +11,7 @@ cdef class BlockedClients:
     cdef readonly dict _commands
     cdef readonly list _timeouts
 
-    cpdef add(self, client_id, command)
+    cpdef add(self, client_id, command, int64_t keys, double deadline_s)
 
     @cython.locals(commands=dict)
-    cpdef remove(self, client_id)
+    cpdef remove(self, client_id, int64_t keys)

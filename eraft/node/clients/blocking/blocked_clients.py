@@ -22,17 +22,18 @@ class BlockedClients:
         """A heap of deadlines with the ids of clients. About half may be of commands that have
         ended."""
 
-    def add(self, client_id: int, command: BlockedCommand) -> None:
-        """Begin to watch the deadline of a command."""
+    def add(self, client_id: int, command: BlockedCommand, keys: int, deadline_s: float) -> None:
+        """Begin to watch the deadline of a command that waits for so many keys."""
         self._commands[client_id] = command
-        self.keys += command.keys
-        if command.deadline_s < inf:
-            heappush(self._timeouts, (command.deadline_s, client_id))
+        self.keys += keys
+        if deadline_s < inf:
+            heappush(self._timeouts, (deadline_s, client_id))
 
-    def remove(self, client_id: int) -> None:
+    def remove(self, client_id: int, keys: int) -> None:
         """Forget the command of a client."""
         commands = self._commands
-        self.keys -= commands.pop(client_id).keys
+        del commands[client_id]
+        self.keys -= keys
         if len(self._timeouts) > 2 * len(commands) + _SPARE_TIMEOUTS:
             deadlines = [(it.deadline_s, number) for number, it in commands.items()]
             self._timeouts = [it for it in deadlines if it[0] < inf]

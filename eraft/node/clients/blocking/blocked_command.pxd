@@ -1,19 +1,14 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft._core.client.pending_replies cimport PendingReply as CPendingReply
+from eraft._shared.pending_replies cimport PendingReply as CPendingReply
+from eraft.node.clients.blocking.blocked_clients cimport BlockedClients
 from eraft.node.clients.connection cimport Connection
+from eraft.node.tickets.front cimport Front
 from eraft.node.turn cimport Turn
 
 
-@cython.final
-cdef class BlockingCall:
-    cdef readonly object spec, bucket
-    cdef readonly list args, stored
-    cdef readonly bytes name, tag, encoded
-    cdef readonly int64_t keys
-    cdef readonly double timeout_s, renewal_s
-    cdef readonly bint takes_elements, is_move, is_write
+cdef object _NOTHING
 
 
 @cython.final
@@ -21,14 +16,24 @@ cdef class Blocked:
     cdef readonly Connection connection
     cdef readonly CPendingReply pending
     cdef readonly object client_id, bucket, stored
+    cdef readonly list args
+    cdef readonly bytes name, tag
     cdef readonly int64_t keys
-    cdef readonly bint takes_elements, is_move, follows_leader, is_write
+    cdef readonly bint takes_elements, is_move, follows_leader, is_write, is_prompt
     cdef readonly double deadline_s
-    cdef BlockingCall _call
     cdef Turn _turn
-    cdef object _service, _account, _encoded, _claim, _last_reply
-    cdef double _stuck_s, _end_s
-    cdef bint _ended, _has_waited
+    cdef Front _front
+    cdef BlockedClients _others
+    cdef object _spec, _service, _availability, _account, _admitted, _claim, _last_reply
+    cdef bytes _call, _encoded
+    cdef double _timeout_s, _renewal_s, _stuck_s, _end_s
+    cdef bint _has_tickets, _ended, _has_waited
+
+    cdef bint has_room(self) except -1
+    cdef remember(self)
+
+    @cython.locals(connection=Connection, now_s=double)
+    cdef begin(self)
 
     @cython.locals(is_over=bint)
     cpdef resume(self)
@@ -46,12 +51,5 @@ cdef class Blocked:
     cdef _end(self)
 
 
-@cython.locals(call=BlockingCall)
+@cython.locals(blocked=Blocked)
 cpdef bint block(Connection connection, spec, list args) except -1
-
-
-@cython.locals(call=BlockingCall)
-cdef BlockingCall _waiting_call(Connection connection, spec, list args)
-
-cdef _check_size(Py_ssize_t call_bytes)
-cpdef bint has_room(Connection connection, BlockingCall call) except -1

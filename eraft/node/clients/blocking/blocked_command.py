@@ -16,6 +16,7 @@ from eraft._impl import resp
 from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.connection import Connection
+from eraft.node.relay import linger
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, OUTCOME_UNKNOWN
 from eraft.node.routing import router
 from eraft.node.tickets.bucket_session import Receipt
@@ -24,8 +25,9 @@ from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, limit_error
 from eraft.shardkv.tickets import calls
 from eraft.shardkv.tickets.returns import RETURNED
-from eraft.shardkv.waits import BLOCKING_COMMANDS, MOVES
+from eraft.shardkv.waits import BLOCKING_COMMANDS, MOVES, BlockingRequest
 
+_NOTHING: Final = resp.NO_ARRAY
 _RESOLVED_ID_BYTES: Final = 41  # by which a call grows at most when an id replaces `$`
 _TOO_MANY_KEYS: Final = limit_error(b"a command can wait for at most %d keys" % limits.WAIT_KEYS)
 _TOO_MANY_WAITS: Final = limit_error(
@@ -36,74 +38,26 @@ _TOO_LONG: Final = limit_error(
 )
 
 
-class BlockingCall:
-    """An admitted command that takes a ticket."""
-
-    def __init__(
-        self, spec: CommandSpec, args: list[bytes], tag: bytes, stored: list[bytes]
-    ) -> None:
-        self.spec, self.name, self.tag = spec, spec.name, tag
-        self.args = args
-        """As the client has sent them."""
-        self.stored = stored
-        """With the names of the stored keys."""
-        self.encoded = calls.encode(tag, stored)
-        self.bucket = validation.bucket_of_command(spec, stored)
-        self.keys = 0
-        """How many it waits for; 0 for a pop that never waits."""
-        self.timeout_s, self.renewal_s = 0.0, NEVER
-        self.takes_elements, self.is_move = spec.name in RETURNED, spec.name in MOVES
-        self.is_write = spec.kind is Kind.WRITE
-
-
 def block(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
     """Block the connection until its command gets something; False if that takes no ticket.
 
     A pop that never waits takes one only with `redeliver` as `all`.
     """
-    call = None
+    request = None
     if spec.name in BLOCKING_COMMANDS:
-        call = _waiting_call(connection, spec, args)
-    elif connection.service.context.redeliver is Redeliver.ALL:
-        call = BlockingCall(spec, args, connection.parser.tag, _stored(connection, spec, args))
-        _check_size(len(call.encoded))
-    if call is None:
+        if (request := BLOCKING_COMMANDS[spec.name](_stored(connection, spec, args))) is None:
+            return False
+    elif connection.service.context.redeliver is not Redeliver.ALL:
         return False
+    blocked = Blocked(connection, spec, args, request)
     if len(connection.replies):
         connection.hold_for_replies(spec, args)
-    elif has_room(connection, call):
-        Blocked(connection, call).resume()
+    elif blocked.has_room():
+        blocked.remember()
+        blocked.begin()
     else:
         raise CommandError(_TOO_MANY_WAITS)
     return True
-
-
-def _waiting_call(
-    connection: Connection, spec: CommandSpec, args: list[bytes]
-) -> BlockingCall | None:
-    """Return the call of a blocking command, or None if it does not wait with these arguments."""
-    request = BLOCKING_COMMANDS[spec.name](_stored(connection, spec, args))
-    if request is None:
-        return None
-    if (keys := len(request.conditions)) > limits.WAIT_KEYS:
-        raise CommandError(_TOO_MANY_KEYS)
-    growth_bytes = keys * _RESOLVED_ID_BYTES if request.resolve_ids else 0
-    call = BlockingCall(spec, args, connection.parser.tag, request.args)
-    call.keys, call.timeout_s = keys, request.timeout_ms / 1000 or NEVER
-    call.renewal_s = request.renewal_ms / 1000 or NEVER
-    _check_size(len(call.encoded) + growth_bytes)
-    connection.session.last_call = call if len(call.encoded) <= calls.CACHED_CALL_BYTES else None
-    return call
-
-
-def _check_size(call_bytes: int) -> None:
-    if call_bytes > limits.TICKET_CALL_BYTES:
-        raise CommandError(_TOO_LONG)
-
-
-def has_room(connection: Connection, call: BlockingCall) -> bool:
-    """Return whether the blocked clients of this node may wait for these keys too."""
-    return connection.service.blocked.keys + call.keys <= limits.WAITED_KEYS
 
 
 def _stored(connection: Connection, spec: CommandSpec, args: list[bytes]) -> list[bytes]:
@@ -125,33 +79,74 @@ class Claim(Protocol):
 
 
 class Blocked:
-    """The command of a blocked connection: a `Holder` and a `BlockedCommand`."""
+    """An admitted command that takes a ticket: a `Holder` and a `BlockedCommand`.
 
-    def __init__(self, connection: Connection, call: BlockingCall) -> None:
-        self._call = call
-        self.stored, self._encoded, self.bucket = call.stored, call.encoded, call.bucket
-        self.keys, self.is_write = call.keys, call.is_write
-        self.takes_elements, self.is_move = call.takes_elements, call.is_move
-        self.connection = connection
-        self.client_id = connection.session.id
-        self.follows_leader = connection.session.standalone
-        self._end_s = connection.turn.now_s + call.timeout_s
-        self.deadline_s = min(self._end_s, connection.turn.now_s + call.renewal_s)
-        """When it leaves its place. Before `_end_s`, it then takes a new one."""
-        self._service, self._turn = connection.service, connection.turn
-        self._account = connection.session.account
+    A worker sends the same one for each job. So this looks everything up once, and can begin again
+    when it is answered.
+    """
+
+    def __init__(
+        self,
+        connection: Connection,
+        spec: CommandSpec,
+        args: list[bytes],
+        request: BlockingRequest | None,
+    ) -> None:
+        """`request` is None for a pop that never waits. CommandError if it exceeds a limit."""
+        service, session = connection.service, connection.session
+        self.connection, self.client_id, self.tag = connection, session.id, connection.parser.tag
+        self._spec, self.name, self.args = spec, spec.name, args
+        self._admitted = _stored(connection, spec, args) if request is None else request.args
+        """With the names of the stored keys. `on_gone` may change `stored`, until its end."""
+        self._call = calls.encode(self.tag, self._admitted)
+        self.keys, self._timeout_s, self._renewal_s, growth_bytes = 0, 0.0, NEVER, 0
+        if request is not None:
+            self.keys, self._timeout_s = len(request.conditions), request.timeout_ms / 1000 or NEVER
+            self._renewal_s = request.renewal_ms / 1000 or NEVER
+            growth_bytes = self.keys * _RESOLVED_ID_BYTES if request.resolve_ids else 0
+        if self.keys > limits.WAIT_KEYS:
+            raise CommandError(_TOO_MANY_KEYS)
+        if len(self._call) + growth_bytes > limits.TICKET_CALL_BYTES:
+            raise CommandError(_TOO_LONG)
+        self.bucket = validation.bucket_of_command(spec, self._admitted)
+        self.takes_elements, self.is_move = spec.name in RETURNED, spec.name in MOVES
+        self.is_write, self.follows_leader = spec.kind is Kind.WRITE, session.standalone
+        self._service, self._turn = service, connection.turn
+        self._front, self._others = service.tickets, service.blocked
+        self._availability = service.context.availability
+        self._has_tickets = service.router.protocol >= features.TICKETS
+        self._account = session.account
         """The user that was authorized to call it."""
+
+    def has_room(self) -> bool:
+        """Return whether the blocked clients of this node may wait for its keys too."""
+        return self._others.keys + self.keys <= limits.WAITED_KEYS
+
+    def remember(self) -> None:
+        """Let the connection repeat it. A poller may call its holder after the end."""
+        if self._has_tickets and len(self._call) <= calls.CACHED_CALL_BYTES:
+            self.connection.remember(self, self.args)
+
+    def begin(self) -> None:
+        """Block the connection, all of whose commands are answered."""
+        connection, now_s = self.connection, self._turn.now_s
+        self.stored, self._encoded = self._admitted, self._call
+        self.is_prompt = now_s - connection.unblocked_s < linger.PROMPT_S
+        self._end_s = now_s + self._timeout_s
+        self.deadline_s = min(self._end_s, now_s + self._renewal_s)
+        """When it leaves its place. Before `_end_s`, it then takes a new one."""
         self.pending = connection.open_reply(NEVER)
         self._claim: Claim | None = None
-        self._last_reply: resp.Reply = resp.NO_ARRAY
+        self._last_reply: resp.Reply = _NOTHING
         """Its reply if it leaves without anything."""
         self._stuck_s = NEVER
         """Since when no leader has been known."""
         self._has_waited = False
         """Whether `WaitingClients` may have it."""
         self._ended = False
-        connection.block(self, call.spec, self.stored)
-        self._service.blocked.add(self.client_id, self)
+        connection.block(self, self._spec, self.stored)
+        self._others.add(self.client_id, self, self.keys, self.deadline_s)
+        self.resume()
 
     def resume(self) -> None:
         """Take the next step, if one is possible."""
@@ -160,8 +155,8 @@ class Blocked:
         self._turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES * self.keys
         if self._claim is None and self._may_begin():
             self._stuck_s = NEVER
-            if self._service.router.protocol >= features.TICKETS:
-                self._claim = self._service.tickets.ask(self, self.bucket, self._encoded)
+            if self._has_tickets or self._service.router.protocol >= features.TICKETS:
+                self._claim = self._front.ask(self, self.bucket, self._encoded)
             else:
                 self._claim = poller = self._service.polling.enter(self, self._encoded)
                 poller.start()
@@ -171,10 +166,12 @@ class Blocked:
 
     def _may_begin(self) -> bool:
         """Return whether it can take its place now. Otherwise hold the command, or answer it."""
-        context = self._service.context
-        is_stopping = context.availability.stopping  # then the node waits for the end of all graces
+        is_stopping = self._availability.stopping  # then the node waits for the end of all graces
         if self.follows_leader:
-            if not (context.pause.stops(self.is_write) or is_stopping):
+            may_pause = not self.connection.parser.fast
+            if not (
+                is_stopping or (may_pause and self._service.context.pause.stops(self.is_write))
+            ):
                 return True
         else:
             decision = self.connection.route(self.bucket, self.is_write, needs_leader=True)
@@ -222,7 +219,7 @@ class Blocked:
         account = self.connection.session.account
         if account is not self._account or not self._service.authenticator.admits(account):
             try:
-                authorize(self.connection, self._call.spec, self._call.args)
+                authorize(self.connection, self._spec, self.args)
             except CommandError as refusal:
                 self._give_up(self._encode(refusal.reply))
                 return False
@@ -242,20 +239,20 @@ class Blocked:
         if self.connection.session.input_ended and is_early:
             self.connection.close("the client has hung up while it was blocked")
         elif is_early and self.deadline_s < self._end_s and not self._ended:
-            self._service.blocked.remove(self.client_id)
-            self.deadline_s = min(self._end_s, self._turn.now_s + self._call.renewal_s)
-            self._service.blocked.add(self.client_id, self)
+            self._others.remove(self.client_id, self.keys)
+            self.deadline_s = min(self._end_s, self._turn.now_s + self._renewal_s)
+            self._others.add(self.client_id, self, self.keys, self.deadline_s)
             self.on_gone()
             return
         self._answer(self._last_reply)
 
     def on_gone(self, args: list[bytes] | None = None) -> None:
         self._claim = None
-        if self._ended or self._last_reply is not resp.NO_ARRAY:
+        if self._ended or self._last_reply is not _NOTHING:
             self._answer(self._last_reply)
             return
         if args is not None:
-            self.stored, self._encoded = args, calls.encode(self.connection.parser.tag, args)
+            self.stored, self._encoded = args, calls.encode(self.tag, args)
         self._resume_later()
 
     def on_failed(self, error: resp.ReplyError) -> None:
@@ -311,8 +308,7 @@ class Blocked:
     def _end(self) -> None:
         if not self._ended:
             self._ended, self._claim = True, None
-            self._service.blocked.remove(self.client_id)
+            self._others.remove(self.client_id, self.keys)
             if self._has_waited:
                 self._service.waiting.forget(self)
-            self.connection.session.active_s = self._turn.now_s  # its idle time begins now
             self.connection.unblock()

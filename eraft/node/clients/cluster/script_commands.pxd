@@ -1,7 +1,7 @@
 cimport cython
 
 cimport eraft.node.clients.script_tickets as script_tickets
-from eraft._core.client.pending_replies cimport PendingReply as CPendingReply
+from eraft._shared.pending_replies cimport PendingReply as CPendingReply
 from eraft.node.clients.connection cimport Connection
 from eraft.node.execution.invocation cimport Invocation
 from eraft.node.execution.write_sets cimport WriteSetRequest

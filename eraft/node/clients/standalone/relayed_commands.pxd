@@ -7,7 +7,7 @@ from eraft.node.relay.relay_queue cimport RelayQueue
 
 cdef object _KEYSPACE, _WRITE
 cdef tuple _BY_SHA1
-cdef Py_ssize_t _KEYS_AT, _SHORT_KEY_BYTES
+cdef Py_ssize_t _SHORT_KEY_BYTES
 
 
 cpdef execute(Connection connection, spec, list args, double since_s)

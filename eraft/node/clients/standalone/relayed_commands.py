@@ -14,7 +14,7 @@ from eraft._impl import resp
 from eraft.node.clients import script_tickets
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.flushes import Flushes
-from eraft.node.execution.invocation import Invocation
+from eraft.node.execution.invocation import KEYS_AT, Invocation, count_keys
 from eraft.node.relay import relay_frames
 from eraft.node.relay.backlog import Run
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES
@@ -32,7 +32,6 @@ _ALL_QUEUES: Final = resp.RELAYED_WRITES + KINDS
 _TOO_LARGE: Final = b"the request and its scripts exceed %d bytes" % limits.ENTRY_COMMAND_BYTES
 _BY_SHA1: Final = (b"EVALSHA", b"EVALSHA_RO")
 _KEYSPACE, _WRITE = Kind.KEYSPACE, Kind.WRITE
-_KEYS_AT: Final = 3
 _SHORT_KEY_BYTES: Final = limits.KEY_SIZE_BYTES // 2  # which passes all checks, also with a tag
 
 
@@ -97,11 +96,11 @@ def run_script(
     """Relay a script or function. This node caches a text too, for the next leader."""
     if spec.name not in _BY_SHA1:
         Invocation(connection.caller, spec, args)
-    has_one = args[2] == b"1" and len(args) > _KEYS_AT and len(args[_KEYS_AT]) < _SHORT_KEY_BYTES
-    if not has_one:
-        validation.check_keys(spec, args, connection.parser.tag)
+    keys = args[KEYS_AT : KEYS_AT + count_keys(args)]
+    if len(keys) > 1 or (keys and len(keys[0]) >= _SHORT_KEY_BYTES):
+        validation.check_key_list(keys, connection.parser.tag)
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
-        command = [spec.name, *args[1:]]
+        command = args if args[0] == spec.name else [spec.name, *args[1:]]
         serial = script_tickets.reserve(connection)
         send_to_write_set(connection, queue, command, [command], since_s, serial)
 
@@ -148,7 +147,8 @@ def enter(
         queue = service.relays.queue(database, own)
     else:
         queue = service.relays.for_long_reads(database)
-    if service.context.pause.stops(kind == WRITES and "readonly" not in spec.flags):
+    may_pause = not connection.parser.fast
+    if may_pause and service.context.pause.stops(kind == WRITES and "readonly" not in spec.flags):
         connection.hold_for_route(spec, args, since_s, PAUSED)
     elif connection.replies.writing not in (0, queue.mark):
         connection.hold_for_replies(spec, args)

@@ -6,13 +6,10 @@ Each is filled once. Those that are filled at the head of the queue become outpu
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Iterable, Mapping
-from typing import Protocol
+from typing import Any, Protocol
 
-from eraft._pure.wire.reply import Reply, ReplyError, encode
-
-__all__ = ["Calls", "Counts", "PendingReply", "Queue", "Waiter", "resolve_all"]
+_SPARE_PLACES = 64  # in front of a queue's head, from which on its list is shortened
 
 
 class Counts:
@@ -86,12 +83,13 @@ class PendingReply:
         muted: bool = False,
         name: bytes = b"",
     ) -> None:
-        self.queue = queue
-        self.count = count
-        self.protocol = protocol
-        self.deadline_s = deadline_s
-        self.muted = muted
-        self.name = name
+        self._begin(queue, count, protocol, deadline_s, muted, name)
+
+    def _begin(
+        self, queue: Queue, count: int, protocol: int, deadline_s: float, muted: bool, name: bytes
+    ) -> None:
+        self.queue, self.count, self.protocol = queue, count, protocol
+        self.deadline_s, self.muted, self.name = deadline_s, muted, name
         self.names: list[bytes] | None = None
         """The names of several commands whose errors are counted."""
         self.rides: dict[int, int | None] | None = None
@@ -106,23 +104,23 @@ class PendingReply:
         """The pending reply in the queue: this one, unless it stands for a part of another."""
         return self
 
-    def resolve(self, replies: list[Reply], start: int) -> None:
+    def resolve(self, replies: list[Any], start: int) -> None:
         """Answer with `count` reply values from `replies[start]` on; later answers are ignored."""
+        queue = self.queue
         try:
-            if self.data is None and not self.queue.closed:
-                data = encode(replies, start, start + self.count, self.protocol)
-                for index, name in enumerate(self.names or (), start):
-                    if type(replies[index]) is ReplyError:
-                        self.queue.on_error(name, encode(replies, index, index + 1, 2))
-                if self.rides and self.queue.counts is not None:
-                    _count_rides(self.queue.counts, self.rides, replies, start)
-                self.fill(self.prefix + data)
+            if self.data is None and not queue.closed:
+                data = queue._encode(replies, start, start + self.count, self.protocol)
+                if self.names is not None:
+                    queue._count_errors(self.names, replies, start)
+                if self.rides:
+                    queue._count_rides(self.rides, replies, start)
+                self.fill(self.prefix + data if self.prefix else data)
         except Exception as error:
-            self.queue.on_exception(error)
+            queue.on_exception(error)
 
-    def fail(self, error: ReplyError) -> None:
+    def fail(self, error: Any) -> None:
         """Answer each of the commands with an error; riding reads with its form for reads."""
-        replies: list[Reply] = [error] * self.count
+        replies: list[Any] = [error] * self.count
         for offset in self.rides or ():
             replies[offset] = self.queue.read_errors.get(error, error)
         self.resolve(replies, 0)
@@ -145,26 +143,17 @@ class PendingReply:
             queue._advance(self)
 
 
-def _count_rides(
-    counts: Counts, rides: dict[int, int | None], replies: list[Reply], start: int
-) -> None:
-    """Count riding reads, and by their replies the hits and misses."""
-    counts.ridden += len(rides)
-    for offset, missing in rides.items():
-        reply = replies[start + offset]
-        if reply == missing:
-            counts.misses += 1
-        elif type(reply) is not ReplyError:
-            counts.hits += 1
-
-
 class Queue:
     """The pending replies of one connection, and its output.
 
     Each reply updates these fields, so they are C fields. A subclass adds the memory limits.
+    `resp` is the twin of that name whose reply values the queue gets.
     """
 
     __slots__ = (
+        "_encode",
+        "_error_type",
+        "_head",
         "_last_write",
         "_pending",
         "_rides",
@@ -189,6 +178,7 @@ class Queue:
 
     def __init__(
         self,
+        resp: Any,
         on_output: Callable[[], None],
         on_large: Callable[[], None],
         on_error: Callable[[bytes, bytes], None],
@@ -225,15 +215,18 @@ class Queue:
         """The number of the write batch of the unanswered riding reads, 0 if there are none."""
         self.on_ridden: Callable[[], None] | None = None
         """Called once, the next time that all riding reads are answered."""
-        self.read_errors: Mapping[ReplyError, ReplyError] = {}
+        self.read_errors: Mapping[Any, Any] = {}
         """By error of an entry: what its riding reads are answered instead."""
         self._last_write: PendingReply | None = None
         self._rides = 0
         """The number of unfilled pending replies with riding reads."""
-        self._pending: deque[PendingReply] = deque()
+        self._pending: list[Any] = []
+        self._head = 0
+        """The pending replies before this index have left, and are None."""
+        self._encode, self._error_type = resp.encode, resp.ReplyError
 
     def __len__(self) -> int:
-        return len(self._pending)
+        return len(self._pending) - self._head
 
     def open(
         self,
@@ -242,9 +235,11 @@ class Queue:
         deadline_s: float,
         muted: bool = False,
         name: bytes = b"",
+        kind: type[PendingReply] = PendingReply,
     ) -> PendingReply:
         """Return a new pending reply at the end of the queue."""
-        pending = PendingReply(self, count, protocol, deadline_s, muted, name)
+        pending = PendingReply.__new__(kind)  # a call of the class would box the numbers
+        pending._begin(self, count, protocol, deadline_s, muted, name)
         self._pending.append(pending)
         return pending
 
@@ -262,9 +257,28 @@ class Queue:
         if rides:
             self.riding = number
             self._rides += 1
-        if len(rides or ()) < len(names):
+        if rides is None or len(rides) < len(names):
             self.writing, self._last_write = number, pending
         return pending
+
+    def _count_errors(self, names: list[bytes], replies: list[Any], start: int) -> None:
+        for name in names:
+            if type(replies[start]) is self._error_type:
+                self.on_error(name, self._encode(replies, start, start + 1, 2))
+            start += 1
+
+    def _count_rides(self, rides: dict[int, int | None], replies: list[Any], start: int) -> None:
+        """Count riding reads, and by their replies the hits and misses."""
+        counts = self.counts
+        if counts is None:
+            return
+        counts.ridden += len(rides)
+        for offset, missing in rides.items():
+            reply = replies[start + offset]
+            if reply is missing or (missing is not None and reply == missing):
+                counts.misses += 1
+            elif type(reply) is not self._error_type:
+                counts.hits += 1
 
     def _release(self, filled: PendingReply) -> None:
         """Count the writes and riding reads of a pending reply as answered."""
@@ -300,28 +314,39 @@ class Queue:
     @property
     def head(self) -> PendingReply | None:
         """The pending reply that is sent next: everything before it has left the queue."""
-        return self._pending[0] if self._pending else None
+        return self.first()
+
+    def first(self) -> PendingReply | None:
+        """Return `head`, without the cost of a property."""
+        return self._pending[self._head] if self._head < len(self._pending) else None
 
     @property
     def last_unanswered(self) -> PendingReply | None:
         """The newest pending reply that is not filled, None if all are."""
-        return next((pending for pending in reversed(self._pending) if pending.data is None), None)
+        for index in range(len(self._pending) - 1, self._head - 1, -1):
+            pending: PendingReply = self._pending[index]
+            if pending.data is None:
+                return pending
+        return None
 
     def _advance(self, filled: PendingReply) -> None:
         """Move the filled replies at the head of the queue to the output."""
-        queued = self._pending
-        if not queued or queued[0] is not filled:
+        if self.first() is not filled:
             return
-        output = self.output
+        queued, output = self._pending, self.output
         if not output:
             self.on_output()
-        while queued:
-            data = queued[0].data
-            if data is None:
-                return
-            queued.popleft()
-            output.append(data)
-        if self.on_answered is not None:
+        while self._head < len(queued):
+            pending = queued[self._head]
+            if pending.data is None:
+                break
+            output.append(pending.data)
+            queued[self._head] = None
+            self._head += 1
+        if self._head == len(queued) or self._head >= _SPARE_PLACES:
+            del queued[: self._head]
+            self._head = 0
+        if not queued and self.on_answered is not None:
             on_answered, self.on_answered = self.on_answered, None
             on_answered()
 
@@ -347,7 +372,7 @@ class Queue:
         self.output = []
         self.on_answered = self.on_ridden = self._last_write = None
         self._pending.clear()
-        self.size_bytes = 0
+        self.size_bytes = self._head = 0
 
 
 class Waiter(Protocol):
@@ -360,16 +385,21 @@ class Waiter(Protocol):
     count: int
     deadline_s: float
 
-    def resolve(self, replies: list[Reply], start: int) -> None:
+    def resolve(self, replies: list[Any], start: int) -> None:
         """Take the replies from `replies[start]` on."""
 
-    def fail(self, error: ReplyError) -> None:
+    def fail(self, error: Any) -> None:
         """Take this error as the reply to all commands; later replies are ignored."""
 
 
-def resolve_all(waiters: Iterable[Waiter], replies: list[Reply]) -> None:
+def resolve_all(waiters: Iterable[Waiter], replies: list[Any]) -> None:
     """Hand each waiter its replies; they are in the order of the waiters."""
     start = 0
     for waiter in waiters:
-        waiter.resolve(replies, start)
-        start += waiter.count
+        if isinstance(waiter, PendingReply):
+            pending = waiter  # compiled code knows the type of this name
+            pending.resolve(replies, start)
+            start += pending.count
+        else:
+            waiter.resolve(replies, start)
+            start += waiter.count

@@ -1,4 +1,9 @@
-"""The pending replies of a connection."""
+cimport cython
+
+
+cdef Py_ssize_t _SPARE_PLACES
+
+cdef class Queue
 
 
 cdef class Counts:
@@ -29,9 +34,15 @@ cdef class PendingReply:
     cdef public bytes data
     cdef public object editor
 
-    cdef int put(self, bytes data) except -1
-    cdef int _resolve(self, list replies, Py_ssize_t start) except -1
-    cdef int _count_errors(self, list replies, Py_ssize_t start) except -1
+    cdef _begin(
+        self, Queue queue, Py_ssize_t count, int protocol, double deadline_s, bint muted, bytes name
+    )
+
+    @cython.locals(queue=Queue, data=bytes)
+    cpdef resolve(self, list replies, Py_ssize_t start)
+
+    @cython.locals(queue=Queue)
+    cpdef fill(self, bytes data)
 
 
 cdef class Queue:
@@ -54,17 +65,38 @@ cdef class Queue:
     cdef public object read_errors
     cdef PendingReply _last_write
     cdef Py_ssize_t _rides
-    # Those before the head have left.
     cdef list _pending
     cdef Py_ssize_t _head
+    cdef object _encode, _error_type
 
+    @cython.locals(pending=PendingReply)
     cpdef PendingReply open(
-        self, Py_ssize_t count, int protocol, double deadline_s, bint muted=*, bytes name=*
+        self, Py_ssize_t count, int protocol, double deadline_s, bint muted=*, bytes name=*,
+        type kind=*
     )
+
+    @cython.locals(pending=PendingReply)
     cpdef PendingReply open_logged(
         self, Py_ssize_t number, list names, dict rides, int protocol, double deadline_s
     )
-    cdef Py_ssize_t length(self) noexcept
+
+    cdef _count_errors(self, list names, list replies, Py_ssize_t start)
+
+    @cython.locals(counts=Counts, offset=Py_ssize_t)
+    cdef _count_rides(self, dict rides, list replies, Py_ssize_t start)
+
+    cdef _release(self, PendingReply filled)
+    cpdef mark_last(self, Py_ssize_t number, PendingReply pending)
     cdef PendingReply first(self)
+
+    @cython.locals(queued=list, output=list, pending=PendingReply)
+    cdef _advance(self, PendingReply filled)
+
+    @cython.locals(output=list, data=bytes)
     cpdef bytes take(self)
+
     cpdef settle_receipts(self, bint is_sent)
+
+
+@cython.locals(start=Py_ssize_t, pending=PendingReply)
+cpdef resolve_all(waiters, list replies)

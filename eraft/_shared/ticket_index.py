@@ -7,21 +7,18 @@ from __future__ import annotations
 
 import struct
 from collections import OrderedDict
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from enum import IntEnum
 from heapq import heappop, heappush
 from itertools import count
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
-from eraft._pure.kv.row_codec import digest_change
-
-__all__ = ["HEAD", "KEY", "Answer", "State", "Ticket", "TicketIndex", "put_row", "ready"]
-
 KEY: Final = struct.Struct(">HI")
 """Behind the prefix of the rows: bucket and slot."""
 HEAD: Final = struct.Struct(">BQQQQI")
 """State, node, serial number, place, expiry time, and the size of the call."""
+_HEAD_BYTES: Final = HEAD.size
 
 Line: TypeAlias = "OrderedDict[Ticket, None]"
 """The tickets with one condition at one key, oldest first."""
@@ -43,6 +40,9 @@ class State(IntEnum):
     """It has the reply to a move that an eviction could not undo, and that must not be repeated."""
 
 
+_WAITING: Final = State.WAITING
+
+
 class Answer(NamedTuple):
     """The reply to `_TICKETS`."""
 
@@ -56,20 +56,16 @@ class Answer(NamedTuple):
 class Rows(Protocol):
     """This stands for `eraft.storage.replica_rows.ReplicaRows`, which this layer cannot import."""
 
-    digest: int
     awaited: dict[bytes, Any]
     signalled: dict[bytes, None]
     key_index: Any
 
     def get(self, key: bytes) -> bytes | None: ...
-    def put(self, key: bytes, row: bytes) -> None: ...
     def delete(self, key: bytes) -> None: ...
 
 
 class Ticket:
     """A ticket without its reply. It belongs to the start in the session of its node."""
-
-    __slots__ = ("bucket", "call", "expiry_ms", "node", "place", "serial", "slot", "state")
 
     def __init__(
         self, bucket: int, slot: int, node: int, serial: int, place: int, call: Any
@@ -82,37 +78,61 @@ class Ticket:
         """Higher than that of all tickets in its bucket when it was made, and again when filled."""
         self.call = call
         """An `eraft.shardkv.tickets.calls.Call`."""
-        self.state = State.WAITING
+        self.state = _WAITING
         self.expiry_ms = 0
         """That of the key from which it has popped, 0 for none."""
+        self.key = b""
+        """That of its row, once an index has it."""
+        self._encoded, self._conditions, self._keys = call.encoded, call.conditions, call.keys
+        self._home: _Bucket | None = None
+        self._earlier: Ticket | None = None
+        self._later: Ticket | None = None
 
 
 class _Bucket:
     """The tickets of one bucket. Its next place and slot follow from them alone."""
 
-    __slots__ = ("free_slots", "tickets")
-
-    def __init__(self, tickets: Iterable[Ticket] = ()) -> None:
-        self.tickets = dict.fromkeys(sorted(tickets, key=attrgetter("place")))
-        slots = {it.slot for it in self.tickets}
-        self.free_slots = [it for it in range(max(slots, default=0)) if it not in slots]
+    def __init__(self) -> None:
+        self.last: Ticket | None = None
+        """The end of a doubly linked list, which is in the order of the places."""
+        self.count = 0
+        self.free_slots: list[int] = []
         """A heap of all free slots below the highest that was taken."""
+        self.row_keys: dict[int, bytes] = {}
+        """By slot. Each job takes one of a few, and a key that is kept has its hash already."""
 
     def next_place(self) -> int:
-        return next(reversed(self.tickets)).place + 1 if self.tickets else 0
+        return 0 if self.last is None else self.last.place + 1
 
-    def take_slot(self) -> int:
-        return heappop(self.free_slots) if self.free_slots else len(self.tickets)
+    def append(self, ticket: Ticket) -> None:
+        ticket._home, ticket._earlier = self, self.last
+        if self.last is not None:
+            self.last._later = ticket
+        self.last = ticket
+        self.count += 1
+
+    def unlink(self, ticket: Ticket) -> None:
+        if ticket._earlier is not None:
+            ticket._earlier._later = ticket._later
+        if ticket._later is None:
+            self.last = ticket._earlier
+        else:
+            ticket._later._earlier = ticket._earlier
+        ticket._home = ticket._earlier = ticket._later = None
+        self.count -= 1
 
 
 class TicketIndex:
     """Keeps `rows.awaited`, which has the lines of each row key by their condition.
 
-    `read_call` is `eraft.shardkv.tickets.calls.read`, which this layer cannot import.
+    `read_call` and `put_row` are `calls.read` and `Records.put_row` of `eraft.shardkv.tickets`,
+    which this layer cannot import.
     """
 
-    def __init__(self, rows: Rows, prefix: bytes, read_call: Callable[..., Any]) -> None:
-        self.read_call = read_call
+    def __init__(
+        self, rows: Rows, prefix: bytes, read_call: Callable[..., Any], put_row: Callable[..., None]
+    ) -> None:
+        self.read_call, self._put_row = read_call, put_row
         self.filled: list[Ticket] = []
         """The tickets that were settled since the replica has cleared this."""
         self.entry_index = self.entry_bytes = 0
@@ -135,20 +155,25 @@ class TicketIndex:
 
     def of_bucket(self, number: int) -> list[Ticket]:
         """Return the tickets of one of the `buckets`, by their places."""
-        return list(self._buckets[number].tickets)
+        found, ticket = [], self._buckets[number].last
+        while ticket is not None:
+            found.append(ticket)
+            ticket = ticket._earlier
+        return found[::-1]
 
     def holds(self, ticket: Ticket) -> bool:
         """Return whether a ticket still exists."""
-        bucket = self._buckets.get(ticket.bucket)
-        return bucket is not None and ticket in bucket.tickets
+        return ticket._home is not None and ticket._home is self._buckets.get(ticket.bucket)
 
     def restore(self, number: int, tickets: list[Ticket]) -> None:
         """Take all tickets of a bucket, which are read from their rows."""
-        self._buckets[number] = _Bucket(tickets)
-        for ticket in self._buckets[number].tickets:
-            self.of_fronts.setdefault((number, ticket.node), {})[ticket.serial] = ticket
-            if ticket.state is State.WAITING:
-                self._enter_lines(ticket)
+        bucket = self._buckets[number] = _Bucket()
+        slots = {it.slot for it in tickets}
+        bucket.free_slots = [it for it in range(max(slots, default=0)) if it not in slots]
+        for ticket in sorted(tickets, key=attrgetter("place")):
+            self._add(bucket, self.of_fronts.setdefault((number, ticket.node), {}), ticket)
+            if ticket.state is _WAITING:
+                self.enter_lines(ticket)
 
     def issue(self, number: int, node: int, serial: int, call: Any) -> Ticket | None:
         """Return a new ticket, for `wait` or `settle`; None if its serial number is taken."""
@@ -156,33 +181,46 @@ class TicketIndex:
         if serial in tickets:
             return None
         bucket = self._buckets.get(number) or self._buckets.setdefault(number, _Bucket())
-        ticket = Ticket(number, bucket.take_slot(), node, serial, bucket.next_place(), call)
-        bucket.tickets[ticket], tickets[serial] = None, ticket
+        slot = heappop(bucket.free_slots) if bucket.free_slots else bucket.count
+        ticket = Ticket(number, slot, node, serial, bucket.next_place(), call)
+        self._add(bucket, tickets, ticket)
         return ticket
+
+    def _add(self, bucket: _Bucket, of_front: dict[int, Ticket], ticket: Ticket) -> None:
+        if (key := bucket.row_keys.get(ticket.slot)) is None:
+            key = bucket.row_keys[ticket.slot] = self._prefix + KEY.pack(ticket.bucket, ticket.slot)
+        ticket.key = key
+        bucket.append(ticket)
+        of_front[ticket.serial] = ticket
 
     def wait(self, ticket: Ticket) -> None:
         """Put the newest ticket into its lines, and write it."""
-        self._enter_lines(ticket)
+        self.enter_lines(ticket)
         self._put(ticket, b"")
 
-    def _enter_lines(self, ticket: Ticket) -> None:
+    def enter_lines(self, ticket: Ticket) -> None:
+        """Do the part of `wait` that changes no row."""
+        awaited = self._rows.awaited
         self.waiting += 1
-        self.keys += ticket.call.keys
-        for row_key, condition in ticket.call.conditions:
-            line = self._rows.awaited.setdefault(row_key, {}).setdefault(condition, OrderedDict())
-            if not line and condition.can_end:
-                self.ending[row_key, condition] = line
+        self.keys += ticket._keys
+        for row_key, condition in ticket._conditions:
+            lines = awaited.get(row_key) or awaited.setdefault(row_key, {})
+            if (line := lines.get(condition)) is None:
+                line = lines[condition] = OrderedDict()
+                if condition.can_end:
+                    self.ending[row_key, condition] = line
             line[ticket] = None
 
     def leave_lines(self, ticket: Ticket) -> None:
         """Take a waiting ticket out of its lines, before `settle`."""
         awaited = self._rows.awaited
         self.waiting -= 1
-        self.keys -= ticket.call.keys
-        for row_key, condition in ticket.call.conditions:
+        self.keys -= ticket._keys
+        for row_key, condition in ticket._conditions:
             lines = awaited[row_key]
-            del lines[condition][ticket]
-            if not lines[condition]:
+            line = lines[condition]
+            del line[ticket]
+            if not line:
                 del lines[condition]
                 self.ending.pop((row_key, condition), None)
                 if not lines:
@@ -190,11 +228,16 @@ class TicketIndex:
 
     def settle(self, ticket: Ticket, state: State, reply: bytes) -> None:
         """Write a ticket that is in no line with its reply, and give it the next place."""
-        bucket = self._buckets[ticket.bucket]
-        ticket.state, ticket.place = state, bucket.next_place()
-        del bucket.tickets[ticket]
-        bucket.tickets[ticket] = None
+        self.mark_settled(ticket, state)
         self._put(ticket, reply)
+
+    def mark_settled(self, ticket: Ticket, state: State) -> None:
+        """Do the part of `settle` that changes no row."""
+        bucket = ticket._home
+        assert bucket is not None, "the index holds it"
+        ticket.state, ticket.place = state, bucket.next_place()
+        bucket.unlink(ticket)
+        bucket.append(ticket)
         self.filled.append(ticket)
 
     def restate(self, ticket: Ticket, state: State) -> None:
@@ -204,43 +247,36 @@ class TicketIndex:
 
     def reply(self, ticket: Ticket) -> bytes:
         """Return the reply of a ticket that does not wait."""
-        row = self._rows.get(self._key(ticket))
+        row = self._rows.get(ticket.key)
         assert row is not None, "each ticket has a row"
-        return row[HEAD.size + len(ticket.call.encoded) :]
+        return row[_HEAD_BYTES + len(ticket._encoded) :]
 
     def delete(self, ticket: Ticket) -> None:
         """Delete a ticket with its row."""
-        self._rows.delete(self._key(ticket))
+        self._rows.delete(ticket.key)
         self.forget(ticket)
 
     def forget(self, ticket: Ticket) -> None:
         """Drop a ticket from memory."""
-        if ticket.state is State.WAITING:
+        bucket, front = ticket._home, (ticket.bucket, ticket.node)
+        assert bucket is not None, "the index holds it"
+        if ticket.state is _WAITING:
             self.leave_lines(ticket)
-        bucket, front = self._buckets[ticket.bucket], (ticket.bucket, ticket.node)
-        del bucket.tickets[ticket], self.of_fronts[front][ticket.serial]
+        tickets = self.of_fronts[front]
+        del tickets[ticket.serial]
+        bucket.unlink(ticket)
         heappush(bucket.free_slots, ticket.slot)
-        if not bucket.tickets:
+        if not bucket.count:
             del self._buckets[ticket.bucket]
-        if not self.of_fronts[front]:
+        if not tickets:
             del self.of_fronts[front]
 
-    def _key(self, ticket: Ticket) -> bytes:
-        return self._prefix + KEY.pack(ticket.bucket, ticket.slot)
-
     def _put(self, ticket: Ticket, reply: bytes) -> None:
-        call = ticket.call.encoded
+        call = ticket._encoded
         head = HEAD.pack(
             ticket.state, ticket.node, ticket.serial, ticket.place, ticket.expiry_ms, len(call)
         )
-        put_row(self._rows, self._key(ticket), head + call, reply)
-
-
-def put_row(rows: Rows, key: bytes, covered: bytes, reply: bytes) -> None:
-    """Write a row of which the digest covers only the first part."""
-    digest = digest_change(rows.digest, key, covered)
-    rows.put(key, covered + reply)
-    rows.digest = digest
+        self._put_row(ticket.key, head + call, reply)
 
 
 def ready(

@@ -1,0 +1,1 @@
+"""The state that the node shares with both `_core` and `_pure`: one source each, with C fields."""

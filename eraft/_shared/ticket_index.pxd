@@ -1,0 +1,75 @@
+cimport cython
+from libc.stdint cimport int64_t, uint64_t
+
+
+cdef object _WAITING
+cdef Py_ssize_t _HEAD_BYTES
+
+cdef class _Bucket
+
+
+@cython.final
+cdef class Ticket:
+    cdef readonly object bucket, slot, node, serial, call
+    cdef public uint64_t place, expiry_ms
+    cdef public object state
+    cdef readonly bytes key
+    cdef bytes _encoded
+    cdef tuple _conditions
+    cdef int64_t _keys
+    cdef Ticket _earlier, _later
+    cdef _Bucket _home
+
+
+@cython.final
+cdef class _Bucket:
+    cdef readonly Ticket last
+    cdef Py_ssize_t count
+    cdef list free_slots
+    cdef dict row_keys
+
+    cdef uint64_t next_place(self) except? 0
+    cdef append(self, Ticket ticket)
+    cdef unlink(self, Ticket ticket)
+
+
+@cython.final
+cdef class TicketIndex:
+    cdef readonly object read_call, ending
+    cdef readonly list filled
+    cdef public uint64_t entry_index
+    cdef public int64_t entry_bytes
+    cdef readonly dict of_fronts
+    cdef readonly int64_t waiting, keys
+    cdef object _rows, _put_row
+    cdef bytes _prefix
+    cdef dict _buckets
+
+    @cython.locals(ticket=Ticket)
+    cpdef list of_bucket(self, number)
+
+    cpdef bint holds(self, Ticket ticket) except -1
+
+    @cython.locals(bucket=_Bucket)
+    cpdef restore(self, number, list tickets)
+
+    @cython.locals(tickets=dict, bucket=_Bucket)
+    cpdef Ticket issue(self, number, node, serial, call)
+
+    cdef _add(self, _Bucket bucket, dict of_front, Ticket ticket)
+
+    @cython.locals(awaited=dict, lines=dict)
+    cdef enter_lines(self, Ticket ticket)
+
+    @cython.locals(awaited=dict, lines=dict)
+    cpdef leave_lines(self, Ticket ticket)
+
+    cdef mark_settled(self, Ticket ticket, state)
+
+    @cython.locals(row=bytes)
+    cpdef bytes reply(self, Ticket ticket)
+
+    @cython.locals(tickets=dict)
+    cpdef forget(self, Ticket ticket)
+
+    cdef _put(self, Ticket ticket, bytes reply)
