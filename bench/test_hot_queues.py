@@ -1,4 +1,4 @@
-"""Jobs of queues, as each replica applies them: a batch of producers, and as many workers."""
+"""Jobs of queues, as a leader executes them: a batch of producers, and as many workers."""
 
 import sys
 from collections.abc import Iterator
@@ -12,6 +12,7 @@ import pytest
 
 from bench.conftest import BATCH, Hot, Measure
 from eraft._impl import IMPL
+from eraft.cli.benchmark.jobs import JOBS
 
 VALUE = b"v" * 64
 BACKLOG = 2000
@@ -40,6 +41,31 @@ class Replica:
         message = self._messages.Message(head, [(it, call) for it in serials], done, (), ())
         self.group.entry(message.command(), *[push] * BATCH)
         return [self._decode(tickets.index.reply(ticket)) for ticket in tickets.filled]
+
+
+class Scripts:
+    """The Lua of a leader, which runs scripts on a write set and then applies their writes."""
+
+    def __init__(self, replica: Replica, texts: tuple[str, ...]) -> None:
+        scripting = import_module("eraft.scripting")
+        self._group, self._lua = replica.group, scripting.Lua()
+        scripts = [scripting.Script.of(it.encode()) for it in texts]
+        self._by_sha1 = {it.sha1: it for it in scripts}
+        self._calling = import_module("tests.shardkv.calling")
+        self._bucket_of = import_module("eraft._impl").hashing.bucket_of
+
+    def run(self, commands: list[Command]) -> list[Any]:
+        """Return the replies to a batch of EVALSHA."""
+        group, replies, writes = self._group, [], []
+        calls = self._calling.calls_on(group.rows, group.index + 1, group.wall_ms, plain=True)
+        for _, sha1, keys, *rest in commands:
+            calls.begin(self._bucket_of(rest[0]))
+            calls.fast_path_commands = self._calling.PLAIN
+            script, count = self._by_sha1[sha1], int(keys)
+            replies.append(self._lua.run(script, rest[:count], rest[count:], calls))
+            writes.append([b"_EXEC", rest[0], b"", calls.writes.commands])
+        group.entry(*writes)
+        return replies
 
 
 def forget_modules() -> dict[str, ModuleType]:
@@ -97,3 +123,18 @@ def test_sorted_set(replica: Replica, measure: Measure) -> None:
     replica.group.entry(*map(add, range(BATCH, BATCH + BACKLOG)))
     batch = [*map(add, range(BATCH)), *[words("ZPOPMIN queue")] * BATCH]
     assert measure("queues: ZADD, ZPOPMIN", replica.group.entry, *batch)[:BATCH] == [1] * BATCH
+
+
+def test_scripts(replica: Replica, measure: Measure) -> None:
+    job = JOBS["scripts"]
+    batch = [words(job.first)] * BATCH + [words(job.then)] * BATCH
+    replies = measure("scripts: a job like BullMQ's", Scripts(replica, job.scripts).run, batch)
+    assert all(reply[:2] == [b"name", b"report"] for reply in replies[BATCH:])
+
+
+def test_limiter(replica: Replica, measure: Measure) -> None:
+    job = JOBS["limiter"]
+    batch = [words(job.first.replace("KEY", f"hits:{it}")) for it in range(BATCH)]
+    hits = measure("scripts: a rate limiter", Scripts(replica, job.scripts).run, batch)
+    assert hits == [hits[0]] * BATCH
+    assert hits[0] > 0
