@@ -113,6 +113,7 @@ SORTED_AT_ONCE = 4 * 1024  # elements: takes 3 ms
 RELAY_BATCH_BYTES = ENTRY_TARGET_BYTES  # of the commands in a batch, and one more
 RELAY_COMMAND_BYTES = RELAY_BATCH_BYTES // 4096  # that a fast-path command counts besides its size
 RELAY_CHECKED_ARGS = 2 * 1024  # of a batch, that the leader checks in Python: takes 10 ms
+RELAY_COUNTED_MESSAGES = 8  # of a transaction; with more, the leader counts their receivers
 RELAY_INSPECTIONS = 1024  # of a batch: they take the leader 10 ms
 RELAY_RESERVED_BYTES = 16 * MIB  # that the replies to a batch may be expected to have
 RELAY_REPLIES_BYTES = ENTRY_COMMAND_BYTES - MIB  # of a batch's replies and writes

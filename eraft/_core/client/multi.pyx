@@ -197,6 +197,7 @@ cdef class Multi:
         if (
             log_message is None or measure.args != PUBLISH_ARGS
             or not is_named(measure, data, b"PUBLISH")
+            or self.names.count(b"PUBLISH") >= limits.RELAY_COUNTED_MESSAGES
             or (logged := log_message(measure.arguments(data), self._tag)) is None
         ):
             return False

@@ -23,7 +23,8 @@ __all__ = ["Limits", "LogMessage", "Multi", "commands_from", "read"]
 LogMessage: TypeAlias = Callable[[list[bytes], bytes], list[bytes] | None]
 """Returns a PUBLISH as the log has it, given the tag of its database; None for the slow path."""
 
-_TOKEN_ARGS = _PUBLISH_ARGS = 3
+_TOKEN_ARGS = 3
+_PUBLISH_ARGS = 3
 _NO_COMMAND = [b""], 0
 # Like Redis, these do not look at the byte after CR.
 _COUNT = re.compile(rb"\*([1-9]\d{0,17})\r.", re.DOTALL)
@@ -96,7 +97,8 @@ def _transaction(
     log_message: LogMessage | None,
 ) -> Multi | None:
     calls: list[Call] = []
-    names, commands = [], b""
+    names: list[bytes] = []
+    commands = b""
     args, end = next(sent, _NO_COMMAND)
     while True:
         logged = None
@@ -104,7 +106,8 @@ def _transaction(
             calls.append(call)
             logged = call.tagged(tag, args)
         elif log_message and len(args) == _PUBLISH_ARGS and args[0].upper() == b"PUBLISH":
-            logged = log_message(args, tag)
+            is_counted = names.count(b"PUBLISH") < limits.RELAY_COUNTED_MESSAGES
+            logged = log_message(args, tag) if is_counted else None
         if logged is None:
             break
         names.append(args[0].upper())

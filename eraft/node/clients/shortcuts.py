@@ -37,9 +37,12 @@ def admit(
 
 def _take_shortcut(connection: Connection, args: list[bytes]) -> bool:
     blocked = connection.repeated
-    if blocked is not None and args is blocked.args:
+    if blocked is not None and args is blocked.sent:
         return _repeat(connection, blocked)
     name = args[0] if args[0] in SHORTCUTS else args[0].upper()
+    if blocked is not None and name == blocked.name and args[1:] == blocked.args[1:]:
+        blocked.remember(args)  # dispatch has put the name into upper case
+        return _repeat(connection, blocked)
     shortcut = SHORTCUTS.get(name)
     return shortcut is not None and shortcut(connection, name, args)
 

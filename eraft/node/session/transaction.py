@@ -15,7 +15,6 @@ from eraft.shardkv.idempotency import Token
 from eraft.shardkv.transactions import KEYLESS
 from eraft.shardkv.watching import Watched
 
-RELAY_COUNTED_MESSAGES = 8  # of a transaction; with more, the leader counts their receivers
 _ABORTED = resp.ReplyError(b"EXECABORT Transaction discarded because of previous errors.")
 _TOO_EARLY = resp.ReplyError(
     b"EXECABORT Transaction discarded: there are none before the upgrade of the cluster is finished"
@@ -83,7 +82,7 @@ class Transaction:
     @property
     def has_few_messages(self) -> bool:
         """Whether only a few messages keep it from being logged as it is; see `with_receivers`."""
-        return 0 < self._messages <= RELAY_COUNTED_MESSAGES and not self._is_unbounded
+        return 0 < self._messages <= limits.RELAY_COUNTED_MESSAGES and not self._is_unbounded
 
     @property
     def _is_unbounded(self) -> bool:

@@ -193,13 +193,16 @@ def test_a_command_that_is_handed_out_gives_a_transaction_no_bucket(connection: 
     assert connection.parser.queue_bucket == -1
 
 
-@pytest.mark.parametrize("is_refused", [False, True])
-def test_a_relayed_transaction_may_publish(twin: Any, connection: Connection, is_refused) -> None:
+@pytest.mark.parametrize(
+    ("is_refused", "count"), [(False, 1), (True, 1), (False, limits.RELAY_COUNTED_MESSAGES + 1)]
+)
+def test_a_relayed_transaction_may_publish(twin, connection, is_refused, count) -> None:
     parser, batches = connection.parser, [twin.resp.WriteBatch(b"", 10_000) for _ in range(2)]
     parser.tag, parser.relayed = b"{db1}", tuple(batches)
     parser.log_message = lambda args, tag: None if is_refused else [b"_PUBLISH", tag, *args[1:]]
-    items = parser.feed_and_parse(MULTI + command(b"publish", b"c", b"m") + SET + EXEC, False)
-    if is_refused:
+    messages = command(b"publish", b"c", b"m") * count
+    items = parser.feed_and_parse(MULTI + messages + SET + EXEC, False)
+    if is_refused or count > 1:
         assert (items[0][1], batches[0].count) == ([b"MULTI"], 0)
         return
     logged = command(b"_PUBLISH", b"{db1}", b"c", b"m") + command(b"SET", b"{db1}{a}1", b"x")

@@ -39,9 +39,10 @@ def worker(world, operator):
     return client
 
 
-def test_it_is_admitted_once_and_counted_each_time(world, worker):
+@pytest.mark.parametrize("pop", [POP, POP.lower()])
+def test_it_is_admitted_once_and_counted_each_time(world, worker, pop):
     blocked = worker.client.repeated
-    assert answer(world, worker, POP, POP) == JOB * 2
+    assert answer(world, worker, pop, pop) == JOB * 2
     assert worker.client.repeated is blocked is not None
     assert b"cmdstat_blpop:calls=3," in answer(world, worker, "INFO commandstats")
 

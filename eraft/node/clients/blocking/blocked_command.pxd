@@ -27,10 +27,11 @@ cdef class Blocked:
     cdef object _spec, _service, _availability, _account, _admitted, _claim, _last_reply
     cdef bytes _call, _encoded
     cdef double _timeout_s, _renewal_s, _stuck_s, _end_s
+    cdef list sent
     cdef bint _has_tickets, _ended, _has_waited
 
     cdef bint has_room(self) except -1
-    cdef remember(self)
+    cdef remember(self, list sent)
 
     @cython.locals(connection=Connection, now_s=double)
     cdef begin(self)

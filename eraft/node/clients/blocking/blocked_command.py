@@ -53,7 +53,7 @@ def block(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
     if len(connection.replies):
         connection.hold_for_replies(spec, args)
     elif blocked.has_room():
-        blocked.remember()
+        blocked.remember(args)
         blocked.begin()
     else:
         raise CommandError(_TOO_MANY_WAITS)
@@ -122,10 +122,11 @@ class Blocked:
         """Return whether the blocked clients of this node may wait for its keys too."""
         return self._others.keys + self.keys <= limits.WAITED_KEYS
 
-    def remember(self) -> None:
-        """Let the connection repeat it. A poller may call its holder after the end."""
+    def remember(self, sent: list[bytes]) -> None:
+        """Let these arguments repeat it. A poller may call its holder after the end."""
         if self._has_tickets and len(self._call) <= calls.CACHED_CALL_BYTES:
-            self.connection.remember(self, self.args)
+            self.sent = sent
+            self.connection.remember(self, sent)
 
     def begin(self) -> None:
         """Block the connection, all of whose commands are answered."""
