@@ -187,11 +187,13 @@ def test_streams_are_trimmed_in_the_same_blocks(
         group = Group()
         if is_upgraded:
             group.configure()
+        group.rows.notifier = Notifier(group.rows, "Et")
         group.execute("RPUSH", "first pages of the group", bytes(1000))
         group.entry(_admitted(GROUP_CHANGES[0], b"q", b"g"))
         replies = group.entry(*commands)
         assert replies[-3] > 0 and replies[-1] == 0
-        found.append((resp.encode(replies, 0, len(replies), 3), group.rows.digest, group.dump()))
+        encoded = resp.encode(replies, 0, len(replies), 3)
+        found.append((encoded, group.rows.digest, group.dump(), group.rows.events))
     assert found[0] == found[1]
 
 

@@ -209,3 +209,10 @@ def test_a_relayed_transaction_may_publish(twin, connection, is_refused, count) 
     assert items[0][1] == b"+OK\r\n+QUEUED\r\n+QUEUED\r\n"
     assert batches[0].commands == command(b"_EXEC", b"{db1}{a}1", b"", logged)
     assert connection.calls[b"PUBLISH"] == (1, 0, 0)
+
+
+def test_in_cluster_mode_a_transaction_that_publishes_is_handed_out(connection: Connection) -> None:
+    parser = connection.parser
+    parser.log_message = lambda args, tag: [b"_PUBLISH", tag, *args[1:]]
+    items = parser.feed_and_parse(MULTI + SET + command(b"PUBLISH", b"c", b"m") + EXEC, False)
+    assert items[0][1] == [b"MULTI"]

@@ -372,6 +372,16 @@ def test_a_pop_that_another_leader_has_overwritten_is_executed_there(world: Worl
     assert waiter.received == popped("k", "a")
 
 
+def test_a_repeated_pop_waits_anew_for_a_leader(world: World) -> None:
+    leader = world.leader(1)
+    world.isolate(leader)
+    world.until(lambda: not world.nodes[leader].replicas[1].leading)
+    waiter = world.connect(leader)
+    waiter.send("BLPOP k 0")
+    world.until(lambda: waiter.received.startswith(b"-CLUSTERDOWN"))
+    assert waiter.ask("BLPOP k 0") == b""
+
+
 def test_a_pop_that_ends_with_an_error_has_no_effect(world: World) -> None:
     waiter = popping(world, "BLPOP k 0")
     world.until(lambda: bool(waiter.received))

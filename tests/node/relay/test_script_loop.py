@@ -53,6 +53,17 @@ def test_each_call_has_the_permissions_of_its_own_user(world):
     assert b"can't run this command" in found[1]
 
 
+def test_each_call_runs_its_own_script(world):
+    first, second = world.connect(FRONT), world.connect(FRONT)
+    get = b"return redis.call('GET', KEYS[1])"
+    answer(world, second, encoded(b"EVAL", get, b"1", b"k"))
+    calls = (
+        (first, f"EVALSHA {SHA1} 1 k 1"),
+        (second, f"EVALSHA {Script.sha1_of(get).decode()} 1 k"),
+    )
+    assert in_one_batch(world, *calls) == [OK, replies(b"1")]
+
+
 @pytest.mark.parametrize("count", ["-1", "01", "2", "x", "100"])
 def test_a_wrong_number_of_keys_is_an_error(world, count):
     assert answer(world, world.connect(FRONT), f"EVALSHA {SHA1} {count} k").startswith(b"-ERR")

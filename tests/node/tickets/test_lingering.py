@@ -2,6 +2,7 @@
 
 import pytest
 
+from eraft import limits
 from eraft.node.relay.linger import GAP_S, GATHER_S, LINGER_S, PROMPT_S
 from eraft.node.shards.proposing import UNHURRIED_S
 from tests.node.relay.fronts import answer, leader_of, replies, shard_of
@@ -14,6 +15,7 @@ from tests.node.tickets.workers import (
     standalone,
     worker,
 )
+from tests.sim.conversation import encoded
 
 
 @pytest.fixture
@@ -147,3 +149,19 @@ def test_a_single_client_does_not_wait_for_those_of_long_ago(world):
     workers, _ = busy(world, 10)
     world.run_for(round(GATHER_S * 1e6) + 1)
     assert workers[0].ask("BLPOP q 0") == JOB
+
+
+def test_a_batch_leaves_with_the_client_that_completes_its_share(world):
+    clients = [world.connect(FRONT) for _ in range(10)]
+    for client in clients:
+        client.send("INCR n")
+    world.settle()
+    assert [client.ask("INCR n") for client in clients[:6]] == [*[b""] * 5, replies(16)]
+
+
+def test_large_jobs_for_one_front_do_not_wait_for_a_repetition(world):
+    job = bytes(limits.PEER_BULK_BYTES // 3)
+    workers = [worker(world) for _ in range(2)]
+    world.connect(PRODUCER).ask(encoded(b"RPUSH", b"q", job, job))
+    world.tick(2)
+    assert [it.received == replies([b"q", job]) for it in workers] == [True] * 2

@@ -3,7 +3,8 @@
 import pytest
 
 from eraft import limits
-from tests.node.relay.fronts import OK, answer, replies
+from eraft._impl import frames
+from tests.node.relay.fronts import OK, answer, intercept, release, replies
 from tests.node.tickets.workers import (
     FRONT,
     JOB,
@@ -88,6 +89,13 @@ def test_a_transaction_queues_it(world, worker):
 
 def test_it_stays_behind_the_writes_of_its_pipeline(world, worker):
     assert answer(world, worker, "LPUSH q b", POP) == replies(3, [b"q", b"b"])
+
+
+def test_it_does_not_overtake_a_write_whose_frame_is_lost(world, worker):
+    intercept(world, FRONT, frames.RELAY)
+    worker.ask("LPUSH q b", POP)
+    release(world, FRONT)
+    assert answer(world, worker) == replies(3, [b"q", b"b"])
 
 
 def test_a_pause_holds_it_and_a_monitor_sees_it(world, worker):

@@ -208,6 +208,18 @@ def test_noloop_hides_only_the_own_write_of_an_entry(world):
     assert invalidated(b"after") in client.received
 
 
+def test_noloop_hides_only_the_own_script_of_a_batch(world):
+    client = caching(world, "MGET own other", mode="NOLOOP")
+    other = caching(world, mode="NOLOOP")
+    text = b"return redis.call('INCR', KEYS[1])"
+    write(world, encoded(b"EVAL", text, b"1", b"k"))
+    with world.acting(FRONT):
+        client.client.receive(encoded(b"EVAL", text, b"1", b"own"))
+        other.client.receive(encoded(b"EVAL", text, b"1", b"other"))
+    world.tick(2)
+    assert client.received == b":1\r\n" + invalidated(b"other")
+
+
 def test_a_repeated_transaction_of_a_client_with_noloop_is_recognized(world):
     for _ in range(2):
         client = caching(world, mode="NOLOOP")
