@@ -234,7 +234,9 @@ class TypesSimulation(Simulation):
 
     def _finish_queues(self) -> None:
         clients = self.queue_clients
-        self._until(clients.are_idle, "all jobs are taken, and tickets and blocked workers match")
+        # A new leader counts the silence of a dead front anew.
+        what = "all jobs are taken, and tickets and blocked workers match"
+        self._until(clients.are_idle, what, round(4e6 * limits.EVICT_FILLED_S / TICK_US))
         clients.working = False
         self._until(clients.have_left, "the tickets of workers that have left are gone")
         self._until(clients.finish, "the queues are read")

@@ -223,6 +223,11 @@ class Connection(connection_input.ConnectionInput):
         self.remember(None, None)
         self.sync_session()
 
+    def wait_for_batch(self) -> None:
+        """Go on when a full write batch has room again."""
+        is_starved = self.replies.last_unanswered is None
+        self.service.waiting.wait_for_batch(self, self.has_little_input, is_starved)
+
     def remember(self, repeated: Any, args: list[bytes] | None) -> None:
         """Let the same arguments begin a blocking command again, until permissions may change."""
         self.repeated = repeated

@@ -59,7 +59,7 @@ def _on_batch_full(connection: Connection) -> None:
         connection.admit(_parse_slowly(connection))
     else:
         connection.pause()
-        connection.service.waiting.wait_for_batch(connection, connection.has_little_input)
+        connection.wait_for_batch()
 
 
 def _parse_slowly(connection: Connection) -> list[Any]:

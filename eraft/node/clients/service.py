@@ -124,7 +124,8 @@ class Service:
 
     def _init_blocking(self, availability: Availability) -> None:
         turn, router, relays, context = self.turn, self.router, self.relays, self.context
-        self._verdicts = Verdicts(turn, router, relays, availability, context.pause)
+        has_starved = self.waiting.has_starved
+        self._verdicts = Verdicts(turn, router, relays, availability, context.pause, has_starved)
         self.tickets = Front(
             router,
             relays,

@@ -61,6 +61,8 @@ class WaitingClients:
         """Connections to resume in the next turn, and whether they have sent little."""
         self._for_batch: dict[Resumable, bool] = {}
         """Connections that wait for space in a write batch, and whether they have sent little."""
+        self._starved: dict[Resumable, float] = {}
+        """Since when those of them wait that have no command under way, the oldest first."""
         self.unroutable: list[WaitingReads] = []
         """Reads that are routed again once a tick."""
         self.rerouted: deque[WaitingReads] = deque()
@@ -91,14 +93,23 @@ class WaitingClients:
             self.resume_later(client, light)
         self.next_turn.clear()
 
-    def wait_for_batch(self, client: Resumable, light: bool) -> None:
+    def wait_for_batch(self, client: Resumable, light: bool, is_starved: bool = False) -> None:
         """Resume the client once a full write batch has been proposed."""
         self._for_batch[client] = light
+        if is_starved:
+            self._starved.setdefault(client, self._turn.now_s)
+        else:
+            self._starved.pop(client, None)
+
+    def has_starved(self, from_s: float, until_s: float) -> bool:
+        """Return whether a command that came in this period is not in any batch yet."""
+        return next((it <= until_s for it in self._starved.values() if it >= from_s), False)
 
     def on_batch_drained(self) -> None:
-        """Called when a write batch that was full has space again."""
+        """Called when a write batch that was full has space again. Starved clients come first."""
         waiters, self._for_batch = self._for_batch, {}
-        for client, light in waiters.items():
+        starved = {it: waiters[it] for it in self._starved if it in waiters}
+        for client, light in (starved | waiters).items():
             self.resume_later(client, light)
 
     def on_rejected(self, rejected: WaitingWrites) -> None:
@@ -124,6 +135,7 @@ class WaitingClients:
         self.resuming.pop(client, None)
         self.first.pop(client, None)
         self._for_batch.pop(client, None)
+        self._starved.pop(client, None)
         self.next_turn.pop(client, None)
 
     def resume(self) -> bool:
@@ -180,6 +192,8 @@ class WaitingClients:
                 client.resume()
             except Exception as error:
                 client.close_on_error(error)
+            if self._starved and client not in self._for_batch:
+                self._starved.pop(client, None)
             if self._turn.answer_budget.spent:
                 break
         return dict.fromkeys(left)

@@ -8,6 +8,7 @@ turned away: by an error, by a dismissal, or by a stall that outlasts its own ti
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from math import inf
 from typing import Final
@@ -53,8 +54,16 @@ class Verdicts:
     """Gives the verdicts of a front, and remembers when it has turned clients away."""
 
     def __init__(
-        self, turn: Turn, router: Router, relays: Relays, availability: Availability, pause: Pause
+        self,
+        turn: Turn,
+        router: Router,
+        relays: Relays,
+        availability: Availability,
+        pause: Pause,
+        has_starved: Callable[[float, float], bool],
     ) -> None:
+        """`has_starved` is that of `WaitingClients`."""
+        self._has_starved = has_starved
         self._turn = turn
         self._router = router
         self._relays = relays
@@ -152,7 +161,7 @@ class Verdicts:
         else:
             busy_since_s, delayed_s = self._undecided_since_s(session.bucket), -inf
         evidence.excused_s = max(evidence.excused_s, session.delayed_s, delayed_s)
-        if session.answered_s < probe.asked_s:
+        if session.answered_s < probe.asked_s or self._has_starved(grace.began_s, probe.asked_s):
             return False
         probe.awaited_s = min(probe.awaited_s, now_s)
         while probe.batches and busy_since_s > probe.awaited_s:

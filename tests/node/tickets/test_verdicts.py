@@ -6,6 +6,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import frames
+from eraft.node.relay.relay_frames import WRITES
 from eraft.node.tickets.ticket_frames import Notice
 from tests.node.relay.fronts import (
     answer,
@@ -305,3 +306,18 @@ def test_an_unacknowledged_job_returns_at_once_when_its_connection_ends(world, a
     pass_time(world, limits.TICKET_GRACE_S + 0.2)
     assert world.nodes[FRONT].service.tickets.is_settled
     assert ask("LRANGE q 0 -1") == RETURNED
+
+
+@pytest.mark.parametrize(("length_s", "queue"), [(2, CONFIRMED), (WORKER_TIMEOUT_S, RETURNED)])
+def test_a_note_that_finds_no_room_in_a_batch_is_awaited(world, length_s, queue):
+    client, service = take_job(world, FRONT), world.nodes[FRONT].service
+    service.relays.on_batch_drained = bool  # as if others took the room each time
+    service.relays.queue(0, WRITES).batch.charge(limits.RELAY_BATCH_BYTES)
+    client.ask("HSET unacked a 1")
+    with world.acting(FRONT):
+        service.relays.queue(0, WRITES).batch.take(0)
+    pass_time(world, length_s)
+    with world.acting(FRONT):
+        service.waiting.on_batch_drained()
+    world.until(lambda: client.received.endswith(b":1\r\n"))
+    assert queue_in_the_end(world) == queue

@@ -100,4 +100,4 @@ def _write(
         connection.reply(CLUSTER_DOWN)
     else:
         connection.hold(spec, args, since_s)
-        connection.service.waiting.wait_for_batch(connection, connection.has_little_input)
+        connection.wait_for_batch()

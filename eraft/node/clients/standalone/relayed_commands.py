@@ -158,7 +158,7 @@ def enter(
         connection.reply(CLUSTER_DOWN)
     else:
         connection.hold(spec, args, min(since_s, connection.turn.now_s))
-        service.waiting.wait_for_batch(connection, connection.has_little_input)
+        connection.wait_for_batch()
     return None
 
 
