@@ -454,6 +454,9 @@ class Checks:
             raise Violation(f"equal replicas: node {node_id} quarantines {quarantines}")
         all_seen, written = self._seen[node_id], node_id in self._written
         self._written.discard(node_id)
+        for seen in all_seen.values():
+            if seen.replica.members.removed:  # it may have applied that and left in one turn
+                self.members.applied(seen.replica)
         for gid, replica in node.replicas.items():
             if gid in self.recovered and replica.replica_id < self.recovered[gid]:
                 continue  # it counts no longer, and will learn that
