@@ -146,6 +146,12 @@ class RelayQueue:
         flight = self._flight
         return flight.alive_s if flight is not None and flight.alive_s > flight.began_s else -inf
 
+    def has_put_off(self, from_s: float, until_s: float) -> bool:
+        """Return whether a command that came in this period has gone to the backlog, unanswered."""
+        runs, answer_s = self._flight and self._flight.runs, self._turn.answer_s
+        times_s = (it.waiter.deadline_s - answer_s for it in (*(runs or ()), *self._backlog))
+        return any(from_s <= it <= until_s for it in times_s)
+
     def add(self, args: list[bytes], waiter: Sender) -> None:
         """Add a command. Only a short one may be added while the batch is full."""
         self.batch.add(args)

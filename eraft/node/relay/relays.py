@@ -100,6 +100,10 @@ class Relays:
         """Return when the oldest unanswered batch of a database began, long reads aside."""
         return min((it.busy_since_s for it in self._short_queues(database)), default=inf)
 
+    def has_put_off(self, database: int, from_s: float, until_s: float) -> bool:
+        """See `RelayQueue`; long reads aside."""
+        return any(it.has_put_off(from_s, until_s) for it in self._short_queues(database))
+
     def delayed_s(self, database: int) -> float:
         """Return when a long command was last known to delay one of these batches."""
         return max((it.delayed_s for it in self._short_queues(database)), default=-inf)

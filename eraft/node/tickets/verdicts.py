@@ -24,6 +24,7 @@ from eraft.node.turn import Turn
 
 OUTAGE_ERRORS: Final = (b"-CLUSTERDOWN ", b"-TIMEOUT ", b"-TRYAGAIN ")
 _BATCHES: Final = 2  # of a database: the one under way, and that of the commands behind it
+_ROUNDING_S: Final = 1e-6  # of an arrival, which follows from its deadline
 
 
 @dataclass(slots=True)
@@ -166,7 +167,11 @@ class Verdicts:
         probe.awaited_s = min(probe.awaited_s, now_s)
         while probe.batches and busy_since_s > probe.awaited_s:
             probe.batches, probe.awaited_s = probe.batches - 1, now_s
-        return not probe.batches
+        # Behind long pipelines, which the leader cuts, a command can take more batches.
+        from_s = grace.began_s - _ROUNDING_S
+        return not (
+            probe.batches or self._relays.has_put_off(grace.database, from_s, probe.awaited_s)
+        )
 
     def _undecided_since_s(self, bucket: int) -> float:
         """Return since when commands of cluster clients may wait here; inf if none does.
