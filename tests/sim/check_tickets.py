@@ -90,17 +90,24 @@ class Moment(NamedTuple):
             return True
         return any(self.evictions_since())
 
+    def has_returned_since(self) -> bool:
+        """Return whether the front has given a job back."""
+        return any(messages.Message.read(it).back for it in self._logged_since(messages.TICKETS))
+
     def evictions_since(self) -> Iterator[bool]:
         """Yield for each committed eviction of the front whether it takes filled tickets too."""
+        return (args[2] != b"0" for args in self._logged_since(messages.EVICT))
+
+    def _logged_since(self, name: bytes) -> Iterator[list[bytes]]:
         for gid, group in self.world.checks.groups.items():
             for index in range(self.commits.get(gid, 0) + 1, group.commit + 1):
                 term, _ = group.committed.get(index, (0, 0))
                 *_, payload = group.entries.get((index, term), (b"",))
                 offset = apply.COMMANDS_OFFSET
-                while messages.EVICT in payload[offset:]:
+                while name in payload[offset:]:
                     args, offset = apply.read_command(payload, offset)
-                    if args[0] == messages.EVICT and Head.decode(args[1]).node == self.node_id:
-                        yield args[2] != b"0"
+                    if args[0] == name and Head.decode(args[1]).node == self.node_id:
+                        yield args
 
 
 def watching_returns(on_returned: Callable[[bytes], None]) -> AbstractContextManager[object]:

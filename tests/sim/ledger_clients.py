@@ -120,8 +120,12 @@ class LedgerClient:
                 self._on_surprise(step, data, right)
 
     def _on_surprise(self, step: Step, data: bytes, right: bytes) -> None:
-        """Give up if an eviction may have returned a job that this client has got."""
-        if not (step.uses_jobs and self._opened.has_failed_since()):
+        """Give up if a job that this client has got may have returned.
+
+        Whether a front may give a job back is checked with the workers of `workers.py`.
+        """
+        front = self._opened
+        if not (step.uses_jobs and (front.has_failed_since() or front.has_returned_since())):
             raise Violation(
                 f"exactly once: {self._name} gets {data!r} for {step.commands}, not {right!r}"
             )
