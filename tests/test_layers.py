@@ -106,6 +106,7 @@ ALLOWED = {
         ("_core.log.wal_writer", "threading"),
         ("_pure.log.wal_writer", "time"),
         ("_pure.log.wal_writer", "socket"),
+        ("_pure.log.wal_writer", "select"),
     ),
     ("_pure.client.sockets", "select"),
     ("shardkv.fiber", "threading"),  # never at the same time as the event loop

@@ -70,8 +70,9 @@ class NodePorts:
         ) -> Acceptor:
             return Acceptor(name, factory, refusals, tls, refuse if only_tls else None)
 
+        accept_peer, refuse_peer = self.receivers.accept, _refuse_peer if only_tls else None
         self._acceptors = {
-            "peer": acceptor("peer", self.receivers.accept, peer_tls, _refuse_peer),
+            "peer": Acceptor("peer", accept_peer, refusals, peer_tls, refuse_peer, accept_peer),
             "admin": acceptor(
                 "admin", lambda: AdminConnection(shell, traffic, watch), operator_tls
             ),

@@ -1,7 +1,7 @@
 """The log writer thread. Compiled twin of `eraft._pure.log.wal_writer`.
 
-The twin has the documentation. This is a POSIX thread that never holds the GIL: a sync does not
-wait for Python, nor Python for a sync.
+The twin has the documentation. This is a POSIX thread that holds the GIL only to encrypt an
+answer: a sync does not wait for Python, nor Python for a sync.
 """
 
 import os
@@ -24,6 +24,13 @@ cdef extern from "<sys/socket.h>" nogil:
     int MSG_DONTWAIT, MSG_NOSIGNAL, SHUT_RDWR
     ssize_t send(int fd, const void *data, size_t size, int flags)
     int shutdown(int fd, int how)
+
+cdef extern from "<poll.h>" nogil:
+    struct pollfd:
+        int fd
+        short events, revents
+    short POLLOUT
+    int poll(pollfd *fds, unsigned long count, int timeout_ms)
 
 cdef extern from "<unistd.h>" nogil:
     int close_fd "close"(int fd)
@@ -54,6 +61,7 @@ cdef extern from "<pthread.h>" nogil:
         pass
     int pthread_mutex_init(pthread_mutex_t *mutex, const void *attributes)
     int pthread_mutex_lock(pthread_mutex_t *mutex)
+    int pthread_mutex_trylock(pthread_mutex_t *mutex)
     int pthread_mutex_unlock(pthread_mutex_t *mutex)
     int pthread_mutex_destroy(pthread_mutex_t *mutex)
 
@@ -85,6 +93,15 @@ cdef struct Line:
     pthread_mutex_t mutex
     int fd
     bint held
+    # The record layer of its wire, NULL without TLS.
+    PyObject *records
+
+
+cdef void _lock(Line *line) noexcept:
+    """Take the mutex with the GIL, which its holder may need."""
+    if pthread_mutex_trylock(&line.mutex):
+        with nogil:
+            pthread_mutex_lock(&line.mutex)
 
 
 cdef ssize_t _send(Line *line, const char *data, size_t size) noexcept nogil:
@@ -93,12 +110,30 @@ cdef ssize_t _send(Line *line, const char *data, size_t size) noexcept nogil:
     return 0 if sent < 0 and (errno == EAGAIN or errno == EINTR) else sent
 
 
+cdef bint _send_encrypted(Line *line, const char *data, size_t size) noexcept with gil:
+    """Return whether all of it has left."""
+    cdef bytes record
+    try:
+        record = (<RecordLayer>line.records).encrypt(data[:size])
+    except Exception:
+        return False
+    return _send(line, PyBytes_AS_STRING(record), <size_t>len(record)) == len(record)
+
+
 cdef bint _answer(Line *line, const char *data, size_t size) noexcept nogil:
     cdef ssize_t sent = 0
+    cdef pollfd room
     pthread_mutex_lock(&line.mutex)
-    if not line.held:
+    room = pollfd(line.fd, POLLOUT, 0)
+    if line.held:
+        pass
+    elif line.records == NULL:
         sent = _send(line, data, size)
         if 0 < sent < <ssize_t>size:
+            shutdown(line.fd, SHUT_RDWR)
+    elif poll(&room, 1, 0) > 0:
+        sent = 1
+        if not _send_encrypted(line, data, size):
             shutdown(line.fd, SHUT_RDWR)
     pthread_mutex_unlock(&line.mutex)
     return sent != 0
@@ -113,6 +148,7 @@ cdef class Wire:
         if self._line == NULL:
             raise MemoryError
         pthread_mutex_init(&self._line.mutex, NULL)
+        self._line.records = NULL if records is None else <PyObject *>records
         self._line.fd = -1
         self._line.fd = os.dup(fd)
 
@@ -126,7 +162,7 @@ cdef class Wire:
         cdef ssize_t sent
         cdef int error
         cdef Py_ssize_t size = len(data)
-        pthread_mutex_lock(&self._line.mutex)
+        _lock(self._line)
         sent = _send(self._line, PyBytes_AS_STRING(data), <size_t>size)
         error = errno
         self._line.held = 0 <= sent < size
@@ -141,6 +177,7 @@ cdef class Wire:
             if self._transport.get_write_buffer_size():
                 return False
             if self._records is not None:
+                self._hold(True)
                 frame = self._records.encrypt(b"".join(frames))
             elif len(frames) == 1:
                 frame = frames[0]
@@ -154,13 +191,13 @@ cdef class Wire:
         return True
 
     cpdef bint lend(self) except -1:
-        if self._records is not None or self._transport.get_write_buffer_size():
+        if self._transport.get_write_buffer_size():
             return False
         self._hold(False)
         return True
 
     cdef void _hold(self, bint held) noexcept:
-        pthread_mutex_lock(&self._line.mutex)
+        _lock(self._line)
         self._line.held = held
         pthread_mutex_unlock(&self._line.mutex)
 
@@ -168,10 +205,15 @@ cdef class Wire:
         self._hold(True)
 
     def answer(self, bytes data not None):
-        return _answer(self._line, PyBytes_AS_STRING(data), <size_t>PyBytes_GET_SIZE(data))
+        cdef const char *start = PyBytes_AS_STRING(data)
+        cdef size_t size = <size_t>PyBytes_GET_SIZE(data)
+        cdef bint is_sent
+        with nogil:
+            is_sent = _answer(self._line, start, size)
+        return is_sent
 
     cpdef void close(self) noexcept:
-        pthread_mutex_lock(&self._line.mutex)
+        _lock(self._line)
         if self._line.fd >= 0:
             close_fd(self._line.fd)
             self._line.fd = -1
@@ -264,7 +306,9 @@ cdef void *_run(void *data) noexcept nogil:
             sent = True
             for i in range(request.answers):
                 answer = &request.answer[i]
-                answer.sent = _answer(answer.line, answer.data, answer.size)
+                answer.sent = (answer.line.records == NULL or eraft_load(&shared.quiet)) and (
+                    _answer(answer.line, answer.data, answer.size)
+                )
                 sent &= answer.sent
             eraft_store(&shared.durable, request.position)
             eraft_store(&shared.done, done)

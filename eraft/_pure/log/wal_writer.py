@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import queue
+import select
 import socket
 import threading
 import time
@@ -32,9 +33,10 @@ class Wire:
     Most frames of the event loop leave at once, with `send`. The rest goes through the connection's
     transport: `hold` keeps the log writer from sending until the transport's buffer is empty.
 
-    With TLS only the event loop sends. `ssl` needs the GIL, for which a sync must not wait. And
-    records leave in the order of their encryption: an answer that is encrypted before its sync
-    would hold up heartbeats and reads for as long as the disk takes.
+    With TLS, records leave in the order of their encryption: an answer that is encrypted before its
+    sync would hold up heartbeats and reads for as long as the disk takes. So the log writer
+    encrypts it afterwards, but only while the event loop is idle: `ssl` needs the GIL. The event
+    loop calls `hold` before it uses the record layer.
     """
 
     def __init__(
@@ -44,7 +46,7 @@ class Wire:
         self.link = link
         """Sends the frames that cannot leave at once."""
         self._transport = transport
-        self._records = records
+        self.records = records
         self._socket: socket.socket | None = socket.socket(fileno=os.dup(fd))
         self._lock = threading.Lock()
         self._held = False
@@ -66,10 +68,13 @@ class Wire:
         errors.
         """
         try:
-            records = self._records
+            records = self.records
             if (len(frames) != 1 and records is None) or self._transport.get_write_buffer_size():
                 return False
-            frame = frames[0] if records is None else records.encrypt(b"".join(frames))
+            frame = frames[0]
+            if records is not None:
+                self.hold()
+                frame = records.encrypt(b"".join(frames))
             sent_bytes = self.send(frame)
             if sent_bytes < len(frame):
                 # By itself, the transport sends only once this round of events is through.
@@ -80,7 +85,7 @@ class Wire:
 
     def lend(self) -> bool:
         """Allow the log writer to send, unless the transport has data; return whether it may."""
-        if self._records is not None or self._transport.get_write_buffer_size():
+        if self._transport.get_write_buffer_size():
             return False
         with self._lock:
             self._held = False
@@ -101,12 +106,23 @@ class Wire:
             if self._held:
                 return False
             try:
+                if self.records is not None:
+                    if not self._has_room():  # a record that is made cannot be left to the link
+                        return False
+                    data = self.records.encrypt(data)
                 sent_bytes = self._send(data)
-                if 0 < sent_bytes < len(data) and self._socket is not None:
+                is_begun = sent_bytes > 0 or self.records is not None
+                if is_begun and sent_bytes < len(data) and self._socket is not None:
                     self._socket.shutdown(socket.SHUT_RDWR)
             except OSError:
                 return True  # the connection is broken, as the transport will see
-            return sent_bytes > 0
+            return is_begun
+
+    def _has_room(self) -> bool:
+        poll = select.poll()
+        if self._socket is not None:
+            poll.register(self._socket, select.POLLOUT)
+        return bool(poll.poll(0))
 
     def _send(self, data: bytes) -> int:
         if self._socket is None:
@@ -250,7 +266,11 @@ class LogWriter:
                 self._error = error.errno or errno.EIO
                 os.eventfd_write(self._eventfd, 1)
                 return
-            unsent = [(wire, answer) for wire, answer in answers if not wire.answer(answer)]
+            unsent = [
+                (wire, answer)
+                for wire, answer in answers
+                if (wire.records is not None and not self.quiet) or not wire.answer(answer)
+            ]
             for item in unsent:
                 self._unsent.put(item)
             self._durable, self._done_s = position, time.monotonic()

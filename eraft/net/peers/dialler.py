@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import errno
 import ssl
-from collections.abc import Callable
-from typing import cast
+from functools import partial
 
 from eraft._impl import tls_records
 from eraft.net.ports.lookup import look_up
+from eraft.net.tls.records import Factory, shake_hands
 from eraft.types import split_address
 
 DIAL_TIMEOUT_S = 2.0
-Factory = Callable[[tls_records.RecordLayer | None], asyncio.BaseProtocol]
-"""Returns the protocol of a connection. With TLS it gets the record layer, and encrypts itself."""
 
 
 class Dialler:
@@ -73,56 +70,8 @@ async def _connect(
     # The event loop makes the socket. One that uvloop is given is closed twice if its connection
     # ends at once, and by then the descriptor may be that of a file.
     loop = asyncio.get_running_loop()
+    connect = partial(loop.create_connection, host=target, port=port)
     if records is None:
-        await loop.create_connection(lambda: factory(None), target, port)
-        return
-    handshake = _Handshake(factory, records)
-    transport, _ = await loop.create_connection(lambda: handshake, target, port)
-    try:
-        if error := await handshake.outcome:
-            raise error
-    except BaseException:
-        transport.close()
-        raise
-
-
-class _Handshake(asyncio.Protocol):
-    """Makes the TLS handshake, and passes the connection on to its protocol.
-
-    The last message of the handshake leaves with the first frame.
-    """
-
-    _transport: asyncio.Transport
-
-    def __init__(self, factory: Factory, records: tls_records.RecordLayer) -> None:
-        self._factory = factory
-        self._records = records
-        self.outcome: asyncio.Future[Exception | None] = asyncio.get_running_loop().create_future()
-        """The error of the TLS handshake, None after success."""
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast(asyncio.Transport, transport)
-        self.data_received(b"")
-
-    def data_received(self, data: bytes) -> None:
-        if self.outcome.done():
-            return
-        records, transport = self._records, self._transport
-        records.incoming.write(data)
-        try:
-            records.tls.do_handshake()
-        except ssl.SSLError as error:
-            transport.write(records.outgoing.read())  # the next message, or the alert that says why
-            if not isinstance(error, ssl.SSLWantReadError):
-                self.outcome.set_result(error)
-        else:
-            protocol = self._factory(records)
-            transport.set_protocol(protocol)
-            protocol.connection_made(transport)
-            self.outcome.set_result(None)
-
-    def connection_lost(self, error: Exception | None) -> None:
-        if not self.outcome.done():
-            self.outcome.set_result(
-                error or ConnectionResetError(errno.ECONNRESET, "closed during the TLS handshake")
-            )
+        await connect(lambda: factory(None))
+    else:
+        await shake_hands(connect, factory, records)

@@ -22,6 +22,7 @@ from eraft.net.node_connection import NodeConnection, closes_on_error
 from eraft.net.peers.dialler import Dialler
 from eraft.net.ports.advertised import reason
 from eraft.net.shell import Shell
+from eraft.net.tls.records import plaintext
 from eraft.net.tls.remote_certificate import check_certificate
 from eraft.node.peers import addresses, handshake
 from eraft.types import NodeAddress, split_address
@@ -229,7 +230,10 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         """Called with the peer's HELLO; nothing else comes on this connection."""
         node, records = self.shell.node, self._records
         try:
-            for kind, body in self._reader.feed(data if records is None else _plain(records, data)):
+            if records is not None and self._wire is not None:
+                self._wire.hold()  # one thread at a time may use the record layer
+                data = plaintext(records, data)
+            for kind, body in self._reader.feed(data):
                 if kind != frames.HELLO or self._forget is not None:
                     raise ProtocolError(f"sent an unexpected frame of kind {kind}")
                 found = handshake.check(body, node.identity, node.table)
@@ -278,11 +282,6 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         if self._forget is not None:
             self._forget()
         self._lost.set()
-
-
-def _plain(records: tls_records.RecordLayer, data: bytes) -> bytes:
-    buffer = memoryview(bytearray(len(data) + tls_records.RECORD_BYTES))
-    return bytes(buffer[: records.decrypt(data, buffer)])
 
 
 class PeerLinks:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import ssl
 from collections.abc import Callable, Iterable, Iterator
 from operator import length_hint
 from typing import cast
 
 from eraft import limits
-from eraft._impl import frames
+from eraft._impl import frames, tls_records
 from eraft.diagnosis.faults import Code, Fault
 from eraft.errors import ProtocolError
 from eraft.net.limited_connections import LimitedConnections
@@ -17,6 +18,7 @@ from eraft.net.node_connection import NodeConnection, closes_on_error
 from eraft.net.ports.refusal_log import RefusalLog
 from eraft.net.ports.wrong_protocol import SHOWN_BYTES, in_http
 from eraft.net.shell import Shell
+from eraft.net.tls.records import plaintext
 from eraft.net.tls.remote_certificate import check_certificate
 from eraft.node.inbound import FOR_CLIENTS, Inbound
 from eraft.node.peers import handshake
@@ -50,9 +52,9 @@ class PeerReceivers:
         """By node and channel: the connections of nodes of the config table."""
         self.unknown = LimitedConnections[PeerReceiver](limits.UNKNOWN_PEERS)
 
-    def accept(self) -> PeerReceiver:
-        """Return the protocol of a new connection."""
-        return PeerReceiver(self._shell, self)
+    def accept(self, records: tls_records.RecordLayer | None = None) -> PeerReceiver:
+        """Return the protocol of a new connection, which has `records` with TLS."""
+        return PeerReceiver(self._shell, self, records)
 
 
 class PeerReceiver(NodeConnection, asyncio.Protocol):
@@ -66,8 +68,11 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
     memory.
     """
 
-    def __init__(self, shell: Shell, receivers: PeerReceivers) -> None:
+    def __init__(
+        self, shell: Shell, receivers: PeerReceivers, records: tls_records.RecordLayer | None
+    ) -> None:
         super().__init__(shell)
+        self._records = records
         self._reader = frames.FrameReader(limits.PEER_HANDSHAKE_BYTES)
         self._fast_path: FastPath | None = None
         """Takes most messages, once this is the connection of its node and channel."""
@@ -120,11 +125,16 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
     def close_on_error(self, error: Exception) -> None:
         if isinstance(error, ProtocolError):
             self._refuse(str(error))
+        elif isinstance(error, ssl.SSLError):
+            self._refuse(f"broke TLS: {error.reason}")
         else:
             super().close_on_error(error)
 
     def data_received(self, data: bytes) -> None:
+        records = self._records
         try:
+            if records is not None:
+                data = plaintext(records, data)
             if self._fast_path is None:
                 self._take_handshake(data)
             elif arrived := self._fast_path.take(self._reader.feed(data)):
@@ -133,6 +143,14 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
                 self.shell.flush()
         except Exception as error:
             self.close_on_error(error)
+        if records is not None and records.ended:
+            self._transport.close()
+
+    def _write(self, data: bytes) -> None:
+        try:
+            self._transport.write(data if self._records is None else self._records.encrypt(data))
+        except ssl.SSLError:  # after an alert
+            self.abort()
 
     def _take_relayed(self, fast_path: FastPath, arrived: list[tuple[int, bytes]]) -> None:
         """Take the frames of the relay and of events without a turn, as the requests of clients."""
@@ -204,14 +222,14 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         if kind != frames.HELLO:
             raise ProtocolError(Fault(f"frame of kind {kind} before the handshake", Code.HANDSHAKE))
         found = handshake.check(body, node.identity, node.table)
-        check_certificate(self._transport.get_extra_info("peercert"), found, node)
+        check_certificate(self._records and self._records.tls.getpeercert(), found, node)
         self._hello = found
         self.opened_ms = node.turn.wall_ms
         self._deadline.cancel()
         self._forget = node.handshakes.keep(found, self._hang_up)
         self._lasts_at = asyncio.get_running_loop().time() + PEER_LASTS_S
         self._confirm(found)
-        self._transport.write(
+        self._write(
             handshake.encode(node.identity, found.node_id, found.channel, node.table.protocol)
         )
         self._receivers.on_handshake(found)
@@ -240,5 +258,5 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
             logger.warning("%s: %s", where, why)
         if self._hello is None:
             of_http = in_http(self._first, "this port is for the other nodes of the cluster")
-            self._transport.write(of_http or handshake.refusal(why))
+            self._write(of_http or handshake.refusal(why))
         self._transport.close()

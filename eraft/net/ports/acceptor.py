@@ -11,10 +11,13 @@ import socket
 import ssl
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 
 from eraft import limits
+from eraft._impl import tls_records
 from eraft.net.ports.refusal_log import RefusalLog
 from eraft.net.ports.wrong_protocol import SHOWN_BYTES, TLS
+from eraft.net.tls import records
 
 logger = logging.getLogger("eraft.net")
 
@@ -39,8 +42,13 @@ class Acceptor:
         refusals: RefusalLog,
         context: Context | None = None,
         refuse: Refuse | None = None,
+        encrypting: records.Factory | None = None,
     ) -> None:
-        """With `refuse`, a plain connection is sent its result and closed."""
+        """With `refuse`, a plain connection is sent its result and closed.
+
+        `encrypting` replaces `factory` for TLS, with a protocol that uses the record layer itself.
+        """
+        self._encrypting = encrypting
         self._name = name
         self._factory = factory
         self._context = context
@@ -82,7 +90,12 @@ class Acceptor:
                         await _answer_and_close(sock, self._refuse(first) if self._refuse else b"")
                         return
                 loop = asyncio.get_running_loop()
-                await loop.connect_accepted_socket(self._factory, sock, ssl=context)
+                connect = partial(loop.connect_accepted_socket, sock=sock)
+                if context is None or self._encrypting is None:
+                    await connect(self._factory, ssl=context)
+                else:
+                    layer = tls_records.RecordLayer(context)
+                    await records.shake_hands(connect, self._encrypting, layer)
         except (OSError, TimeoutError) as error:  # those of TLS are among them
             self._log(host, error)
             sock.close()

@@ -1,1 +1,1 @@
-"""TLS certificates of a node, and their expiry."""
+"""TLS certificates of a node, their expiry, and the encryption between nodes."""

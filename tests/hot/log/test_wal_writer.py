@@ -16,10 +16,12 @@ from typing import Any
 
 import pytest
 
+from eraft import limits
 from eraft._core.log import wal_writer as compiled
 from eraft._impl import TRACED
 from eraft.errors import InvariantViolation, StorageError
 from tests.cli.local import wait_until
+from tests.hot.tls_pair import decrypted, tls_pair
 
 
 @pytest.fixture
@@ -217,13 +219,13 @@ def test_the_compiled_does_not_need_the_gil(bell: int, fd: int) -> None:
 class Wired:
     """A connection to another node, with what that node has received."""
 
-    def __init__(self, twin: Any) -> None:
+    def __init__(self, twin: Any, records: Any = None) -> None:
         self.near, self.far = socket.socketpair()
         self.near.setblocking(False)
         self.waiting: list[bytes] = []
         """What the event loop's transport has yet to send."""
         self.errors: list[Exception] = []
-        self.wire = twin.wal_writer.Wire(self.near.fileno(), self, self)
+        self.wire = twin.wal_writer.Wire(self.near.fileno(), self, self, records)
 
     def get_write_buffer_size(self) -> int:
         return sum(map(len, self.waiting))
@@ -383,3 +385,55 @@ def test_there_is_a_limit_of_answers(
     writer.submit(fd, 0, b"a", 1, answers[1:])
     wait_for(writer, bell, 1)
     assert wired[0].far.recv(100) == b"x" * twin.wal_writer.ANSWERS
+
+
+@pytest.fixture
+def encrypted(twin: Any, tmp_path: Path) -> Iterator[tuple[Wired, Any]]:
+    """A connection with TLS, and the record layer at its far end."""
+    near, far = tls_pair(twin.tls_records, tmp_path)
+    wired = Wired(twin, near)
+    yield wired, far
+    wired.close()
+
+
+@pytest.mark.parametrize("quiet", [False, True])
+def test_an_answer_is_encrypted_only_for_an_idle_loop(
+    fd: int, writer: Any, encrypted, quiet
+) -> None:
+    wired, far = encrypted
+    assert wired.wire.lend()
+    writer.submit(fd, 0, b"a", 1, [(wired.wire, b"answer")], quiet)
+    wait_until(lambda: writer.durable, "the request is durable")
+    assert writer.take_unsent() == ([] if quiet else [(wired.wire, b"answer")])
+    wired.wire.post([b"frame"])
+    assert decrypted(far, wired.far.recv(1000)) == b"answer" * quiet + b"frame"
+
+
+@pytest.mark.slow
+def test_both_threads_send_records_in_their_order(fd: int, writer: Any, encrypted) -> None:
+    (wired, far), sent, received = encrypted, 0, b""
+    for position in range(1, 100):
+        writer.submit(fd, 0, b"a", position, [(wired.wire, b"A")], True)
+        while writer.durable < position:
+            sent += wired.wire.post([b"f"])
+            received += decrypted(far, wired.far.recv(1000))
+        while not writer.heard():
+            pass
+        for wire, answer in writer.take_unsent():
+            wire.post([answer])
+    wired.wire.post([b"end"])
+    while not received.endswith(b"end"):
+        received += decrypted(far, wired.far.recv(1000))
+    assert (received.count(b"A"), received.count(b"f"), wired.errors) == (99, sent, [])
+
+
+def test_no_record_is_made_that_could_not_leave(encrypted) -> None:
+    wired, far = encrypted
+    with suppress(BlockingIOError):
+        while True:
+            wired.near.send(bytes(1000))
+    assert not wired.wire.answer(b"answer")
+    while select.select([wired.far], [], [], 0)[0]:
+        wired.far.recv(limits.MIB)
+    assert wired.wire.answer(b"again")
+    assert decrypted(far, wired.far.recv(1000)) == b"again"

@@ -85,10 +85,10 @@ async def test_records_leave_at_once_and_in_the_order_of_their_encryption(tmp_pa
         link.send([b"one", b"two"])
         assert not link.unsent_bytes
         assert decrypted(server, far.recv(1000)) == b"onetwo"
-        assert not link._wire.lend()  # the log writer cannot encrypt
         link.send([LARGE])
         assert link.unsent_bytes
         plaintext = decrypted(server, far.recv(limits.MIB))  # now there is room for a frame
+        assert not link._wire.answer(b"answer")
         link.send([b"last"])
         while len(plaintext) < len(LARGE) + 4:
             plaintext += decrypted(server, await received(far, 1))
