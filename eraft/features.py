@@ -40,4 +40,5 @@ KNOWN_STORES: Final = 4  # the members of a program's new cluster announce the s
 STREAMS_7_4: Final = 5  # groups count their lag, and note their consumers, as in Redis 7.4
 SPLIT_ROWS: Final = 5  # a node takes the rows of snapshots in parts; its own version decides
 REPLAY_FAILURES: Final = 5  # the checkpoint of a failed `_REPLAY` tells all failed commands
+SHADOW_PAGES: Final = 5  # the store may have SPILLED rows
 SCRIPT_TICKETS: Final = 5  # `_TAKE` is logged: the pop of a script can have a ticket

@@ -211,6 +211,7 @@ class Ownership(base_classes.OwnershipBase):
             if run.state in MARKED
             for kind in layout.DIRTY_MARKS
         ]
+        self._rows.release_shadows()  # another replica may send a page that ends in memory here
 
 
 def readable(row: bytes) -> bool:

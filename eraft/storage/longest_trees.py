@@ -25,7 +25,7 @@ class LongestTrees:
 
     def __init__(self, data_prefix: bytes, types: Collection[int]) -> None:
         self.known: dict[bytes, Length] = {}
-        """By the key of their rows, as these were written to the store."""
+        """By the key of their rows, as these were last noted."""
         self.crowded = False
         """Whether there are more trees than these, as far as is known."""
         self._prefix = data_prefix

@@ -10,6 +10,7 @@ from eraft.storage.cache import Head, head_of
 from eraft.storage.key_ranges import Range, covers
 from eraft.storage.memory_store import MemoryStore
 from eraft.storage.rocks import RocksStore
+from eraft.storage.shadow_pages import ShadowPages
 
 
 class Overlay:
@@ -22,8 +23,9 @@ class Overlay:
         self.rows: dict[bytes, bytes | None] = {}
         """Unwritten rows by full key, None where deleted; `apply.apply_fast_path` changes them."""
         self.size_hint = 0
-        """Approximate size of the unwritten rows. Code that adds to `rows` directly has to add
-        here too."""
+        """Approximate size of the unwritten rows but `shadows`. Code that adds to `rows` directly
+        has to add here too."""
+        self.shadows = ShadowPages()
         self.replaced = 0
         """How many changes since the last `write` replaced an unwritten row."""
         self.digest = digest
@@ -102,14 +104,26 @@ class Overlay:
     def _change(self, key: bytes, row: bytes | None) -> None:
         """Set or remove an unwritten row; `apply.apply_fast_path` does the same."""
         rows, pending = self.rows, len(self.rows)
-        counted = row is not None and len(row) >= limits.COUNTED_ROW_BYTES
-        if counted:
-            self.size_hint -= len(rows.get(key) or b"")
-        rows[key] = row
+        old = rows.setdefault(key, row)
         if len(rows) == pending:
+            rows[key] = row
             self.replaced += 1
-        if counted or len(rows) != pending:
-            self.size_hint += len(key) + len(row or b"")
+            self.size_hint -= len(key) + len(old or b"")
+        self.size_hint += len(key) + len(row or b"")
+
+    def on_page(self, key: bytes, first_number: int) -> None:
+        """Called after a command has put or deleted a row of a tree: see `ShadowPages.note`."""
+        taken_bytes = self.shadows.note(self.rows, key, first_number)
+        self.size_hint -= taken_bytes
+
+    def exceeds(self, count: int, size_bytes: int) -> bool:
+        """Return whether the rows that need an atomic batch have reached one of these bounds."""
+        return len(self.rows) - len(self.shadows.sizes) >= count or self.size_hint >= size_bytes
+
+    def release_shadows(self) -> None:
+        """Make the shadow pages ordinary rows, and let there be no new ones."""
+        self.size_hint += self.shadows.forget([*self.shadows.sizes])
+        self.shadows.room_bytes = 0
 
     def index_key(self, key: bytes, row: bytes, expiry_ms: int) -> None:
         """Add the row of a client's key to `key_index`, and to `large` if it has large elements."""

@@ -12,7 +12,7 @@ from eraft._impl import row_codec as codec
 from eraft._impl import row_slices
 from eraft.errors import StoreStalled
 from eraft.storage import rows as layout
-from eraft.storage import staging
+from eraft.storage import shadow_pages, staging
 from eraft.storage.items import decode_conf, encode_conf
 from eraft.storage.key_ranges import Range, add_range, covers
 from eraft.storage.longest_trees import LongestTrees
@@ -108,6 +108,8 @@ class ReplicaRows(Overlay):
         """Whether there may be GARBAGE rows that no sweep is under way for."""
         self.new_pages = 0
         """How many PAGE rows were added since the leader looked last."""
+        self.on_large_tree: Callable[[bytes, int], None] = lambda key, elements: None
+        """Called when a collection with a large element is written."""
         self.events: defaultdict[int, list[list[bytes]]] = defaultdict(list)
         """By index of their entry: see `shardkv.events`. The replica moves them to its ring."""
         self.marked: list[Range] = []
@@ -182,6 +184,7 @@ class ReplicaRows(Overlay):
 
     def delete_range(self, start: bytes, end: bytes) -> None:
         """Remove every row with start <= key < end."""
+        self.release_shadows()  # the range would delete those that are spilled before it
         still_absent = self._find_absent(start, end)
         for key in codec.sorted_rows(self.rows, start, end)[0]:
             del self.rows[key]
@@ -335,10 +338,33 @@ class ReplicaRows(Overlay):
             yield rows
 
     def recover(self) -> None:
-        """Take up a staged write that was interrupted. Call this before anything is read."""
+        """Take up a staged write that was interrupted, and undo spills. Call this first of all."""
         rows, self.staging = staging.recover(self.store, self.generation)
         self.rows.update(rows)
+        for key, _ in self.scan(*layout.kind_range(self.generation, layout.SPILLED)):
+            add_range(self._ranges, *shadow_pages.orphans(key))
+            self.discard(key)
         self.digest = layout.decode_applied(super().get(self._applied_key))[3]
+
+    def spill(self, max_bytes: int) -> None:
+        """Write some shadow pages to the store, ahead of the rows that refer to them.
+
+        Raises:
+            StoreStalled: nothing was written and the overlay is as it was.
+        """
+        pages = self.shadows.newest(max_bytes)
+        undo = shadow_pages.undo_keys(pages)
+        self.store.write({key: self.rows[key] for key in pages} | dict.fromkeys(undo, b""))
+        self.shadows.forget(pages)
+        for key in pages:
+            del self.rows[key]
+        for key in undo:
+            self.discard(key)
+
+    def note_lengths(self) -> None:
+        """Let `longest` see the unwritten rows."""
+        if self.longest and not self.partial:
+            self.longest.note(self.rows)
 
     def write_step(self) -> None:
         """Write the next batch of a staged write, or the first; not while the rows are `partial`.
@@ -348,6 +374,7 @@ class ReplicaRows(Overlay):
         Raises:
             StoreStalled: nothing was written and the overlay is as it was.
         """
+        self.release_shadows()
         steps = self.staging or staging.begin(self.generation, self._slices(), self._ranges.copy())
         rows, ranges = steps.batch
         self._store(rows, ranges)
@@ -380,6 +407,7 @@ class ReplicaRows(Overlay):
         """
         if self.partial:
             raise StoreStalled("an entry is partly applied")
+        self.release_shadows()
         if self.needs_steps:
             raise StoreStalled("many rows are being written")
         if not self.rows and not self._ranges:

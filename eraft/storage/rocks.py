@@ -264,8 +264,7 @@ class RocksStore:
             changes.delete_range(start, end)
         # RocksDB inserts sorted rows several times as fast.
         keys, values = codec.sorted_rows(rows)
-        deletions = values.count(None)
-        if deletions:
+        if None in values:
             for key, row in zip(keys, values, strict=True):
                 if row is None:
                     changes.delete(key)
@@ -280,8 +279,7 @@ class RocksStore:
                 self._refuse(str(error))
             raise StorageError(f"{self.path}: cannot write: {error}") from error
         self._refusals = 0
-        self.garbage.tombstones += deletions
-        self.garbage.changes += len(keys)
+        self.garbage.count(keys, values)
         if ranges:
             for start, end in ranges:
                 add_range(self.deleted, start, end)

@@ -28,16 +28,16 @@ BLOCK_CACHE_BYTES = limits.MIN_CACHE_BYTES // 2
 blocks a read from RocksDB is no faster."""
 BLOOM_BITS_PER_KEY = 10
 INFO_LOG_FILES = 2
-BLOB_BYTES = 32 * limits.KIB
+BLOB_BYTES = 4 * limits.KIB
 """Values from this size on are in blob files, of which compactions rewrite only the oldest.
 
-In the LSM tree, their write amplification would take most of a node's CPU time. A lower limit would
-double the time of a read of 16 KiB: rocksdict computes the CRC-32C of a blob in software.
+In the LSM tree they would be written three times as often, and the log's syncs would wait for that.
+The price: an uncached read takes twice as long, as rocksdict computes a blob's CRC-32C in software.
 """
 BLOB_RENEWED = 0.1
 """The share of the blob files, the oldest ones, from which compactions remove obsolete values."""
 
-BYTES_PER_SYNC = 1 * limits.MIB
+BYTES_PER_SYNC = 256 * limits.KIB
 """New files go to the disk bit by bit. All at once, the log's next sync would wait for that."""
 
 

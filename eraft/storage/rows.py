@@ -61,6 +61,9 @@ GARBAGE = 12
 STAGED = 14
 """Redo records, which exist only while a large overlay is written: see `eraft.storage.staging`. No
 snapshot has them, so they are not in `KINDS`."""
+SPILLED = 15
+"""Undo records, which exist only while pages are written ahead: see `eraft.storage.shadow_pages`.
+No snapshot has them either."""
 BATCHES = 16
 """u16 bucket, u64 node -> u64 start, u64 number and the replies of the last batch that this node
 has relayed: see `eraft.shardkv.batches`."""

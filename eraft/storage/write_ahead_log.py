@@ -35,8 +35,8 @@ from eraft.types import GroupState
 
 COPIED_DIVISOR = 4  # at most 1/4 of the retained log is copies of entries that groups still need
 LOAD_BYTES = 4 * limits.MIB
-LARGE_RECORD_BYTES = 256 * limits.KIB
-"""Records of this size fill segments faster than zeros can be written ahead of them."""
+LARGE_RECORD_BYTES = 8 * limits.KIB
+"""Records of this size fill segments so fast that zeros ahead of them would delay their syncs."""
 
 _logger = logging.getLogger(__name__)
 

@@ -76,7 +76,7 @@ def test_reports_carry_codes(text: str) -> None:
     node = opened(nodes=1).nodes[1]
     node.disk_space.full = text
     suspended = (GroupText(1, Fault("for now", Code.SUSPENDED)),)
-    report = node_reports.of_node(node, None)._replace(quarantined=suspended)
+    report = node_reports.of_node(node, None, None)._replace(quarantined=suspended)
     form = orjson.loads(body(node_reports.encode(report)))["answer"]
     found = node_reports.decode(form, "report")
     assert found == report

@@ -362,7 +362,7 @@ def test_a_lasting_stall_is_an_ailment_with_its_cause(caplog: pytest.LogCaptureF
     (fault,) = health.faults(node)
     assert fault.code is Code.STORE_STALLED
     assert fault.endswith("the simulated store stalls")
-    assert node_reports.of_node(node, None).ailments == (fault,)
+    assert node_reports.of_node(node, None, None).ailments == (fault,)
     assert node_status.of_node(node, {})["store_stalled"] == fault
     assert caplog.messages.count(fault) == 1
     store.stalls = False

@@ -11,7 +11,7 @@ from tests.hot.parsing import command
 
 KEYS = [b"{k}%d" % number for number in range(12)]
 VALUES = [b"", b"0", b"7", b"-12", b"007", b"word", b"9" * 18, b"9" * 19, b"-" + b"9" * 18]
-LONG = [b"x" * limits.COUNTED_ROW_BYTES, b"x" * limits.CACHED_ROW_BYTES]
+LONG = [b"x" * limits.KIB, b"x" * limits.CACHED_ROW_BYTES]
 TIMES = [b"1", b"2", b"40", b"1000", b"9999999999", b"10000000000", b"0", b"-1", b"01", b"x"]
 STRANGE_OPTIONS = [b"PERSIST", b"KEEPTTL", b"EX", b"NY", b""]
 COMPILED = [

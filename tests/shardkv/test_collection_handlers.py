@@ -38,7 +38,7 @@ GENERIC = [
 
 def text(rng: random.Random, names: int = 40) -> bytes:
     sizes = (limits.ITEM_BYTES - rng.randrange(20), limits.ITEM_NAME_BYTES - rng.randrange(14), 90)
-    size = limits.CACHED_ROW_BYTES + 1 if rng.random() < 0.0005 else rng.choice((*sizes, *[0] * 9))
+    size = limits.CACHED_ROW_BYTES + 1 if rng.random() < 0.002 else rng.choice((*sizes, *[0] * 9))
     return (b"%d" % rng.randrange(-2, names)).ljust(size, b".")
 
 
@@ -169,6 +169,26 @@ def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyP
     replies: list[Any] = group.entry(*commands)
     assert not any(isinstance(reply, resp.ReplyError) for reply in replies)
     assert {args[0] for args in commands} >= set(NAMES)
+
+
+@pytest.mark.parametrize("size", [limits.CACHED_ROW_BYTES + 1, limits.LARGE_READ_BYTES + 1])
+def test_only_the_read_of_a_huge_element_is_left_to_python(size: int, monkeypatch) -> None:
+    monkeypatch.setattr(apply, "apply_fast_path", compiled.apply_fast_path)
+    group, large = Group(), bytes(size)
+    group.entry([b"RPUSH", b"l", large], [b"HSET", b"h", b"large", large])
+    marks = {*group.rows.large}
+    with monkeypatch.context() as patch:
+        patch.setattr(entry_executor, "_KEYED", {})
+        lines = "RPUSH l a b|RPOP l|LLEN l|HSET h f v|HGET h f|EXPIRE h 9|PERSIST h|EXPIRE l 9 NX"
+        replies = group.entry(*(it.encode().split() for it in lines.split("|")))
+        assert replies == [3, b"b", 2, 1, b"v", 1, 1, 1]
+        assert group.rows.large == marks and len(marks) == 2
+        assert group.entry([b"RPUSH", b"l", large], [b"HDEL", b"h", b"large"]) == [3, 1]
+    declared, (function, at) = [], entry_executor._KEYED[b"LPOP"]
+    spy = (lambda *args: declared.append(args) or function(*args)), at
+    monkeypatch.setitem(entry_executor._KEYED, b"LPOP", spy)
+    assert group.entry([b"LPOP", b"l"]) == [large]
+    assert bool(declared) == (size > limits.LARGE_READ_BYTES)
 
 
 @pytest.mark.parametrize("is_upgraded", [False, True])

@@ -23,7 +23,7 @@ def rows_of(replica: Replica) -> list[tuple[bytes, bytes]]:
         key = layout.conf_key(generation)[layout.GENERATION_BYTES :]
         return [(name, row if name != key else _without_stores(row)) for name, row in rows]
     _check_hints(rows)
-    own = (layout.EXPIRY, layout.STAGED, *layout.DIRTY_MARKS.values())
+    own = (layout.EXPIRY, layout.STAGED, layout.SPILLED, *layout.DIRTY_MARKS.values())
     return [(key, row) for key, row in rows if key[0] not in own]
 
 

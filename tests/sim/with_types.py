@@ -29,6 +29,7 @@ BUCKETS_USED = 2
 WORK_BYTES = (12 * limits.KIB, 40 * limits.KIB)
 """Budgets of a turn: for 3 elements, or for 10."""
 STAGED_ROWS = (12, 40)
+SPILL_BYTES = 8
 SLICE_ROWS = 5
 PIECE_BYTES = 100
 SWEPT_ROWS = (3, 12)
@@ -126,6 +127,9 @@ class TypesSimulation(Simulation):
             "WRITE_BEHIND_TICKS": rng.choice((2, limits.WRITE_BEHIND_TICKS)),
             "STAGED_ROWS": rng.choice(STAGED_ROWS),
             "SLICE_ROWS": SLICE_ROWS,
+            "BUSY_PAGES": 1,
+            "HOLD_TICKS": (5, limits.HOLD_TICKS)[self.seed % 2],
+            "SPILL_BYTES": SPILL_BYTES,
             "TRANSACTION_WORK_BYTES": SCRIPT_WORK_BYTES,
             "LONG_SLICE_S": limits.LONG_SCRIPT_S,  # so only work ends a slice, never CPU time
             "SWEPT_ROWS": rng.choice(SWEPT_ROWS),

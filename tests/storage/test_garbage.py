@@ -6,10 +6,12 @@ from pathlib import Path
 import pytest
 
 from eraft import limits
+from eraft.storage import rows as layout
 from eraft.storage.garbage import Garbage, Usage
 from eraft.storage.rocks import RocksStore
 
 ROOM = 1 << 40
+KEYS, PAGES = layout.prefix(1, layout.DATA), layout.prefix(1, layout.PAGE)
 
 
 def size_bytes(store: RocksStore) -> int:
@@ -17,9 +19,9 @@ def size_bytes(store: RocksStore) -> int:
     return stats["files_bytes"] + stats["blob_files_bytes"]
 
 
-def filled(path: Path, count: int, value_bytes: int) -> tuple[RocksStore, list[bytes]]:
+def filled(path: Path, count: int, value_bytes: int, prefix=KEYS):
     store = RocksStore(str(path), write_buffer_bytes=256 * limits.KIB)
-    keys = [os.urandom(8) for _ in range(count)]
+    keys = [prefix + os.urandom(8) for _ in range(count)]
     step = count // 12
     for first in range(0, count, step):
         store.write(dict.fromkeys(keys[first : first + step], bytes(value_bytes)))
@@ -111,6 +113,45 @@ def test_deleted_small_rows_do_not_rewrite_the_large_ones(tmp_path: Path) -> Non
     store.garbage.count_large_rows(24)
     assert not compacts(store)
     store.close()
+
+
+@pytest.mark.slow
+def test_a_drained_queue_has_only_its_pages_compacted(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "GARBAGE_BYTES", limits.MIB)
+    store, _ = filled(tmp_path, 48_000, 100)
+    store.request_compaction()
+    compacts(store)
+    before_bytes, files = size_bytes(store), {*tmp_path.glob("*.sst")}
+    pages = [PAGES + bytes(2) + number.to_bytes(8) for number in range(800)]
+    for rows in dict.fromkeys(pages, bytes(5000)), dict.fromkeys(pages):
+        store.write(rows)
+        store.flush()
+    assert compacts(store)
+    assert size_bytes(store) < 1.05 * before_bytes
+    assert len(files & {*tmp_path.glob("*.sst")}) >= len(files) - 1 > 2
+    store.close()
+
+
+@pytest.mark.slow
+def test_jobs_from_before_a_restart_count_with_their_blobs(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "GARBAGE_BYTES", limits.MIB)
+    store, pages = filled(tmp_path, 600, 5000, PAGES)
+    store.close()
+    store = RocksStore(str(tmp_path))
+    store.garbage.count_large_rows(0)
+    store.write(dict.fromkeys(pages[1:]) | {pages[0]: b"a leaf"})
+    assert compacts(store)
+    assert size_bytes(store) < limits.MIB / 2
+    store.close()
+
+
+def test_a_large_row_that_comes_and_goes_counts_only_with_its_own_size() -> None:
+    garbage = Garbage([], limits.MIB)
+    for count in 0, 1, 0:
+        garbage.count([KEYS + b"result"], [bytes(20_000) if count else None])
+        garbage.count_large_rows(count)
+    garbage.plan(Usage([], 100 * limits.MIB, 0, ROOM), 0.1)
+    assert not garbage.pieces
 
 
 @pytest.mark.ci

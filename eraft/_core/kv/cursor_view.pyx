@@ -11,7 +11,6 @@ from libc.stdint cimport int64_t, uint64_t
 
 from eraft._core.kv.handler_table cimport register_fallback
 from eraft._core.kv.key_cursor cimport FIELD_EXPIRY, HASH, PAGED_STRING, PIECES, STREAM, Key
-from eraft._core.kv.key_index cimport may_be_paged
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian
 from eraft._core.kv.row_codec_h cimport eraft_row_version
 from eraft._core.kv.tree cimport Pages, Tree
@@ -168,19 +167,15 @@ cdef class CursorView:
     cdef bint _read(self, bytes row_key) except -1:
         """Read the row of a key; return whether that exists."""
         cdef Key key = self._key
-        cdef bint is_large
         if self._changed_key is not None:
             raise SlowPath
         if self._read_key is None or row_key != self._read_key:
             self._go_to(row_key)
             if not key.find():
                 return False
-            is_large = row_key in key._large
-            if 0 < key.expiry_ms <= key.now_ms or (is_large and not may_be_paged(&key._pos)):
+            if 0 < key.expiry_ms <= key.now_ms:
                 raise SlowPath
             key.read_row()
-            if is_large and not self._is_paged():
-                raise SlowPath
             self._read_key = row_key
         return True
 
@@ -294,7 +289,7 @@ cdef class CursorView:
             return key.set(&value, self._expiry_ms)
         if self._row is None:
             return key.delete()
-        return key._put(self._row, self._expiry_ms, PyBytes_GET_SIZE(self._row) > _large_row)
+        return key.put_changed(self._row, self._expiry_ms)
 
     # Collections
 

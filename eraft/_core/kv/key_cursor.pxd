@@ -97,6 +97,7 @@ cdef class Key:
     cdef bytes returned(self, bytes value)
     cdef int set(self, const Bulk *value, uint64_t expiry_ms) except -1
     cdef int set_expiry(self, uint64_t expiry_ms) except -1
+    cdef int put_changed(self, bytes row, uint64_t expiry_ms) except -1
     cdef int delete(self) except -1
     cdef Tree open(self, int kind, bint is_first=*, int fields=*)
     cdef int store(self, Tree tree, int kind, bytes notification, uint64_t fields_ms=*) except -1

@@ -10,7 +10,7 @@ from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport (
     PyBytes_AS_STRING, PyBytes_Check, PyBytes_FromStringAndSize, PyBytes_GET_SIZE,
 )
-from cpython.dict cimport PyDict_GetItemWithError
+from cpython.dict cimport PyDict_GetItemWithError, PyDict_SetDefault
 from cpython.ref cimport PyObject
 from libc.stdint cimport INT64_MAX, uint64_t
 from libc.string cimport memcmp, memcpy
@@ -41,7 +41,6 @@ cdef enum:
 eraft_checksum_init()
 
 cdef int _buckets = BUCKETS
-cdef Py_ssize_t _counted = limits.COUNTED_ROW_BYTES
 cdef Py_ssize_t _large_row = limits.CACHED_ROW_BYTES
 cdef uint64_t _index_step_ms = limits.EXPIRY_INDEX_MS
 cdef uint64_t _fields_step_ms = limits.FIELD_EXPIRY_INDEX_MS
@@ -162,7 +161,7 @@ cdef class Key:
             cached_row(self._cached, self._row_key, None) if found == NULL else <object>found
         )
         if row is None:
-            if self._row_key in self._large:
+            if self._row_key in self._large and not may_be_paged(&self._pos):  # a root is small
                 raise SlowPath
             row = self._rows.get(self._row_key)
             self.fetched = True
@@ -217,12 +216,15 @@ cdef class Key:
         """Give a key of any type another expiry time, after `read_row`."""
         cdef Py_ssize_t size = PyBytes_GET_SIZE(self._row)
         cdef bytes row
-        if _flags(self._row) & PAGED and self._row_key in self._large:
-            raise SlowPath
         row = PyBytes_FromStringAndSize(NULL, size)
         memcpy(PyBytes_AS_STRING(row), PyBytes_AS_STRING(self._row), <size_t>size)
         eraft_update_row_header(<unsigned char *>PyBytes_AS_STRING(row), self._version, expiry_ms)
-        return self._put(row, expiry_ms, False)
+        return self.put_changed(row, expiry_ms)
+
+    cdef int put_changed(self, bytes row, uint64_t expiry_ms) except -1:
+        """Put a changed copy of the key's row. A tree keeps its elements, large or not."""
+        cdef bint has_large = _flags(row) & PAGED and self._row_key in self._large
+        return self._put(row, expiry_ms, has_large or PyBytes_GET_SIZE(row) > _large_row)
 
     cdef int _put(self, bytes row, uint64_t expiry_ms, bint is_large) except -1:
         if is_large:
@@ -309,8 +311,6 @@ cdef class Key:
         tree.load(
             self._pages, &self.value, (kind == HASH and not self.field_expiry_ms) or kind == SET
         )
-        if tree.largest_bytes > _large_row:
-            raise SlowPath
         return tree
 
     cdef int store(self, Tree tree, int kind, bytes notification, uint64_t fields_ms=0) except -1:
@@ -340,10 +340,10 @@ cdef class Key:
             header[0] |= FIELD_EXPIRY
             write_big_endian(header + ERAFT_ROW_HEADER_BYTES, fields_ms, ERAFT_ROW_FIELD_BYTES)
         eraft_update_row_header(header, self._version, self.expiry_ms)
-        self._put(
-            row, self.expiry_ms,
-            kind == PIECES or (tree.largest_bytes > _large_row and tree.is_paged()),
-        )
+        cdef bint has_large = tree.largest_bytes > _large_row and tree.is_paged()
+        self._put(row, self.expiry_ms, kind == PIECES or has_large)
+        if has_large:
+            self._rows.on_large_tree(self._row_key, tree.count())
         if self._awaited and self._row_key in self._awaited:
             self._rows.signalled[self._row_key] = None
             self.signalled = True
@@ -367,6 +367,7 @@ cdef class Key:
         changed = pages.take_changes()
         for row_key in sorted(changed):
             self._change(row_key, changed[row_key])
+            self._rows.on_page(row_key, pages.first_number)
         return 0
 
     cdef int _begin_pages(self) except -1:
@@ -459,16 +460,13 @@ cdef class Key:
         """Put a row, or delete it."""
         cdef Py_ssize_t size = PyBytes_GET_SIZE(row) if row is not None else 0
         cdef Py_ssize_t pending = len(self._unwritten)
-        cdef PyObject *old
-        if size >= _counted:
-            old = PyDict_GetItemWithError(self._unwritten, row_key)
-            if old != NULL and <object>old is not None:
-                self._size_bytes -= PyBytes_GET_SIZE(<object>old)
-        self._unwritten[row_key] = row
-        if len(self._unwritten) == pending:
-            self._replaced += 1
-        if size >= _counted or len(self._unwritten) != pending:
+        cdef PyObject *old = PyDict_SetDefault(self._unwritten, row_key, row)
+        if len(self._unwritten) != pending:
             self._size_bytes += PyBytes_GET_SIZE(row_key) + size
+        else:
+            self._size_bytes += size - (0 if <object>old is None else PyBytes_GET_SIZE(<object>old))
+            self._unwritten[row_key] = row
+            self._replaced += 1
         self._digest = digest_row(self._digest, row_key, row)
         self.work_bytes += size
         return 0

@@ -48,6 +48,8 @@ cdef object _unknown = object()
 cdef bytes _empty_page = bytes(PAGE_HEAD)
 # The commands of a queue pass the same pages. A key that is kept has its hash already.
 cdef list _recent_keys = [bytes(PREFIX + 8)] * RECENT_KEYS
+# A handler reads any small value. Of large ones it reads so much, with all other rows.
+cdef Py_ssize_t _small_bytes = limits.CACHED_ROW_BYTES, _handled_bytes = limits.LARGE_READ_BYTES
 cdef Bulk _no_name = Bulk(b"", 0)
 
 
@@ -289,7 +291,13 @@ cdef class Tree:
         return found
 
     cdef bytes _value(self, const Cursor *at):
+        cdef Py_ssize_t size_bytes
         if at.is_long:
+            size_bytes = <Py_ssize_t>read_big_endian(at.value.data + 8, 4)
+            if size_bytes > _small_bytes and self._pages.damaged is not DamagedTree and (
+                self._pages.work_bytes + size_bytes > _handled_bytes
+            ):  # only Python can pause
+                raise self._pages.damaged
             return self._pages.read(number_of(at))[1:]
         return PyBytes_FromStringAndSize(<const char *>at.value.data, at.value.size)
 

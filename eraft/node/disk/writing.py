@@ -7,6 +7,7 @@ from collections.abc import Callable, Generator, Mapping
 
 from eraft import limits
 from eraft.errors import StoreStalled
+from eraft.node.disk.holding import Holding
 from eraft.node.turn import Job, LocalReplica, Turn
 from eraft.storage.replica_rows import ReplicaRows
 
@@ -31,6 +32,7 @@ class Writing:
         self,
         turn: Turn,
         replicas: Mapping[int, LocalReplica],
+        holding: Holding,
         before_write: Callable[[ReplicaRows], None],
         on_staged_end: Callable[[], None],
     ) -> None:
@@ -40,6 +42,7 @@ class Writing:
         """When the store began to refuse rows, None if it has taken the last ones."""
         self._turn = turn
         self._replicas = replicas
+        self.holding = holding
         self._before_write = before_write
         self._on_staged_end = on_staged_end
         self._stalled = False
@@ -51,7 +54,12 @@ class Writing:
     def tick(self) -> None:
         """Write the rows that fill a batch, have waited long enough, or were refused."""
         self._ticks += 1
+        self.holding.tick()
         for gid, replica in self._replicas.items():
+            if self.holding.has(replica.rows):
+                self._due.pop(gid, None)
+                self._bound_hold(replica.rows)
+                continue
             waited = (gid + self._ticks) % limits.WRITE_BEHIND_TICKS == 0
             if self._stalled or waited or _fills_batch(replica.rows) or replica.rows.needs_steps:
                 self._due[gid] = replica
@@ -59,6 +67,26 @@ class Writing:
             self._end_stall()
         self._stalled = False
         self.write_some(self._due)
+        for rows in self.holding.spilling:
+            self._spill(rows, limits.SPILLS_PER_TICK * limits.SPILL_BYTES)
+
+    def _bound_hold(self, rows: ReplicaRows) -> None:
+        """End a hold once the rows that cannot be spilled fill a batch."""
+        if rows.exceeds(limits.WRITE_MEANWHILE_ROWS, limits.WRITE_MEANWHILE_BYTES):
+            self.holding.end(rows)
+
+    def _spill(self, rows: ReplicaRows, max_bytes: int) -> None:
+        """Write a slice of the shadow pages, or the last one with all other rows."""
+        if rows.shadows.size_bytes <= max_bytes:
+            self.write(rows)
+            self._turn.wake()  # a flush may have waited for it
+        elif not self._stalled:
+            try:
+                rows.spill(max_bytes)
+            except StoreStalled as error:
+                self._on_refused(error)
+            else:
+                self._end_stall()
 
     def write_some(self, due: dict[int, LocalReplica]) -> list[LocalReplica]:
         """Write the rows of the first of these replicas, as many as a turn has time for.
@@ -81,6 +109,7 @@ class Writing:
         if self._stalled or rows.partial:
             return
         has_rows = rows.pending
+        rows.release_shadows()
         if rows.staging is None and self._refused_s is None:  # only at the first attempt
             self._before_write(rows)
         try:
@@ -93,6 +122,7 @@ class Writing:
         else:
             if has_rows:
                 self._end_stall()
+            self.holding.on_written(rows)
 
     def _on_refused(self, error: StoreStalled) -> None:
         self._stalled, now_s = True, self._turn.now_s
@@ -139,6 +169,11 @@ class Writing:
         rows_limit, bytes_limit = limits.WRITE_MEANWHILE_ROWS, limits.WRITE_MEANWHILE_BYTES
         for replica in self._replicas.values():
             rows = replica.rows
+            if self.holding.has(rows):
+                self._bound_hold(rows)
+                if not rows.shadows.room_bytes:
+                    self._spill(rows, limits.SPILL_BYTES)
+                continue
             many = len(rows.rows) >= rows_limit > rows.replaced
             if (many or rows.size_hint >= bytes_limit) and rows.staging is None:
                 self.write(rows)

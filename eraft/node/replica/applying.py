@@ -94,8 +94,7 @@ class Applying:
             and not rows.partial
             and rows.staging is None
             and not self._turn.throttled
-            and len(rows.rows) < limits.WRITE_BEHIND_ROWS
-            and rows.size_hint < limits.WRITE_BEHIND_BYTES
+            and not rows.exceeds(limits.WRITE_BEHIND_ROWS, limits.WRITE_BEHIND_BYTES)
             and not self._read_times.slow
         ):
             self._apply_fast(self.up_to, limits.APPLY_SLICE_BYTES)
@@ -155,16 +154,13 @@ class Applying:
         """Apply entries up to the limits of one turn."""
         replica, turn, rows = self._replica, self._turn, self._rows
         budget, slice_bytes = turn.apply_budget, limits.APPLY_SLICE_BYTES
-        if (
-            len(rows.rows) >= limits.WRITE_BEHIND_ROWS
-            or rows.size_hint >= limits.WRITE_BEHIND_BYTES
-        ):
+        if rows.exceeds(limits.WRITE_BEHIND_ROWS, limits.WRITE_BEHIND_BYTES):
             # Only now: a turn either applies a large value or hands it to the store.
-            before_bytes = rows.size_hint
+            before_bytes = rows.size_hint + rows.shadows.size_bytes
             replica.host.writing.write(rows)
             if rows.staging is not None:
                 return
-            budget.left_bytes -= before_bytes - rows.size_hint
+            budget.left_bytes -= before_bytes - rows.size_hint - rows.shadows.size_bytes
         if turn.throttled and self._may_pause():
             return
         run_bytes = slice_bytes

@@ -17,6 +17,8 @@ class ReadBacklog:
         self.large: dict[ReadClient, list[Read]] = {}
         self.parked: dict[ReadClient, list[Read]] = {}
         """Clients that have no turn, as their first read waits for its rows."""
+        self.served = 0
+        """How many reads have had their turn."""
 
     def __bool__(self) -> bool:
         return bool(self.small or self.large)
@@ -50,6 +52,7 @@ class ReadBacklog:
 
     def pop(self) -> Read:
         """Take out the read whose turn it is."""
+        self.served += 1
         queues = self.small or self.large
         client = next(iter(queues))
         reads = queues.pop(client)

@@ -23,6 +23,7 @@ _REFUSED: Final = {
 }
 _RESUME_UNITS: Final = 4
 """Hysteresis: refused writes resume only this far above their threshold."""
+_SHADOW_UNITS: Final = 4
 _SMALL_UNITS: Final = 2
 """A write of up to this size may take from the reserve."""
 
@@ -109,6 +110,10 @@ class DiskSpace:
             f"{self.shortage.why}: it has no room for {_REFUSED[self.shortage.rank]}, while pops "
             "and deletions go on: see docs/runbooks/disk-short.md"
         )
+
+    def shadow_bytes(self) -> int:
+        """Return the room for the shadow pages of all replicas, which the disk has yet to take."""
+        return 0 if self.low else _SHADOW_UNITS * self.budget.unit_bytes
 
     def spare_bytes(self, free_bytes: int) -> int:
         """Return how much of a node's free space a command may fill, by the marks of this node."""

@@ -140,17 +140,13 @@ class Replica:
     def overlay_full(self) -> bool:
         """Whether applying has to wait for a staged write, or for a store that has long stalled."""
         rows = self.rows
-        return (
-            len(rows.rows) >= limits.OVERLAY_ROWS
-            or rows.size_hint >= limits.OVERLAY_BYTES
-            or rows.staging is not None
-        )
+        return rows.exceeds(limits.OVERLAY_ROWS, limits.OVERLAY_BYTES) or rows.staging is not None
 
     @property
     def unstored_bytes(self) -> int:
         """The size of the entries and rows that are still to reach the store."""
         first = max(self.applied + 1, self.entries.first_index)
-        return self.entries.size_from(first) + self.rows.size_hint
+        return self.entries.size_from(first) + self.rows.size_hint + self.rows.shadows.size_bytes
 
     def propose(self, payload: bytes, waiters: Sequence[Waiter]) -> int:
         """Append an entry as leader and remember its waiters; return its index."""

@@ -415,6 +415,7 @@ class Data(View):
         """Log index of the entry that is applied."""
         self.expiries = ExpiryIndex(rows)
         self.unmeasured = Unmeasured()
+        rows.on_large_tree = self.unmeasured.on_written
 
     def begin(self, index: int, clock_ms: int) -> None:
         """Begin to apply the entry at `index`."""
@@ -509,7 +510,7 @@ class Data(View):
                 else:
                     self._put(row_key, row, root.expiry_ms, root.old_expiry_ms or 0)
                     if root.tree.largest_bytes > limits.CACHED_ROW_BYTES and root.header:
-                        self.unmeasured.on_written(row_key, root.tree)
+                        self._rows.on_large_tree(row_key, len(root.tree))
 
     def _write_pages(self, roots: Roots) -> None:
         is_large = roots.gathered_bytes or roots.pages.count > limits.SMALL_CHANGE_PAGES

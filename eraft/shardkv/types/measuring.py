@@ -9,7 +9,6 @@ after a number of writes, or of ticks, that grows with its elements.
 
 from typing import Final
 
-from eraft._impl import tree
 from eraft.storage import rows as layout
 
 MEASURED_PER_WRITE = 256  # elements
@@ -29,12 +28,12 @@ class Unmeasured:
         self.due: dict[bytes, None] = {}
         """The row keys to be measured. Only a leader takes them."""
 
-    def on_written(self, row_key: bytes, written: tree.Tree) -> None:
+    def on_written(self, row_key: bytes, elements: int) -> None:
         """Called when a collection with a large element is written."""
         if row_key in self._waits:
             self._count_down(row_key)
         elif len(self._waits) + len(self.due) < MEASURED_KEYS:
-            wait = MEASURE_AFTER_WRITES + len(written) // MEASURED_PER_WRITE
+            wait = MEASURE_AFTER_WRITES + elements // MEASURED_PER_WRITE
             self._waits[row_key] = wait
 
     def tick(self) -> None:

@@ -67,6 +67,7 @@ def write(
             rows.delete(key)
         else:
             rows.put(key, row)
+        rows.on_page(key, pages.first_number)
         if charge is not None:
             charge(key, row)
         rows.add_work(limits.ELEMENT_WORK_BYTES)

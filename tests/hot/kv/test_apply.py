@@ -245,8 +245,10 @@ def test_values_that_are_only_read_are_work_too(rows: ReplicaRows) -> None:
 
 def test_a_large_row_that_is_set_again_and_again_counts_once(rows: ReplicaRows) -> None:
     before = rows.size_hint
-    applied(rows, 3 * command(b"SET", b"foo", bytes(limits.COUNTED_ROW_BYTES)))
-    assert rows.size_hint - before < 2 * limits.COUNTED_ROW_BYTES
+    applied(rows, 3 * command(b"SET", b"foo", bytes(1000)))
+    assert rows.size_hint - before < 2000
+    applied(rows, command(b"DEL", b"foo"))
+    assert rows.size_hint - before < 1000
 
 
 def test_many_entries_have_the_effect_of_one_after_the_other(twin: Any) -> None:

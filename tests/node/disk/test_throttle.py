@@ -77,7 +77,9 @@ def test_large_values_add_up_from_one_pause_to_the_next(world: World) -> None:
         assert world.nodes[1].turn.throttled == is_paused
 
 
-@pytest.mark.parametrize(("rank", "value_bytes"), [(Rank.PUSH, BLOB_BYTES), (Rank.COMMAND, 9000)])
+@pytest.mark.parametrize(
+    ("rank", "value_bytes"), [(Rank.PUSH, BLOB_BYTES), (Rank.COMMAND, BLOB_BYTES // 2)]
+)
 def test_nothing_waits_with_room_or_for_small_values(
     world: World, rank: Rank, value_bytes: int
 ) -> None:

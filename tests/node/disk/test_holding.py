@@ -1,0 +1,170 @@
+"""Most jobs of a busy queue never reach the store, and nothing misses them."""
+
+from itertools import count
+from types import SimpleNamespace
+
+import pytest
+
+from eraft import features, limits
+from eraft.node.disk import flushing
+from eraft.storage import rows as layout
+from tests.shardkv.types.trees import check_trees
+from tests.sim.commands import parse
+from tests.sim.conversation import encoded
+from tests.sim.opening import opened
+from tests.sim.replica_rows import rows_of
+
+JOB_BYTES, BACKLOG = 2000, 30
+
+
+class Queue:
+    """A list on one node, of which each tick replaces some jobs."""
+
+    def __init__(self) -> None:
+        self.world, self.jobs, self._numbers = opened(nodes=1), [], count()
+        self.world.until(lambda: self.rows.protocol >= features.SHADOW_PAGES)
+        self.push(BACKLOG)
+        self.world.until(lambda: self.run(1) or bool(self.rows.shadows.room_bytes))
+        self.run(BACKLOG // 5)
+        assert self.rows.shadows.size_bytes > BACKLOG * JOB_BYTES
+
+    @property
+    def node(self):
+        return self.world.nodes[1]
+
+    @property
+    def rows(self):
+        return self.node.replicas[1].rows
+
+    def ask(self, *commands) -> bytes:
+        return self.world.connect(1).ask(*commands)
+
+    def push(self, jobs: int) -> None:
+        new = [(b"%d" % next(self._numbers)).ljust(JOB_BYTES) for _ in range(jobs)]
+        self.ask(*(encoded(b"RPUSH", b"q", it) for it in new))
+        self.jobs += new
+
+    def run(self, ticks: int) -> None:
+        for _ in range(ticks):
+            self.push(5)
+            self.ask(*["LPOP q"] * 5)
+            del self.jobs[:5]
+            self.world.tick()
+
+    def stored(self, kind: int = layout.PAGE) -> dict[bytes, bytes]:
+        return dict(self.rows.store.scan(*layout.kind_range(self.rows.generation, kind)))
+
+    def check(self) -> None:
+        """Every job is there, and the store ends up with each page that is needed and no other."""
+        assert parse(self.ask("LRANGE q 0 -1"), 0)[0] == self.jobs
+        self.world.until(lambda: self.rows.stored_index() == self.rows.applied()[0])
+        assert not self.stored(layout.SPILLED)
+        check_trees(dict(rows_of(self.node.replicas[1])))
+
+
+@pytest.fixture
+def queue(monkeypatch: pytest.MonkeyPatch) -> Queue:
+    monkeypatch.setattr(limits, "SPILL_BYTES", JOB_BYTES // 4)
+    return Queue()
+
+
+def test_the_store_hears_nothing_of_its_jobs_until_it_is_idle(queue: Queue) -> None:
+    before, rows_before = queue.stored(), len(queue.rows.rows)
+    queue.run(2 * limits.WRITE_BEHIND_TICKS)
+    assert queue.stored() == before
+    assert len(queue.rows.rows) < rows_before + 5
+    assert queue.rows.size_hint < 5 * JOB_BYTES
+    queue.world.tick(2 * limits.WRITE_BEHIND_TICKS + BACKLOG)
+    assert not queue.rows.shadows.sizes
+    queue.check()
+
+
+def test_its_length_is_seen_meanwhile(queue: Queue) -> None:
+    queue.push(7)
+    queue.run(limits.WRITE_BEHIND_TICKS)
+    assert queue.rows.shadows.room_bytes
+    assert [length for length, _, _ in queue.rows.longest.known.values()] == [BACKLOG + 7]
+
+
+def test_an_old_hold_ends_while_jobs_go_on_and_nothing_is_staged(queue: Queue, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "HOLD_TICKS", 10)
+    monkeypatch.setattr(limits, "STAGED_BYTES", BACKLOG * JOB_BYTES * 9 // 10)
+    monkeypatch.setattr(queue.rows, "write_step", None)
+    before = queue.rows.stored_index()
+    queue.world.until(lambda: queue.run(1) or queue.rows.stored_index() > before, ticks=20)
+    queue.check()
+
+
+@pytest.mark.parametrize("is_flushed", [False, True])
+def test_spilled_pages_do_not_outlast_a_crash(queue: Queue, is_flushed: bool) -> None:
+    queue.rows.spill(5 * JOB_BYTES)
+    if is_flushed:
+        queue.rows.store.flush()
+    found = queue.node.generations.rows(1, queue.rows.generation)
+    check_trees(dict(rows_of(SimpleNamespace(rows=found, gid=1))))
+    queue.run(BACKLOG // 5)
+    queue.world.crash(1)
+    queue.world.start(1)
+    queue.world.until(lambda: queue.world.ready(1))
+    queue.check()
+
+
+def test_a_backlog_beyond_the_room_is_written_as_it_comes(queue: Queue, monkeypatch) -> None:
+    room_bytes = 2 * BACKLOG * JOB_BYTES
+    monkeypatch.setattr(queue.node.writing.holding, "_room_bytes", lambda: room_bytes)
+    queue.world.tick()
+    queue.push(3 * BACKLOG)
+    assert queue.rows.shadows.size_bytes < room_bytes + 2 * JOB_BYTES
+    queue.run(2 * limits.WRITE_BEHIND_TICKS)
+    assert not queue.rows.shadows.sizes
+    queue.check()
+
+
+def test_a_short_disk_holds_nothing(queue: Queue) -> None:
+    with queue.world.acting(1) as node:
+        free_bytes = node.disk_space.budget.move_mark_bytes - 1
+        node.disk_space.measure(free_bytes, free_bytes)
+        node.disk_space.measure = lambda *_: False
+    queue.run(2 * limits.WRITE_BEHIND_TICKS)
+    assert not queue.rows.shadows.sizes
+
+
+def test_other_rows_end_a_hold_when_they_fill_a_batch(queue: Queue, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "WRITE_MEANWHILE_ROWS", 200)
+    queue.ask(*(f"SET {it} v" for it in range(200)))
+    queue.run(BACKLOG)
+    assert len(queue.stored(layout.DATA)) == 201
+
+
+def test_a_flush_waits_for_the_spill_and_releases_the_log(queue: Queue, monkeypatch) -> None:
+    monkeypatch.setattr(flushing, "FLUSH_INTERVAL_S", 0)
+    monkeypatch.setattr(limits, "STAGED_BYTES", BACKLOG * JOB_BYTES * 9 // 10)
+    monkeypatch.setattr(queue.rows, "write_step", None)
+    applied, log = queue.rows.applied()[0], queue.node.log
+    queue.world.until(lambda: queue.run(1) or (log.groups[1].released or 0) >= applied, ticks=20)
+
+
+def test_flushall_takes_the_held_jobs_and_spares_later_ones(queue: Queue) -> None:
+    queue.ask("FLUSHALL")
+    queue.jobs.clear()
+    queue.push(BACKLOG)
+    queue.check()
+
+
+def test_no_page_is_spilled_before_a_range_is_deleted(queue: Queue) -> None:
+    queue.rows.delete_range(*layout.kind_range(queue.rows.generation, layout.TOKENS[0]))
+    assert not (queue.rows.shadows.sizes or queue.rows.shadows.room_bytes)
+
+
+def test_a_snapshot_has_the_held_jobs(queue: Queue) -> None:
+    queue.rows.write()  # as each snapshot, backup and page of a move begins
+    assert sum(map(len, queue.stored().values())) > BACKLOG * JOB_BYTES
+    queue.run(BACKLOG // 5)
+    queue.check()
+
+
+def test_nothing_is_held_while_the_cluster_can_go_back(queue: Queue, monkeypatch) -> None:
+    monkeypatch.setattr(features, "SHADOW_PAGES", queue.rows.protocol + 1)
+    queue.rows.write()
+    queue.run(2 * limits.WRITE_BEHIND_TICKS)
+    assert not queue.rows.shadows.sizes
