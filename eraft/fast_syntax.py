@@ -84,6 +84,8 @@ class FastSyntax(NamedTuple):
     values: int = 1
     """How many values or elements the reply to a write may have. An inspected one always counts
     them; one of a table only if it returns what it copies."""
+    whole: bool = False
+    """Whether a write may take all elements of its keys. It is cheap only if they have no pages."""
 
 
 Inspector: TypeAlias = Callable[..., FastSyntax | None]

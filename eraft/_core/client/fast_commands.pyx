@@ -167,7 +167,13 @@ cdef bint may_be_logged(const Call *call) noexcept:
     return _logged_shapes >> (call.shape & 0xFF) & 1
 
 
+cdef bint takes_whole(const Call *call) noexcept:
+    return call.command.whole or not may_be_logged(call)
+
+
 cdef int values_of(const Call *call) noexcept:
+    if takes_whole(call):
+        return call.keys
     if call.shape:
         return call.shape == _value or call.shape == _element
     return call.command.values if call.is_inspected or (call.copies and call.command.returns) else 0
@@ -177,16 +183,24 @@ cdef bint appends(const Call *call) noexcept:
     return call.copies and not call.command.returns and call.command.has_value
 
 
+cdef bint is_large(WriteBatch batch, bytes key, bint whole) except -1:
+    """Return whether an element at a row key may be large, or the `whole` value."""
+    if batch.large_rows is None or key in batch.large_rows:
+        return True
+    return whole and (batch.may_be_paged is None or batch.may_be_paged(key))
+
+
 cdef bint may_be_large(
     const Call *call, WriteBatch batch, int bucket, Measure measure, const unsigned char *data
 ) except -1:
     """Return whether the value of one of a command's keys may be large."""
     cdef int at
-    if not batch.large_rows:
+    cdef bint whole = takes_whole(call)
+    if not (whole or batch.large_rows):
         return batch.large_rows is None
     for at in call.key_at[:call.keys]:
         key = row_key(batch, bucket, data + measure.offsets[at], measure.sizes[at])
-        if key in batch.large_rows:
+        if is_large(batch, key, whole):
             return True
     return False
 
@@ -218,6 +232,7 @@ cdef int _describe(command, FastCommand *fast) except -1:
     fast.copies = command.copies
     fast.returns = command.returns
     fast.open = command.open
+    fast.whole = command.whole
     fast.has_value = b"v" in kinds
     fast.values = command.values
     fast.rights = rights_of(command)

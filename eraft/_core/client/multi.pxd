@@ -25,7 +25,7 @@ cdef class Multi:
     # The client's commands in canonical form.
     cdef WriteBatch _inner
     cdef bint _writes
-    # The keys whose old values these copy or return.
+    # The keys whose old values these copy or return, each with `takes_whole`.
     cdef list _copied
     # The arguments of the command for the log, before those commands.
     cdef list _args

@@ -14,7 +14,7 @@ from eraft._core.wire.checksum_h cimport (
     eraft_bucket, eraft_checksum_init, eraft_crc32,
 )
 from eraft._core.client.fast_commands cimport (
-    READ, WRITE, Call, CommandTable, appends, is_named, may_be_logged, values_of,
+    READ, WRITE, Call, CommandTable, appends, is_large, is_named, takes_whole, values_of,
 )
 from eraft._core.client.write_batch cimport WriteBatch, row_key
 from eraft._core.client.request_scanner cimport ARRAY, FAST_ARGS, Measure
@@ -154,7 +154,7 @@ cdef class Multi:
     cdef bint _add(
         self, CommandTable table, const unsigned char *data, Py_ssize_t size
     ) except -1:
-        """Add the next command; return whether it may be logged, and has the same bucket."""
+        """Add the next command; return whether it is in the table, and has the same bucket."""
         cdef Measure measure = self._measure
         cdef Call call
         cdef int bucket, at, values
@@ -163,10 +163,7 @@ cdef class Multi:
             measure.clear()
             measure.error = None
             return False
-        if (
-            measure.args > FAST_ARGS or not table.find(measure, data, &call)
-            or not may_be_logged(&call)
-        ):
+        if measure.args > FAST_ARGS or not table.find(measure, data, &call):
             return False
         if self._tag:
             bucket = 0 if table.allows(&call, measure, data) else -1
@@ -181,7 +178,8 @@ cdef class Multi:
         self._writes |= call.shape == 0
         if call.copies or values:
             for at in call.key_at[:call.keys]:
-                self._copied.append((data + measure.offsets[at])[:measure.sizes[at]])
+                key = (data + measure.offsets[at])[:measure.sizes[at]]
+                self._copied.append((key, takes_whole(&call)))
         if not self._args:
             self._args.append(self._tag + (data + measure.offsets[1])[:measure.sizes[1]])
         if self._tag:
@@ -207,12 +205,9 @@ cdef class Multi:
 
     cdef bint cheap(self, WriteBatch batch) except -1:
         """Whether the commands copy only values that are small."""
-        if self._copied and batch.large_rows is None:
-            return False
-        for key in self._copied:
-            if row_key(
-                batch, self.bucket, <const unsigned char *>PyBytes_AS_STRING(key), len(key)
-            ) in batch.large_rows:
+        cdef bytes key
+        for key, whole in self._copied:
+            if is_large(batch, row_key(batch, self.bucket, key, len(key)), whole):
                 return False
         return True
 

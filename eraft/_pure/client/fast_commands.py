@@ -5,6 +5,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from eraft import limits
+from eraft._pure.client.write_batch import WriteBatch
+from eraft._pure.kv.row_codec import data_key
 from eraft.fast_syntax import (
     FAST_ARGS,
     RANGE_LIMIT,
@@ -18,7 +20,15 @@ from eraft.fast_syntax import (
     range_shape,
 )
 
-__all__ = ["MISSING_KEY_REPLIES", "Call", "CommandTable", "checked", "inspect", "rights_of"]
+__all__ = [
+    "MISSING_KEY_REPLIES",
+    "Call",
+    "CommandTable",
+    "checked",
+    "inspect",
+    "may_be_large",
+    "rights_of",
+]
 
 
 _COMMANDS = 192
@@ -62,8 +72,15 @@ class Call(NamedTuple):
     is_inspected: bool = False
 
     @property
+    def whole(self) -> bool:
+        """Whether it may take all that its keys have, as do the reads that cannot ride."""
+        return self.shape not in MISSING_KEY_REPLIES if self.shape else self.command.whole
+
+    @property
     def values(self) -> int:
         """How many values its reply may have: the whole one of its key, or elements of its keys."""
+        if self.whole:
+            return len(self.keys)
         if self.shape:
             return int(self.shape in (ReplyShape.VALUE, ReplyShape.ELEMENT))
         is_short = not self.is_inspected and not (self.copies and self.command.returns)
@@ -79,6 +96,16 @@ class Call(NamedTuple):
         name, kinds, repeats = self.command.name, self.command.kinds, self.command.repeats
         kinds += (kinds[-repeats:] if repeats else b"v") * len(args)
         return [name, *(tag * (it == _KEY) + arg for it, arg in zip(kinds, args[1:], strict=False))]
+
+
+def may_be_large(batch: WriteBatch, call: Call) -> bool:
+    """Return whether a command may copy or return much, as far as its group's batch knows."""
+    if not (call.copies or call.values):
+        return False
+    row_keys = [data_key(batch.prefix, it) for it in call.keys]
+    if batch.large_rows is None or not batch.large_rows.isdisjoint(row_keys):
+        return True
+    return call.whole and (batch.may_be_paged is None or any(map(batch.may_be_paged, row_keys)))
 
 
 class CommandTable:

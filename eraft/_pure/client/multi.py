@@ -13,7 +13,7 @@ from typing import NamedTuple, TypeAlias
 from zlib import crc32
 
 from eraft import limits
-from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable
+from eraft._pure.client.fast_commands import Call, CommandTable
 from eraft._pure.wire.hashing import bucket_of
 from eraft._pure.wire.reply import encode
 from eraft.fast_syntax import READ, WRITE
@@ -118,8 +118,7 @@ def _transaction(
     bucket = _bucket_of(table, calls, tag)
     if bucket < 0 or args[0].upper() != b"EXEC" or len(args) > 1:
         return None
-    shapes = {call.shape for call in calls}
-    if shapes - MISSING_KEY_REPLIES.keys() != {0}:  # without a write it is not logged
+    if all(call.shape for call in calls):  # without a write it is not logged
         return None
     if sum(call.values for call in calls) > limits.TRANSACTION_VALUES:
         return None

@@ -7,10 +7,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from eraft import limits
-from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable, inspect
+from eraft._pure.client.fast_commands import Call, CommandTable, inspect, may_be_large
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.apply import Rows, read_command
-from eraft._pure.kv.row_codec import data_key
 from eraft._shared.pending_replies import Counts
 from eraft.errors import InvariantViolation
 from eraft.fast_syntax import FAST_ARGS
@@ -47,13 +46,11 @@ class Scanner:
         """
         values = self.growth_bytes = 0
         for call, end in self._calls():
-            if call.shape and call.shape not in MISSING_KEY_REPLIES:
-                break
             growth_bytes = self.growth_bytes + (end - self.offset) * call.appends
             counted = (values + call.values) * (2 if growth_bytes else 1)
             if growth_bytes > limits.CACHED_ROW_BYTES or counted > max(max_values, 0):
                 break
-            if (call.copies or call.values) and _may_be_large(batch, call):
+            if may_be_large(batch, call):
                 break
             values += call.values
             self.offset, self.growth_bytes = end, growth_bytes
@@ -98,9 +95,3 @@ class Scanner:
             return None
         self._inspections -= 1
         return inspect(inspector, args)
-
-
-def _may_be_large(batch: WriteBatch, call: Call) -> bool:
-    """Return whether a key may have a large value, as far as its group's write batch knows."""
-    large_rows = batch.large_rows
-    return large_rows is None or any(data_key(batch.prefix, it) in large_rows for it in call.keys)

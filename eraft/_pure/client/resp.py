@@ -30,7 +30,13 @@ from zlib import crc32
 
 from eraft import limits
 from eraft._pure.client import multi
-from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES, Call, CommandTable, inspect
+from eraft._pure.client.fast_commands import (
+    MISSING_KEY_REPLIES,
+    Call,
+    CommandTable,
+    inspect,
+    may_be_large,
+)
 from eraft._pure.client.oversized import Limit
 from eraft._pure.client.request_reader import (
     ANSWERED,
@@ -352,7 +358,7 @@ class Parser(RequestReader):
                 return False
         elif call.shape:
             self._read(k, call, row_keys, encoded)
-        elif not self._write(k, batch, bucket, encoded, [call], call.command.name):
+        elif not self._write(k, batch, encoded, [call], call.command.name):
             return False
         elif len(encoded) > limits.CACHED_ROW_BYTES and batch.large_rows is not None:
             batch.large_rows.update(row_keys)
@@ -452,7 +458,7 @@ class Parser(RequestReader):
         batch = self._batches[k] if k < len(self._batches) else None
         if batch is None:
             return False
-        return self._write(k, batch, found.bucket, encoded, found.calls, found.names[-1])
+        return self._write(k, batch, encoded, found.calls, found.names[-1])
 
     def _relay_multi(self, found: multi.Multi) -> bool:
         if not self._enter_relay(RELAYED_WRITES, len(found.names)):
@@ -473,21 +479,21 @@ class Parser(RequestReader):
             or self.queue_bucket not in (-1, bucket)
             or queue.count >= limits.TRANSACTION_COMMANDS
             or queue.full
-            or not self._write(QUEUE, queue, bucket, encoded, [call], call.command.name)
+            or not self._write(QUEUE, queue, encoded, [call], call.command.name)
         ):
             return False
         self.queue_bucket = bucket
         return True
 
     def _write(
-        self, k: int, batch: WriteBatch, bucket: int, encoded: bytes, calls: list[Call], name: bytes
+        self, k: int, batch: WriteBatch, encoded: bytes, calls: list[Call], name: bytes
     ) -> bool:
         """Append the write that executes `calls`, unless it is much work or has to wait."""
         if len(encoded) > limits.CHEAP_WRITE_BYTES:
             return False
         values = 0
         if k != QUEUE:  # EXEC admits the transaction as a whole
-            if any(self._copies_much(batch, bucket, call) for call in calls):
+            if any(may_be_large(batch, call) for call in calls):
                 return False
             values = sum(call.values for call in calls)
         if values and self.reserved_bytes >= limits.RESERVED_REPLY_BYTES:
@@ -508,13 +514,6 @@ class Parser(RequestReader):
         self._names(k).append(name)
         self._writing = k
         return True
-
-    def _copies_much(self, batch: WriteBatch, bucket: int, call: Call) -> bool:
-        """Return whether a command copies or returns a value that may be large."""
-        if not (call.copies or call.values):
-            return False
-        large_rows = batch.large_rows
-        return large_rows is None or not large_rows.isdisjoint(self._row_keys(batch, bucket, call))
 
     def _reserve(self, batch: WriteBatch, values: int) -> None:
         """Reserve room for so many small values in replies."""
@@ -541,7 +540,7 @@ class Parser(RequestReader):
             and self.reserved_bytes < limits.RESERVED_REPLY_BYTES
             and batch.bucket_states is not None
             and batch.bucket_states[bucket] == _OWNED
-            and not self._copies_much(batch, bucket, call)
+            and not may_be_large(batch, call)
             and not (call.values and may_grow)
         )
 

@@ -34,6 +34,8 @@ class WriteBatch:
         self.large_rows: set[bytes] | None = None
         """The row keys of values that are large or may become so by a write on its way, None while
         they are not known. Commands that copy one of them are charged by their estimated cost."""
+        self.may_be_paged: Callable[[bytes], bool] | None = None
+        """Tells by a row key whether a value has pages, or may get them from another key."""
         self.bucket_states: bytearray | None = None
         """The state of each bucket in the group, None while they are not known."""
         self.growth_bytes = 0

@@ -164,6 +164,12 @@ class ExpensiveWrites:
         size_bytes = self.sizes.get(row_key)
         return self._extent_of(row_key).size_bytes if size_bytes is None else size_bytes
 
+    def may_be_paged(self, row_key: bytes) -> bool:
+        """Return whether a value may have pages for a write that is admitted now."""
+        shard = self._shard
+        is_filled = row_key in self._filled and self._filled[row_key][1] > shard.applied
+        return is_filled or shard.rows.key_index.may_be_paged(row_key)
+
     def _count_of(self, key: bytes) -> int:
         return self._extent_of(codec.data_key(self._shard.batch.prefix, key)).length
 

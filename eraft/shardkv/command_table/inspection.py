@@ -4,8 +4,8 @@ The parser and the relay's scanner call an inspector with the arguments. It chec
 declaration, finds the keys, and returns the `FastSyntax` of just this call. From there on the call
 is a fast-path command like any other.
 
-A write passes only if it is cheap whenever its keys are not known to be large. All else is left to
-the slow path, which has the errors and estimates costs from the rows.
+A write passes only if it is cheap whenever its keys are small: no argument sets its work.
+All else is left to the slow path, which has the errors and estimates costs from the rows.
 """
 
 from collections.abc import Collection, Mapping
@@ -21,8 +21,8 @@ from eraft.shardkv.errors import CommandError
 from eraft.types import PROTOCOL
 
 INSPECTED_ELEMENTS: Final = 4
-"""Of a write. Each reserves the room of the largest small value. With more, a pipeline would take
-more entries than it does with estimates."""
+"""Of a write, or so many whole keys. Each reserves the room of the largest small value. With more,
+a pipeline would take more entries than it does with estimates."""
 INSPECTED_REACH_BYTES: Final = limits.CACHED_ROW_BYTES // 2  # so that the row stays small
 CACHED_TABLES: Final = 64  # most users have the same commands
 CACHED_SYNTAXES: Final = 1024
@@ -57,9 +57,7 @@ def _may_pass(spec: CommandSpec) -> bool:
         return False
     if _blocks(spec) and "[BLOCK " not in spec.syntax.line:
         return False
-    return spec.kind is _READ or (
-        spec.kind is Kind.WRITE and spec.work is None and not spec.fills_key
-    )
+    return spec.kind is _READ or (spec.kind is Kind.WRITE and spec.work is None)
 
 
 def _inspect_subcommand(
@@ -76,7 +74,7 @@ def _inspect_unless_blocking(
 
 
 def _inspect(spec: CommandSpec, args: list[bytes], in_script: bool = False) -> FastSyntax | None:
-    if not spec.accepts(len(args)) or (in_script and "noscript" in spec.flags):
+    if not spec.accepts(len(args)) or (in_script and ("noscript" in spec.flags or spec.fills_key)):
         return None
     try:
         if spec.check is not None:
@@ -94,16 +92,25 @@ def _inspect(spec: CommandSpec, args: list[bytes], in_script: bool = False) -> F
     except _FAILURES:
         return None
     copies_several = copies and len(keys) > 1 and spec.elements is None
-    if copies_several or not 0 < count <= INSPECTED_ELEMENTS:
+    if not (spec.fills_key or copies_several) and 0 < count <= INSPECTED_ELEMENTS:
+        return _syntax(spec, len(args), keys, copies, count)
+    if len(keys) > INSPECTED_ELEMENTS:
         return None
-    return _syntax(spec, len(args), keys, copies, count)
+    return _syntax(spec, len(args), keys, True, len(keys), whole=True)
 
 
 @lru_cache(CACHED_SYNTAXES)
 def _syntax(
-    spec: CommandSpec, length: int, keys: Collection[int], copies: bool, values: int
+    spec: CommandSpec,
+    length: int,
+    keys: Collection[int],
+    copies: bool,
+    values: int,
+    whole: bool = False,
 ) -> FastSyntax:
     kinds = b"".join(b"k" if index in keys else b"v" for index in range(1, length))
     shape = ReplyShape.CALL if spec.kind is _READ else 0
     returns = spec.elements is not None or "access" in spec.key_uses[0]
-    return FastSyntax(spec.name, kinds, form=shape, copies=copies, returns=returns, values=values)
+    return FastSyntax(
+        spec.name, kinds, form=shape, copies=copies, returns=returns, values=values, whole=whole
+    )

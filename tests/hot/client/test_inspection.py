@@ -22,18 +22,16 @@ from tests.hot.parsing import PREFIXES, TIMESTAMP_BYTES, Connection, command
 
 TAG = databases.TAGS[1]
 VALUE_BYTES = limits.CACHED_ROW_BYTES
-ESTIMATED = (
-    "BITOP COPY INCRBYFLOAT RENAME RENAMENX RESTORE SDIFFSTORE SINTERSTORE SORT SUNIONSTORE"
-    " ZDIFFSTORE ZINTERSTORE ZRANGESTORE ZUNIONSTORE GEORADIUS GEORADIUSBYMEMBER GEOSEARCHSTORE"
-)
+ESTIMATED = "BITOP INCRBYFLOAT RESTORE"
 WAITING = "BLMOVE BLMPOP BLPOP BRPOP BRPOPLPUSH BZMPOP BZPOPMAX BZPOPMIN WATCH"
 
 
-def connect(resp, tag=b"", table=None):
+def connect(resp, tag=b"", table=None, is_paged=True):
     connection = Connection(resp, admit=bytearray(b"\1") * BUCKETS, lane_bytes=1 << 30)
     parser = connection.parser
     parser.table = table or resp.CommandTable(fast_path_commands(), inspectors=inspectors())
     connection.batches[1].large_rows = set()
+    connection.batches[1].may_be_paged = lambda _: is_paged
     parser.tag = tag
     parser.relayed = tuple(resp.WriteBatch(b"", limits.RELAY_BATCH_BYTES) for _ in "wr")
     return connection
@@ -68,7 +66,7 @@ def test_every_command_is_admitted_as_on_the_slow_path(twin, tag):
         if spec.name == b"ERAFT.RESTORE" and rng.random() < 0.5:
             args = [spec.name, b"k", twin.row_codec.encode_row(1, 0, b"v")]
         args[0] = rng.choice((args[0], args[0].lower()))
-        connection = connect(twin.resp, tag, table)
+        connection = connect(twin.resp, tag, table, is_paged=False)
         found = admitted(connection, args)
         if found is not None:
             spec = validation.lookup(args)
@@ -130,6 +128,13 @@ def test_a_large_key_is_left_to_the_estimate(twin):
     assert is_fast(connection, "LMPOP 1 k LEFT")
     assert not is_fast(connection, "LMPOP 2 k {k}2 LEFT")
     assert not is_fast(connection, "SETBIT {k}2 1 1")
+
+
+@pytest.mark.parametrize("line", ["RPOP k 1000", "RENAME k {k}2", "SUNIONSTORE k {k}2 {k}3"])
+def test_whole_values_are_admitted_only_without_pages(twin, line):
+    assert is_fast(connect(twin.resp, is_paged=False), line)
+    assert not is_fast(connect(twin.resp), line)
+    assert not is_fast(connect(twin.resp, is_paged=False), "SUNIONSTORE" + " k" * 5)
 
 
 def test_each_element_reserves_room(twin):

@@ -60,14 +60,14 @@ def test_a_command_with_newer_forms_is_inspected_from_their_version_on() -> None
 
 
 @pytest.mark.parametrize(
-    ("facts", "passes"), [({}, True), ({"copies": True}, False), ({"work": len}, False)]
+    ("facts", "whole"), [({}, False), ({"copies": True}, True), ({"work": len}, None)]
 )
 def test_an_inspector_passes_no_write_that_needs_an_estimate(
-    declare: Callable[..., None], facts: dict[str, Any], passes: bool
+    declare: Callable[..., None], facts: dict[str, Any], whole: bool | None
 ) -> None:
     declare("NEW key [key ...] timeout", **facts)
     inspector = inspectors().get(b"NEW")
-    assert bool(inspector and inspector([b"NEW", b"a", b"b", b"1"])) == passes
+    assert (inspector and inspector([b"NEW", b"a", b"b", b"1"]).whole) is whole
 
 
 @pytest.mark.parametrize(
