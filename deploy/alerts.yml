@@ -131,6 +131,15 @@ groups:
           description: Every write of clients waits for the disks of a majority. A node transfers its leaderships if the disks of the others are much faster.
           runbook: docs/runbooks/disk-slow.md
 
+      - alert: EraftNodeBusy
+        expr: rate(eraft_busy_seconds_total[5m]) > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its core"
+          description: A group is as fast as the core of its leader. With more load, clients are slowed down.
+          runbook: docs/runbooks/node-busy.md
+
       - alert: EraftClockOff
         expr: abs(eraft_clock_offset_seconds) > 5
         for: 1m

@@ -32,6 +32,7 @@ tests:
       - {series: 'eraft_authority_expires_seconds{job="eraft", instance="a"}', values: 9000000x80}
       - {series: 'eraft_authority_expires_seconds{job="eraft", instance="b"}', values: 0x80}
       - {series: 'eraft_peers_connected{job="eraft", instance="a"}', values: 2x80}
+      - {series: 'eraft_busy_seconds_total{job="eraft", instance="a"}', values: 0+11x80}
     promql_expr_test:
       - {expr: 'ALERTS', eval_time: 20m, exp_samples: []}
 
@@ -62,6 +63,7 @@ tests:
       - {series: 'eraft_certificate_expires_seconds{job="eraft", instance="a"}', values: 1000000x80}
       - {series: 'eraft_authority_expires_seconds{job="eraft", instance="a"}', values: 7000000x80}
       - {series: 'eraft_peers_connected{job="eraft", instance="a"}', values: 1x80}
+      - {series: 'eraft_busy_seconds_total{job="eraft", instance="a"}', values: 0+13x80}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 20m
@@ -75,6 +77,7 @@ tests:
           - {labels: '{alertname="EraftDiskShort"}', value: 1}
           - {labels: '{alertname="EraftDiskFillsUp"}', value: 1}
           - {labels: '{alertname="EraftDiskSlow"}', value: 1}
+          - {labels: '{alertname="EraftNodeBusy"}', value: 1}
           - {labels: '{alertname="EraftLeadersChange"}', value: 1}
           - {labels: '{alertname="EraftReplicaBehind"}', value: 1}
           - {labels: '{alertname="EraftNodesDisconnected"}', value: 1}

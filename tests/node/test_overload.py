@@ -3,6 +3,7 @@
 import pytest
 
 from eraft import limits
+from eraft.node.shards import script_queue
 from tests.node.relay.fronts import OK, leader_of, shard_of
 from tests.node.tickets import workers
 from tests.sim.conversation import encoded
@@ -91,3 +92,29 @@ def test_the_tickets_of_a_dead_front_are_evicted_meanwhile():
     world.stalled.clear()
     world.tick(2)
     assert workers.counts(world) == (0, 0)
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        encoded(b"SET", b"k", bytes(limits.CHEAP_WRITE_BYTES)),
+        encoded(b"LRANGE", b"l", b"0", b"-1"),
+        encoded(b"EVAL", b"return redis.call('INCR', KEYS[1])", b"1", b"n"),
+        encoded(b"EVAL", b"return redis.call('LLEN', KEYS[1])", b"1", b"l"),
+    ],
+    ids=["expensive", "read", "script", "reading-script"],
+)
+def test_more_than_a_leader_can_serve_in_time_is_only_slow(command, monkeypatch):
+    for name in "EXPENSIVE_WRITE_BYTES", "ENTRY_TARGET_BYTES", "READ_WORK_BYTES":
+        monkeypatch.setattr(limits, name, 1)
+    monkeypatch.setattr(script_queue, "SCRIPT_WORK_BYTES", limits.ANSWER_WORK_BYTES)
+    world = opened(nodes=1)
+    world.connect(1).ask("RPUSH l a")
+    world.conditions.turn_us = world.conditions.disk_us = 40_000, 40_000
+    sent_us = world.now_us
+    clients = [world.connect(1) for _ in range(150)]
+    for client in clients:
+        client.send(command)
+    world.until(lambda: all(it.received for it in clients), ticks=2000)
+    assert world.now_us - sent_us > 1.5e6 * limits.ANSWER_DEADLINE_S
+    assert [it.received for it in clients if it.received.startswith(b"-")] == []

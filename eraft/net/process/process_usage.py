@@ -3,6 +3,8 @@
 import os
 import re
 import resource
+import time
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -15,7 +17,7 @@ _SYSTEM: Final = f"{_UNAME.sysname} {_UNAME.release} {_UNAME.machine}"
 
 
 def measure() -> Usage:
-    """Return the resident memory now, and the CPU time since the start."""
+    """Return the resident memory now, and the CPU time since the start. The event loop calls it."""
     resident_bytes, peak_bytes = _memory(Path("/proc/self/status").read_text())
     spent = resource.getrusage(resource.RUSAGE_SELF)
     return Usage(
@@ -25,7 +27,16 @@ def measure() -> Usage:
         peak_bytes,
         _MACHINE_BYTES,
         _SYSTEM,
+        _busy_s(),
     )
+
+
+def _busy_s() -> float:
+    """Return the time of this thread on a core and in its run queue, if the kernel counts that."""
+    waited_ns = 0
+    with suppress(FileNotFoundError):
+        waited_ns = int(Path("/proc/thread-self/schedstat").read_text().split()[1])
+    return time.thread_time() + waited_ns / 1e9
 
 
 def _memory(status: str) -> tuple[int, int]:

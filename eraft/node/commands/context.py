@@ -58,6 +58,8 @@ class Usage:
     machine_memory_bytes: int = 0
     system: str = ""
     """The kernel, its version and the processor, as Redis names them."""
+    busy_s: float = 0.0
+    """The time in which the event loop has run, or waited for a core."""
 
 
 class Link(NamedTuple):

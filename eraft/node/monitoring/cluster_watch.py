@@ -95,7 +95,7 @@ class Watch:
         self._node = node
         self._readiness = Readiness(node)
         self._clock_warning = ""
-        self._cpu = CpuMeter()
+        self._cpu, self._busy = CpuMeter(), CpuMeter()
         self._measured_s = node.load.measured_s
         self._informed_s = node.turn.now_s + limits.LEAD_STALE_S
         """Until then this node may not have heard from the others, so it looks for no problems."""
@@ -146,7 +146,9 @@ class Watch:
         self._measured_s = node.load.measured_s
         usage = node.service.context.usage
         cpu_percent = self._cpu.percent(node.turn.now_s, usage.cpu_user_s + usage.cpu_system_s)
-        own = node_reports.of_node(node, cpu_percent, filter(self.is_up, node.table.nodes))
+        busy_percent = self._busy.percent(node.turn.now_s, usage.busy_s)
+        up = filter(self.is_up, node.table.nodes)
+        own = node_reports.of_node(node, cpu_percent, busy_percent, up)
         frame = node_reports.encode(own, self.meter.usage)
         for node_id, peer in node.peers.items():
             if peer.connected:

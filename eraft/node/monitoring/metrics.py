@@ -163,6 +163,11 @@ def _process(node: Node) -> Iterator[_Family]:
         node.expiry.ca_expires_s,
     )
     yield _Family("process_cpu_seconds_total", "CPU time.", usage.cpu_user_s + usage.cpu_system_s)
+    yield _Family(
+        "busy_seconds_total",
+        "Time in which the event loop ran or waited for a core. At a rate of 1 it has no headroom.",
+        usage.busy_s,
+    )
     yield _Family("process_resident_memory_bytes", "Resident memory.", usage.memory_bytes)
 
 

@@ -100,13 +100,17 @@ class Report(NamedTuple):
     """The node's peer address, which the config table may not have yet."""
     version: _Text = ""
     """The node's release of eraft; "" from nodes that do not tell it yet."""
+    busy_percent: _Number = None
+    """The share of the time in which its event loop has run, or waited for a core."""
 
 
 _REPORT = schema.Codec(Report)
 _UNKNOWN = orjson.loads(schema.dumps(Report()._asdict()))
 
 
-def of_node(node: Node, cpu_percent: int | None, up: Iterable[int] = ()) -> Report:
+def of_node(
+    node: Node, cpu_percent: int | None, busy_percent: int | None, up: Iterable[int] = ()
+) -> Report:
     """Return the report of this node; `up` are the nodes that have answered lately."""
     leading = [it for it in node.replicas.values() if it.serving and it.leading]
     refusing = [(replica.gid, node.disk_space.rejection_reason(replica)) for replica in leading]
@@ -137,6 +141,7 @@ def of_node(node: Node, cpu_percent: int | None, up: Iterable[int] = ()) -> Repo
         tuple(it for it in up if it != node.node_id),
         node.address.peer,
         __version__,
+        busy_percent,
     )
 
 

@@ -199,6 +199,7 @@ class Overview:
                     "read_p99_us": latencies and percentile_us(latencies.reads, 0.99),
                     "write_p99_us": latencies and percentile_us(latencies.writes, 0.99),
                     "cpu_percent": report and report.cpu_percent,
+                    "busy_percent": report and report.busy_percent,
                     "uptime_s": report and report.uptime_s,
                 }
             )

@@ -37,6 +37,7 @@ cdef class ScriptQueue:
     cdef dict _parked
     cdef readonly dict timed
     cdef public bint running
+    cdef readonly long runs
     cdef public QueuedRequest long
 
     cpdef add(self, QueuedRequest script)

@@ -117,6 +117,8 @@ class ScriptQueue:
         """The scripts that wait until their rows are prefetched."""
         self.running = False
         """Whether scripts run for the next entry: their clients' next commands come behind it."""
+        self.runs = 0
+        """How often scripts have run for an entry."""
         self.long: QueuedRequest | None = None
         """The long script that has the next entry for itself."""
         self.timed: dict[Waiter, Timed] = {}
@@ -162,7 +164,7 @@ class ScriptQueue:
         calls = ScriptCalls(data, -1, shard.state_machine.ownership.epoch_of)
         later: deque[QueuedRequest] = deque()
         usable = True
-        self.running = True
+        self.running, self.runs = True, self.runs + 1
         while self.waiting:
             script = self.waiting.popleft()
             if script.client.closed:

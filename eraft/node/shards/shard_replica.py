@@ -37,7 +37,8 @@ class ShardReplica(ShardBase):
         self.confirmed_s = -NEVER
         """When the last applied entry of this replica was proposed: no other one led before."""
         self._ownership = self._applied_at_tick = -1
-        self._overloaded_until_s = -NEVER
+        self._overloaded_until_s = self._busy_until_s = -NEVER
+        self._progress = (0, 0, 0)
         self.wake_at = NEVER
         """The applied index at which a move can resume."""
         self.loads = Loads(self.turn.now_s)
@@ -47,6 +48,7 @@ class ShardReplica(ShardBase):
         self._slow_reads.tick()
         self.state_machine.sweeper.advance()
         self.batch.large_rows = self.rows.large_rows
+        self.batch.may_be_paged = self.expensive.may_be_paged
         self.rows.late_expiries = self.host.table.protocol >= features.LATE_EXPIRY_INDEX
         self.rows.may_stage = self.host.table.protocol >= features.STAGED_ROWS
         if self.serving:
@@ -56,7 +58,19 @@ class ShardReplica(ShardBase):
             self._probe_disk()
             if self._is_overloaded():
                 self._overloaded_until_s = self.turn.now_s + self.turn.answer_s
+            self._note_progress()
         super().tick()
+
+    def _note_progress(self) -> None:
+        before, reads = self._progress, self.reads
+        self._progress = self.applied, reads.backlog.served, self.scripts.runs
+        if self._progress != before and (self.batching or self.proposals or reads.backlog):
+            self._busy_until_s = self.turn.now_s + self.turn.answer_s
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether it works off queues as leader. Then no command is late: its turn will come."""
+        return self.serving and self.turn.now_s < self._busy_until_s
 
     def _is_overloaded(self) -> bool:
         """Return whether an entry is late although a majority has answered since it was proposed.
@@ -87,6 +101,8 @@ class ShardReplica(ShardBase):
             self.want_clock()
 
     def expire(self) -> None:
+        if self.is_busy:
+            return
         self.proposing.expire(CLUSTER_DOWN)
         if self.proposals.deposed and self.host.options.patience_s:
             self.proposals.refuse_before(self.applying.applied_term)

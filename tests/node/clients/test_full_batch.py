@@ -15,6 +15,7 @@ def test_a_write_that_was_held_for_long_enough_is_refused(monkeypatch: pytest.Mo
     monkeypatch.setattr(limits, "ENTRY_TARGET_BYTES", 100)
     world = opened()
     leader = world.leader(1)
+    world.until(lambda: not world.nodes[leader].replicas[1].is_busy)
     other, client = world.connect(leader), world.connect(leader)
     with world.acting(leader) as node:  # one event, as the batch may be proposed after any
         other.client.receive(encoded(b"SET", b"a", bytes(200)))

@@ -135,7 +135,7 @@ function point(event) {
 
 // Nodes
 
-const TITLES = ["Leads", "Commands/s", "Reads p99", "Writes p99", "Log sync", "CPU", "Memory", "Free disk"];
+const TITLES = ["Leads", "Commands/s", "Reads p99", "Writes p99", "Log sync", "Core", "CPU", "Memory", "Free disk"];
 const PORTS = { client: "Clients", client_tls: "Clients, TLS", peer: "Peers", admin: "Admin", http: "HTTP" };
 const RECENT_S = 600;  // for so long after its start, a node's row says when that was
 
@@ -155,12 +155,14 @@ function leads(node, found) {
 }
 
 function statistics(node, found) {
-  const busy = node.cpu_percent >= 10
-    && make("i.busy", { style: `width: ${Math.min(node.cpu_percent, 100) / 40}rem` });
+  // The event loop has one core, so that is its headroom. The CPU time is that of all threads.
+  const core = Math.min(node.busy_percent, 100);
+  const bar = core >= 10 && make("i.busy", { style: `width: ${core / 40}rem` });
   return [
     leads(node, found), count(node.commands_per_s),
     latency(node.read_p99_us), latency(node.write_p99_us), latency(node.sync_us),
-    node.cpu_percent === null ? "–" : [busy, `${node.cpu_percent}%`],
+    node.busy_percent === null ? "–" : [bar, `${core}%`],
+    node.cpu_percent === null ? "–" : `${node.cpu_percent}%`,
     size(node.memory_bytes), size(node.free_bytes),
   ];
 }

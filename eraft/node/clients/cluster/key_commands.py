@@ -96,7 +96,7 @@ def _write(
     elif not shard.batch.full:
         connection.reserve(reply_bytes)
         add_to_batch(shard, logged, connection.open_reply(since_s), estimate)
-    elif connection.is_late(since_s) and not shard.has_extended_deadlines:
+    elif connection.is_late(since_s) and not (shard.has_extended_deadlines or shard.is_busy):
         connection.reply(CLUSTER_DOWN)
     else:
         connection.hold(spec, args, since_s)

@@ -91,7 +91,8 @@ def _route(
         connection.hold_for_route(spec, args, since_s, decision)
     elif isinstance(decision, router.Serve):
         shard = connection.service.batches.shard(decision.gid)
-        refusal = shard.refusal_of_all or (CLUSTER_DOWN if connection.is_late(since_s) else None)
+        is_late = connection.is_late(since_s) and not shard.is_busy
+        refusal = shard.refusal_of_all or (CLUSTER_DOWN if is_late else None)
         if refusal is None:
             return shard
         connection.reply(refusal)
