@@ -52,3 +52,13 @@ def test_a_redis_cluster_needs_cluster_mode_and_what_is_refused_is_unknown(cli, 
     assert "--mode cluster" in result.out
     assert result.out.count("--follow") == result.out.count("--follow will not work") == 1
     assert "not read: CONFIG GET" in result.out
+
+
+@pytest.mark.parametrize(("gets", "is_named"), [(5_000, True), (25_000, False)])
+def test_an_expensive_command_is_named_if_it_is_frequent(cli, tmp_path, gets, is_named) -> None:
+    with source(tmp_path) as redis:
+        for command, count in ("'GEOADD', 'g', 1, 1, 'a'", 1200), ("'GET', 'k'", gets):
+            call(redis, "EVAL", f"for _ = 1, {count} do redis.call({command}) end", 0)
+        report = json.loads(cli("check-redis", f"redis://{redis}", "--json").out)
+    found = [(it["level"], it["what"]) for it in report["findings"]]
+    assert found == [("differs", "GEOADD (19% of all calls)")] * is_named

@@ -15,7 +15,7 @@ from eraft.databases import CLUSTER, DATABASES, STANDALONE
 from eraft.errors import ProtocolError
 from eraft.quoting import counted, escaped, shown
 from eraft.shardkv.command_table.missing_commands import WAY_OUT
-from eraft.shardkv.command_table.specs import ALL_COMMANDS
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.types import pieces
 
 _OF_OPERATORS: Final = frozenset(
@@ -32,6 +32,9 @@ _DISK_FACTOR: Final = 3
 _DISK_BASE_BYTES: Final = 2048 * limits.MIB
 """With the two above: see docs/reference/data-directory.md."""
 _NAMES: Final = 6
+_FREQUENT_SHARE: Final = 0.05
+_FREQUENT_CALLS: Final = 1000
+"""From both on, the calls of an expensive command may cost as much as all others."""
 
 
 class Level(StrEnum):
@@ -85,6 +88,7 @@ def find(survey: Survey) -> list[Finding]:
     found = [
         *_flaws(survey),
         *_commands(survey),
+        *_expensive_commands(survey),
         *_keys(survey),
         *_settings(survey),
         *_users(survey),
@@ -116,6 +120,26 @@ def _commands(survey: Survey) -> Iterator[Finding]:
             missing[level, way_out.decode()].append(f"{shown_name} ({calls:,} calls)")
     for (level, advice), names in missing.items():
         yield Finding(level, _listed(names), advice)
+
+
+def _is_expensive(spec: CommandSpec) -> bool:
+    """Return whether a call costs ten SETs or GETs, even on small keys."""
+    combines = spec.fills_key and spec.elements is not None
+    return combines or spec.group == "geo" or spec.work is not None or spec.kind is Kind.KEYSPACE
+
+
+def _expensive_commands(survey: Survey) -> Iterator[Finding]:
+    total = survey.calls.total()
+    names = [
+        f"{name} ({calls / total:.0%} of all calls)"
+        for name, calls in survey.calls.most_common()
+        if calls >= max(_FREQUENT_SHARE * total, _FREQUENT_CALLS)
+        and (spec := ALL_COMMANDS.get(name.encode()))
+        and _is_expensive(spec)
+    ]
+    if names:
+        advice = "in eraft each costs as much as ten or more SETs, so measure your load there first"
+        yield Finding(Level.DIFFERS, _listed(names), advice)
 
 
 def _named(samples: list[Sample]) -> str:
