@@ -1,4 +1,4 @@
-"""The search for cliffs: forms of commands that cost far more than SET, GET and Redis.
+"""The costs of all forms of commands. A *cliff* costs far more than SET, GET and Redis.
 
 Each form runs on eraft in standalone mode and on Redis+2, with the clients of `commands.py`. Its
 cost is the CPU time of all servers. One that is near its bound is measured in several rounds.
@@ -110,9 +110,9 @@ def wait_for_replicas(connection: admin.Connection, pids: list[int]) -> None:
 
 
 def measure(
-    eraft: System, redis: System, spec: CommandSpec, rounds: int
+    eraft: System, redis: System, chosen: list[Form], rounds: int
 ) -> Iterator[tuple[str, Sample]]:
-    """Yield the cost of each form of a command: of one round, or near its bound of all."""
+    """Yield the cost of each form: of one round, or near its bound of all."""
 
     def cost(system: System, form: Form, count: int) -> Cost:
         return attempt(f"{system.title} {form.title}", partial(run, system, form, count), [])
@@ -129,7 +129,7 @@ def measure(
         return Sample(own.cpu_us_per_op, own.leader_cpu_us_per_op, multiple, of_redis)
 
     with connect(eraft) as ours, connect(redis) as theirs:
-        for form in forms.forms_of(spec):
+        for form in chosen:
             if refused := refusal(ours, form):
                 say(f"{form.title} is left out: {refused}")
                 continue
@@ -146,7 +146,7 @@ def compare(specs: list[CommandSpec], rounds: int, directory: str | None) -> dic
     with running([eraft, redis], directory) as machine:
         print(f"standalone mode, at the leader; {machine}", LINE.format(*TITLES), sep="\n")
         for spec in specs:
-            for title, sample in measure(eraft, redis, spec, rounds):
+            for title, sample in measure(eraft, redis, forms.forms_of(spec), rounds):
                 found[title] = sample
                 print(line(title, sample), flush=True)
     print("", *report(found), sep="\n")

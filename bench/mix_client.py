@@ -32,6 +32,9 @@ class Run:
     p999_ms: float
     leader_cpu_us_per_op: float | None = None
     """Only for jobs, which have one leader."""
+    max_ms: float = 0.0
+    value_bytes: int = 0
+    """The size of all values that were sent."""
 
 
 @functools.cache
@@ -91,6 +94,11 @@ def run_jobs(store: Store, mix: Mix, seconds: float, warm_up_s: float) -> Run:
     """Load a system once with requests that together are a job; LoadFailed as from `run`."""
     options = f"--seconds={seconds}", f"--warm-up-s={warm_up_s}", f"--leader={store.target().pid}"
     return _generate(store, mix, "--job", *options)
+
+
+def send(store: Store, mix: Mix, count: int) -> None:
+    """Send so many requests of a load, as fast as possible."""
+    _generate(store, replace(mix, rate=0), f"--requests={count}")
 
 
 def _tell_leaders(store: Store, *command: str) -> None:

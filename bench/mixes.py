@@ -63,7 +63,7 @@ SETS, GETS = (f"1 {SET}",), (f"1 {GET}",)
 ALTERNATING = f"1 {SET}", f"then {GET}"
 ONE_GROUP = Setup(groups=1)
 WITH_TLS = Setup(groups=3, tls=True)
-"""TLS needs `eraft up`, which makes a group for each node."""
+"""TLS needs `eraft up`, which makes a group for each node. So the load beside it has three too."""
 FEW_KEYS = 10_000
 
 MIXES = (
@@ -91,7 +91,9 @@ MIXES = (
     Mix("ycsb-c", "YCSB C: only reads", GETS, zipf=ZIPF),
     Mix("ycsb-f", "YCSB F: 50% read-modify-write", (*GETS, *GETS, f"same {SET}"), zipf=ZIPF),
     Mix("tls", "SET:GET 1:10 with TLS", ratio(1, 10), Setup(3, FEW_KEYS, tls=True)),
+    Mix("no-tls", "the same without TLS", ratio(1, 10), Setup(3, FEW_KEYS)),
     Mix("tls-million", "SET:GET 1:10 with TLS", ratio(1, 10), WITH_TLS),
+    Mix("no-tls-million", "the same without TLS", ratio(1, 10), replace(WITH_TLS, tls=False)),
     Mix(
         "limiter",
         "a rate limiter as a script",

@@ -22,7 +22,7 @@ from bench.part_rounds import QUICK_SCALE, Rounds, cell
 from bench.programs import say
 from bench.queues import KVROCKS, LEADER_US, RATE, VALKEY
 from bench.standalone import Relayed, Standalone
-from bench.systems import OLDER, Redis, Store
+from bench.systems import DEFAULTS, OLDER, Redis, Store
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.benchmark.jobs import JOBS, Job
 from eraft.cli.status.status_report import columns
@@ -163,7 +163,7 @@ def table(load: Load, found: dict[Figure, Rounds], stores: Sequence[Store]) -> l
         pairs = zip(found[figure][name], found[figure][other], strict=True)
         return median(one / two if two else nan for one, two in pairs)
 
-    others = [it for it in stores if it.name in (BASE, *PEERS)]
+    others = [it for it in stores if it.name in (BASE, DEFAULTS, *PEERS)]
     against = (RATE, LEADER_US) if OLDER in found[RATE] else ()
     titles = ["", *(figure.title for figure in found), *(f"x {it.title}" for it in others)]
     titles += ["x older", "leader us x older"] if against else []

@@ -4,13 +4,18 @@ The mixed loads (`--only mixed`, about 20 minutes, or 10 with `--short`) compare
 reads and writes on a million keys, pipelines, TLS, scripts, large values and a fixed rate.
 `python -m bench.mix_report FILE.json` prints their saved results as Markdown, and draws them.
 
+`--only steady` (a minute for each of four loads, each system and each round) has jobs and values of
+real sizes in standalone mode, with their latencies. Beside Redis+2 there is `defaults`, one Redis
+with its default settings. `steady-jobs` and so on are single loads.
+
 `--only queues` (about 4 minutes with 5 rounds, and 1.5 more for each further system) has the job
 queues in standalone mode, at the leader and at another node. They are compared with Redis+2, and
 with Valkey and Kvrocks if these are installed and --only names no system. `queue-list` and so on
 are single loads. `bullmq`, `celery` and `rq` add these libraries, which npm and pip install.
 
-`--only cliffs` (about 5 minutes) lists the forms of commands that cost too much, of all those that
-follow from the command table. `--commands` chooses some.
+`--only library-commands` records what Celery, RQ, Sidekiq, BullMQ, Django and a rate limiter send
+to Redis, and lists the cost of each such command. `--only cliffs` (about 5 minutes) does that for
+all forms that follow from the command table. `--commands` chooses some.
 
 Then come only SETs and only GETs, on 10,000 keys.
 These systems run at the same time, and are loaded in turn:
@@ -46,8 +51,8 @@ runs are short: `--only eraft,redis,commands --rounds 9` tells more about them.
 - `pubsub`: the CPU time of a PUBLISH to one subscriber, and to 1,000;
 - `celery` and `rq`, as above.
 
-With `--against DIR` the eraft that was built in an older checkout gets the job queues, the mixed
-loads and the commands too, to see whether eraft has become slower.
+With `--against DIR` the eraft that was built in an older checkout gets the job queues, the steady
+and mixed loads and the commands too, to see whether eraft has become slower.
 """
 
 from __future__ import annotations
@@ -60,7 +65,18 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from bench import cliffs, commands, forms, mix_report, mix_rounds, mixes, part_rounds, queue_rounds
+from bench import (
+    cliffs,
+    commands,
+    forms,
+    library_commands,
+    mix_report,
+    mix_rounds,
+    mixes,
+    part_rounds,
+    queue_rounds,
+    steady,
+)
 from bench.clients import KEYS, VALUE_BYTES, Point
 from bench.commands import Cost, Costs, number
 from bench.comparison import (
@@ -79,7 +95,8 @@ from bench.loads import Measurement
 from bench.mix_rounds import MixRounds
 from bench.mixes import Mix, Setup
 from bench.queue_rounds import QueueRounds
-from bench.systems import OLDER, Eraft, Redis, Store, all_systems, built
+from bench.standalone import Standalone
+from bench.systems import DEFAULTS, OLDER, DefaultRedis, Eraft, Redis, Store, all_systems, built
 from eraft.cli.arguments import positive
 from eraft.cli.benchmark import chart
 from eraft.cli.benchmark.chart import Panel
@@ -195,6 +212,7 @@ OPS = ("set", "get")
 LOADS = tuple(dict.fromkeys(point.load for point in POINTS))
 COMMANDS = [at for at in map(commands.point, commands.COMMANDS) if at not in POINTS]
 TYPES, SMALL, STANDALONE, QUEUES, CLIFFS = "types", "small", "standalone", "queues", "cliffs"
+STEADY, SENT = "steady", "library-commands"
 
 
 class Choice(NamedTuple):
@@ -205,7 +223,7 @@ class Choice(NamedTuple):
     commands: list[Point]
     mixes: list[Mix]
     parts: list[str]
-    """The names of `part_rounds.PARTS`, and CLIFFS."""
+    """The names of `steady.LOADS` and `part_rounds.PARTS`, SENT and CLIFFS."""
     queues: list[str]
     """The names of `queue_rounds.LOADS`."""
 
@@ -220,12 +238,12 @@ def chosen(text: str) -> Choice:
     ops_of_commands = [at.op.lower() for at in COMMANDS]
     known = [*NAMES, *OPS, *LOADS, *map(str, POINTS), "commands", *ops_of_commands]
     known += [*map(str, COMMANDS), *mixes.WORDS, TYPES, SMALL, STANDALONE, *part_rounds.PARTS]
-    known += [QUEUES, *queue_rounds.LOADS, CLIFFS]
+    known += [QUEUES, *queue_rounds.LOADS, CLIFFS, SENT, STEADY, *steady.LOADS, DEFAULTS]
     for word in words:
         if word not in map(str.lower, known):
             raise argparse.ArgumentTypeError(f"there is no {word!r}; there are {', '.join(known)}")
 
-    names = [name for name in NAMES if name in words] or list(NAMES)
+    names = [name for name in (*NAMES, DEFAULTS) if name in words] or list(NAMES)
     ops = [op for op in OPS if op in words]
     loads = [load for load in LOADS if load.lower() in words]
     exact = [point for point in POINTS if str(point).lower() in words]
@@ -235,11 +253,14 @@ def chosen(text: str) -> Choice:
         words += [*part_rounds.ON_STANDALONE, "celery", "rq"]
     if QUEUES in words:
         words += queue_rounds.GENERATED
+    if STEADY in words:
+        words += steady.LOADS
     if SMALL in words:
         words += map(str.lower, commands.ON_COLLECTIONS)
     named = [at for at in COMMANDS if {"commands", at.op.lower(), str(at).lower()} & {*words}]
     mixed = mixes.named(words or [mixes.ALL])
-    parts = [name for name in (*part_rounds.PARTS, CLIFFS) if name in words or not words]
+    all_parts = *steady.LOADS, *part_rounds.PARTS, SENT, CLIFFS
+    parts = [name for name in all_parts if name in words or not words]
     queues = [name for name in queue_rounds.LOADS if name in words or not words]
     if not words or not (ops or loads or exact or named or mixed or parts or queues):
         return Choice(names, POINTS, COMMANDS, mixed, parts, queues)
@@ -270,7 +291,8 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
         "for the other commands `commands`, or INCR, SET-EX ..., "
         f"for collections {', '.join((TYPES, SMALL, *part_rounds.ON_TYPES))}, "
         f"for standalone mode {', '.join((STANDALONE, *part_rounds.ON_STANDALONE))}, "
-        f"for job queues {', '.join((QUEUES, *queue_rounds.LOADS))}, {CLIFFS}, "
+        f"for real sizes {', '.join((STEADY, *steady.LOADS, DEFAULTS))}, "
+        f"for job queues {', '.join((QUEUES, *queue_rounds.LOADS))}, {SENT}, {CLIFFS}, "
         f"and for the mixed loads {', '.join(mixes.WORDS)}",
     )
     parser.add_argument(
@@ -316,7 +338,16 @@ def queue_stores(names: list[str], older: str | None) -> list[Store]:
     found = queue_rounds.erafts(older)
     if "replicas" in names:
         found.append(part_rounds.REPLICAS())
+    if DEFAULTS in names or names == list(NAMES):
+        found.append(DefaultRedis())
     return found + queue_rounds.peers() if names == list(NAMES) else found
+
+
+def steady_stores(names: list[str], older: str | None) -> list[Store]:
+    """Return the systems for loads of real sizes: those that --only names, or else all."""
+    known: list[Store] = [Standalone(), part_rounds.REPLICAS(), DefaultRedis()]
+    found = [it for it in known if it.name in names or names == list(NAMES)]
+    return [*found, Standalone(OLDER, OLDER, older)] if older else found
 
 
 def compare(args: argparse.Namespace) -> None:
@@ -345,6 +376,11 @@ def compare(args: argparse.Namespace) -> None:
     for part in parts:
         if part == CLIFFS:
             found[part] = cliffs.compare(args.commands, rounds, args.dir)
+        elif part == SENT:
+            found[part] = library_commands.compare(rounds, args.dir)
+        elif part in steady.LOADS:
+            systems = partial(steady_stores, names, older)
+            found[part] = steady.compare(part, systems, rounds, args.dir, quick=args.quick)
         else:
             found[part] = part_rounds.compare(part, names, rounds, args.dir, quick=args.quick)
         save(args.json, found)

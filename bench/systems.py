@@ -36,6 +36,8 @@ OLDER = "older"
 """The name of the eraft of an older checkout."""
 ONE_GROUP = "one-group"
 """The name of the eraft with one group, beside one that has several."""
+DEFAULTS = "defaults"
+"""The name of the Redis with its default settings."""
 SLOTS = 16384
 
 
@@ -154,6 +156,8 @@ class Redis(Servers):
     `server` is the program, which may be that of a relative with the same options.
     """
 
+    PERSISTENCE: tuple[str, ...] = ("--appendonly", "yes", "--appendfsync", "always", "--save", "")
+
     def __init__(
         self,
         name: str,
@@ -188,10 +192,7 @@ class Redis(Servers):
         command = [program(self._server), "--bind", HOST, "--port", "0" if self._tls else str(port)]
         if self._tls:
             command += [*self._tls_arguments(index, port), "--tls-replication", "yes"]
-        # A rewrite of the append-only file during a run would spoil the measurement.
-        command += ["--appendonly", "yes", "--appendfsync", "always"]
-        command += ["--auto-aof-rewrite-percentage", "0", "--save", ""]
-        command += ["--repl-diskless-sync-delay", "0"]
+        command += [*self.PERSISTENCE, "--repl-diskless-sync-delay", "0"]
         if index:
             command += ["--replicaof", HOST, str(self._ports[0])]
         else:  # A replica that lags under a sustained load must not be dropped.
@@ -226,15 +227,25 @@ class Redis(Servers):
     def routes(self) -> list[Route]:
         return [Route(0, SLOTS - 1, self._ports[0])]
 
+    def lag_bytes(self) -> int:
+        """Return how far the slowest replica is behind: what a failover to it would lose."""
+        sent = int(self._info(self._ports[0])["master_repl_offset"])
+        offsets = [int(self._info(port)["slave_repl_offset"]) for port in self._ports[1:]]
+        return max(sent - min(offsets, default=sent), 0)
+
     def settle(self) -> None:
-        wanted = int(self._info(self._ports[0])["master_repl_offset"])
-
-        def followed() -> bool:
-            offsets = [int(self._info(port)["slave_repl_offset"]) for port in self._ports[1:]]
-            return all(offset >= wanted for offset in offsets)
-
         # Nothing slows the primary down, so after a sustained load its replicas are far behind.
-        wait_until(followed, 10 * SETTLE_S, lambda: f"the replicas of {self.title} to follow")
+        what = f"the replicas of {self.title} to follow"
+        wait_until(lambda: not self.lag_bytes(), 10 * SETTLE_S, lambda: what)
+
+
+class DefaultRedis(Redis):
+    """One Redis as users leave it: without a log, so a crash loses all since the last snapshot."""
+
+    PERSISTENCE = ()
+
+    def __init__(self) -> None:
+        super().__init__(DEFAULTS, "Redis, defaults", replicas=0)
 
 
 class Floor(Servers):

@@ -1,4 +1,4 @@
-"""The job queues and the search for cliffs of `make bench-redis`."""
+"""The job queues, the steady loads and the search for cliffs of `make bench-redis`."""
 
 import argparse
 from collections.abc import Iterator
@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from bench import cliffs, forms, queue_rounds, queues
+from bench import cliffs, forms, library_commands, queue_rounds, queues, steady
 from bench.cliffs import Sample
 from bench.comparison import running
 from bench.part_rounds import REPLICAS
@@ -74,6 +74,28 @@ def test_a_worker_acknowledges_the_entry_that_it_got(eraft: Standalone) -> None:
     with cliffs.connect(eraft) as connection:
         # The first job has ended, and the last one may be under way.
         assert connection.call("XPENDING", "{bench}:stream", "workers")[0] <= 1
+
+
+@pytest.mark.usefixtures("eraft")
+@pytest.mark.parametrize("name", ["steady-jobs", "steady-sets"])
+def test_a_steady_load_has_latencies_and_the_figures_of_each_system(name, tmp_path) -> None:
+    found = steady.compare(name, lambda: [Standalone(), REPLICAS()], 1, str(tmp_path), quick=True)
+    for system in "eraft", "replicas":
+        assert 0 < found["p50 ms"][system][0] <= found["p99"][system][0]
+    assert [*found["RocksDB's bytes per byte"]] == ["eraft"]
+    assert [*found["replicas' lag, MiB"]] == ["replicas"]
+
+
+@pytest.mark.parametrize(
+    ("command", "options"),
+    [("set k v px 5 nx", {"SET", "NX", "PX"}), ("xgroup destroy k g", {"XGROUP", "DESTROY"})],
+)
+def test_a_recorded_command_is_measured_in_a_form_with_its_options(command, options) -> None:
+    title = library_commands.form_of(command.split()).title
+    assert command.split()[0].upper() in title
+    assert {*filter(str.isupper, title.split())} <= options
+    assert len([*filter(str.isupper, title.split())]) > 1
+    assert library_commands.form_of(["ping"]) is None
 
 
 def test_valkey_waits_behind_each_write() -> None:

@@ -7,7 +7,8 @@
  * it; "same" does so too, with the key of that request.
  *
  * KEY and VALUE are replaced, RANDOM by a random number, and ID by the second string in the last
- * reply, which is the entry's id if that was to XREADGROUP.
+ * reply, which is the entry's id if that was to XREADGROUP. PAYLOAD is a value of any size from 512
+ * bytes to that of VALUE, where each doubling is as frequent. A request has one ID or PAYLOAD.
  *
  * With --job all requests together are one operation, on one server. Those of weight 1 are sent at
  * once, each on a connection of its own. Any other waits for the reply to the one before it.
@@ -40,6 +41,7 @@ enum {
     FIELDS = 16, /* words in a command, and gaps of one kind in a request */
     DIGITS = 9,
     LETTERS = 1 << 22, /* values are cut from so many random letters, so that they differ */
+    LEAST_PAYLOAD_BYTES = 512,
     EVENTS = 256,
     SILENCE_S = 60,
 };
@@ -112,7 +114,7 @@ static int slot_of(const char *key, size_t size) {
 typedef struct {
     Buffer bytes;
     size_t key_at[FIELDS], value_at[FIELDS], random_at[FIELDS];
-    size_t id_at; /* 0 without an ID, which is inserted, as its size varies */
+    size_t id_at, payload_at; /* 0 for none; they are inserted, as their sizes vary */
     int keys, values, randoms, commands;
     int weight; /* 0 if it follows the request before it */
     int same_key;
@@ -136,8 +138,8 @@ static void encode_command(Request *request, char *text) {
         if (count == FIELDS) fail("a command has too many words");
     append_head(to, '*', (size_t)count);
     for (int i = 0; i < count; i++) {
-        if (!strcmp(words[i], "ID")) {
-            request->id_at = to->size;
+        if (!strcmp(words[i], "ID") || !strcmp(words[i], "PAYLOAD")) {
+            *(*words[i] == 'I' ? &request->id_at : &request->payload_at) = to->size;
             continue;
         }
         int is_key = !strcmp(words[i], "KEY"), is_value = !strcmp(words[i], "VALUE");
@@ -311,7 +313,7 @@ static void open_connection(Connection *connection, const char *port, const Requ
 
 static struct {
     double start_s, begin_s, servers_s, leader_s, own_s; /* begin_s is 0 during the warm-up */
-    long requests;
+    long requests, value_bytes;
     Buffer latencies; /* of double */
 } run;
 
@@ -323,6 +325,7 @@ static double servers_cpu_s(void) {
 
 static void begin_measuring(void) {
     run.begin_s = now_s();
+    run.value_bytes = 0;
     run.servers_s = servers_cpu_s();
     if (load.leader) run.leader_s = clock_s(load.leader);
     run.own_s = clock_s(CLOCK_PROCESS_CPUTIME_ID);
@@ -341,10 +344,11 @@ static _Noreturn void report(void) {
     size_t count = run.latencies.size / sizeof *sorted;
     qsort(sorted, count, sizeof *sorted, ascending);
     printf("{\"ops_per_s\": %.1f, \"cpu_us_per_op\": %.3f, \"client_cpu_us_per_op\": %.3f, "
-           "\"p50_ms\": %.3f, \"p99_ms\": %.3f, \"p999_ms\": %.3f",
+           "\"p50_ms\": %.3f, \"p99_ms\": %.3f, \"p999_ms\": %.3f, \"max_ms\": %.3f, "
+           "\"value_bytes\": %ld",
            run.requests / took_s, 1e6 * servers_s / run.requests, 1e6 * own_s / run.requests,
            1e3 * sorted[count / 2], 1e3 * sorted[count * 99 / 100],
-           1e3 * sorted[count * 999 / 1000]);
+           1e3 * sorted[count * 999 / 1000], 1e3 * sorted[count - 1], run.value_bytes);
     if (load.leader) printf(", \"leader_cpu_us_per_op\": %.3f", 1e6 * leader_s / run.requests);
     puts("}");
     exit(0);
@@ -368,8 +372,32 @@ static Client *clients, **idle; /* idle is a ring, so that a fixed rate uses all
 static long batches_sent, idle_count, keys_used;
 static Connection *connections;
 
+static Text draw_letters(long size) {
+    run.value_bytes += size;
+    return (Text){letters + lrand48() % LETTERS, (size_t)size};
+}
+
 static Text draw_value(void) {
-    return (Text){letters + lrand48() % LETTERS, (size_t)load.value_bytes};
+    return draw_letters(load.value_bytes);
+}
+
+/* Return it encoded, until the next call. */
+static Text draw_payload(void) {
+    static Buffer payload;
+    double range = (double)load.value_bytes / LEAST_PAYLOAD_BYTES;
+    Text value = draw_letters((long)(LEAST_PAYLOAD_BYTES * pow(range, drand48())));
+    payload.size = 0;
+    append_head(&payload, '$', value.size);
+    append(&payload, value.data, value.size);
+    append(&payload, "\r\n", 2);
+    return content(&payload);
+}
+
+static void insert(Buffer *into, size_t at, Text word) {
+    size_t behind = into->size - at;
+    append(into, word.data, word.size);
+    memmove(into->data + at + word.size, into->data + at, behind);
+    memcpy(into->data + at, word.data, word.size);
 }
 
 static void write_digits(char *to, long number) {
@@ -391,12 +419,8 @@ static void append_request(Connection *connection, const Request *request) {
         memcpy(to->data + start + request->value_at[i], draw_value().data, load.value_bytes);
     for (int i = 0; i < request->randoms; i++)
         write_digits(to->data + start + request->random_at[i], 100000000 + lrand48() % 900000000);
-    if (!request->id_at) return;
-    Text id = content(&connection->id);
-    append(to, id.data, id.size);
-    char *gap = to->data + start + request->id_at;
-    memmove(gap + id.size, gap, request->bytes.size - request->id_at);
-    memcpy(gap, id.data, id.size);
+    if (request->id_at) insert(to, start + request->id_at, content(&connection->id));
+    else if (request->payload_at) insert(to, start + request->payload_at, draw_payload());
 }
 
 static void send_step(Client *client, Connection *connection, const Request *step) {

@@ -61,7 +61,10 @@ APPLICATIONS: dict[str, Callable[[], Programs]] = {
 }
 """Each installs an application, or raises `Missing`."""
 LARGE_RESULTS = "large results"
-_OTHERS = {LARGE_RESULTS: lambda: python("celery_large", "celery --app celery_large worker")}
+_OTHERS = {
+    LARGE_RESULTS: lambda: python("celery_large", "celery --app celery_large worker"),
+    "limits": lambda: python("limits_app"),
+}
 
 
 class JobsFailed(Exception):
