@@ -118,3 +118,36 @@ def test_more_than_a_leader_can_serve_in_time_is_only_slow(command, monkeypatch)
     world.until(lambda: all(it.received for it in clients), ticks=2000)
     assert world.now_us - sent_us > 1.5e6 * limits.ANSWER_DEADLINE_S
     assert [it.received for it in clients if it.received.startswith(b"-")] == []
+
+
+def test_a_write_that_no_follower_can_sync_gets_its_error_although_reads_go_on():
+    world = opened()
+    leader = world.leader(1)
+    writer = world.connect(leader)
+    writer.ask("SET k 1")
+    writer.received = b""
+    world.stalled = set(world.others(leader))
+    writer.send("SET k 2")
+    for _ in range(round(limits.OVERLOAD_S + 3 * limits.ANSWER_DEADLINE_S)):
+        world.connect(leader).send("GET k")
+        world.tick(round(1 / limits.TICK_S))
+    assert writer.received.startswith(b"-TIMEOUT")
+
+
+def test_a_new_client_is_served_while_others_keep_the_backlog_of_reads_full(monkeypatch):
+    monkeypatch.setattr(limits, "READ_WORK_BYTES", 1)
+    world = opened(nodes=1)
+    world.connect(1).ask("RPUSH l a")
+    clients = [world.connect(1) for _ in range(8)]
+    for client in clients:
+        client.ask("LRANGE l 0 -1")
+    world.conditions.turn_us = 1000, 1000
+    for client in clients:
+        client.send(*["LRANGE l 0 -1"] * 100)
+    world.run_for(20_000)
+    backlog = world.nodes[1].replicas[1].reads.backlog
+    assert backlog.small
+    new = world.connect(1)
+    new.send("LRANGE l 0 -1")
+    world.until(lambda: new.received)
+    assert (new.received, bool(backlog.small)) == (b"*1\r\n$1\r\na\r\n", True)

@@ -79,7 +79,8 @@ class Writing:
         """Write a slice of the shadow pages, or the last one with all other rows."""
         if rows.shadows.size_bytes <= max_bytes:
             self.write(rows)
-            self._turn.wake()  # a flush may have waited for it
+            if not self.holding.has(rows):
+                self._turn.wake()  # a flush may have waited for it
         elif not self._stalled:
             try:
                 rows.spill(max_bytes)

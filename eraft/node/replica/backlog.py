@@ -5,11 +5,14 @@ from __future__ import annotations
 from eraft.node.replica.read_request import Read, ReadClient
 from eraft.node.session.patience import postponed
 
+TURNS_PER_LARGE_READ = 64
+
 
 class ReadBacklog:
     """Yields one read of each client, round-robin, in order of the clients' arrival.
 
     Clients with large reads come after all others, so that small reads need not wait for theirs.
+    But they get one of TURNS_PER_LARGE_READ, or an overload would starve them.
     """
 
     def __init__(self) -> None:
@@ -53,7 +56,8 @@ class ReadBacklog:
     def pop(self) -> Read:
         """Take out the read whose turn it is."""
         self.served += 1
-        queues = self.small or self.large
+        is_due = not self.served % TURNS_PER_LARGE_READ
+        queues = self.large if self.large and (is_due or not self.small) else self.small
         client = next(iter(queues))
         reads = queues.pop(client)
         read = reads.pop(0)

@@ -64,7 +64,9 @@ class ShardReplica(ShardBase):
     def _note_progress(self) -> None:
         before, reads = self._progress, self.reads
         self._progress = self.applied, reads.backlog.served, self.scripts.runs
-        if self._progress != before and (self.batching or self.proposals or reads.backlog):
+        has_queues = self.batching or self.proposals or reads.backlog
+        # Reads go on while the disks of the followers hang, but then writes are not just slow.
+        if has_queues and self._progress != before and self._oldest_wait_s < limits.OVERLOAD_S:
             self._busy_until_s = self.turn.now_s + self.turn.answer_s
 
     @property
@@ -72,13 +74,17 @@ class ShardReplica(ShardBase):
         """Whether it works off queues as leader. Then no command is late: its turn will come."""
         return self.serving and self.turn.now_s < self._busy_until_s
 
+    @property
+    def _oldest_wait_s(self) -> float:
+        pending = self.proposals.pending
+        return self.turn.now_s - pending[0].proposed_s if pending else 0.0
+
     def _is_overloaded(self) -> bool:
         """Return whether an entry is late although a majority has answered since it was proposed.
 
         Then disks or stores are busy, and its outcome is about to be known.
         """
-        raft, pending = self.raft, self.proposals.pending
-        waited_s = self.turn.now_s - pending[0].proposed_s if pending else 0.0
+        raft, waited_s = self.raft, self._oldest_wait_s
         if not (raft.config.election_ticks + 1) * limits.TICK_S < waited_s < limits.OVERLOAD_S:
             return False
         heard = {it.replica_id: it.active for it in raft.status().peers} | {raft.replica_id: True}

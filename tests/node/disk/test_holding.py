@@ -168,3 +168,19 @@ def test_nothing_is_held_while_the_cluster_can_go_back(queue: Queue, monkeypatch
     queue.rows.write()
     queue.run(2 * limits.WRITE_BEHIND_TICKS)
     assert not queue.rows.shadows.sizes
+
+
+def test_a_hold_that_ends_while_the_store_stalls_asks_for_no_turns(monkeypatch):
+    queue, turns = Queue(), count()
+    world, turn = queue.world, queue.world._turn
+
+    def counted(node_id):
+        assert next(turns) < 100
+        turn(node_id)
+
+    world.disks[1].store.stalls, world.stalled = True, {1}
+    queue.node.writing.holding.end(queue.rows)
+    monkeypatch.setattr(world, "_turn", counted)
+    world.connect(1).send("SET a 1")
+    world.tick(2)
+    assert next(turns) > 0
