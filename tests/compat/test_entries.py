@@ -1,13 +1,11 @@
 """What releases have logged keeps its effect: replicas compare digests of every row they write."""
 
 import random
-from types import ModuleType
+from importlib import import_module
 
 import pytest
 
-from eraft._core.kv import apply as compiled
 from eraft._impl import apply
-from eraft._pure.kv import apply as pure
 from eraft.metaserver.meta_state_machine import MetaStateMachine
 from tests.metaserver.conftest import BOOTSTRAP_TABLE, new_rows
 from tests.shardkv.group import Group
@@ -33,11 +31,12 @@ def changed(name: str, number: int, entry: Entry) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("implementation", [compiled, pure], ids=["compiled", "pure"])
+@pytest.mark.parametrize("twin", ["_core", "_pure"], ids=["compiled", "pure"])
 @pytest.mark.parametrize("name", [name for name in GROUPS if METASERVER not in name])
 def test_entries_of_data_groups_keep_their_effect(
-    name: str, implementation: ModuleType, monkeypatch: pytest.MonkeyPatch
+    name: str, twin: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    implementation = import_module(f"eraft.{twin}.kv.apply")
     monkeypatch.setattr(apply, "apply_fast_path", implementation.apply_fast_path)
     rng = random.Random(1)
     group = Group(own=None)
