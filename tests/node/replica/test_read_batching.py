@@ -21,6 +21,7 @@ class Raft(ReplicaRules):
     def __init__(self) -> None:
         self.asked = self.hurried = 0
         self.leaderless = False
+        self._leadership, self.commit = None, 0  # it has no lease
 
     def read_index(self) -> int:
         if self.leaderless:
