@@ -12,7 +12,7 @@ cdef class ReadQueue(base_classes.ReadsBase):
     cdef readonly object confirmed, backlog
     cdef readonly dict _asked
     cdef dict _small, _large
-    cdef object _replica, _applied
+    cdef object _replica
     cdef Turn _turn
     cdef ReplicaRules _raft
     cdef double _asked_s, _leased_s
@@ -20,6 +20,8 @@ cdef class ReadQueue(base_classes.ReadsBase):
     cdef bint _serve_leased(self) except -1
     cpdef ask(self, bint led)
     cdef _ask(self, bint led)
+
+    @cython.locals(reads=list, behind=dict)
     cpdef on_read_index(self, read_id, index)
 
     @cython.locals(at=Py_ssize_t)

@@ -44,8 +44,6 @@ class ReadQueue(base_classes.ReadsBase):
         self.backlog = ReadBacklog()
         self._small, self._large = self.backlog.small, self.backlog.large
         self._replica, self._turn, self._raft = replica, replica.turn, replica.raft
-        self._applied = 0
-        """The applied index at which reads are being served."""
         self._asked: dict[int, list[Read]] = {}
         """By read id: reads that have asked for their read index."""
         self._asked_s = 0.0
@@ -106,8 +104,19 @@ class ReadQueue(base_classes.ReadsBase):
         self.reroute(reads)
 
     def on_read_index(self, read_id: int, index: int) -> None:
-        """Called when the read index of this read id is confirmed."""
-        self.confirm(index, self._asked.pop(read_id))
+        """Called when the read index of this read id is confirmed.
+
+        A read goes to its barrier at once. If it got there only when its read index is applied,
+        later reads of its client could be ahead of it, and see older values than it does.
+        """
+        reads = self._asked.pop(read_id)
+        behind: dict[int, list[Read]] = {}
+        for read in reads:
+            if read.barrier > index:
+                behind.setdefault(read.barrier, []).append(read)
+        self.confirm(index, [it for it in reads if it.barrier <= index] if behind else reads)
+        for barrier, later in behind.items():
+            self.confirm(barrier, later)
 
     def confirm(self, index: int, reads: list[Read]) -> None:
         """Queue reads for when `index` is applied; a barrier can be far above later indexes."""
@@ -128,7 +137,7 @@ class ReadQueue(base_classes.ReadsBase):
 
     def serve_applied(self, applied: int) -> None:
         """Serve the reads whose read index is applied, within the work budget."""
-        confirmed, turn, self._applied = self.confirmed, self._turn, applied
+        confirmed, turn = self.confirmed, self._turn
         while confirmed and confirmed[0][0] <= applied:
             reads = confirmed.popleft()[1]
             if reads:
@@ -161,14 +170,12 @@ class ReadQueue(base_classes.ReadsBase):
                 return
 
     def serve(self, reads: list[Read]) -> None:
-        """Serve reads whose read index is applied, but not before their own writes are."""
+        """Serve reads whose read index and barrier are applied."""
         _each(reads, self._serve_in_turn)
 
     def _serve_in_turn(self, read: Read) -> None:
         backlog, client = self.backlog, read.client
-        if read.barrier > self._applied:  # in the backlog, later reads could overtake it
-            self.confirm(read.barrier, [read])
-        elif self._turn.read_budget.spent or client.reads_large or client in backlog:
+        if self._turn.read_budget.spent or client.reads_large or client in backlog:
             backlog.add(read)
         else:
             self._serve(read)

@@ -56,9 +56,9 @@ class Replica:
     def serve_read(self, read: Any) -> None:
         self.served.append(read)
 
-    def come(self, name: str) -> None:
+    def come(self, name: str, barrier: int = 0) -> None:
         read = SimpleNamespace(
-            name=name, deadline_s=101.5, reroute=lambda: self.rerouted.append(name)
+            name=name, barrier=barrier, deadline_s=101.5, reroute=lambda: self.rerouted.append(name)
         )
         self.reads.collecting.append(read)
         if len(self.reads.collecting) == 1:
@@ -94,6 +94,18 @@ def test_reads_that_come_while_others_ask_share_the_next_position(replica: Repli
     reads.on_read_index(2, 0)
     reads.serve_applied(0)
     assert replica.names() == [["a"], ["b", "c"]]
+
+
+def test_reads_behind_a_barrier_keep_their_order_when_several_entries_are_applied(replica) -> None:
+    reads = replica.reads
+    for read_id, name, index in (1, "first", 58), (2, "second", 59):
+        replica.come(name, barrier=60)
+        reads.ask(led=True)
+        reads.on_read_index(read_id, index)
+        reads.serve_applied(58)
+    assert not any(replica.names())
+    reads.serve_applied(60)
+    assert [it for it in replica.names() if it] == [["first"], ["second"]]
 
 
 def test_on_a_slow_network_reads_do_not_wait_for_earlier_ones(replica: Replica) -> None:
