@@ -58,6 +58,9 @@ KEY = b"$14\r\nkey:%010d\r\n"
 VALUE = b"$64\r\n" + Random(1).randbytes(32).hex().encode() + b"\r\n"
 GET = b"*2\r\n$3\r\nGET\r\n" + KEY
 SET = b"*3\r\n$3\r\nSET\r\n" + KEY + VALUE
+JOB = b"$100\r\n%010d" + Random(2).randbytes(45).hex().encode() + b"\r\n"
+PUSH = b"*3\r\n$5\r\nLPUSH\r\n$4\r\njobs\r\n" + JOB
+POP = b"*2\r\n$4\r\nRPOP\r\n$4\r\n%b\r\n"
 
 
 class ScaledSystem(Eraft):
@@ -65,7 +68,7 @@ class ScaledSystem(Eraft):
 
     def __init__(self, name: str, python: str = sys.executable) -> None:
         super().__init__(name, name, "cython", python)
-        self.keys = 0
+        self.keys = self.jobs = 0
         self.set_us = 0.0
         """The cost of each of the last keys."""
         self.empty_bytes = 0
@@ -128,13 +131,18 @@ class ScaledSystem(Eraft):
         self.set_us = self.cost_us(lambda: self.send(SET, range(first, keys)), keys - first)
         self.keys = keys
 
-    def send(self, form: bytes, keys: Sequence[int], reply: bytes = b"+OK") -> None:
+    def fill_queue(self, jobs: int) -> None:
+        """Push jobs until so many wait."""
+        self.send(PUSH, range(self.jobs, jobs), b":")
+        self.jobs = jobs
+
+    def send(self, form: bytes, keys: Sequence[object], reply: bytes = b"+OK") -> None:
         """Send a command for each key, again if the leader changes meanwhile."""
         for start in range(0, len(keys), PART):
             run = partial(self._send, form, keys[start : start + PART], reply)
             attempt(self.title, run, [])
 
-    def _send(self, form: bytes, keys: Sequence[int], reply: bytes) -> None:
+    def _send(self, form: bytes, keys: Sequence[object], reply: bytes) -> None:
         send(self.target().port, windows(form, keys), reply)
 
 
@@ -163,6 +171,17 @@ def moved_us(system: ScaledSystem, keys: int) -> float:
     some = shuffled(0, keys)
     port = int(system.follower().client.rpartition(":")[2])
     return system.cost_us(lambda: send(port, windows(GET, some), b"-MOVED"), len(some))
+
+
+def job_us(system: ScaledSystem, jobs: int) -> float:
+    """Push some more jobs, and pop as many of the oldest ones."""
+    count = min(jobs // 2, SAMPLE)
+
+    def work() -> None:
+        system.send(PUSH, range(count), b":")
+        system.send(POP, [b"jobs"] * count, b"$100")
+
+    return system.cost_us(work, count)
 
 
 def call_us(*command: str) -> Callable[[ScaledSystem, int], float]:
@@ -312,6 +331,12 @@ KEYS = {
     "snapshot": Row("us for a key that a new replica gets", 1_000_000, snapshot_us),
 }
 """Rows of a cluster that has as many keys as their size says."""
+JOBS = {
+    "job": Row("us a job behind a backlog", 1_000_000, job_us),
+    "job-memory": Row("bytes of the leader's memory for a job", 1_000_000, memory_bytes),
+    "job-restart": Row("us for a job when a node restarts", 1_000_000, restart_us),
+}
+"""Rows of a cluster that has a list of as many jobs."""
 OTHERS = {
     "px": Row("us a SET with PX of a new key", 100_000, set_px_us),
     "expire": Row("x p99 of others while keys expire at once", 100_000, expire_growth),
@@ -319,7 +344,7 @@ OTHERS = {
     "move": Row("ms for each of some scattered buckets", 160, move_ms),
 }
 """Rows that have a cluster of their own."""
-ROWS = KEYS | OTHERS
+ROWS = KEYS | JOBS | OTHERS
 
 Measurements = dict[str, dict[str, list[float]]]
 """The costs of each row at both sizes, by system."""
@@ -345,6 +370,8 @@ def measure(names: Sequence[str], pythons: dict[str, str], divisor: int) -> Meas
         for factor in (1, GROWTH):
             for system in systems if names[0] in KEYS else ():
                 system.fill(ROWS["set"].size * factor // divisor)
+            for system in systems if names[0] in JOBS else ():
+                system.fill_queue(ROWS["job"].size * factor // divisor)
             for name in names:
                 for system in systems:
                     size = ROWS[name].size * factor // divisor
@@ -407,9 +434,9 @@ def main(argv: Sequence[str] | None = None) -> int:
         pythons = {"eraft": sys.executable}
         if args.against:
             pythons[OLDER] = built(args.against)
-        of_keys = [name for name in args.only if name in KEYS]
-        for names in ([of_keys] if of_keys else []) + [[it] for it in args.only if it in OTHERS]:
-            measurements |= measure(names, pythons, divisor)
+        for sharing in (KEYS, JOBS, *([it] for it in OTHERS)):
+            if names := [it for it in args.only if it in sharing]:
+                measurements |= measure(names, pythons, divisor)
     except (EraftError, OSError) as error:
         say(f"bench: {error}")
         return 2 if isinstance(error, ConfigError) else 1

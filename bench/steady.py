@@ -42,7 +42,7 @@ class Load(NamedTuple):
 
 LOADS = {
     "steady-jobs": Load("1,000 jobs a second, of 0.5 to 16 KB", replace(_JOBS, rate=1000)),
-    "steady-many-jobs": Load("3,000 such jobs a second", replace(_JOBS, rate=3000)),
+    "steady-many-jobs": Load("1,500 such jobs a second", replace(_JOBS, rate=1500)),
     "steady-sets": Load("700 SETs of 16 KB a second", replace(_SETS, rate=700)),
     "steady-saturated": Load("SETs of 16 KB, as many as are answered", _SETS),
 }
