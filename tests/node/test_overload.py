@@ -151,3 +151,15 @@ def test_a_new_client_is_served_while_others_keep_the_backlog_of_reads_full(monk
     new.send("LRANGE l 0 -1")
     world.until(lambda: new.received)
     assert (new.received, bool(backlog.small)) == (b"*1\r\n$1\r\na\r\n", True)
+
+
+def test_a_busy_leader_that_steps_down_lets_commands_be_late_again():
+    world = opened()
+    client = world.connect(world.leader(1))
+    shard = world.nodes[client.node_id].replicas[1]
+    client.ask("SET k 1")
+    world.isolate(client.node_id)
+    client.send("SET k 2")
+    world.until(lambda: shard.is_busy)
+    world.until(lambda: not shard.serving)
+    assert not shard.is_busy

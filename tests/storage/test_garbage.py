@@ -208,3 +208,18 @@ def test_an_urgent_pass_copies_no_blobs_while_none_are_dead() -> None:
     garbage.plan(Usage([], 100 * limits.MIB, 0, ROOM, is_urgent=True), 0.25)
     assert garbage.pieces
     assert garbage.blob_share == 0
+
+
+def test_a_pass_goes_on_to_the_next_region_after_one_of_several_pieces() -> None:
+    ends = KEYS + b"a", KEYS + b"b", PAGES + b"a"
+    tables = [
+        {"end_key": it, "size": limits.GARBAGE_BYTES, "num_deletions": 0, "num_entries": 1}
+        for it in ends
+    ]
+    garbage = Garbage([], limits.GARBAGE_BYTES)
+    garbage.count([*ends], [None] * len(ends))
+    garbage.plan(Usage(tables, 0, 0, ROOM), 0.1)
+    rest = garbage.pieces[1:]
+    garbage.advance(tables)
+    assert garbage.pieces == rest
+    assert [start for start, _ in rest] == [KEYS + b"a\0", PAGES]

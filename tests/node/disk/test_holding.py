@@ -6,8 +6,15 @@ from types import SimpleNamespace
 import pytest
 
 from eraft import features, limits
+from eraft._impl import apply
+from eraft._pure.kv import apply as pure
+from eraft.metaserver.operations import Move
 from eraft.node.disk import flushing
+from eraft.node.disk.holding import Holding
+from eraft.node.moves.move_target import Importer
 from eraft.storage import rows as layout
+from tests.shardkv.group import Group
+from tests.shardkv.mover import FIRST, KEYS, LAST, Mover
 from tests.shardkv.types.trees import check_trees
 from tests.sim.commands import parse
 from tests.sim.conversation import encoded
@@ -184,3 +191,73 @@ def test_a_hold_that_ends_while_the_store_stalls_asks_for_no_turns(monkeypatch):
     world.connect(1).send("SET a 1")
     world.tick(2)
     assert next(turns) > 0
+
+
+def test_a_spill_that_the_store_refuses_loses_no_job(queue: Queue) -> None:
+    queue.rows.store.stalls = True
+    queue.node.writing.holding.end(queue.rows)
+    queue.world.tick()
+    queue.rows.store.stalls = False
+    queue.check()
+
+
+def test_nothing_is_held_while_another_group_copies_buckets(queue: Queue, monkeypatch) -> None:
+    monkeypatch.setattr(Importer, "on_page", lambda *_: None)
+    bucket = queue.world.bucket_of(b"q")
+    queue.world.meta(1, "JOIN", "2", "1")
+    with queue.world.acting(1) as node:
+        node.meta.request(Move(2, ((bucket, bucket),)), lambda answer: None)
+    queue.world.until(lambda: queue.run(1) or bool(queue.rows.marked))
+    for _ in range(limits.WRITE_BEHIND_TICKS):
+        assert not queue.rows.shadows.sizes
+        queue.run(1)
+
+
+def held(groups: list[Group], room_bytes: int) -> tuple[Holding, dict]:
+    replicas = dict(enumerate(groups))
+    holding = Holding(replicas, lambda: room_bytes)
+    for group in groups:
+        group.configure()
+        group.rows.write()
+        group.rows.shadows.deletions = limits.BUSY_PAGES
+        holding.on_written(group.rows)
+        assert holding.has(group.rows)
+    return holding, replicas
+
+
+def test_the_groups_of_a_node_share_its_room() -> None:
+    groups, room_bytes = [Group(), Group()], BACKLOG * JOB_BYTES
+    held(groups, room_bytes)
+    for group in groups * BACKLOG:
+        group.execute("RPUSH", "q", bytes(JOB_BYTES))
+    assert 0 < sum(it.rows.shadows.size_bytes for it in groups) < room_bytes + 4 * JOB_BYTES
+
+
+def test_the_jobs_of_a_replica_that_is_gone_are_not_spilled() -> None:
+    group = Group()
+    holding, replicas = held([group], limits.MIB)
+    holding.end(group.rows)
+    replicas.clear()
+    holding.tick()
+    assert not holding.spilling
+
+
+def test_an_export_ends_a_hold_and_the_next_hold_of_another_group_does_not_renew_it() -> None:
+    source, other = Group(), Group()
+    holding, _ = held([source, other], limits.MIB)
+    Mover(5, FIRST, LAST, source, Group(own=None)).begin()
+    other.rows.shadows.deletions = limits.BUSY_PAGES
+    holding.on_written(other.rows)
+    source.execute("RPUSH", KEYS[0], *[bytes(JOB_BYTES)] * BACKLOG)
+    assert not source.rows.shadows.sizes
+
+
+def test_only_new_pages_are_shadow_pages(monkeypatch) -> None:
+    monkeypatch.setattr(apply, "apply_fast_path", pure.apply_fast_path)
+    group, push = Group(), ["RPUSH", "q", *["job"] * limits.PAGE_BYTES]
+    group.execute(*push)
+    stored = {*group.rows.rows}
+    held([group], limits.MIB)
+    group.execute(*push)
+    assert group.rows.shadows.sizes
+    assert stored.isdisjoint(group.rows.shadows.sizes)
