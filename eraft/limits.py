@@ -340,19 +340,37 @@ HISTORY_POINTS = 360
 # The console
 CONSOLE_VERSIONS = 20  # of the config table
 CONSOLE_EVENTS = 50  # problems that have ended
-QUEUES_WATCHED = 64  # the longest of each database and type
-QUEUES_SHOWN = 5  # of those, by each node
-QUEUES_STUCK_SHOWN = 20  # in addition, by each node
-QUEUES_READ = 16  # that have changed, in each sample
-QUEUE_GROUPS = 8  # consumer groups of a stream that are watched
-QUEUE_NAME_BYTES = 256  # that are shown
-QUEUE_TITLE_CHARS = 60  # of those, in the text of a problem
-QUEUE_STUCK_S = 30.0  # without anything taken, until a growing queue is stuck
+LONGEST_KNOWN = 64  # collections of each database and type
+LONGEST_SHOWN = 5  # of those, by each node
+KEYS_REPORTED = 260  # by each node, of queues and those; earlier releases accept no more
 USAGE_SAMPLE_S = 2.0  # between two samples of queues, databases and the disk
 DISK_FILLS_S = 4 * 3600  # a disk that will be full sooner needs an operator
 REPORT_TEXTS = 64  # problems in the report of a node
 REPORT_TEXT_CHARS = 300  # of each
 MOVE_HANGS_S = 60.0  # without any progress, until somebody should look at a move
+
+# Job queues
+QUEUES_WATCHED = 128  # in each group; a node with more in all stretches USAGE_SAMPLE_S
+QUEUES_NAMED = 64  # by operators, in the cluster
+QUEUES_REPORTED = 512  # by each node
+QUEUES_REGISTERED = 256  # that are read from a library's registry
+QUEUES_OMITTED = 1024  # that each group remembers, and watches once they have jobs
+KEYS_MATCHED = 1024  # for each pattern of a library, until a sample looks at them
+KEYS_EXAMINED = 64  # of those, and of the keys of blocked commands, in each sample of a group
+QUEUE_GROUPS = 8  # consumer groups of a stream that are watched
+QUEUE_WORKERS = 128  # whose state is read
+QUEUE_NAME_BYTES = 256  # of the name or key of a queue; longer names of collections are cut
+QUEUE_TITLE_CHARS = 60  # of those, in the text of a problem
+QUEUE_STUCK_S = 60.0  # without a sign of a worker; those of BullMQ can be silent for 30 s
+QUEUE_MAX_AGE_S = 600  # of a job, unless an operator has named its queue
+QUEUE_KEPT_S = 86400.0  # after its last job or worker, unless it is named or registered
+QUEUE_REPORT_S = 15.0  # for which the figures of a former leader bridge an election
+JOBS_SHOWN = 50  # on one page
+JOBS_SEARCHED = 1000  # in one step of a search
+JOBS_SEARCHED_BYTES = 4 * MIB  # the same
+JOB_SEARCH_TEXT_BYTES = 1 * KIB
+JOB_SHOWN_BYTES = 4 * KIB
+JOB_PARSED_BYTES = 1 * MIB  # of JSON
 
 # Slow commands
 SLOW_COMMAND_S = 0.1

@@ -10,6 +10,14 @@ def escaped(name: bytes) -> str:
     return "".join(map(_escaped, name.decode(errors="surrogateescape")))
 
 
+def printable(data: bytes) -> str:
+    """Return bytes for reading: as `escaped`, but with quotes and backslashes as they are."""
+    text = data.decode(errors="surrogateescape")
+    return (
+        text if text.isprintable() else "".join(it if it in '"\\' else _escaped(it) for it in text)
+    )
+
+
 def quoted(name: bytes) -> str:
     """Return a whole name as one would type it into redis-cli."""
     return f'"{escaped(name)}"'

@@ -55,6 +55,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.auth",),
     ("node",),
     ("scripting",),
+    ("jobs",),
     ("shardkv",),
     ("diagnosis",),
     ("metaserver",),
@@ -80,7 +81,7 @@ LEAVES = {"errors", "features", "limits", "fast_syntax"}
 
 
 # Packages that only decide. They get files, sockets, threads, randomness and time as arguments.
-DECIDING = {"learn", "node", "diagnosis", "scripting", "shardkv", "metaserver", "raft"}
+DECIDING = {"learn", "node", "diagnosis", "jobs", "scripting", "shardkv", "metaserver", "raft"}
 SHELL_MODULES = {"asyncio", "uvloop", "time", "threading", "socket", "selectors", "select"}
 IO_MODULES = SHELL_MODULES | {
     "_thread",
@@ -294,6 +295,7 @@ def test_no_files_import_each_other_in_a_circle() -> None:
         ("node.clients.service", "from eraft.node.clients.cluster import key_commands", False),
         ("node.clients.standalone.x", "from ..cluster.key_commands import execute", False),
         ("raft.group", "from eraft import node", False),
+        ("shardkv.write_ranking", "from eraft.jobs import libraries", False),
         ("diagnosis.problems", "from eraft.node.options import NodeOptions", False),
         ("diagnosis.problems", "from eraft.shardkv.types.value_types import LIST", False),
         ("diagnosis.problems", "from eraft.shardkv.command_table import specs", False),

@@ -56,9 +56,9 @@ class ShardStateMachine(EntryExecutor):
     """
 
     def __init__(self, rows: ReplicaRows) -> None:
+        rows.longest = LongestTrees(rows.data_prefix, QUEUE_TYPES)
         rows.load_keys(limits.KEYS_LOADED)  # of an empty or a small group these are all
         group_config.load(rows)
-        rows.longest = LongestTrees(rows.data_prefix, QUEUE_TYPES)
         self.ownership = Ownership(rows)
         """The buckets that are served."""
         super().__init__(rows, self.ownership)

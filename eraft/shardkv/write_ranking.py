@@ -21,7 +21,7 @@ _NEUTRAL: Final = frozenset(
 def rank_of(args: list[bytes]) -> Rank:
     """Return the rank of a command for the log. A script's writes come as an `_EXEC`."""
     pushes = grows = removes = False
-    for spec, part in _writes(args):
+    for spec, part in writes_in(args):
         name = part[0]
         if name in _NEUTRAL:
             continue
@@ -47,14 +47,14 @@ def footprint(args: list[bytes], cost_of: Callable[[list[bytes]], int]) -> int:
     That is its entry, and twice the cost of its writes, as large rows are staged. Costs go by the
     largest element of a key, so the sum of many has the same bound as a pop with a count.
     """
-    cost_bytes = sum(cost_of(part) for _, part in _writes(args))
+    cost_bytes = sum(cost_of(part) for _, part in writes_in(args))
     return sum(map(len, args)) + 2 * min(cost_bytes, limits.ELEMENTS_REPLY_BYTES)
 
 
-def _writes(args: list[bytes]) -> Iterator[tuple[CommandSpec, list[bytes]]]:
+def writes_in(args: list[bytes]) -> Iterator[tuple[CommandSpec, list[bytes]]]:
     """Yield a write, or those in it if it is a transaction or has an idempotency token."""
     if args[0] in INTERNAL:
         for part in split(args[-1]):
-            yield from _writes(part)
+            yield from writes_in(part)
     elif (spec := ALL_COMMANDS.get(args[0])) and spec.kind is Kind.WRITE:
         yield spec, args

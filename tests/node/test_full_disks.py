@@ -13,6 +13,7 @@ from eraft.node.options import NodeOptions
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
 from eraft.shardkv.write_ranking import footprint, rank_of
 from eraft.shardkv.write_ranks import Rank
+from tests.jobs.payloads import celery
 from tests.node.relay.fronts import answer, intercept, release, replies
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation, encoded
@@ -170,6 +171,20 @@ def test_no_other_front_sees_a_refused_push_behind_a_script_that_only_reads() ->
             world.inbounds[leader].take(front, frames.RELAY, sent[0][1])
     assert REFUSED in answer(world, producer)
     assert answer(world, worker) == replies(None)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", MODES)
+def test_a_retry_goes_on_while_its_producer_is_refused_and_counted(mode: str) -> None:
+    world, client = with_jobs(mode)
+    new, retry = (encoded(b"LPUSH", b"celery", celery(retries=it)) for it in (0, 1))
+    measure(world, mark(world, Rank.TRANSACTION) - 1)
+    assert answer(world, client, new).startswith(REFUSED)
+    assert answer(world, client, retry) == replies(1)
+    measure(world, mark(world, Rank.EXCHANGE) - 1)
+    assert answer(world, client, retry, retry).count(REFUSED) == 2
+    refused = world.nodes[world.leader(1)].disk_space.refused
+    assert refused == {"producer": 1, "worker": 2, "other": 0}
 
 
 def test_only_moves_of_elements_differ_from_the_denyoom_flag_of_redis() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
+from enum import StrEnum
 from typing import Final, NamedTuple
 
 from eraft._impl import resp
@@ -26,6 +27,14 @@ _RESUME_UNITS: Final = 4
 _SHADOW_UNITS: Final = 4
 _SMALL_UNITS: Final = 2
 """A write of up to this size may take from the reserve."""
+
+
+class Role(StrEnum):
+    """The sender of a write, as far as the write shows it."""
+
+    PRODUCER = "producer"
+    WORKER = "worker"
+    OTHER = "other"
 
 
 class Refusal(NamedTuple):
@@ -58,6 +67,8 @@ class DiskSpace:
         """The free space when it was last measured."""
         self.room_bytes = 0
         """The free space after the writes and compactions that were under way; 0 if unknown."""
+        self.refused = dict.fromkeys(Role, 0)
+        """How many writes the groups led here have refused by their rank or size."""
         self._node_id = node_id
         self._peers = peers
 

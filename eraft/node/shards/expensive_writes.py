@@ -12,11 +12,12 @@ from eraft._impl import row_codec as codec
 from eraft.node.replica.proposals import CLUSTER_DOWN, PROPOSED_S, Waiter
 from eraft.node.session.patience import postponed
 from eraft.node.shards.shard_base import ShardBase
+from eraft.node.shards.write_roles import rank_and_role
 from eraft.shardkv import cost, internal_errors
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import spec_of
 from eraft.shardkv.types.value_types import Extent, extent_of
-from eraft.shardkv.write_ranking import footprint, rank_of
+from eraft.shardkv.write_ranking import footprint
 
 T = TypeVar("T")
 
@@ -72,9 +73,13 @@ class ExpensiveWrites:
     def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
         """Return the error if the disks are too full for a command for the log, otherwise None."""
         shard, refusal = self._shard, self._shard.refusal
-        if refusal is not None and rank_of(args) > refusal.rank:
-            size_bytes = footprint(args, self.estimate_cost)
-            refusal = shard.host.disk_space.refusal_of_size(shard, size_bytes)
+        if refusal is None:
+            return None
+        rank, role = rank_and_role(args)
+        space = shard.host.disk_space
+        if rank > refusal.rank:
+            refusal = space.refusal_of_size(shard, footprint(args, self.estimate_cost))
+        space.refused[role] += refusal is not None
         return refusal.reply if refusal else None
 
     def add(self, args: list[bytes], pending: Waiter, client: Writer) -> None:

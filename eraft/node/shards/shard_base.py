@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.jobs.libraries import PATTERNS
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.peers.clocks import Span, agreed_by
@@ -27,7 +28,9 @@ from eraft.shardkv.notifications import Notifier, names_of
 from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.row_checks import check_row
 from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.shardkv.types.value_types import TYPES
 from eraft.shardkv.write_ranks import Rank
+from eraft.storage.matched_keys import MatchedKeys
 from eraft.storage.replica_rows import ReplicaRows
 
 KEYS_LOADED_WORK_BYTES = 3 * limits.MIB  # of loading limits.KEYS_LOADED keys
@@ -83,7 +86,7 @@ class ShardBase(Replica):
 
     def __init__(self, host: ShardHost, stored: StoredReplica) -> None:
         rows = stored.rows
-        super().__init__(host, *stored, ShardStateMachine(rows))
+        super().__init__(host, *stored, _state_machine_of(rows))
         self.reads.ownership = self.state_machine.ownership
         self.batch = self._new_batch()
         self._clock = GroupClock(self.turn.now_s)
@@ -111,7 +114,7 @@ class ShardBase(Replica):
     def on_rows_replaced(self) -> None:
         version = self.state_machine.ownership.version
         self.state_machine.close()
-        self.state_machine = ShardStateMachine(self.rows)
+        self.state_machine = _state_machine_of(self.rows)
         self.ring = EventRing(self.rows)
         self._notify_flags = ""
         self.sync_notifier()
@@ -269,3 +272,11 @@ class NoReply:
 
     def fail(self, error: resp.ReplyError) -> None:
         self.waiting = False
+
+
+def _state_machine_of(rows: ReplicaRows) -> ShardStateMachine:
+    """Return the state machine of some rows, in which job queues are found as they load."""
+    numbers = {it.name.decode(): number for number, it in TYPES.items()}
+    patterns = ((numbers[it.type], it.text, it.anywhere, it.transient) for it in PATTERNS)
+    rows.matched = MatchedKeys(rows.data_prefix, patterns)
+    return ShardStateMachine(rows)

@@ -19,9 +19,11 @@ from eraft.shardkv.types.measuring import Unmeasured
 from eraft.shardkv.types.roots import Root, Roots, notify_changes
 from eraft.shardkv.types.value_types import (
     FIELD_EXPIRY,
+    SORTED_SET,
     WRONG_TYPE,
     TreeType,
     ValueType,
+    extent_of,
     field_expiry_ms,
     is_string,
     type_of,
@@ -473,6 +475,9 @@ class Data(View):
         old, expiry_ms = self.head(row_key), codec.decode_header(row)[2]
         row = codec.patch_row(row, self.version, expiry_ms, 0, b"")
         self._replace(row_key, row, expiry_ms, 0 if old is None else old[0])
+        if (counter := self._rows.arrivals.get(row_key)) is not None:
+            items = extent_of((row, len(row))).length
+            counter[0] += items // 2 if type_of(row[0]) is SORTED_SET else items
         if old is not None:  # Redis deletes it first
             self.notify(b"new", row_key)
 
@@ -509,6 +514,8 @@ class Data(View):
                     self._remove(row_key, root.old_expiry_ms or 0)
                 else:
                     self._put(row_key, row, root.expiry_ms, root.old_expiry_ms or 0)
+                    if (counter := self._rows.arrivals.get(row_key)) is not None:
+                        counter[0] += root.arrivals
                     if root.tree.largest_bytes > limits.CACHED_ROW_BYTES and root.header:
                         self._rows.on_large_tree(row_key, len(root.tree))
 

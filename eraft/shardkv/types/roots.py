@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from eraft import limits
 from eraft._impl import row_codec as codec
 from eraft._impl import tree
-from eraft.shardkv.types.value_types import FIELD_EXPIRY, PAGED_STRING, TreeType
+from eraft.shardkv.types.value_types import FIELD_EXPIRY, LIST, PAGED_STRING, TreeType
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import KeyObserver, ReplicaRows
 
@@ -38,6 +38,12 @@ class Root:
     def is_empty(self) -> bool:
         """Whether the key has no row. A stream keeps its state without entries."""
         return not len(self.tree) and not self.tree.state
+
+    @property
+    def arrivals(self) -> int:
+        """How many elements a list or a sorted set has got. A member of that has two items."""
+        added = self.tree.added
+        return added if self.type is LIST else max(added - self.tree.removed, 0) // 2
 
     def row(self, version: int) -> bytes | None:
         """Return the new row of the key, None if an empty collection has none."""

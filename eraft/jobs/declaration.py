@@ -1,0 +1,154 @@
+"""The declaration of a job library, and the records in which it answers.
+
+A declaration only interprets data, which any client may have written. So callers pass its methods
+to `or_unknown`, and no exception in one refuses a write or stops a node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any, ClassVar, Final, NamedTuple
+
+import orjson
+
+from eraft import limits
+from eraft.jobs.reader import Command, Reader
+from eraft.jobs.sources import Source, State
+from eraft.shardkv.write_ranks import Rank
+
+MAX_COUNT: Final = 2**53
+"""The highest count that any reader of JSON takes."""
+
+
+class KeyPattern(NamedTuple):
+    """Keys that may reveal a queue. Replicas match them as they store or load rows."""
+
+    type: str
+    text: bytes
+    """The end of the keys."""
+    anywhere: bool = False
+    """Whether the text may also be elsewhere in a key."""
+    transient: bool = False
+    """Whether a deletion matches too: a queue that its workers keep empty is never stored."""
+
+
+class QueueId(NamedTuple):
+    """All that a library needs to name the keys of a queue."""
+
+    library: str
+    prefix: bytes
+    name: bytes | None
+    """None for the keys that all queues with the prefix share."""
+    variant: bytes = b""
+
+
+class Layout(NamedTuple):
+    """The keys of a queue."""
+
+    name: bytes
+    """As the queue is shown."""
+    sources: tuple[Source, ...]
+    signal: bytes | None = None
+    """Another key on which its workers block."""
+
+    @property
+    def key(self) -> bytes:
+        """The key that decides to which group the queue belongs, and who may see its name."""
+        return self.sources[0].key
+
+
+@dataclass(frozen=True, slots=True)
+class Signs:
+    """The state of a queue, beyond the lengths of its sources. None is unknown."""
+
+    workers: int | None = None
+    is_alive: bool = False
+    """Whether a worker of the queue lives, although it does not block."""
+    is_paused: bool = False
+    counts: Mapping[State, int] = field(default_factory=dict)
+    """The numbers of jobs, where the sources do not have them."""
+    due_ms: int | None = None
+    """Since when the next job waits, if it may have been in its key for longer."""
+    position: int | None = None
+    """A number that changes when a worker takes a job, where jobs also leave in other ways."""
+    processed: int | None = None
+    """The library's own counter, where no key shows the jobs that leave."""
+    failures: int | None = None
+    """The library's own counter of failed attempts."""
+
+    def __post_init__(self) -> None:
+        numbers = self.workers, self.processed, self.failures, *self.counts.values()
+        if not all(0 <= (it or 0) <= MAX_COUNT for it in numbers):
+            raise ValueError("a client has stored a number that is no count")
+
+
+class Job(NamedTuple):
+    """A job as it is shown and searched."""
+
+    id: bytes
+    name: bytes
+    text: bytes
+
+
+class Library:
+    """A job library. The defaults mean that it does not tell."""
+
+    name: ClassVar[str]
+    patterns: ClassVar[tuple[KeyPattern, ...]] = ()
+    internal: ClassVar[tuple[bytes, ...]] = ()
+    """Parts of the keys on which its clients block, and which are no job queues."""
+    shares_keys: ClassVar[bool] = False
+    """Whether each prefix has a `QueueId` without a name."""
+
+    def find(self, read: Reader, key: bytes) -> Iterable[QueueId]:
+        """Return the queues that a key reveals. Most keys that are offered are no library's."""
+        raise NotImplementedError
+
+    def layout(self, queue: QueueId) -> Layout:
+        """Return the keys of a queue."""
+        raise NotImplementedError
+
+    def probe(self, read: Reader, queue: QueueId) -> Signs:
+        """Return the state of a queue and its workers."""
+        return Signs()
+
+    def enqueued_ms(self, read: Reader, queue: QueueId) -> float | None:
+        """Return when the next job of a queue was enqueued, by the clock of its producer."""
+        return None
+
+    def summary(self, element: bytes, body: Any) -> Job:
+        """Return a job; `body` is the reply to the command of `Source.body`, if there is one."""
+        return Job(b"", b"", element)
+
+    def rank(self, writes: list[Command]) -> Rank | None:
+        """Return the rank of a request by who has sent it, None to rank it by its commands.
+
+        A worker drops a job that it cannot write back. Any client can forge such a write, so a rank
+        is a hint and no permission.
+        """
+        return None
+
+
+def parsed(payload: bytes) -> Any:
+    """Return the JSON value in a payload; ValueError if it has none, or is too large."""
+    if len(payload) > limits.JOB_PARSED_BYTES:
+        raise ValueError("the payload is too large to parse")
+    return orjson.loads(payload)
+
+
+def text(value: Any) -> bytes:
+    """Return a JSON value as text: a string as it is, and None as nothing."""
+    return (
+        value.encode() if isinstance(value, str) else b"" if value is None else orjson.dumps(value)
+    )
+
+
+def counter(read: Reader, key: bytes) -> int:
+    """Return the number in a string, 0 without one."""
+    return int(read.call(b"GET", key) or 0)
+
+
+def named(prefix: bytes, name: bytes, default_prefix: bytes = b"") -> bytes:
+    """Return the name of a queue, behind its prefix unless that is the library's default."""
+    return name if prefix == default_prefix else prefix + name

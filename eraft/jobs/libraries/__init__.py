@@ -1,0 +1,58 @@
+"""The declarations of the job libraries, and the questions that all of them are asked."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from eraft.jobs.declaration import KeyPattern, Layout, Library, QueueId
+from eraft.jobs.libraries.arq import Arq
+from eraft.jobs.libraries.asynq import Asynq
+from eraft.jobs.libraries.bullmq import BullMQ
+from eraft.jobs.libraries.celery import Celery
+from eraft.jobs.libraries.dramatiq import Dramatiq
+from eraft.jobs.libraries.huey import Huey
+from eraft.jobs.libraries.rq import RQ
+from eraft.jobs.libraries.sidekiq import Sidekiq
+from eraft.jobs.libraries.streams import Streams
+from eraft.jobs.libraries.unknown import Unknown
+from eraft.jobs.reader import Command, Reader, or_unknown
+from eraft.shardkv.write_ranks import Rank
+
+_KINDS: Final = (Celery, RQ, Asynq, Sidekiq, BullMQ, Dramatiq, Huey, Arq, Streams, Unknown)
+LIBRARIES: Final[dict[str, Library]] = {it.name: it() for it in _KINDS}
+"""By name. The first one that knows a key or a request decides."""
+PATTERNS: Final[tuple[KeyPattern, ...]] = tuple(it for kind in _KINDS for it in kind.patterns)
+_INTERNAL: Final = tuple(it for kind in _KINDS for it in kind.internal)
+
+
+def queues_of(read: Reader, key: bytes) -> list[QueueId]:
+    """Return the queues that a key reveals, with the shared keys of their prefix first."""
+    for library in LIBRARIES.values():
+        if found := or_unknown(_find, library, read, key):
+            return [*filter(None, [shared_by(found[0])]), *found]
+    return []
+
+
+def _find(library: Library, read: Reader, key: bytes) -> list[QueueId]:
+    return list(library.find(read, key))
+
+
+def shared_by(queue: QueueId) -> QueueId | None:
+    """Return the keys that a queue shares with others, None if it has none."""
+    has_shared = queue.name is not None and LIBRARIES[queue.library].shares_keys
+    return QueueId(queue.library, queue.prefix, None) if has_shared else None
+
+
+def layout_of(queue: QueueId) -> Layout:
+    """Return the keys of a queue."""
+    return LIBRARIES[queue.library].layout(queue)
+
+
+def is_internal(key: bytes) -> bool:
+    """Return whether a library blocks on a key that is no job queue."""
+    return any(it in key for it in _INTERNAL)
+
+
+def rank_of(writes: list[Command]) -> Rank | None:
+    """Return the rank that a library gives to a request, None if none knows it."""
+    return next(filter(None, (or_unknown(it.rank, writes) for it in LIBRARIES.values())), None)

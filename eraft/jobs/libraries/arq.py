@@ -1,0 +1,53 @@
+"""arq, whose sorted set has the id of each job by its due time, until the job is finished."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from eraft import limits
+from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs
+from eraft.jobs.reader import Command, Reader
+from eraft.jobs.sources import InSortedSet, State
+from eraft.shardkv.write_ranks import Rank
+
+_JOB: Final = b"arq:job:"
+
+
+class Arq(Library):
+    """The name of a queue is its key."""
+
+    name = "arq"
+    patterns = (KeyPattern("zset", b":queue", transient=True),)
+
+    def find(self, read: Reader, key: bytes) -> list[QueueId]:
+        is_known = key == b"arq:queue" or read.call(b"EXISTS", key + b":health-check")
+        if not is_known and read.call(b"TYPE", key) == b"zset":
+            is_known = read.call(b"EXISTS", _JOB + read.call(b"ZRANGE", key, b"0", b"0")[0])
+        return [QueueId(self.name, b"", key)] if is_known else []
+
+    def layout(self, queue: QueueId) -> Layout:
+        key = queue.name or b""
+        return Layout(key, (InSortedSet(State.WAITING, key, lambda it: [b"MGET", _JOB + it]),))
+
+    def probe(self, read: Reader, queue: QueueId) -> Signs:
+        key, now = queue.name or b"", b"%d" % read.now_ms
+        due = read.call(b"ZCOUNT", key, b"-inf", now)
+        counts = {State.SCHEDULED: read.call(b"ZCARD", key) - due}
+        # Workers take the jobs in order, so those in progress are among the first ones.
+        limit = b"LIMIT", b"0", b"%d" % limits.QUEUE_WORKERS
+        first = read.call(b"ZRANGEBYSCORE", key, b"-inf", now, *limit)
+        waiting = [it for it in first if not read.call(b"EXISTS", b"arq:in-progress:" + it)]
+        active = len(first) - len(waiting)
+        if waiting or due == active:
+            counts[State.ACTIVE] = active
+        due_ms = int(read.call(b"ZSCORE", key, waiting[0])) if waiting else read.now_ms
+        counts[State.WAITING] = due - active
+        return Signs(is_alive=active > 0, counts=counts, due_ms=due_ms)
+
+    def summary(self, element: bytes, body: Any) -> Job:
+        return Job(element, b"", body[0] or b"")
+
+    def rank(self, writes: list[Command]) -> Rank | None:
+        """A producer's transaction has no push."""
+        is_enqueued = [it[0] for it in writes] == [b"PSETEX", b"ZADD"]
+        return Rank.PUSH if is_enqueued and writes[0][1].startswith(_JOB) else None

@@ -1,0 +1,82 @@
+"""Asynq, whose keys have ids. Its messages are Protocol Buffers, and are shown as bytes."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final
+
+from eraft import limits
+from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, counter
+from eraft.jobs.reader import Command, Reader, members, or_unknown
+from eraft.jobs.sources import InList, InSortedSet, State
+from eraft.shardkv.write_ranks import Rank
+
+_QUEUES: Final = b"asynq:queues"
+_PENDING: Final = re.compile(rb"asynq:\{(.*)\}:pending", re.DOTALL)
+_FIRST_FIELD: Final = b"\x0a"
+"""The tag of a string that is the first field of a message. A byte with its length follows."""
+_SHORT_BYTES: Final = 128
+
+
+class Asynq(Library):
+    """There is no prefix. In cluster mode, the registries may be in another group than a queue."""
+
+    name = "asynq"
+    patterns = (KeyPattern("set", _QUEUES), KeyPattern("list", b"}:pending", transient=True))
+
+    def find(self, read: Reader, key: bytes) -> list[QueueId]:
+        if key == _QUEUES:
+            names = members(read, key, limits.QUEUES_REGISTERED)
+        else:
+            names = [match[1]] if (match := _PENDING.fullmatch(key)) else []
+        return [QueueId(self.name, b"", it) for it in names]
+
+    def layout(self, queue: QueueId) -> Layout:
+        base = _base(queue)
+
+        def job(job_id: bytes) -> Command:
+            return [b"HMGET", base + b"t:" + job_id, b"msg"]
+
+        sources = (
+            InList(State.WAITING, base + b"pending", job),
+            InList(State.ACTIVE, base + b"active", job),
+            InSortedSet(State.SCHEDULED, base + b"scheduled", job, score_per_s=1),
+            InSortedSet(State.SCHEDULED, base + b"retry", job, score_per_s=1),
+            InSortedSet(State.FAILED, base + b"archived", job),
+        )
+        return Layout(queue.name or b"", sources)
+
+    def probe(self, read: Reader, queue: QueueId) -> Signs:
+        base, name = _base(queue), queue.name or b""
+        servers = or_unknown(read.once, _servers, b"") if len(name) < _SHORT_BYTES else None
+        entry = b"%b%c%b" % (_FIRST_FIELD, len(name) % _SHORT_BYTES, name + b"\x10")
+        workers = None if servers is None else sum(entry in it for it in servers)
+        is_leased = read.call(b"ZCOUNT", base + b"lease", b"%d" % (read.now_ms // 1000), b"+inf")
+        is_paused = bool(read.call(b"EXISTS", base + b"paused"))
+        failures = counter(read, base + b"failed")
+        return Signs(workers, bool(workers or is_leased), is_paused, failures=failures)
+
+    def enqueued_ms(self, read: Reader, queue: QueueId) -> float | None:
+        job_id = read.call(b"LINDEX", _base(queue) + b"pending", b"-1")
+        return int(read.call(b"HGET", _base(queue) + b"t:" + job_id, b"pending_since")) / 1e6
+
+    def summary(self, element: bytes, body: Any) -> Job:
+        (message,) = body
+        end = 2 + message[1] if message[:1] == _FIRST_FIELD and message[1] < _SHORT_BYTES else 0
+        return Job(element, message[2:end], message[end:])
+
+    def rank(self, writes: list[Command]) -> Rank | None:
+        is_own = writes[-1][1].startswith(b"asynq:{") and writes[-1][1].endswith(b"}:scheduled")
+        return Rank.PUSH if is_own and [it[0] for it in writes][-2:] == [b"HSET", b"ZADD"] else None
+
+
+def _base(queue: QueueId) -> bytes:
+    return b"asynq:{%b}:" % (queue.name or b"")
+
+
+def _servers(read: Reader, _prefix: bytes) -> list[bytes] | None:
+    """Return the message of each live server, which maps its queues to priorities."""
+    live = b"%d" % (read.now_ms // 1000), b"+inf", b"LIMIT", b"0", b"%d" % limits.QUEUE_WORKERS
+    keys = read.call(b"ZRANGEBYSCORE", b"asynq:servers", *live)
+    is_whole = len(keys) < limits.QUEUE_WORKERS
+    return [read.call(b"GET", it) or b"" for it in keys] if is_whole else None

@@ -1,0 +1,36 @@
+"""huey, whose jobs are pickled. So its retries cannot be told from new jobs."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from eraft.jobs.declaration import KeyPattern, Layout, Library, QueueId
+from eraft.jobs.reader import Command, Reader
+from eraft.jobs.sources import InList, InSortedSet, State
+from eraft.shardkv.write_ranks import Rank
+
+_QUEUE, _SCHEDULE = b"huey.redis.", b"huey.schedule."
+_TYPES: Final = ("list", "zset")
+
+
+class Huey(Library):
+    """The variant of a queue is its type: with priorities it is a sorted set."""
+
+    name = "huey"
+    patterns = tuple(KeyPattern(it, b"huey.", anywhere=True) for it in _TYPES)
+
+    def find(self, read: Reader, key: bytes) -> list[QueueId]:
+        if not key.startswith((_QUEUE, _SCHEDULE)):
+            return []
+        name = key.split(b".", 2)[2]
+        is_sorted = read.call(b"TYPE", _QUEUE + name) == b"zset"
+        return [QueueId(self.name, b"", name, b"zset" if is_sorted else b"")]
+
+    def layout(self, queue: QueueId) -> Layout:
+        name, kind = queue.name or b"", InSortedSet if queue.variant else InList
+        sources = kind(State.WAITING, _QUEUE + name), InSortedSet(State.SCHEDULED, _SCHEDULE + name)
+        return Layout(name, sources)
+
+    def rank(self, writes: list[Command]) -> Rank | None:
+        """Only a worker writes to the schedule, after it has popped a job that is not due."""
+        return Rank.EXCHANGE if all(it[1].startswith(_SCHEDULE) for it in writes) else None

@@ -1,0 +1,130 @@
+"""Sidekiq, whose keys have whole jobs as JSON."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Any, Final
+
+from eraft import limits
+from eraft.jobs.declaration import (
+    Job,
+    KeyPattern,
+    Layout,
+    Library,
+    QueueId,
+    Signs,
+    counter,
+    parsed,
+    text,
+)
+from eraft.jobs.reader import Command, Reader, members
+from eraft.jobs.sources import InList, InSortedSet, State
+from eraft.shardkv.write_ranks import Rank
+
+_IN_MS: Final = 1e11
+"""Higher times are in milliseconds, as Sidekiq 8 writes them. Lower ones are in seconds."""
+_DELAYED_MS: Final = 1000
+"""A job that is pushed so long after its creation comes from the scheduler, or a slow producer."""
+
+
+class Sidekiq(Library):
+    """The prefix is a namespace with its colon, or empty."""
+
+    name = "sidekiq"
+    patterns = (KeyPattern("set", b"queues"), KeyPattern("list", b"queue:", anywhere=True))
+    shares_keys = True
+
+    def find(self, read: Reader, key: bytes) -> list[QueueId]:
+        prefix, is_queue, name = key.partition(b"queue:")
+        if is_queue:
+            is_known = name and read.call(b"SISMEMBER", prefix + b"queues", name)
+            names = [name] if is_known or name in (read.once(_processes, prefix)[1] or ()) else []
+        elif key.endswith(b"queues"):
+            prefix = key.removesuffix(b"queues")
+            names = members(read, key, limits.QUEUES_REGISTERED)
+        else:
+            return []
+        queues = [QueueId(self.name, prefix, it) for it in names]
+        return queues if queues and _is_sidekiq(read, queues[0]) else []
+
+    def layout(self, queue: QueueId) -> Layout:
+        prefix = queue.prefix
+        if queue.name is not None:
+            return Layout(prefix + queue.name, (InList(State.WAITING, _key(queue)),))
+        sources = (
+            InSortedSet(State.SCHEDULED, prefix + b"schedule", score_per_s=1),
+            InSortedSet(State.SCHEDULED, prefix + b"retry", score_per_s=1),
+            InSortedSet(State.FAILED, prefix + b"dead"),
+        )
+        return Layout(prefix + b"*", sources)
+
+    def probe(self, read: Reader, queue: QueueId) -> Signs:
+        busy, by_queue = read.once(_processes, queue.prefix)
+        if queue.name is not None:
+            workers = None if by_queue is None else by_queue[queue.name]
+            return Signs(workers, workers != 0)
+        return Signs(
+            None if busy is None else len(busy),
+            busy != [],
+            counts={} if busy is None else {State.ACTIVE: sum(busy)},
+            processed=counter(read, queue.prefix + b"stat:processed"),
+            failures=counter(read, queue.prefix + b"stat:failed"),
+        )
+
+    def enqueued_ms(self, read: Reader, queue: QueueId) -> float | None:
+        return _ms(parsed(read.call(b"LINDEX", _key(queue), b"-1"))["enqueued_at"])
+
+    def summary(self, element: bytes, body: Any) -> Job:
+        job = parsed(element)
+        shown = b" ".join(text(job[it]) for it in ("args", "error_message") if it in job)
+        return Job(text(job["jid"]), text(job.get("wrapped") or job["class"]), shown)
+
+    def rank(self, writes: list[Command]) -> Rank | None:
+        name, key, *_, payload = writes[-1]
+        if name == b"SADD" and key.endswith(b"queues"):
+            return Rank.EXCHANGE  # it comes before each push, and adds nothing
+        if name not in (b"LPUSH", b"RPUSH", b"ZADD") or b'"jid"' not in payload:
+            return None
+        if name == b"RPUSH" and b"queue:" in key:
+            return Rank.EXCHANGE  # a worker that stops puts its jobs back
+        is_large = len(payload) > limits.JOB_PARSED_BYTES
+        if b'"retry_count":' in payload and (is_large or "retry_count" in parsed(payload)):
+            return Rank.EXCHANGE
+        if name == b"ZADD":
+            return Rank.PUSH if key.endswith(b"schedule") else None
+        job = parsed(payload)
+        is_due = _ms(job["enqueued_at"]) - _ms(job["created_at"]) >= _DELAYED_MS
+        return Rank.TRANSACTION if is_due else None
+
+
+def _key(queue: QueueId) -> bytes:
+    return queue.prefix + b"queue:" + (queue.name or b"")
+
+
+def _ms(time: float) -> float:
+    return time if time > _IN_MS else 1000 * time
+
+
+def _is_sidekiq(read: Reader, queue: QueueId) -> bool:
+    """Return whether more than the names of keys points to Sidekiq: Resque has the same ones."""
+    if queue.prefix.endswith(b"resque:"):
+        return False
+    if any(read.call(b"EXISTS", queue.prefix + it) for it in (b"processes", b"stat:processed")):
+        return True
+    return b'"jid"' in (read.call(b"LINDEX", _key(queue), b"-1") or b"")
+
+
+def _processes(read: Reader, prefix: bytes) -> tuple[list[int] | None, Counter[bytes] | None]:
+    """Return the busy threads of each live process, and the processes of each queue.
+
+    Both are None if there are too many. The hash of a process expires a minute after its death.
+    """
+    if read.call(b"SCARD", prefix + b"processes") > limits.QUEUE_WORKERS:
+        return None, None
+    busy, by_queue = [], Counter[bytes]()
+    for process in members(read, prefix + b"processes", limits.QUEUE_WORKERS):
+        info, threads = read.call(b"HMGET", prefix + process, b"info", b"busy")
+        if info is not None:
+            busy.append(int(threads or 0))
+            by_queue.update({it.encode() for it in parsed(info)["queues"]})
+    return busy, by_queue

@@ -1,0 +1,23 @@
+"""Jobs as the libraries write them, with the fields that eraft reads."""
+
+import json
+from base64 import b64encode
+
+
+def celery(*args: object, **headers: object) -> bytes:
+    body = b64encode(json.dumps([args, {}, {"chain": None}]).encode()).decode()
+    headers = {"task": "tasks.send", "id": "c-1", "retries": 0, "parent_id": None} | headers
+    return json.dumps(
+        {"body": body, "content-type": "application/json", "headers": headers}
+    ).encode()
+
+
+def sidekiq(*args: object, **fields: object) -> bytes:
+    job = {"class": "Mail", "jid": "s-1", "args": args, "created_at": 1.7e9, "enqueued_at": 1.7e9}
+    return json.dumps(job | fields, separators=(",", ":")).encode()
+
+
+def dramatiq(created_ms: int = 5000, **options: object) -> bytes:
+    message = {"actor_name": "send", "message_id": "d-1", "args": [], "kwargs": {}}
+    message |= {"options": options, "message_timestamp": created_ms}
+    return json.dumps(message, separators=(",", ":")).encode()
