@@ -42,3 +42,4 @@ SPLIT_ROWS: Final = 5  # a node takes the rows of snapshots in parts; its own ve
 REPLAY_FAILURES: Final = 5  # the checkpoint of a failed `_REPLAY` tells all failed commands
 SHADOW_PAGES: Final = 5  # the store may have SPILLED rows
 SCRIPT_TICKETS: Final = 5  # `_TAKE` is logged: the pop of a script can have a ticket
+WATCHED_QUEUES: Final = 5  # the setting `watched-queues`

@@ -1,73 +1,75 @@
-"""Stuck queues and disks that fill, found in the usage of a cluster as STATUS USAGE has it."""
+"""Refused pushes, neglected queues and disks that fill, from the usage that STATUS USAGE has."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 from eraft import limits
-from eraft.diagnosis.advice import duration
+from eraft.diagnosis.advice import duration, sentence
 from eraft.diagnosis.problems import Level, Problem
 from eraft.quoting import counted
 
+Json: TypeAlias = Mapping[str, Any]
+
 _NAMED: Final = 3
-"""So many stuck queues have a problem of their own."""
-_NEXT_STEP: Final = "Start its workers, or find out why they take no jobs."
+"""So many queues have a problem of their own."""
+_REFUSED: Final = "New jobs are refused"
+_MAKE_ROOM: Final = "Add workers or disk space, or delete keys."
 
 
-def headline(usage: Mapping[str, Any], standalone: bool) -> str:
-    """Return which queues are stuck in a few words, "" if none is."""
-    stuck = _stuck(usage)
-    if not stuck:
+def headline(usage: Json, standalone: bool) -> str:
+    """Return the worst problem of the queues in a few words, "" if they have none."""
+    if usage["push_refusal"]:
+        return f"{_REFUSED}: the disks are nearly full"
+    neglected = _neglected(usage)
+    if not neglected:
         return ""
-    first, others = _title(stuck[0], standalone), _count_stuck(usage) - 1
-    return f"{first} and {others:,} more are stuck" if others else f"{first} is stuck"
+    first, others = neglected[0], len(neglected) - 1
+    title = _title(first, standalone)
+    if others:
+        return f"{title} and {others:,} more need attention"
+    return f"{title} has old jobs" if first["stuck_s"] is None else f"{title} is stuck"
 
 
-def find(usage: Mapping[str, Any], standalone: bool) -> Iterator[tuple[Problem, int]]:
-    """Yield the stuck queues and the disks that fill, each with its age in seconds."""
-    stuck = _stuck(usage)
-    for queue in stuck[:_NAMED]:
-        what = f"{_title(queue, standalone)} has grown while nothing was taken."
-        yield Problem(Level.RISK, what, _why(queue), _NEXT_STEP), queue["stuck_s"]
-    if (others := _count_stuck(usage) - _NAMED) > 0:
-        what = f"{counted(others, 'more queue is', 'more queues are', grouped=True)} stuck."
-        yield Problem(Level.RISK, what), min(it["stuck_s"] for it in stuck)
+def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
+    """Yield the problems, the worst first, each with its age in seconds."""
+    if why := usage["push_refusal"]:
+        yield Problem(Level.READ_ONLY, f"{_REFUSED}.", sentence(why), _MAKE_ROOM), 0
+    neglected = _neglected(usage)
+    for queue in neglected[:_NAMED]:
+        yield _problem_of(queue, _title(queue, standalone))
+    if (others := len(neglected) - _NAMED) > 0:
+        what = counted(others, "more queue needs", "more queues need", grouped=True)
+        yield Problem(Level.RISK, f"{what} attention.", "", "List them", "eraft queues"), 0
     for disk in usage["disks"]:
         if disk["full_in_s"] is not None and 0 < disk["full_in_s"] < limits.DISK_FILLS_S:
             left = duration(disk["full_in_s"])
             what = f"The disk of node {disk['node_id']} is full in about {left}."
             why = "The node then refuses new jobs, but workers can still take old ones."
-            yield Problem(Level.RISK, what, why, "Add workers or disk space, or delete keys."), 0
+            yield Problem(Level.RISK, what, why, _MAKE_ROOM), 0
 
 
-def _stuck(usage: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """Return the stuck queues, the longest first."""
-    return [it for it in usage["queues"] if it["stuck_s"] is not None]
+def _neglected(usage: Json) -> list[Json]:
+    return [it for it in usage["job_queues"] if it["stuck_s"] is not None or it["old"]]
 
 
-def _count_stuck(usage: Mapping[str, Any]) -> int:
-    return max(sum(int(it["stuck"]) for it in usage["databases"]), len(_stuck(usage)))
+def _problem_of(queue: Json, title: str) -> tuple[Problem, int]:
+    count = queue["waiting"]
+    jobs = counted(count, "job waits", "jobs wait", grouped=True) if count else "Jobs are due"
+    at_least = "at least " * queue["oldest_predates_history"]
+    why = f"{jobs}, the oldest for {at_least}{duration(queue['oldest_s'])}."
+    if queue["stuck_s"] is not None:
+        todo = "Start its workers, or find out why they take no jobs."
+        return Problem(Level.RISK, f"{title} has no worker.", why, todo), queue["stuck_s"]
+    what = f"{title} has jobs older than {duration(queue['max_age_s'])}."
+    todo = "Add workers, or set another limit with `eraft queues watch`."
+    return Problem(Level.RISK, what, why, todo), queue["oldest_s"] - queue["max_age_s"]
 
 
-def _title(queue: Mapping[str, Any], standalone: bool) -> str:
+def _title(queue: Json, standalone: bool) -> str:
     name = queue["name"]
     if name is not None and len(name) > limits.QUEUE_TITLE_CHARS:
         name = f"{name[: limits.QUEUE_TITLE_CHARS]}..."
     title = "A queue that you may not read" if name is None else f'Queue "{name}"'
     return f"{title} in db{queue['database']}" if standalone else title
-
-
-def _why(queue: Mapping[str, Any]) -> str:
-    groups = [it for it in queue["groups"] if it["stuck_s"] is not None]
-    worst = max(groups, key=lambda it: it["lag"], default=None)
-    if worst is None:
-        trend = f", {queue['per_minute']:,} more a minute" if queue["per_minute"] > 0 else ""
-        jobs = counted(queue["length"], "job", grouped=True)
-        return f"It has {jobs}{trend}, and {_waiting(queue['workers'])}."
-    name = "A consumer group" if worst["name"] is None else f'Consumer group "{worst["name"]}"'
-    return f"{name} has {worst['lag']:,} entries to read, and {_waiting(worst['workers'])}."
-
-
-def _waiting(workers: int) -> str:
-    return f"{workers or 'no'} {'workers wait' if workers > 1 else 'worker waits'} for them"

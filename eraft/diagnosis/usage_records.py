@@ -12,10 +12,10 @@ from eraft.schema import U63, array, optional, whole
 
 _TYPES: Final = ("list", "zset", "stream")
 _NAME_CHARS: Final = limits.QUEUE_NAME_BYTES + len("...12345678")
-_QUEUES: Final = DATABASES * len(_TYPES) * limits.QUEUES_SHOWN + limits.QUEUES_STUCK_SHOWN
 
 
-def _read_name(value: object, where: str) -> str:
+def read_name(value: object, where: str) -> str:
+    """Return a name of `encode_name`."""
     is_short = isinstance(value, str) and len(value) <= _NAME_CHARS
     if not (is_short and isinstance(value, str) and max(value, default="") <= "\xff"):
         raise ProtocolError(f"{where}: must be a name in Latin-1, not {schema.short(value)}")
@@ -34,36 +34,36 @@ def encode_name(name: bytes) -> str:
     return (name[: limits.QUEUE_NAME_BYTES] + cut).decode("latin-1")
 
 
-_Name = Annotated[str, _read_name]
-_Database = Annotated[int, whole(0, DATABASES - 1)]
-_Number = Annotated[int | None, optional(whole(0, U63))]
+Name = Annotated[str, read_name]
+DatabaseNumber = Annotated[int, whole(0, DATABASES - 1)]
+Number = Annotated[int | None, optional(whole(0, U63))]
 
 
 class Group(NamedTuple):
     """A consumer group of a stream."""
 
-    name: _Name
+    name: Name
     lag: int
     """The number of entries that it has yet to read."""
     pending: int
     """The number of entries that it has read, and not acknowledged."""
     workers: int
-    stuck_s: _Number
+    stuck_s: Number
 
 
 class Queue(NamedTuple):
-    """A list, a sorted set or a stream."""
+    """A list, a sorted set or a stream: with waiting jobs, or among the longest ones."""
 
-    database: _Database
+    database: DatabaseNumber
     """0 in cluster mode."""
-    name: _Name
+    name: Name
     type: Annotated[str, _read_type]
     length: int
     per_minute: Annotated[int, whole(-U63, U63)]
     """The change of its length lately."""
     workers: int
     """The number of clients that wait for its elements in a blocking command."""
-    stuck_s: _Number
+    stuck_s: Number
     """For how long nothing was taken, None unless it is stuck."""
     groups: Annotated[
         tuple[Group, ...], array(schema.Codec(Group).read_array, limits.QUEUE_GROUPS)
@@ -73,14 +73,14 @@ class Queue(NamedTuple):
 class Database(NamedTuple):
     """A node's part in a database."""
 
-    database: _Database
+    database: DatabaseNumber
     clients: int
     """The number of connections to this node that have selected it."""
     stuck: int
     """The number of stuck queues, shown or not, in the groups that are led here."""
-    keys: _Number
+    keys: Number
     """None unless it is led here, in standalone mode."""
-    size_bytes: _Number
+    size_bytes: Number
     """An estimate for keys and values; None as for `keys`, and until there is one."""
 
 
@@ -89,15 +89,17 @@ class Disk(NamedTuple):
 
     log_bytes: int
     data_bytes: int
-    full_in_s: _Number
+    full_in_s: Number
     """The time until it has no room for pushes, None unless it is known to fill."""
 
 
 class Usage(NamedTuple):
     """One sample of a node."""
 
-    queues: Annotated[tuple[Queue, ...], array(schema.Codec(Queue).read_array, _QUEUES)]
-    """The stuck and the longest ones, in the groups that are led here."""
+    queues: Annotated[
+        tuple[Queue, ...], array(schema.Codec(Queue).read_array, limits.KEYS_REPORTED)
+    ]
+    """In the groups that are led here."""
     more_queues: bool
     databases: Annotated[tuple[Database, ...], array(schema.Codec(Database).read_array, DATABASES)]
     disk: Annotated[Disk, schema.Codec(Disk).read_array]

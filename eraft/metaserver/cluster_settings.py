@@ -11,6 +11,7 @@ from typing import Annotated, Any, Final, TypeVar
 
 from eraft import features, schema
 from eraft.errors import ProtocolError
+from eraft.metaserver import watched_queues as watched
 from eraft.metaserver.libraries import read_text
 from eraft.metaserver.setting_values import InvalidValue, Read, one_of, yes_or_no
 
@@ -129,6 +130,14 @@ class ClusterSettings:
         "let leaders answer reads by their [leases](protocol.md#lease-reads)",
         lacking=b"lease reads",
         logged_as="enabled",
+    )
+    watched_queues: str = _setting(
+        "",
+        b"watched-queues",
+        features.WATCHED_QUEUES,
+        "[named queues](queues.md#named-queues) and their greatest ages",
+        takes=watched.read,
+        lacking=b"named queues",
     )
 
 

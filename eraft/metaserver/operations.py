@@ -12,6 +12,7 @@ from typing import Annotated, Any, Final, Self
 
 from eraft import limits, schema
 from eraft.errors import ProtocolError
+from eraft.metaserver import watched_queues
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS, ClusterSetting
 from eraft.metaserver.libraries import Libraries, Text
 from eraft.metaserver.meta_command import number, parse_ranges, texts
@@ -25,6 +26,7 @@ from eraft.metaserver.operation_kinds import (
     operation,
 )
 from eraft.metaserver.parts import NODE, Bucket, Epoch, Ranges, read_mode
+from eraft.metaserver.setting_values import InvalidValue
 from eraft.metaserver.users import Accounts, Texts, read_rules, read_texts
 from eraft.schema import U32, U63, Gid, NodeId, array, optional, whole
 from eraft.types import BUCKETS, NodeAddress
@@ -448,6 +450,41 @@ def set_setting(name: bytes, shown: bytes) -> AccountsChange:
     """Return the operation for a checked argument of CONFIG SET."""
     kind = type(CLUSTER_SETTINGS[name].default)
     return SETTERS[name](shown == b"yes" if kind is bool else kind(shown.decode()))
+
+
+@operation("WATCH database name seconds|OFF|NONE")
+class WatchQueue(AccountsChange):
+    """Name a queue with the greatest age of its jobs; NONE removes the name.
+
+    Unlike a new value of the whole setting, this undoes no change of another operator.
+    """
+
+    database: int
+    name: Text
+    max_age: Text
+
+    @classmethod
+    def from_words(cls, words: Sequence[bytes]) -> Self:
+        if len(words) != 3:
+            raise ProtocolError("needs a database, a name and an age")
+        database, name, max_age = words
+        age = max_age.upper()
+        if age not in (b"OFF", b"NONE"):
+            number(age, "seconds", 1, 10**9 - 1)
+        return cls(number(database, "database", 0, U32), name.decode("latin-1"), age.decode())
+
+    def change(self, accounts: Accounts) -> Accounts:
+        try:
+            watched = watched_queues.parse(accounts.watched_queues.encode()).copy()
+            queue = self.database, self.name.encode("latin-1")
+            if self.max_age != "NONE":
+                watched[queue] = int(self.max_age) if self.max_age.isdecimal() else None
+            elif watched.pop(queue, 0) == 0:
+                raise ProtocolError("no queue has been given this name in this database")
+            value = watched_queues.read(watched_queues.encode(watched).encode())
+        except InvalidValue as refusal:
+            raise ProtocolError(refusal.args[0].decode()) from None
+        return set_setting(b"watched-queues", value).change(accounts)
 
 
 # The table

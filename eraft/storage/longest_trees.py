@@ -13,12 +13,12 @@ Length: TypeAlias = tuple[int, int, int]
 """The number of items of a tree, its type, and the version of its row."""
 
 _OTHER_BUCKETS: Final = -1
-_SLACK: Final = 4 * limits.QUEUES_WATCHED
+_SLACK: Final = 4 * limits.LONGEST_KNOWN
 """So many trees may be added between two calls of `prune`."""
 
 
 class LongestTrees:
-    """The limits.QUEUES_WATCHED longest trees of each database and type, and perhaps a few more.
+    """The limits.LONGEST_KNOWN longest trees of each database and type, and perhaps a few more.
 
     A shorter one is forgotten. It is found again with its next write, if it is then among those.
     """
@@ -49,7 +49,7 @@ class LongestTrees:
 
     def prune(self) -> None:
         """Keep the longest trees, and let only longer ones in. Call it often, as they shrink."""
-        if len(self.known) < limits.QUEUES_WATCHED and not self.crowded:
+        if len(self.known) < limits.LONGEST_KNOWN and not self.crowded:
             return
         classes = defaultdict(list)
         for key, (_, number, _) in self.known.items():
@@ -58,10 +58,10 @@ class LongestTrees:
         self._floors, self.crowded = self._no_floors(), False
         known = self.known
         for (bucket, number), keys in classes.items():
-            if len(keys) >= limits.QUEUES_WATCHED:
+            if len(keys) >= limits.LONGEST_KNOWN:
                 keys.sort(key=lambda key: -known[key][0])  # of equal ones the oldest stay
-                self._floors[bucket][number] = known[keys[limits.QUEUES_WATCHED - 1]][0] + 1
+                self._floors[bucket][number] = known[keys[limits.LONGEST_KNOWN - 1]][0] + 1
                 self.crowded = True
-                for key in keys[limits.QUEUES_WATCHED :]:
+                for key in keys[limits.LONGEST_KNOWN :]:
                     del known[key]
         self._prune_at = len(known) + _SLACK

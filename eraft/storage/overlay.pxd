@@ -7,7 +7,7 @@ from eraft.storage.shadow_pages cimport ShadowPages
 cdef class Overlay:
     cdef public object store, generation, digest, key_index
     cdef public bytes data_prefix
-    cdef public dict rows, awaited, signalled
+    cdef public dict rows, awaited, signalled, arrivals
     cdef public set large
     cdef readonly ShadowPages shadows
     cdef public list _ranges

@@ -1,5 +1,6 @@
 """The unwritten rows of a replica: what every command reads and changes."""
 
+from array import array
 from typing import Any
 
 from eraft import limits
@@ -42,6 +43,8 @@ class Overlay:
         """By the key of a DATA row: the tickets that wait for it. See `shardkv.tickets.lines`."""
         self.signalled: dict[bytes, None] = {}
         """The awaited keys that were written, until their tickets are served."""
+        self.arrivals: dict[bytes, array[int]] = {}
+        """By the key of a watched list or sorted set: a counter of the elements that it has got."""
         self._ranges: list[Range] = []
         """The unwritten range deletions: in order, and none touches another one."""
         self._work_bytes = 0

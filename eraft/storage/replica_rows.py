@@ -16,6 +16,7 @@ from eraft.storage import shadow_pages, staging
 from eraft.storage.items import decode_conf, encode_conf
 from eraft.storage.key_ranges import Range, add_range, covers
 from eraft.storage.longest_trees import LongestTrees
+from eraft.storage.matched_keys import MatchedKeys
 from eraft.storage.memory_store import MemoryScan, MemoryStore
 from eraft.storage.overlay import Overlay
 from eraft.storage.rocks import RocksScan, RocksStore
@@ -124,6 +125,8 @@ class ReplicaRows(Overlay):
         """The filter for each kind of tokens: see `TokenFilters`."""
         self.longest: LongestTrees | None = None
         """None unless the DATA rows are keys of clients."""
+        self.matched: MatchedKeys | None = None
+        """None unless the host looks for job queues."""
         self.draws = SimpleNamespace(count=0)
         """How many reads have drawn at random, here and on the write sets, which share this."""
         self._too_many_large = False
@@ -295,8 +298,8 @@ class ReplicaRows(Overlay):
             merged = dict(_merge(zip(keys, rows, strict=True), *overlay))
             keys, rows = [*merged], [*merged.values()]
         flags, expiries_ms = row_slices.headers(rows)
-        if self.longest and any(flags):
-            self.longest.note(dict(zip(keys, rows, strict=True)))
+        if any(flags):
+            self._note(dict(zip(keys, rows, strict=True)))
         has_paged = any(each & layout.PAGED for each in set(flags))
         if has_paged or max(map(len, rows), default=0) > limits.CACHED_ROW_BYTES:
             for key, row, expiry_ms in zip(keys, rows, expiries_ms, strict=True):
@@ -361,10 +364,16 @@ class ReplicaRows(Overlay):
         for key in undo:
             self.discard(key)
 
-    def note_lengths(self) -> None:
-        """Let `longest` see the unwritten rows."""
-        if self.longest and not self.partial:
-            self.longest.note(self.rows)
+    def note_unwritten(self) -> None:
+        """Let `longest` and `matched` see the unwritten rows."""
+        if not self.partial:
+            self._note(self.rows)
+
+    def _note(self, rows: dict[bytes, bytes | None]) -> None:
+        if self.longest:
+            self.longest.note(rows)
+        if self.matched:
+            self.matched.note(rows)
 
     def write_step(self) -> None:
         """Write the next batch of a staged write, or the first; not while the rows are `partial`.
@@ -420,8 +429,7 @@ class ReplicaRows(Overlay):
 
     def _store(self, rows: dict[bytes, bytes | None], ranges: Sequence[Range]) -> None:
         self.store.write(rows, ranges)
-        if self.longest:
-            self.longest.note(rows)
+        self._note(rows)
 
     def _on_written(self) -> None:
         self.size_hint = self.replaced = 0

@@ -78,7 +78,7 @@ cdef class Key:
     cdef Position _pos
     # None until a command needs them.
     cdef Pages _pages
-    cdef dict _awaited
+    cdef dict _awaited, _arrivals
     # None while keyspace notifications are off.
     cdef object _notifier
     cdef frozenset _notified
@@ -112,6 +112,7 @@ cdef class Key:
     cdef int _put(self, bytes row, uint64_t expiry_ms, bint is_large) except -1
     cdef int _remove(self) except -1
     cdef int _note_change(self) except -1
+    cdef int _count_arrivals(self, Tree tree, int kind) except -1
     cdef int _before_put(self) except -1
     cdef int _begin_pages(self) except -1
     cdef int _release_pages(self) except -1

@@ -6,6 +6,7 @@ run of commands.
 """
 
 cimport cython
+from cpython.array cimport array
 from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport (
     PyBytes_AS_STRING, PyBytes_Check, PyBytes_FromStringAndSize, PyBytes_GET_SIZE,
@@ -347,6 +348,17 @@ cdef class Key:
         if self._awaited and self._row_key in self._awaited:
             self._rows.signalled[self._row_key] = None
             self.signalled = True
+        if tree.added and self._arrivals:
+            self._count_arrivals(tree, kind)
+        return 0
+
+    cdef int _count_arrivals(self, Tree tree, int kind) except -1:
+        """See `Root.arrivals` in Python."""
+        cdef PyObject *counter = PyDict_GetItemWithError(self._arrivals, self._row_key)
+        if counter != NULL:
+            (<array>counter).data.as_longlongs[0] += (
+                tree.added if kind == LIST else max(tree.added - tree.removed, 0) >> 1
+            )
         return 0
 
     cdef int write_pages(self) except -1:
@@ -375,7 +387,7 @@ cdef class Key:
             return self._pages.begin(self._row_key)
         self._pages = Pages(self._rows, self._row_key, None)
         self._pages.damaged = SlowPath
-        self._awaited = self._rows.awaited
+        self._awaited, self._arrivals = self._rows.awaited, self._rows.arrivals
         return 0
 
     cdef int _release_pages(self) except -1:

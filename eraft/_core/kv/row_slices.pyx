@@ -1,5 +1,6 @@
 """Compiled twin of `eraft._pure.kv.row_slices`, which has the documentation."""
 
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.string cimport memcmp
 
 from eraft._core.kv.row_codec_h cimport (
@@ -12,10 +13,16 @@ from eraft._core.kv.row_codec_h cimport (
 from eraft._core.kv.tree import count_elements
 from eraft.errors import InvariantViolation
 
+cdef extern from "<string.h>" nogil:
+    void *memmem(const void *data, size_t size, const void *part, size_t part_size)
+
+Pattern = tuple
+
 cdef enum:
     ROOT_HEAD = 5  # its last byte is the size of the state
     PAGE_HEAD = 3
     TYPES = 8
+    DELETED = TYPES
 
 
 def take(scan, Py_ssize_t max_rows, Py_ssize_t max_bytes):
@@ -82,6 +89,38 @@ cdef Py_ssize_t _count_items(bytes row) except -1:
     if page + PAGE_HEAD > len(row):
         raise InvariantViolation(f"a root of {len(row)} bytes is cut off")
     return count_elements(row[page:]) if pos[page] else pos[page + 1] << 8 | pos[page + 2]
+
+
+def note_matches(
+    dict rows not None, bytes prefix not None, list patterns not None, Py_ssize_t limit
+):
+    cdef bytes key, row
+    cdef tuple pattern
+    cdef list of_type, by_type = [[] for _ in range(TYPES + 1)]
+    cdef Py_ssize_t at = len(prefix)
+    for pattern in patterns:
+        by_type[<int?>pattern[0] & TYPES - 1].append(pattern)
+        if pattern[3]:
+            by_type[DELETED].append(pattern)
+    for key, row in rows.items():
+        if row is not None and not row:
+            continue
+        of_type = <list>by_type[DELETED if row is None else <unsigned char>row[0] % TYPES]
+        if not of_type or len(key) < at or memcmp(<const char *>key, <const char *>prefix, at):
+            continue
+        for pattern in of_type:
+            if _has_text(key, pattern[1], pattern[2]) and len(<dict?>pattern[4]) < limit:
+                pattern[4][key] = None
+
+
+cdef inline bint _has_text(bytes key, bytes text, bint anywhere) noexcept:
+    cdef Py_ssize_t size = PyBytes_GET_SIZE(text), before = PyBytes_GET_SIZE(key) - size
+    cdef const char *name = PyBytes_AS_STRING(key)
+    if before < 0:
+        return False
+    if anywhere:
+        return memmem(name, <size_t>(before + size), PyBytes_AS_STRING(text), <size_t>size) != NULL
+    return not memcmp(name + before, PyBytes_AS_STRING(text), <size_t>size)
 
 
 def tails(list keys not None, Py_ssize_t offset):

@@ -60,6 +60,7 @@ cdef class Tree:
     cdef readonly uint32_t largest_bytes
     cdef public bytes state
     cdef public bint changed
+    cdef readonly int64_t added, removed
     cdef bytes page
 
     cdef Pages _pages

@@ -440,6 +440,8 @@ cdef class Tree:
             if self._unordered and data_of(page)[0] == 0:
                 page, change.edge = encode_page(0, sorted(decode_page(page)[1])), NEITHER
             page = _split_root(self, page, change.edge)
+        self.added += change.growth > 0
+        self.removed += change.growth < 0
         return self._set_root(page)
 
     cdef bytes _changed(self, bytes page, Change *change, bint is_first, bint is_last):
@@ -581,6 +583,7 @@ cdef class Tree:
         if count:
             self._pages.add_work(self._pages._element_bytes)
             self._set_root(self._without(self.page, rank, rank + count, lazily))
+            self.removed += count
 
     cdef bytes _without(self, bytes page, int64_t start, int64_t end, bint lazily):
         """Return a page without the ranks from `start` to `end`, as far as it has them."""

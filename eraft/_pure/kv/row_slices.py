@@ -2,13 +2,18 @@
 
 from collections.abc import Iterable
 from itertools import islice
+from typing import TypeAlias
 
 from eraft._pure.kv.row_codec import decode_header, decode_row
 from eraft._pure.kv.tree import count_elements, decode_root
 
-__all__ = ["headers", "note_lengths", "tails", "take", "with_prefix"]
+__all__ = ["Pattern", "headers", "note_lengths", "note_matches", "tails", "take", "with_prefix"]
 
 _TYPES = 8
+
+Pattern: TypeAlias = tuple[int, bytes, bool, bool, dict[bytes, None]]
+"""A type; the end of keys; whether that text may be anywhere in them; whether deleted keys match
+too; and the keys that have matched."""
 
 
 def take(
@@ -65,6 +70,18 @@ def note_lengths(
         items = count_elements(decode_root(root)[2])
         if items >= floor or key in known:
             known[key] = items, row[0] % _TYPES, version
+
+
+def note_matches(
+    rows: dict[bytes, bytes | None], prefix: bytes, patterns: list[Pattern], limit: int
+) -> None:
+    """Add the keys with the prefix to the patterns that they match, up to `limit` to each."""
+    for number, text, anywhere, transient, found in patterns:
+        for key, row in rows.items():
+            has_type = row[0] % _TYPES == number if row else transient and row is None
+            has_text = text in key if anywhere else key.endswith(text)
+            if has_type and has_text and key.startswith(prefix) and len(found) < limit:
+                found[key] = None
 
 
 def tails(keys: list[bytes], offset: int) -> list[bytes]:

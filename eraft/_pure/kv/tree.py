@@ -274,6 +274,8 @@ class Tree:
         """No long value is larger; and at most 255 bytes of the type's own."""
         self.height, self._items = decode_page(page)
         self.changed = False
+        self.added = self.removed = 0
+        """How many items this object has added, and removed."""
         self._pages = pages
         self._unordered = unordered
 
@@ -337,6 +339,7 @@ class Tree:
         """Set the value of a name; return whether the name is new."""
         path, found = self._to_name(name)
         self._put(path, name, value, replaces=found)
+        self.added += not found
         return not found
 
     def extend(self, items: Iterable[tuple[bytes, bytes]]) -> None:
@@ -347,6 +350,7 @@ class Tree:
     def insert_at(self, rank: int, value: bytes) -> None:
         """Add a value without a name, which gets this rank."""
         self._put(self._to_rank(rank, len(self) + 1), b"", value, replaces=False)
+        self.added += 1
 
     def replace_at(self, rank: int, value: bytes) -> None:
         """Replace the value without a name at an existing rank."""
@@ -378,6 +382,7 @@ class Tree:
         if not self._items:
             self.height = 0
         self.changed = True
+        self.removed += count
 
     # Reading
 

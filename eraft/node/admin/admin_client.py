@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any
 
 import orjson
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.diagnosis.usage_records import Usage
 from eraft.errors import ProtocolError
 from eraft.metaserver import operations
 from eraft.metaserver.operations import SetUser
@@ -18,7 +17,8 @@ from eraft.node.admin.recover_command import recover
 from eraft.node.auth.authenticator import BEHIND, NOT_READY, Account
 from eraft.node.commands.acl import WRONG_PASSWORD
 from eraft.node.monitoring import node_status
-from eraft.node.monitoring.usage import view
+from eraft.node.monitoring.cluster_watch import Watch
+from eraft.node.monitoring.queues import job_pages
 from eraft.node.node import Node
 from eraft.node.replica.proposals import NEVER
 from eraft.node.session.reply_queue import PendingReply, ReplyQueue, do_nothing
@@ -26,7 +26,7 @@ from eraft.node.turn import Job
 from eraft.shardkv.permissions import check_command_rules
 from eraft.types import BUCKETS
 
-COMMANDS = "STATUS, META, COPY, BACKED-UP, COMPACT, ADOPT, RECOVER or PING"
+COMMANDS = "STATUS, META, COPY, BACKED-UP, COMPACT, JOBS, ADOPT, RECOVER or PING"
 ACCEPTED = (b"ACCEPT-DATA-LOSS", b"ACCEPT-TOTAL-LOSS")
 """The arguments by which an operator accepts the loss of RECOVER; the second begins anew."""
 
@@ -56,11 +56,14 @@ class AdminClient:
         laddr: str = "",
         *,
         certified: bool = False,
-        usages: Callable[[], Mapping[int, Usage]] = dict,
+        watch: Watch | None = None,
     ) -> None:
-        """`addr` and `laddr` are the two ends. A certificate of the cluster is enough."""
+        """`addr` and `laddr` are the two ends. A certificate of the cluster is enough.
+
+        Without a `watch`, the commands about queues and usage are unknown.
+        """
         self._certified = certified
-        self._usages = usages
+        self._watch = watch
         self._ends = addr, laddr
         self._user = b""
         self._node = node
@@ -164,9 +167,12 @@ class AdminClient:
             node.turn.start(Job(node_status.with_keys(node), succeed, self._gone))
         elif part in _MEASURES:
             node_status.measure_buckets(node, _MEASURES[part], succeed, self._gone)
-        elif part == b"USAGE":
+        elif part == b"USAGE" and self._watch is not None:
             account = self._account()
-            succeed(view.of_cluster(self._usages(), account.permissions if account else None))
+            succeed(self._watch.usage_for(account.permissions if account else None))
+        elif name == b"JOBS" and len(args) == 1 + len(job_pages.FIELDS) and self._watch is not None:
+            request = dict(zip(job_pages.FIELDS, args[1:], strict=True))
+            job_pages.ask(node, self._watch.jobs(), request, self._as_client(), self._ends, answer)
         elif part == b"TABLE":
             succeed(node.table.to_dict())
         elif name == b"COPY" and len(args) == 2 and _is_gid(args[1]):
@@ -222,9 +228,11 @@ class AdminClient:
 
     def _account(self) -> Account | None:
         """Return the connection's user, None without one or with a certificate of the cluster."""
+        return None if self._certified else self._as_client()
+
+    def _as_client(self) -> Account | None:
+        """Return the user that a client with the same login would be."""
         authenticator = self._node.authenticator
-        if self._certified:
-            return None
         if self._user:
             return authenticator.accounts.get(self._user)
         return authenticator.enter(*self._ends)

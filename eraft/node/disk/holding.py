@@ -78,7 +78,7 @@ class Holding:
                 if rows.shadows.deletions - hold.deletions < limits.BUSY_PAGES:
                     self.end(rows)
                 hold.deletions = rows.shadows.deletions
-                rows.note_lengths()
+                rows.note_unwritten()
         if self._holds and self._free_bytes() <= 0:  # its jobs wait too long to end in memory
             largest = max(self._holds, key=lambda it: it.shadows.size_bytes)
             self._rests[largest] = self._ticks + limits.HOLD_TICKS

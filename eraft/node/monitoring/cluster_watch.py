@@ -12,6 +12,7 @@ from eraft import limits
 from eraft.diagnosis import advice, problems
 from eraft.diagnosis.advice import NodeState
 from eraft.diagnosis.faults import Code, Fault
+from eraft.diagnosis.job_records import JOBS, Jobs
 from eraft.diagnosis.problems import (
     BucketRange,
     GroupState,
@@ -26,10 +27,13 @@ from eraft.metaserver.table import ConfigTable
 from eraft.node.monitoring import health, node_reports
 from eraft.node.monitoring.cluster_history import History, NodeSecond
 from eraft.node.monitoring.node_reports import MoveProgress, Report
+from eraft.node.monitoring.queues.meter import QueueMeter
 from eraft.node.monitoring.readiness import Readiness
+from eraft.node.monitoring.usage import view
 from eraft.node.monitoring.usage.meter import UsageMeter
 from eraft.node.node import Node
 from eraft.node.peers.node_load import UNKNOWN, LoadStats
+from eraft.shardkv.permissions import Permissions
 
 logger = logging.getLogger("eraft.node")
 
@@ -83,7 +87,10 @@ class Watch:
         """Number of buckets that were to move when the moves under way began."""
         self.moving_s = 0.0
         """Begin of the moves under way."""
-        self.meter = UsageMeter(node)
+        self.queues = QueueMeter(node, self.jobs)
+        self.meter = UsageMeter(node, self.queues)
+        self._jobs: dict[int, tuple[object, float]] = {}
+        """The JSON of each node's job queues, and when it came."""
         self._usages: dict[int, object] = {}
         """The JSON of each node's last sample. It is only read when somebody asks."""
         self._counted_version = node.table.version
@@ -115,6 +122,7 @@ class Watch:
         self._arrived.setdefault(node_id, []).append(report)
         self.reports[node_id] = report
         self._usages[node_id] = form.get("usage")
+        self._jobs[node_id] = form.get("jobs"), self._node.turn.now_s
         self._readiness.on_report(report)
         self._node.peers[node_id].address = report.peer
 
@@ -126,6 +134,19 @@ class Watch:
                 with suppress(ProtocolError):  # a later release may tell more
                     found[node_id] = USAGE.read_array(form, f"usage of node {node_id}")
         return found
+
+    def jobs(self) -> dict[int, Jobs]:
+        """Return the last job queues of each node, also of one that has gone a moment ago."""
+        found, now_s = {self._node.node_id: self.queues.jobs}, self._node.turn.now_s
+        for node_id, (form, at_s) in self._jobs.items():
+            if form is not None and now_s - at_s < limits.QUEUE_REPORT_S:
+                with suppress(ProtocolError):  # a later release may tell more
+                    found[node_id] = JOBS.read_array(form, f"queues of node {node_id}")
+        return found
+
+    def usage_for(self, reader: Permissions | None) -> dict[str, Any]:
+        """Return the JSON of the queues, databases and disks, as a user or a member may see it."""
+        return view.of_cluster(self.usages(), self.jobs(), reader, self._node.turn.wall_ms)
 
     def unready_reasons(self) -> list[str]:
         """Return why `/ready` fails: clients or the other nodes cannot rely on this one yet."""
@@ -149,7 +170,8 @@ class Watch:
         busy_percent = self._busy.percent(node.turn.now_s, usage.busy_s)
         up = filter(self.is_up, node.table.nodes)
         own = node_reports.of_node(node, cpu_percent, busy_percent, up)
-        frame = node_reports.encode(own, self.meter.usage)
+        self.meter.tick()
+        frame = node_reports.encode(own, self.meter.usage, self.queues.jobs)
         for node_id, peer in node.peers.items():
             if peer.connected:
                 node.outbox.send_frame(node_id, frame)
@@ -163,7 +185,7 @@ class Watch:
         if clock_warning and not self._clock_warning:
             logger.warning("%s", clock_warning)
         self._clock_warning = clock_warning
-        self.meter.tick()
+        self.queues.tick()
 
     def is_up(self, node_id: int) -> bool:
         """Whether a node has answered lately."""

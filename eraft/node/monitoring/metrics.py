@@ -12,6 +12,7 @@ from prometheus_client.metrics_core import Metric
 
 from eraft import IMPL, __version__, limits
 from eraft.diagnosis.usage_records import Usage
+from eraft.jobs.sources import State
 from eraft.node.histogram import BOUNDS_S, Histogram
 from eraft.node.monitoring import health
 from eraft.node.monitoring.cluster_watch import Watch
@@ -48,6 +49,17 @@ _STORE = {
     "row_cache_misses_total": "Rows that were read from RocksDB.",
 }
 """The statistics of the state store. A store in memory lacks most of them."""
+_OF_QUEUES = {
+    "oldest_seconds": ("oldest_s", "Time that a queue's oldest job has waited, at least."),
+    "max_age_seconds": ("max_age_s", "Limit for that time. Absent if the queue's alerts are off."),
+    "unattended_seconds": ("unattended_s", "Time in which jobs wait without any sign of a worker."),
+    "live_workers": ("workers", "Live workers that the queue's library has registered."),
+    "idle_workers": ("idle_workers", "Commands that are blocked on the queue."),
+    "paused": ("paused", "Whether the queue is paused."),
+    "named": ("named", "Whether an operator has named the queue."),
+    "sample_age_seconds": ("sample_age_s", "Age of the queue's figures."),
+}
+"""The field in the JSON of a job queue and the help, by the end of a metric's name."""
 
 
 class Exposition:
@@ -61,10 +73,11 @@ class Exposition:
         self._waiting: list[Callable[[bytes], None]] = []
 
     def get(self, on_done: Callable[[bytes], None], reader: Permissions | None = None) -> None:
-        """Call `on_done` with the text for a user or a member, now or in one of the next turns."""
+        """Call `on_done` with the text for a user or a member, in one of the next turns."""
 
         def complete(shared: bytes) -> None:
-            on_done(shared + b"".join(map(generate_latest, _queues(self._watch, reader))))
+            own = _render(_of_user(self._node, self._watch, reader))
+            turn.start(Job(own, lambda text: on_done(shared + text)))
 
         turn = self._node.turn
         if turn.now_s - self._made_s < limits.METRICS_S:
@@ -72,7 +85,7 @@ class Exposition:
             return
         self._waiting.append(complete)
         if len(self._waiting) == 1:
-            turn.start(Job(_render(self._node, self._watch), self._made))
+            turn.start(Job(_render(_shared(self._node, self._watch)), self._made))
 
     def _made(self, text: bytes) -> None:
         self._text, self._made_s = text, self._node.turn.now_s
@@ -115,10 +128,10 @@ class _Family(Metric):
         return [self]
 
 
-def _render(node: Node, watch: Watch) -> Generator[None, None, bytes]:
-    """Return all families as text, one family in each slice."""
+def _render(families: Iterator[_Family]) -> Generator[None, None, bytes]:
+    """Return families as text, one family in each slice."""
     parts = []
-    for family in _shared(node, watch):
+    for family in families:
         parts.append(generate_latest(family))
         yield
     return b"".join(parts)
@@ -127,7 +140,13 @@ def _render(node: Node, watch: Watch) -> Generator[None, None, bytes]:
 def families(node: Node, watch: Watch) -> Iterator[_Family]:
     """Yield all metrics of a node."""
     yield from _shared(node, watch)
-    yield from _queues(watch, None)
+    yield from _of_user(node, watch, None)
+
+
+def _of_user(node: Node, watch: Watch, reader: Permissions | None) -> Iterator[_Family]:
+    """Yield the metrics that name keys, as far as a user may read these."""
+    yield from _keys(watch, reader)
+    yield from _job_queues(watch.usage_for(reader))
 
 
 def _shared(node: Node, watch: Watch) -> Iterator[_Family]:
@@ -221,6 +240,12 @@ def _disk(node: Node) -> Iterator[_Family]:
         "Which writes are refused for lack of disk space: 0 none, 1 pushes, up to 5 for all.",
         space.refused_rank,
     )
+    yield _Family(
+        "writes_refused_total",
+        "Writes that were refused for lack of disk space, by sender: producer, worker or other.",
+        space.refused,
+        "role",
+    )
     yield _Family("log_written_bytes_total", "Bytes written to the log.", journal.logged_bytes)
     yield _Family(
         "log_waiting_seconds",
@@ -255,8 +280,34 @@ def _usage(usage: Usage) -> Iterator[_Family]:
     )
 
 
-def _queues(watch: Watch, reader: Permissions | None) -> Iterator[_Family]:
-    """Yield the metrics of the stuck and the longest queues led here that a user may read."""
+def _job_queues(usage: Mapping[str, Any]) -> Iterator[_Family]:
+    """Yield the metrics of the queues of the whole cluster. An unknown value has no series."""
+    queues = {
+        (it["database"], it["name"], it["library"]): it
+        for it in usage["job_queues"]
+        if it["name"] is not None
+    }
+    labels = "db, queue, library"
+
+    def by(label: str, name: str, text: str, fields: Mapping[str, str]) -> _Family:
+        values = {(*key, of): it[f] for key, it in queues.items() for of, f in fields.items()}
+        known = {key: it for key, it in values.items() if it is not None}
+        return _Family(f"queue_{name}", text, known, f"{labels}, {label}")
+
+    states = {it.value: it.value for it in State}
+    yield by("state", "jobs", f"Jobs of a queue in each state: {', '.join(states)}.", states)
+    flows = {it: f"{it}_per_minute" for it in ("in", "out", "failed")}
+    yield by("flow", "per_minute", "Jobs in the last minute: in, out, failed.", flows)
+    for name, (field, text) in _OF_QUEUES.items():
+        values = {key: it[field] for key, it in queues.items() if it[field] is not None}
+        yield _Family(f"queue_{name}", text, values, labels)
+    yield _Family(
+        "queues_omitted", "Queues with waiting jobs that are not watched.", usage["omitted_queues"]
+    )
+
+
+def _keys(watch: Watch, reader: Permissions | None) -> Iterator[_Family]:
+    """Yield the metrics of the keys led here that have waiting jobs, or are the longest ones."""
     queues = {
         (it.database, name, it.type): it
         for it in watch.meter.usage.queues

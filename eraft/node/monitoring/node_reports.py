@@ -10,6 +10,7 @@ import orjson
 
 from eraft import __version__, limits, schema
 from eraft.diagnosis.faults import Fault, read_codes, write_codes
+from eraft.diagnosis.job_records import Jobs
 from eraft.diagnosis.usage_records import Usage
 from eraft.errors import ProtocolError
 from eraft.node.monitoring import health
@@ -145,14 +146,15 @@ def of_node(
     )
 
 
-def encode(report: Report, usage: Usage | None = None) -> bytes:
+def encode(report: Report, usage: Usage | None = None, jobs: Jobs | None = None) -> bytes:
     """Return the frame that carries a report to another node.
 
     It has the form of an answer of the metaserver, without a request. Nodes of commit 040397c drop
     such answers, but would end the connection after a frame of a kind that they do not know.
     """
     codes = write_codes([*report.ailments, *(why for _, why in report.quarantined)])
-    return encode_answer(REPORT_ID, {**report._asdict(), "codes": codes, "usage": usage})
+    more = {"codes": codes, "usage": usage, "jobs": jobs}
+    return encode_answer(REPORT_ID, report._asdict() | more)
 
 
 def decode(form: dict[str, Any], where: str) -> Report:

@@ -14,13 +14,11 @@ from eraft.databases import BUCKET_OF, databases_in
 from eraft.diagnosis import usage_problems
 from eraft.diagnosis.advice import buckets_to_move
 from eraft.diagnosis.problems import ALL_SERVED, Level, Problem, Shown
-from eraft.diagnosis.usage_records import Usage
 from eraft.errors import ProtocolError
 from eraft.metaserver.change_texts import changes
 from eraft.metaserver.parts import Group
 from eraft.metaserver.table import ConfigTable
 from eraft.node.monitoring.cluster_watch import Event, Watch
-from eraft.node.monitoring.usage import view
 from eraft.node.node import Node
 from eraft.node.peers.node_load import percentile_us
 from eraft.shardkv.permissions import Permissions
@@ -40,7 +38,6 @@ class Overview:
         self._made_s = -limits.METRICS_S
         self._made: dict[str, Any] = {}
         """The part of the document that is the same for all users."""
-        self._usages: dict[int, Usage] = {}
         self._last: ConfigTable | None = None
         """The last version whose changes are in the history."""
         self._history: deque[dict[str, Any]] = deque(maxlen=limits.CONSOLE_VERSIONS)
@@ -56,18 +53,18 @@ class Overview:
         """Return the JSON document for a user or a member, at most limits.METRICS_S old."""
         now_s = self._node.turn.now_s
         if now_s - self._made_s >= limits.METRICS_S:
-            self._made_s, self._made, self._usages = now_s, self._make(), self._watch.usages()
+            self._made_s, self._made = now_s, self._make()
         made, standalone = self._made, self._node.router.standalone
-        usage = view.of_cluster(self._usages, reader)
+        usage = self._watch.usage_for(reader)
         of_usage = usage_problems.find(usage, standalone)
         added = [self._problem(it, now_s - age_s) for it, age_s in of_usage]
         problems = sorted([*added, *made["problems"]], key=lambda it: [*Level].index(it["level"]))
-        stuck = made["headline"] == ALL_SERVED and usage_problems.headline(usage, standalone)
+        of_queues = made["headline"] == ALL_SERVED and usage_problems.headline(usage, standalone)
         return orjson.dumps(
             made
             | usage
             | {
-                "headline": stuck or made["headline"],
+                "headline": of_queues or made["headline"],
                 "problems": problems,
                 "alarms": [it["what"] for it in problems],
             }

@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
+from eraft import features
 from eraft.errors import NotLeader, ProtocolError
 from eraft.metaserver import modes, operations, requests, version_chain
 from eraft.metaserver.membership import Reply
@@ -101,6 +102,9 @@ class MetaReplica(Replica):
         if isinstance(operation, Mode):
             # Replicas of an earlier release would not cache the reply, and so would diverge.
             return modes.refusal(self.state_machine.table(self.rows))
+        is_older = self.state_machine.table(self.rows).protocol < features.WATCHED_QUEUES
+        if isinstance(operation, operations.WatchQueue) and is_older:
+            return "there are no named queues before `eraft upgrade finish`"
         return ""
 
     def check_row(self, key: bytes, row: bytes) -> None:

@@ -59,3 +59,19 @@ def test_trees_are_noted_from_their_floor_on(twin: Any) -> None:
         b"p\1\2stream": (430, 5, 7),
         b"p\0\0same": (9, 2, 1),
     }
+
+
+def test_keys_match_the_patterns_of_their_type_up_to_a_limit(twin) -> None:
+    patterns = [
+        (2, b":q", False, True, {}),
+        (2, b"a.", True, False, {}),
+        (5, b"", False, False, {}),
+    ]
+    rows = dict.fromkeys((b"p:q", b"pa.:q", b"p:qa.", b"x:q", b"p", b"p1:q", b"p2:q"), b"\x0a...")
+    rows = {b"pa.gone:q": None, b"pset:q": b"\3", b"pempty:q": b"", b"ps": b"\5", b"": None} | rows
+    twin.row_slices.note_matches(rows, b"p", patterns, 4)
+    assert [[*it[-1]] for it in patterns] == [
+        [b"pa.gone:q", b"p:q", b"pa.:q", b"p1:q"],
+        [b"pa.:q", b"p:qa."],
+        [b"ps"],
+    ]

@@ -1,1 +1,1 @@
-"""What clients keep in a cluster: its queues and databases, and the disks that they fill."""
+"""What clients keep in a cluster: its keys and databases, and the disks that they fill."""

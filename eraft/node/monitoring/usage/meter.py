@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict, deque
+from collections import Counter, deque
 from collections.abc import Iterator
-from heapq import nlargest, nsmallest
 from itertools import islice
-from operator import attrgetter, itemgetter
+from operator import attrgetter
 from typing import Final
 
 from eraft import limits
 from eraft.databases import BUCKET_OF
 from eraft.diagnosis.usage_records import Database, Disk, Queue, Usage
+from eraft.node.monitoring.queues.meter import QueueMeter
 from eraft.node.monitoring.usage import database_bytes
-from eraft.node.monitoring.usage.group_queues import GroupQueues
 from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.write_ranks import Rank
@@ -53,14 +52,14 @@ class DiskTrend:
 
 
 class UsageMeter:
-    """Samples the queues, databases and disk of a node."""
+    """Samples the databases and the disk of a node."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, queues: QueueMeter) -> None:
         self.usage = Usage((), False, (), Disk(0, 0, None))
         """The last sample."""
         self._node = node
-        self._sampled_s = -limits.USAGE_SAMPLE_S
-        self._groups: dict[int, GroupQueues] = {}
+        self._queues = queues
+        self._keys: list[Queue] | None = None
         self._sizes_bytes: dict[int, int] = {}
         self._estimated_at: dict[int, int] = {}
         """By database: the index of its group's stored rows at the last estimate."""
@@ -68,54 +67,13 @@ class UsageMeter:
         self._disk = DiskTrend()
 
     def tick(self) -> None:
-        """Take a sample if one is due."""
-        node, now_s = self._node, self._node.turn.now_s
-        if now_s - self._sampled_s < limits.USAGE_SAMPLE_S - limits.LEADS_INTERVAL_S / 2:
+        """Take a sample after each one of the queues."""
+        if (keys := self._queues.keys) is self._keys:
             return
-        self._sampled_s = now_s
-        self._read_queues()
-        led = [it for gid, it in self._groups.items() if node.replicas[gid].serving]
-        queues, stuck, more = self._select(led)
-        self.usage = Usage(queues, more, self._databases(stuck), self._measure_disk())
-
-    def _read_queues(self) -> None:
-        """Read the changed queues that have waited longest for that."""
-        now_s, before, self._groups = self._node.turn.now_s, self._groups, {}
-        changed = []
-        for gid, replica in self._node.replicas.items():
-            if isinstance(replica, ShardReplica):
-                group = before.get(gid)
-                if group is None or group.shard is not replica.state_machine:
-                    group = GroupQueues(replica.state_machine)
-                self._groups[gid] = group
-                if replica.rows.partial:
-                    continue
-                row_keys = group.find_changed(
-                    now_s, is_current=replica.serving or replica.following
-                )
-                changed += [(group.watched[it].read_s, group, it) for it in row_keys]
-        for _, group, row_key in nsmallest(limits.QUEUES_READ, changed, key=itemgetter(0)):
-            group.read(row_key, now_s)
-
-    def _select(self, led: list[GroupQueues]) -> tuple[tuple[Queue, ...], Counter[int], bool]:
-        """Return the queues to show, the stuck ones by database, and whether there are more."""
-        standalone, now_s = self._node.router.standalone, self._node.turn.now_s
-        stuck, others, counts = [], defaultdict(list), Counter[int]()
-        for group in led:
-            for database, row_key, length, is_stuck in group.lengths(standalone, now_s):
-                if is_stuck:
-                    stuck.append((length, group, row_key))
-                    counts[database] += 1
-                else:
-                    others[database, group.watched[row_key].type.number].append(
-                        (length, group, row_key)
-                    )
-        shown = nlargest(limits.QUEUES_STUCK_SHOWN, stuck, key=itemgetter(0))
-        for those in others.values():
-            shown += nlargest(limits.QUEUES_SHOWN, those, key=itemgetter(0))
-        more = len(shown) < len(stuck) + sum(map(len, others.values()))
-        queues = tuple(group.describe(row_key, standalone, now_s) for _, group, row_key in shown)
-        return queues, counts, more or any(it.has_more for it in led)
+        self._keys = keys
+        databases = self._databases(Counter(it.database for it in keys if it.stuck_s is not None))
+        reported, has_more = tuple(keys[: limits.KEYS_REPORTED]), self._queues.has_more_keys
+        self.usage = Usage(reported, has_more, databases, self._measure_disk())
 
     def _databases(self, stuck: Counter[int]) -> tuple[Database, ...]:
         node = self._node
@@ -133,7 +91,8 @@ class UsageMeter:
     def _estimate(self, databases: list[int]) -> Iterator[None]:
         for database in databases:
             bucket = BUCKET_OF[database]
-            shards = (it.shard for it in self._groups.values())
+            replicas = self._node.replicas.values()
+            shards = (it.state_machine for it in replicas if isinstance(it, ShardReplica))
             if (shard := next((it for it in shards if it.ownership.served[bucket]), None)) is None:
                 continue
             rows, index = shard.rows, shard.rows.stored_index()

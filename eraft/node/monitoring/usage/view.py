@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from eraft import limits, quoting
-from eraft.diagnosis.usage_records import Queue, Usage
+from eraft import limits
+from eraft.diagnosis.job_records import Jobs
+from eraft.diagnosis.usage_records import Queue, Usage, encode_name
+from eraft.node.monitoring.queues import view as queue_view
 from eraft.shardkv.permissions import Permissions
 
 
 def name_for(queue: Queue, reader: Permissions | None) -> str | None:
-    """Return the name of a queue as text, None if the user may not read that key.
+    """Return the name of a key as text, None if the user may not read it.
 
     A `reader` of None is a member of the cluster, who may read all.
     """
@@ -23,30 +25,36 @@ def name_for(queue: Queue, reader: Permissions | None) -> str | None:
 
 
 def text_of(name: str) -> str:
-    """Return a name of a record as text, with the escapes that redis-cli reads."""
-    # Backticks mark commands in the texts of problems.
-    return quoting.escaped(name.encode("latin-1")).replace("`", "\\x60")
+    """Return a name of a record as text."""
+    return queue_view.text_of(name.encode("latin-1"))
 
 
-def of_cluster(usages: Mapping[int, Usage], reader: Permissions | None) -> dict[str, Any]:
+def of_cluster(
+    usages: Mapping[int, Usage], jobs: Mapping[int, Jobs], reader: Permissions | None, now_ms: int
+) -> dict[str, Any]:
     """Return the JSON of the samples of all nodes, which are by node id."""
-    # After an election two nodes may tell of the same queue for a moment.
-    queues = {(it.database, it.name): it for usage in usages.values() for it in usage.queues}
-    ordered = sorted(queues.values(), key=lambda it: (it.stuck_s is None, -it.length))
+    # After an election two nodes may tell of the same key for a moment.
+    keys = {(it.database, it.name): it for usage in usages.values() for it in usage.queues}
+    ordered = sorted(keys.values(), key=lambda it: (it.stuck_s is None, -it.length))
+    rows = queue_view.merged(jobs)
+    of_jobs = {(it.record.database, encode_name(s.key)) for it in rows for s in it.layout.sources}
     return {
-        "queues": [_queue(it, reader) for it in ordered],
+        "job_queues": [queue_view.described(it, reader, now_ms) for it in rows],
+        "omitted_queues": sum(it.omitted for it in jobs.values()),
+        "push_refusal": next((it.refusal for it in jobs.values() if it.refusal), None),
+        "queues": [_key(it, reader, has_jobs=it[:2] in of_jobs) for it in ordered],
         "more_queues": any(it.more_queues for it in usages.values()),
         "databases": _databases(usages.values()),
         "disks": [{"node_id": node, **it.disk._asdict()} for node, it in sorted(usages.items())],
     }
 
 
-def _queue(queue: Queue, reader: Permissions | None) -> dict[str, Any]:
+def _key(queue: Queue, reader: Permissions | None, *, has_jobs: bool) -> dict[str, Any]:
     name = name_for(queue, reader)
     groups = [
         {**it._asdict(), "name": None if name is None else text_of(it.name)} for it in queue.groups
     ]
-    return {**queue._asdict(), "name": name, "groups": groups}
+    return {**queue._asdict(), "name": name, "groups": groups, "has_jobs": has_jobs}
 
 
 def _databases(usages: Iterable[Usage]) -> list[dict[str, Any]]:

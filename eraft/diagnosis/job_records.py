@@ -1,0 +1,85 @@
+"""The job queues that a leader samples. It tells the other nodes in its report, as JSON arrays."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final, NamedTuple
+
+from eraft import limits, schema
+from eraft.diagnosis.usage_records import DatabaseNumber, Name, Number, read_name
+from eraft.errors import ProtocolError
+from eraft.schema import array, optional
+
+
+def _read_text(value: object, where: str) -> str:
+    if not isinstance(value, str) or len(value) > limits.REPORT_TEXT_CHARS:
+        raise ProtocolError(f"{where}: must be a short text, not {schema.short(value)}")
+    return value
+
+
+class Figures(NamedTuple):
+    """One sample of a queue. None is unknown. The JSON for users has the names of these fields."""
+
+    waiting: Number = None
+    active: Number = None
+    scheduled: Number = None
+    failed: Number = None
+    oldest_s: Number = None
+    """A lower bound for the time that a job has waited."""
+    oldest_predates_history: bool = False
+    """Whether jobs without a time were there before the watch began, and may be much older."""
+    workers: Number = None
+    """The live workers, if the library registers them."""
+    idle_workers: int = 0
+    """The commands that are blocked on the queue."""
+    unattended_s: Number = None
+    """For how long jobs have waited while none has left, and no worker has shown life."""
+    paused: bool = False
+    in_per_minute: Number = None
+    out_per_minute: Number = None
+    failed_per_minute: Number = None
+
+
+class JobQueue(NamedTuple):
+    """A queue as its library means it, or the keys that several queues share."""
+
+    database: DatabaseNumber
+    library: str
+    prefix: Name
+    name: Annotated[str | None, optional(read_name)]
+    variant: Name
+    """With the three before it: see `eraft.jobs.declaration.QueueId`."""
+    gid: int
+    applied: int
+    """The applied index of the sample."""
+    sampled_ms: int
+    is_named: bool
+    max_age_s: Number
+    """None if an operator has switched its alerts off."""
+    figures: Annotated[Figures, schema.Codec(Figures).read_array]
+
+    @property
+    def stuck_s(self) -> int | None:
+        """For how long it has been unattended, None if that is not long."""
+        unattended_s = self.figures.unattended_s or 0
+        return unattended_s if self.max_age_s and unattended_s >= limits.QUEUE_STUCK_S else None
+
+    @property
+    def is_old(self) -> bool:
+        """Whether a job has waited for too long, although the queue is not paused."""
+        max_age_s, figures = self.max_age_s, self.figures
+        return max_age_s is not None and not figures.paused and (figures.oldest_s or 0) > max_age_s
+
+
+class Jobs(NamedTuple):
+    """The queues of the groups that a node leads, or has led a moment ago."""
+
+    queues: Annotated[
+        tuple[JobQueue, ...], array(schema.Codec(JobQueue).read_array, limits.QUEUES_REPORTED)
+    ] = ()
+    omitted: int = 0
+    """A lower bound for the number of further queues with waiting jobs."""
+    refusal: Annotated[str, _read_text] = ""
+    """The reason for which one of these groups refuses pushes, "" if all take them."""
+
+
+JOBS: Final = schema.Codec(Jobs)

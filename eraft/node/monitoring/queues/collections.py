@@ -1,0 +1,98 @@
+"""The keys that a leader reports one by one: those of waiting jobs, and the longest collections."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from heapq import nlargest
+from typing import Final, NamedTuple, TypeAlias
+
+from eraft import limits
+from eraft.diagnosis.job_records import JobQueue
+from eraft.diagnosis.usage_records import Group, Queue, encode_name
+from eraft.jobs.backlog import LastMinute
+from eraft.jobs.reader import or_unknown
+from eraft.jobs.sources import InGroup, State
+from eraft.node.monitoring.queues.group_queues import GroupQueues
+from eraft.node.monitoring.queues.replica_reader import Readers, split_row_key
+from eraft.node.monitoring.queues.watched_queue import WatchedQueue
+from eraft.shardkv.types.value_types import QUEUE_TYPES
+
+_LENGTH: Final = {"list": b"LLEN", "zset": b"ZCARD", "stream": b"XLEN"}
+Key: TypeAlias = tuple[int, bytes]
+"""A database, and a key in it."""
+
+
+class _Chosen(NamedTuple):
+    type: str
+    idle_workers: int | None = None
+    """None for the commands that are blocked on the key itself."""
+    stuck_s: int | None = None
+    groups: tuple[Group, ...] = ()
+
+
+class Collections:
+    """The keys of one group that are reported, with their trends."""
+
+    def __init__(self, group: GroupQueues) -> None:
+        assert group.shard.rows.longest is not None, "a shard keeps that"
+        self.has_more = False
+        """Whether there may be collections that are not reported."""
+        self._shard, self._longest = group.shard, group.shard.rows.longest
+        self._trends: dict[Key, LastMinute] = {}
+
+    def describe(
+        self,
+        readers: Readers,
+        standalone: bool,
+        queues: list[tuple[WatchedQueue, JobQueue]],
+        now_s: float,
+    ) -> list[Queue]:
+        """Return the keys of these job queues, and then the longest other ones."""
+        chosen: dict[Key, _Chosen] = {}
+        for queue, record in queues:
+            _choose_keys(chosen, queue, record)
+        of_jobs = {(it.database, key.key) for queue, it in queues for key in queue.layout.sources}
+        chosen |= self._others(readers, standalone, of_jobs)
+        self._trends = {it: self._trends.get(it) or LastMinute() for it in chosen}
+        found = []
+        for (database, key), it in chosen.items():
+            read = readers(database)
+            length = or_unknown(read.call, _LENGTH[it.type], key)
+            change = self._trends[database, key].change(now_s, length) or 0
+            workers = read.blocked(key) if it.idle_workers is None else it.idle_workers
+            if length is not None:
+                name = encode_name(key)
+                found.append(Queue(database, name, it.type, length, change, workers, *it[2:]))
+        return found
+
+    def _others(self, readers: Readers, standalone: bool, of_jobs: set[Key]) -> dict[Key, _Chosen]:
+        classes = defaultdict(list)
+        for row_key, (items, number, _) in self._longest.known.items():
+            database, key = split_row_key(row_key, standalone)
+            if (database, key) not in of_jobs and readers(database).serves(key):
+                classes[database, QUEUE_TYPES[number].name.decode()].append((items, key))
+        is_loading = self._shard.rows.key_index.cursor is not None
+        is_cut = any(len(it) > limits.LONGEST_SHOWN for it in classes.values())
+        self.has_more = is_cut or is_loading or self._longest.crowded
+        return {
+            (database, key): _Chosen(kind)
+            for (database, kind), those in classes.items()
+            for _, key in nlargest(limits.LONGEST_SHOWN, those)
+        }
+
+
+def _choose_keys(chosen: dict[Key, _Chosen], queue: WatchedQueue, record: JobQueue) -> None:
+    """Add the first key of a queue's waiting jobs, and each other one that has any."""
+    figures, stuck_s = record.figures, record.stuck_s
+    for source, length in queue.lengths.items():
+        key, is_first = (record.database, source.key), source.key == queue.layout.key
+        if source.state is not State.WAITING or not (is_first or length):
+            continue
+        if isinstance(source, InGroup):
+            numbers = length or 0, figures.active or 0, figures.idle_workers, stuck_s
+            others = chosen[key].groups if key in chosen else ()
+            groups = (*others, Group(encode_name(source.group), *numbers))[: limits.QUEUE_GROUPS]
+            worst_s = max(filter(None, (it.stuck_s for it in groups)), default=None)
+            chosen[key] = _Chosen(source.type, None, worst_s, groups)
+        else:
+            chosen[key] = _Chosen(source.type, figures.idle_workers, stuck_s if length else None)

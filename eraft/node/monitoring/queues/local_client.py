@@ -1,0 +1,108 @@
+"""A client connection without a socket, by which the node executes reads for a user."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from typing import Any
+
+from eraft._impl import resp
+from eraft.jobs.reader import Command
+from eraft.jobs.sources import Reads
+from eraft.node.auth.authenticator import Account, Ends
+from eraft.node.node import Node
+from eraft.node.turn import Job
+
+
+class LocalClient:
+    """Runs a sequence of reads as ordinary commands, so the user's rights and all limits apply.
+
+    `on_done` gets the result of the sequence, or the first error reply.
+    """
+
+    def __init__(
+        self,
+        node: Node,
+        account: Account,
+        ends: Ends,
+        reads: Reads[Any],
+        on_done: Callable[[Any], None],
+    ) -> None:
+        self._node, self._reads, self._on_done = node, reads, on_done
+        self._data = bytearray()
+        self._replies: list[Any] = []
+        self._awaited = 0
+        self._is_woken = self._is_done = False
+        self._connection = node.connect(*ends, self._wake, self._on_close)
+        self._connection.session.account = account
+        self._connection.sync_account()
+        self._wake()
+
+    def _wake(self) -> None:
+        """Go on in a turn of its own: the connection is in the middle of its work."""
+        if not self._is_woken:
+            self._is_woken = True
+            self._node.turn.start(Job(self._advance(), lambda _: None))
+
+    def _on_close(self, why: str, _at_once: bool) -> None:
+        self._replies.append(resp.ReplyError(b"ERR " + why.encode()))
+        self._wake()
+
+    def _advance(self) -> Generator[None, None, None]:
+        self._is_woken = False
+        if not self._is_done:
+            try:
+                self._take_replies()
+            except Exception as error:  # as for any client, this ends only its connection
+                self._connection.close_on_error(error)
+        yield
+
+    def _take_replies(self) -> None:
+        if self._connection.replies.output:
+            self._data += self._connection.replies.take()
+            self._connection.count_memory(len(self._data))
+        while (parsed := _parse(self._data, 0)) is not None:
+            self._replies.append(parsed[0])
+            del self._data[: parsed[1]]
+        if error := next((it for it in self._replies if type(it) is resp.ReplyError), None):
+            self._end(error)
+        elif len(self._replies) == self._awaited:
+            self._send_next()
+
+    def _send_next(self) -> None:
+        replies, self._replies = self._replies, []
+        try:
+            commands: list[Command] = self._reads.send(replies) if replies else next(self._reads)
+            while not commands:
+                commands = self._reads.send([])
+        except StopIteration as end:
+            self._end(end.value)
+            return
+        self._awaited = len(commands)
+        self._connection.receive(resp.encode(commands, 0, len(commands), 2))
+
+    def _end(self, result: Any) -> None:
+        self._is_done = True
+        self._node.disconnect(self._connection)
+        self._on_done(result)
+
+
+def _parse(data: bytearray, start: int) -> tuple[Any, int] | None:
+    """Return a RESP2 reply and its end, None if it is incomplete."""
+    if (end := data.find(b"\r\n", start)) < 0:
+        return None
+    kind, line, end = data[start : start + 1], bytes(data[start + 1 : end]), end + 2
+    if kind in b"+-":
+        return resp.ReplyError(line) if kind == b"-" else line, end
+    number = int(line)
+    if kind == b":" or number < 0:
+        return number if kind == b":" else None, end
+    if kind == b"$":
+        stop = end + number
+        return (bytes(data[end:stop]), stop + 2) if len(data) >= stop + 2 else None
+    items = []
+    for _ in range(number):
+        if (item := _parse(data, end)) is None:
+            return None
+        items.append(item[0])
+        end = item[1]
+    return items, end

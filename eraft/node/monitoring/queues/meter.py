@@ -1,0 +1,151 @@
+"""The samples of a node's job queues. Each is a job in the background, with bounded work."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterator, Mapping
+from functools import cache
+from math import inf
+from typing import Final
+
+from eraft import limits
+from eraft.diagnosis.job_records import JobQueue, Jobs
+from eraft.diagnosis.usage_records import Queue
+from eraft.metaserver import watched_queues
+from eraft.node.monitoring.queues import view
+from eraft.node.monitoring.queues.collections import Collections
+from eraft.node.monitoring.queues.group_queues import GroupQueues
+from eraft.node.monitoring.queues.replica_reader import Readers, ReplicaReader
+from eraft.node.monitoring.queues.watched_queue import WatchedQueue
+from eraft.node.node import Node
+from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.turn import Job
+
+_LEARNS_S: Final = 60.0
+"""For so long after its start, a replica takes over the queues and ages that its leader reports."""
+
+
+class QueueMeter:
+    """Finds and samples the queues of all replicas, and reports those of the groups led here."""
+
+    def __init__(self, node: Node, reported: Callable[[], Mapping[int, Jobs]]) -> None:
+        """`reported` returns the last queues of each node."""
+        self.jobs = Jobs()
+        self.keys: list[Queue] = []
+        """The keys of these queues and the longest other ones, the stuck ones first."""
+        self.has_more_keys = False
+        self._node = node
+        self._reported = reported
+        self._groups: dict[int, tuple[GroupQueues, Collections]] = {}
+        self._due_s = 0.0
+
+    def tick(self) -> None:
+        """Begin a sample if one is due."""
+        node = self._node
+        led = [it for it in node.replicas.values() if isinstance(it, ShardReplica) and it.serving]
+        refusal = next((it.refusal.why for it in led if it.refusal), "")
+        self.jobs = self.jobs._replace(refusal=refusal[: limits.REPORT_TEXT_CHARS])
+        if node.turn.now_s >= self._due_s:
+            self._due_s = inf
+            node.turn.start(Job(self._sample(), self._schedule))
+
+    def _schedule(self, began_s: float) -> None:
+        count = sum(len(group.queues.watched) for group, _ in self._groups.values())
+        interval_s = limits.USAGE_SAMPLE_S * max(count / limits.QUEUES_WATCHED, 1)
+        self._due_s = began_s + interval_s - limits.LEADS_INTERVAL_S / 2
+
+    def _sample(self) -> Generator[None, None, float]:
+        node, began_s = self._node, self._node.turn.now_s
+        self._follow_replicas()
+        is_new = any(began_s - it.began_s < _LEARNS_S for it, _ in self._groups.values())
+        reported = view.merged(self._reported()) if is_new else []
+        reported = [it for it in reported if it.node_id != node.node_id]
+        queues: list[JobQueue] = []
+        keys: list[Queue] = []
+        omitted, has_more = 0, False
+        for gid, (group, collections) in self._groups.items():
+            readers = self._readers(group)
+            steps = self._read(group, readers, [it for it in reported if it.record.gid == gid])
+            while (replica := self._replica(gid, group)) is not None:
+                if not group.shard.rows.partial and next(steps, self) is self:
+                    break
+                yield
+            if replica is None:
+                continue
+            group.led_s = node.turn.now_s if replica.serving else group.led_s
+            is_recent = node.turn.now_s - group.led_s < limits.QUEUE_REPORT_S
+            if replica.serving or (replica.following and is_recent):
+                records = self._records(gid, group)
+                queues += (it for _, it in records)
+            if replica.serving:
+                standalone = node.router.standalone
+                keys += collections.describe(readers, standalone, records, node.turn.now_s)
+                omitted, has_more = (
+                    omitted + group.queues.count_omitted(),
+                    has_more or collections.has_more,
+                )
+        self._publish(queues, omitted, keys, has_more)
+        return began_s
+
+    def _follow_replicas(self) -> None:
+        before, self._groups = self._groups, {}
+        for gid, replica in self._node.replicas.items():
+            if isinstance(replica, ShardReplica):
+                if gid not in before or before[gid][0].shard is not replica.state_machine:
+                    group = GroupQueues(replica.state_machine, self._node.turn.now_s)
+                    before[gid] = group, Collections(group)
+                self._groups[gid] = before[gid]
+
+    def _replica(self, gid: int, group: GroupQueues) -> ShardReplica | None:
+        """Return the replica of a group, unless it has gone or has got other rows meanwhile."""
+        it = self._node.replicas.get(gid)
+        return it if isinstance(it, ShardReplica) and it.state_machine is group.shard else None
+
+    def _readers(self, group: GroupQueues) -> Readers:
+        node, subscribers = self._node, self._node.service.context.subscriber_counts
+
+        @cache
+        def reader(database: int) -> ReplicaReader:
+            number = database if node.router.standalone else None
+            return ReplicaReader(group.shard, number, node.turn.wall_ms, subscribers)
+
+        return reader
+
+    @property
+    def _named(self) -> watched_queues.Watched:
+        return watched_queues.parse(self._node.authenticator.copy.watched_queues.encode())
+
+    def _read(
+        self, group: GroupQueues, readers: Readers, reported: list[view.Row]
+    ) -> Iterator[None]:
+        """Sample the queues of a group, one in each step."""
+        turn, rows = self._node.turn, group.shard.rows
+        assert rows.longest is not None, "a shard keeps that"
+        rows.longest.prune()
+        for row in reported:
+            if row.identity not in group.queues.watched and not row.record.is_named:
+                group.queues.add(readers(row.record.database), row.id, row.layout.key, turn.now_s)
+        yield from group.find(readers, self._node.router.standalone, self._named, turn.now_s)
+        for (database, _, _), watched in group.queues.watched.items():
+            watched.sample(readers(database), turn.now_s, rows.applied()[0])
+            yield
+        for row in reported:
+            if known := group.queues.watched.get(row.identity):
+                known.inherit(row.record.figures, row.record.applied, turn.now_s)
+
+    def _records(self, gid: int, group: GroupQueues) -> list[tuple[WatchedQueue, JobQueue]]:
+        found, named = [], group.queues.named
+        for (database, _, _), queue in group.queues.watched.items():
+            name = group.queues.name_of(database, queue)
+            if name or queue.figures.idle_workers or not queue.is_doubtful:
+                max_age_s = named[name] if name else limits.QUEUE_MAX_AGE_S
+                place = gid, queue.index, queue.sampled_ms
+                fields = *view.fields_of(queue.id), *place, bool(name), max_age_s, queue.figures
+                found.append((queue, JobQueue(database, *fields)))
+        return found
+
+    def _publish(self, queues: list[JobQueue], omitted: int, keys: list[Queue], more: bool) -> None:
+        queues.sort(key=lambda it: (not it.is_named, it.stuck_s is None, not it.is_old))
+        omitted += len(queues[limits.QUEUES_REPORTED :])
+        self.jobs = Jobs(tuple(queues[: limits.QUEUES_REPORTED]), omitted, self.jobs.refusal)
+        self.keys = sorted(keys, key=lambda it: it.stuck_s is None)
+        self.has_more_keys = more or len(keys) > limits.KEYS_REPORTED

@@ -1,0 +1,128 @@
+"""The reads of job libraries' declarations, on the applied rows of one replica."""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable
+from itertools import islice
+from typing import Any, Final, TypeAlias, TypeVar
+
+from eraft import databases, limits
+from eraft._impl import resp
+from eraft._impl import row_codec as codec
+from eraft.jobs.reader import GroupPosition, Reader, Unreadable
+from eraft.node.events.subscriber_counts import SubscriberCounts
+from eraft.shardkv.errors import CommandError
+from eraft.shardkv.handlers import READS
+from eraft.shardkv.pubsub import Scope
+from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.shardkv.types.keyspace import TurnOver, View
+from eraft.shardkv.types.stream_groups import ConsumerGroup
+from eraft.shardkv.types.streams import SEQUENCES, Stream
+from eraft.shardkv.types.value_types import STREAM
+from eraft.shardkv.waits import Entries
+from eraft.storage import rows as layout
+
+_T = TypeVar("_T")
+_WORK_BYTES: Final = 4 * limits.JOB_PARSED_BYTES
+_COUNTS: Final = frozenset((b"LLEN", b"ZCARD", b"HLEN", b"SCARD", b"EXISTS"))
+"""Their reply for a missing key is 0, and most keys of a queue are missing."""
+
+
+def split_row_key(row_key: bytes, standalone: bool) -> tuple[int, bytes]:
+    """Return the database of a row key, and the key as clients know it."""
+    stored = row_key[layout.NAME_OFFSET :]
+    return (databases.split_key(stored) if standalone else None) or (0, stored)
+
+
+class ReplicaReader:
+    """A `Reader` of one database, for one sample. Its reads count for no client's statistics."""
+
+    def __init__(
+        self,
+        shard: ShardStateMachine,
+        database: int | None,
+        now_ms: int,
+        subscribers: SubscriberCounts,
+    ) -> None:
+        """`database` is None in cluster mode."""
+        self.now_ms = now_ms
+        self.database = database or 0
+        self._tag = b"" if database is None else databases.TAGS[database]
+        self._shard, self._rows = shard, shard.rows
+        self._subscribers = subscribers
+        self._results: dict[tuple[object, bytes], Any] = {}
+        self._streams: dict[bytes, dict[bytes, GroupPosition]] = {}
+
+    def row_key(self, key: bytes) -> bytes:
+        """Return the key of a client's key among the rows."""
+        return codec.data_key(self._rows.data_prefix, self._tag + key)
+
+    def serves(self, key: bytes) -> bool:
+        """Return whether a key belongs to the replica's group."""
+        return bool(self._shard.ownership.served[layout.bucket_in(self.row_key(key))])
+
+    def _served(self, key: bytes) -> bytes:
+        row_key = self.row_key(key)
+        if not self._shard.ownership.served[layout.bucket_in(row_key)]:
+            raise Unreadable("the key is in another group")
+        return row_key
+
+    def _view(self) -> View:
+        return View(self._rows, self.now_ms, self.now_ms, _WORK_BYTES)
+
+    def call(self, name: bytes, key: bytes, *more: bytes) -> Any:
+        if self._rows.key_index.lacks(self._served(key)) and name in _COUNTS:
+            return 0
+        try:
+            reply = READS[name](self._view(), [name, self._tag + key, *more])
+        except TurnOver as error:
+            raise Unreadable(str(error)) from None
+        if type(reply) is resp.ReplyError:
+            raise Unreadable(reply.decode(errors="replace"))
+        return reply
+
+    def arrivals(self, key: bytes) -> int:
+        return self._rows.arrivals.setdefault(self._served(key), array("q", [0]))[0]
+
+    def blocked(self, key: bytes, group: bytes | None = None) -> int:
+        return sum(
+            len(line)
+            for condition, line in self._rows.awaited.get(self.row_key(key), {}).items()
+            if group is None or (isinstance(condition, Entries) and condition.group == group)
+        )
+
+    def subscribers(self, pattern: bytes) -> int:
+        return self._subscribers.count(Scope.PATTERN, pattern)
+
+    def groups(self, key: bytes) -> dict[bytes, GroupPosition]:
+        if key not in self._streams:
+            self._streams[key] = self._groups(key)
+        return self._streams[key]
+
+    def _groups(self, key: bytes) -> dict[bytes, GroupPosition]:
+        view = self._view()
+        try:
+            stream = Stream(view, view.open_root(self._served(key), STREAM))
+            return {
+                group.name: GroupPosition(
+                    len(stream) - stream.count_between(0, group.last_id),
+                    group.count_pending(),
+                    stream.state.entries_added,
+                    group.last_id,
+                    stream.id_behind(group.last_id) // SEQUENCES,
+                )
+                for group in islice(ConsumerGroup.all_of(stream), limits.QUEUE_GROUPS)
+            }
+        except (CommandError, TurnOver) as error:
+            raise Unreadable(str(error)) from None
+
+    def once(self, function: Callable[[Reader, bytes], _T], argument: bytes) -> _T:
+        if (function, argument) not in self._results:
+            self._results[function, argument] = function(self, argument)
+        result: _T = self._results[function, argument]
+        return result
+
+
+Readers: TypeAlias = Callable[[int], ReplicaReader]
+"""Returns the reader of a database."""

@@ -1,0 +1,103 @@
+"""The job queues of a whole cluster, as one user may see them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from eraft import quoting
+from eraft.diagnosis.job_records import JobQueue, Jobs
+from eraft.jobs.declaration import Layout, QueueId
+from eraft.jobs.libraries import LIBRARIES, layout_of
+from eraft.jobs.libraries.unknown import UNKNOWN
+from eraft.shardkv.permissions import Permissions
+
+
+class Row(NamedTuple):
+    """A queue, and the node that reports it."""
+
+    node_id: int
+    id: QueueId
+    layout: Layout
+    record: JobQueue
+
+    @property
+    def identity(self) -> tuple[int, str, bytes]:
+        """The database, the library and the shown name."""
+        return self.record.database, self.id.library, self.layout.name
+
+
+def fields_of(queue: QueueId) -> tuple[str, str, str | None, str]:
+    """Return a queue as its record has it."""
+    name = None if queue.name is None else queue.name.decode("latin-1")
+    return queue.library, queue.prefix.decode("latin-1"), name, queue.variant.decode("latin-1")
+
+
+def _id_of(record: JobQueue) -> QueueId | None:
+    """Return the queue of a record, None if only a later release knows its library."""
+    prefix, variant = record.prefix.encode("latin-1"), record.variant.encode("latin-1")
+    name = None if record.name is None else record.name.encode("latin-1")
+    return QueueId(record.library, prefix, name, variant) if record.library in LIBRARIES else None
+
+
+def text_of(name: bytes) -> str:
+    """Return a name as text, with the escapes that redis-cli reads."""
+    # Backticks mark commands in the texts of problems.
+    return quoting.escaped(name).replace("`", "\\x60")
+
+
+def may_read(reader: Permissions | None, key: bytes) -> bool:
+    """Return whether a user may see a key's name. None is a member of the cluster, who sees all."""
+    if reader is None or reader.every_key or reader.reads_every_key:
+        return True
+    return bool(reader.readable([key]))
+
+
+def merged(reports: Mapping[int, Jobs]) -> list[Row]:
+    """Return each queue once, those with problems first, and then by database and library."""
+    rows: dict[tuple[int, str, bytes], Row] = {}
+    for node_id, jobs in reports.items():
+        for record in jobs.queues:
+            if (queue := _id_of(record)) is not None:
+                row = Row(node_id, queue, layout_of(queue), record)
+                rows[row.identity] = max(rows.get(row.identity, row), row, key=_freshness)
+    # An operator's name of a library's queue is watched as a key too, perhaps in another group.
+    for as_key in {(number, UNKNOWN, name) for number, library, name in rows if library != UNKNOWN}:
+        if as_key in rows and _is_unused(rows[as_key].record):
+            del rows[as_key]
+    return sorted((rows[it] for it in sorted(rows)), key=_urgency)
+
+
+def _freshness(row: Row) -> int:
+    """After an election two nodes tell of the same queue for a while."""
+    return row.record.sampled_ms
+
+
+def _is_unused(record: JobQueue) -> bool:
+    return not (record.figures.waiting or record.figures.idle_workers)
+
+
+def _urgency(row: Row) -> tuple[bool, int, int, str, bool]:
+    record = row.record
+    has_problem = record.stuck_s is not None or record.is_old
+    waiting = (record.figures.waiting or 0) * has_problem
+    return not has_problem, -waiting, record.database, record.library, record.name is None
+
+
+def described(row: Row, reader: Permissions | None, now_ms: int) -> dict[str, Any]:
+    """Return the JSON of a queue. Its name and key are None if the user may not read that key."""
+    record, is_readable = row.record, may_read(reader, row.layout.key)
+    return {
+        "database": record.database,
+        "name": text_of(row.layout.name) if is_readable else None,
+        "key": text_of(row.layout.key) if is_readable else None,
+        "library": record.library,
+        "shared": record.name is None,
+        **record.figures._asdict(),
+        "named": record.is_named,
+        "max_age_s": record.max_age_s,
+        "stuck_s": record.stuck_s,
+        "old": record.is_old,
+        "node_id": row.node_id,
+        "sample_age_s": max(now_ms - record.sampled_ms, 0) // 1000,
+    }

@@ -1,0 +1,190 @@
+"""One job queue over time: its counts, the age of its oldest job, its rates and its workers."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import Final
+
+from eraft.diagnosis.job_records import Figures
+from eraft.jobs.backlog import Backlog, LastMinute
+from eraft.jobs.declaration import MAX_COUNT, QueueId, Signs
+from eraft.jobs.libraries import LIBRARIES, layout_of
+from eraft.jobs.libraries.unknown import UNKNOWN
+from eraft.jobs.reader import Reader, or_unknown
+from eraft.jobs.sources import InGroup, Source, State
+
+_EARLIEST_MS: Final = 1_600_000_000_000
+"""A time before the year 2020 is none, but for example the id 1-1 of an entry."""
+_AHEAD_MS: Final = 10_000
+"""A later time is wrong. An earlier one may be of a job that came after the sample began."""
+_WITH_HISTORY: Final = (State.WAITING, State.FAILED)
+
+
+class WatchedQueue:
+    """The samples of one queue on one replica."""
+
+    def __init__(self, queue: QueueId, origin: bytes | None, now_s: float) -> None:
+        self.id = queue
+        self.layout = layout_of(queue)
+        self.origin = origin
+        """The key that has revealed it, None if it is only named."""
+        self.figures = Figures()
+        self.lengths: dict[Source, int | None] = {}
+        self.sampled_ms = self.index = 0
+        """The wall time and the applied index of the last sample."""
+        self.used_s = now_s
+        """When it had jobs or workers last, or was found."""
+        self._library = LIBRARIES[queue.library]
+        self._backlogs: dict[Source, Backlog] = {}
+        self._arrived = self._left = self._failed = 0
+        self._rates = LastMinute(), LastMinute(), LastMinute()
+        self._attended_s: float | None = None
+        """When it was empty last, or had a sign of a worker; None if not in any sample."""
+        self._is_idle = False
+        self._began_s = now_s
+        self._position: int | None = None
+        self._overdue: tuple[float, int] | None = None
+        """The monotonic time and the wall time since which a due job has not been promoted."""
+        self._steady_index = 0
+        """The applied index since which no job has left."""
+        self._oldest_s = inf
+        """Since when a job waits, as another replica knows. That holds until a job leaves."""
+
+    @property
+    def is_doubtful(self) -> bool:
+        """Whether it may be a key on which a client waits for a single reply."""
+        arrived = sum(it.arrived for it in self._backlogs.values()) or self.figures.waiting or 0
+        return self.id.library == UNKNOWN and arrived < 2
+
+    @property
+    def has_jobs(self) -> bool:
+        """Whether jobs wait, or are overdue."""
+        return bool(self.figures.waiting or self.figures.oldest_s) and not self.is_doubtful
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether it has had jobs in the last minute. Shared keys count as busy."""
+        has_had_jobs = bool(self.figures.in_per_minute) and not self.is_doubtful
+        return self.has_jobs or has_had_jobs or self.id.name is None
+
+    def peek(self, read: Reader) -> None:
+        """Count the waiting jobs of a queue that has no sample yet."""
+        waiting = (it for it in self.layout.sources if it.state is State.WAITING)
+        self.figures = Figures(sum(or_unknown(it.count, read) or 0 for it in waiting))
+
+    def has_other_type(self, read: Reader) -> bool:
+        """Return whether its key does not fit its variant."""
+        return or_unknown(self.layout.sources[0].count, read) is None
+
+    def sample(self, read: Reader, now_s: float, index: int) -> None:
+        """Read the queue. Only the parts that cannot be read become unknown."""
+        left_before = self._left
+        self.lengths = {it: self._measure(read, it, now_s) for it in self.layout.sources}
+        if self._left > left_before or not self.sampled_ms:
+            self._steady_index, self._oldest_s = index, inf
+        self.sampled_ms, self.index = read.now_ms, index
+        signs = or_unknown(self._library.probe, read, self.id) or Signs()
+        counts = {it: signs.counts.get(it, self._count(it)) for it in State}
+        waiting, idle_workers = counts[State.WAITING], self._idle_workers(read)
+        is_taken = self._left > left_before
+        if signs.position is not None:
+            is_taken = self._position not in (None, signs.position)
+        self._position = signs.position
+        is_attended = signs.is_alive or idle_workers or is_taken
+        if is_attended or any(counts.values()):
+            self.used_s = now_s
+        oldest_s, is_bound = self._age_s(read, now_s, signs) if waiting else (0.0, False)
+        overdue_s = self._overdue_s(read, now_s)
+        was_idle, self._is_idle = self._is_idle, not (waiting or overdue_s)
+        if is_attended or signs.is_paused or self._is_idle or was_idle:
+            self._attended_s = now_s
+        unattended_s = now_s - (self._began_s if self._attended_s is None else self._attended_s)
+        has_age = waiting is not None or overdue_s
+        self.figures = Figures(
+            waiting,
+            counts[State.ACTIVE],
+            counts[State.SCHEDULED],
+            counts[State.FAILED],
+            int(max(oldest_s, overdue_s)) if has_age else None,
+            is_bound,
+            signs.workers,
+            idle_workers,
+            int(unattended_s) if has_age else None,
+            signs.is_paused,
+            *self._per_minute(now_s, counts, signs),
+        )
+
+    def inherit(self, figures: Figures, index: int, now_s: float) -> None:
+        """Take over the older history of a leader, unless a job has left since its sample."""
+        if self.sampled_ms and self._steady_index <= index <= self.index and figures.waiting:
+            self._oldest_s = min(self._oldest_s, now_s - (figures.oldest_s or 0))
+            self._began_s = min(self._began_s, now_s - (figures.unattended_s or 0))
+
+    def _measure(self, read: Reader, source: Source, now_s: float) -> int | None:
+        """Return the length of a source, and add it to the history."""
+        length = or_unknown(source.count, read)
+        if source.state not in _WITH_HISTORY:
+            return length
+        arrivals = or_unknown(source.arrivals, read)
+        if length is None or arrivals is None:
+            self._backlogs.pop(source, None)
+            self._oldest_s = inf
+        elif (backlog := self._backlogs.get(source)) is None:
+            self._backlogs[source] = Backlog(now_s, length, arrivals)
+        else:
+            arrived, left = backlog.arrived, backlog.left
+            backlog.note(now_s, length, arrivals)
+            if source.state is State.FAILED:
+                self._failed += backlog.arrived - arrived
+            else:
+                self._arrived += backlog.arrived - arrived
+                self._left += backlog.left - left
+        return length
+
+    def _count(self, state: State) -> int | None:
+        lengths = [it for source, it in self.lengths.items() if source.state is state]
+        return None if not lengths or None in lengths else sum(filter(None, lengths))
+
+    def _idle_workers(self, read: Reader) -> int:
+        first = self.layout.sources[0]
+        group = first.group if isinstance(first, InGroup) else None
+        return read.blocked(self.layout.signal or first.key, group)
+
+    def _age_s(self, read: Reader, now_s: float, signs: Signs) -> tuple[float, bool]:
+        """Return the age of the oldest job, and whether its arrival was before the history."""
+        waiting = [it for source, it in self._backlogs.items() if source.state is State.WAITING]
+        age_s = max(0.0, now_s - self._oldest_s, *(it.age_s(now_s) for it in waiting))
+        is_inherited = any(it.is_inherited for it in waiting)
+        time_ms: float | None = signs.due_ms
+        if time_ms is None and is_inherited:
+            time_ms = or_unknown(self._library.enqueued_ms, read, self.id)
+        if time_ms is None or not _EARLIEST_MS <= time_ms <= read.now_ms + _AHEAD_MS:
+            return age_s, is_inherited
+        told_s = max(read.now_ms - time_ms, 0) / 1000
+        if signs.due_ms is None:
+            return max(age_s, told_s), False
+        return told_s if is_inherited else min(age_s, told_s), False
+
+    def _overdue_s(self, read: Reader, now_s: float) -> float:
+        """Return for how long a scheduled job has been seen due. Only workers promote such jobs."""
+        for since in filter(None, (self._overdue, (now_s, read.now_ms))):
+            scheduled = (source for source, length in self.lengths.items() if length)
+            if any(or_unknown(it.count_due, read, since[1]) for it in scheduled):
+                self._overdue = since
+                return now_s - since[0]
+        self._overdue = None
+        return 0.0
+
+    def _per_minute(
+        self, now_s: float, counts: dict[State, int | None], signs: Signs
+    ) -> list[int | None]:
+        """Return how many jobs have arrived, have left and have failed in the last minute."""
+        has_waiting = counts[State.WAITING] is not None
+        has_failed = counts[State.FAILED] is not None
+        totals = (
+            self._arrived if has_waiting else None,
+            self._left if has_waiting else signs.processed,
+            self._failed if has_failed and signs.failures is None else signs.failures,
+        )
+        changes = (it.change(now_s, total) for it, total in zip(self._rates, totals, strict=True))
+        return [it and min(max(it, 0), MAX_COUNT) for it in changes]  # clients can set counters
