@@ -29,7 +29,7 @@ Try a cluster locally:       eraft cluster start --dir DIR
                              redis-cli -c -p PORT
 Deploy a cluster:            eraft up, on each machine
 Set up each node yourself:   eraft init, eraft serve, eraft meta join, eraft meta open
-Check a cluster:             eraft status
+Check a cluster:             eraft status, eraft queues
 Learn how Raft works:        eraft learn
 
 Run `eraft COMMAND --help` for details and examples. The exit status is 0 on success,
@@ -48,6 +48,7 @@ MODULES: Final = {
     "certs": "certificates.certs_command",
     "cluster": "local_cluster.cluster_command",
     "status": "status.status_command",
+    "queues": "queues_command",
     "meta": "table.meta_operations",
     "upgrade": "upgrade",
     "backup": "backups.backup_command",

@@ -12,9 +12,12 @@ from typing import Any
 from eraft.cli import address, admin, credentials, environment
 from eraft.cli.arguments import CommandFailed, add_path
 from eraft.cli.local_cluster import cluster_file
+from eraft.errors import ConfigError
 from eraft.types import METASERVER_GID
 
-_COMMAND = re.compile(r"eraft (meta (?!adopt)[a-z]+( \d+)*|machine balance|recover (all|\d+))")
+_COMMAND = re.compile(
+    r"eraft (meta (?!adopt)[a-z]+( \d+)*|machine balance|recover (all|\d+)|queues$)", re.MULTILINE
+)
 
 
 @dataclass(slots=True)
@@ -56,9 +59,11 @@ class Nodes:
             self.addresses[node_id] = where
 
 
-def add_nodes(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
+def add_nodes(
+    parser: argparse.ArgumentParser, *, required: bool = True
+) -> argparse._MutuallyExclusiveGroup:
     """Add the flags that name the cluster, for `named_nodes`; return their group."""
-    where = parser.add_mutually_exclusive_group(required=not _in_environment())
+    where = parser.add_mutually_exclusive_group(required=required and not _in_environment())
     where.add_argument(
         "--node",
         action="append",
@@ -87,6 +92,8 @@ def named_nodes(args: argparse.Namespace) -> Nodes:
     """Return the nodes that --node or --dir names, or else ERAFT_NODE."""
     if args.dir is None:
         given = args.node or _in_environment()
+        if not given:
+            raise ConfigError("name the cluster with --node or --dir")
         for where in given:
             address.parse(where, "--node" if args.node else environment.variable("node"))
         return Nodes({-n: where for n, where in enumerate(given)})

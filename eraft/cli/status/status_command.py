@@ -32,10 +32,10 @@ Shows the state of a cluster. The command gets the config table from one node, a
 queries every node in that table. The report has these parts:
 
 - Problems: nodes that do not answer, quarantined nodes (their log is damaged), quarantined
-  replicas (their state differs from the group's), and growing queues that nobody consumes.
+  replicas (their state differs from the group's), refused pushes, and neglected queues.
 - Each node's role, addresses, uptime and implementation.
 - Each group's leader, term, commit index, applied index, log size, buckets and keys.
-- The databases, the longest queues, and the disks.
+- The databases, the job queues, the largest other collections, and the disks.
 
 The exit status is 0 if all keys are served: every bucket (hash slot) has an owner, and every
 group with buckets has a leader that accepts reads and writes. One dead node or a stuck queue
@@ -151,7 +151,7 @@ def alarms(report: Status) -> list[str]:
     found = [(it, 0) for it in problems.find(from_status.state(report))]
     found += usage_problems.find(usage_status.NONE | report, report["mode"] == STANDALONE)
     lines = []
-    for problem, age_s in found:
+    for problem, age_s in sorted(found, key=lambda it: [*Level].index(it[0].level)):
         if problem.shown != Shown.AFTERWARDS:
             mark = "" if problem.level is Level.NOTE else "!! "
             age = f", for {duration(age_s)}" if age_s else ""

@@ -10,11 +10,24 @@ from eraft.cli.status.status_report import STATUS_S, Status, columns, size
 from eraft.databases import STANDALONE
 from eraft.diagnosis.advice import duration
 from eraft.errors import EraftError
+from eraft.quoting import counted
 
-NONE: Final[Status] = {"queues": [], "more_queues": False, "databases": [], "disks": []}
+NONE: Final[Status] = {
+    "job_queues": [],
+    "omitted_queues": 0,
+    "push_refusal": None,
+    "queues": [],
+    "more_queues": False,
+    "databases": [],
+    "disks": [],
+}
 """The usage of a cluster whose nodes tell none."""
 _HIDDEN: Final = "(you may not read it)"
 _NAME_CHARS: Final = 60
+_QUEUE_TITLES: Final = (
+    *("database", "queue", "library", "waiting", "oldest", "active", "scheduled", "failed"),
+    *("workers", "in/min", "out/min", ""),
+)
 
 
 def ask(report: Status) -> Status:
@@ -23,7 +36,7 @@ def ask(report: Status) -> Status:
     for node in sorted(nodes, key=lambda it: (len(it.get("unconnected", ())), -it["uptime_s"])):
         with suppress(EraftError):
             found: Status = admin.ask(node["asked"], "STATUS", "USAGE", answer_s=STATUS_S)
-            return found
+            return NONE | found
     return NONE
 
 
@@ -32,10 +45,11 @@ def describe(report: Status) -> list[str]:
     usage, standalone = NONE | report, report["mode"] == STANDALONE
     tables = [
         _databases(usage) if standalone else [],
-        _queues(usage, standalone),
+        job_queues(usage, standalone),
+        _collections(usage, standalone),
         _disks(usage),
     ]
-    return [line for table in tables if len(table) > 1 for line in ("", *table)]
+    return [line for table in tables if table for line in ("", *table)]
 
 
 def _databases(usage: Status) -> list[str]:
@@ -48,24 +62,63 @@ def _databases(usage: Status) -> list[str]:
         )
         for it in usage["databases"]
     ]
-    return columns(("database", "keys", "size", "clients"), rows)
+    return columns(("database", "keys", "size", "clients"), rows) if rows else []
 
 
-def _queues(usage: Status, standalone: bool) -> list[str]:
-    rows = []
-    for queue in usage["queues"]:
-        change = f"{queue['per_minute']:+,}" if queue["per_minute"] else "0"
-        numbers = (f"{queue['length']:,}", change, str(queue["workers"]))
-        database = f"db{queue['database']}"
-        rows.append((database, _name(queue), queue["type"], *numbers, _remark(queue)))
-        for group in queue["groups"]:
-            remark = f"{group['pending']:,} pending {_remark(group)}"
-            lag = f"lag {group['lag']:,}"
-            rows.append(("", f"  {_name(group)}", "group", lag, "", str(group["workers"]), remark))
-    titles = ("database", "queue", "type", "length", "per minute", "waiting", "")
+def job_queues(usage: Status, standalone: bool) -> list[str]:
+    """Return the table of the job queues, nothing without any."""
+    rows = [
+        (
+            *(f"db{it['database']}", _name(it), it["library"], _count(it["waiting"]), _oldest(it)),
+            *map(_count, (it["active"], it["scheduled"], it["failed"])),
+            _workers(it),
+            *map(_count, (it["in_per_minute"], it["out_per_minute"])),
+            _remark(it),
+        )
+        for it in usage["job_queues"]
+    ]
+    first, omitted = int(not standalone), usage["omitted_queues"]
+    table = columns(_QUEUE_TITLES[first:], [row[first:] for row in rows]) if rows else []
+    more = f"at least {counted(omitted, 'more queue', grouped=True)} with jobs"
+    return table + [f"{more} cannot be watched: name one with `eraft queues watch`"] * bool(omitted)
+
+
+def _count(number: int | None) -> str:
+    return "-" if number is None else f"{number:,}"
+
+
+def _oldest(queue: Status) -> str:
+    if not (queue["waiting"] or queue["oldest_s"]):
+        return "-"
+    return (">=" if queue["oldest_predates_history"] else "") + duration(queue["oldest_s"])
+
+
+def _workers(queue: Status) -> str:
+    if queue["workers"] is None and queue["idle_workers"]:
+        return f"{queue['idle_workers']:,} idle"
+    return _count(queue["workers"])
+
+
+def _remark(queue: Status) -> str:
+    if queue["stuck_s"] is not None:
+        return f"STUCK for {duration(queue['stuck_s'])}"
+    return (
+        "OLD JOBS" if queue["old"] else "paused" if queue["paused"] else "shared" * queue["shared"]
+    )
+
+
+def _collections(usage: Status, standalone: bool) -> list[str]:
+    rows = [
+        (
+            *(f"db{it['database']}", _name(it), it["type"], f"{it['length']:,}"),
+            f"{it['per_minute']:+,}" if it["per_minute"] else "0",
+        )
+        for it in usage["queues"]
+        if not it.get("has_jobs")
+    ]
+    titles = ("database", "largest collections", "type", "length", "per minute")
     first = int(not standalone)
-    more = ["only the stuck and the longest queues are shown"] * usage["more_queues"]
-    return columns(titles[first:], [row[first:] for row in rows]) + (more if rows else [])
+    return columns(titles[first:], [row[first:] for row in rows]) if rows else []
 
 
 def _name(it: Status) -> str:
@@ -73,10 +126,6 @@ def _name(it: Status) -> str:
     return (
         _HIDDEN if name is None else f'"{name[:_NAME_CHARS]}"' + "..." * (len(name) > _NAME_CHARS)
     )
-
-
-def _remark(it: Status) -> str:
-    return "" if it["stuck_s"] is None else f"STUCK for {duration(it['stuck_s'])}"
 
 
 def _disks(usage: Status) -> list[str]:
@@ -89,4 +138,4 @@ def _disks(usage: Status) -> list[str]:
         )
         for it in usage["disks"]
     ]
-    return columns(("disk of", "log", "data", "full in"), rows)
+    return columns(("disk of", "log", "data", "full in"), rows) if rows else []

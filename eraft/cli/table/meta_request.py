@@ -16,7 +16,7 @@ from eraft.errors import EraftError
 from eraft.types import METASERVER_GID
 
 
-def ask(nodes: Nodes, *words: str | int) -> Any:
+def ask(nodes: Nodes, *words: str | bytes | int) -> Any:
     """Send a META command; if the metaserver has no leader, the error names the silent nodes."""
     try:
         return nodes.ask("META", *words)

@@ -38,7 +38,7 @@ class AdminConnection(RespConnection):
             addr,
             laddr,
             certified=certified,
-            usages=self._watch.usages,
+            watch=self._watch,
         )
         self.traffic.operators.add(self)
         return operator

@@ -9,9 +9,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import cast
+from typing import Any, cast
+from urllib.parse import unquote_to_bytes
 
 import h11
+import orjson
 from prometheus_client.exposition import CONTENT_TYPE_LATEST
 
 from eraft import limits
@@ -27,6 +29,7 @@ from eraft.node.monitoring import health
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.metrics import Exposition
 from eraft.node.monitoring.overview import Overview
+from eraft.node.monitoring.queues import job_pages
 from eraft.node.node import Node
 from eraft.node.options import REGISTERED_PORTS
 from eraft.shardkv.permissions import Permissions
@@ -38,6 +41,7 @@ _JSON = "application/json"
 _INDEX = b"""\
 /         the cluster, for people
 /metrics  figures for Prometheus
+/targets  all nodes, for Prometheus's HTTP discovery
 /health   200 if nothing is wrong with this node
 /ready    200 if clients and the other nodes can rely on this node
 """
@@ -83,7 +87,7 @@ def _logged_in(authenticator: Authenticator, request: h11.Request, ends: Ends) -
 
 def _page() -> bytes:
     folder = Path(__file__).with_name("console")
-    parts = (folder / name for name in ("style.css", "charts.js", "usage.js", "page.js"))
+    parts = (folder / name for name in ("style.css", "charts.js", "usage.js", "jobs.js", "page.js"))
     return document.assemble(folder / "page.html", document.ELEMENTS, *parts)
 
 
@@ -128,7 +132,9 @@ class WebConnection(NodeConnection, asyncio.Protocol):
         self._pages: dict[bytes, Callable[[], None]] = {
             b"/": lambda: self._send(200, self._web.page, _HTML),
             b"/cluster.json": lambda: self._send(200, web.overview.body(self._reader), _JSON),
+            b"/jobs.json": self._send_jobs,
             b"/metrics": self._send_metrics,
+            b"/targets": self._send_targets,
             b"/health": lambda: self._send_findings(health.faults(self.shell.node)),
             b"/ready": lambda: self._send_findings(self._web.watch.unready_reasons()),
         }
@@ -137,6 +143,11 @@ class WebConnection(NodeConnection, asyncio.Protocol):
     def busy(self) -> bool:
         """Whether the connection waits for an answer."""
         return self._answering
+
+    @property
+    def _ends(self) -> Ends:
+        peer, own = map(self._transport.get_extra_info, ("peername", "sockname"))
+        return shown_address(peer), shown_address(own)
 
     def abort(self) -> None:
         """End the connection at once."""
@@ -244,10 +255,7 @@ class WebConnection(NodeConnection, asyncio.Protocol):
         if is_member(transport, node.identity.cluster_id):
             self._reader = None
             return None
-        ends = (
-            shown_address(transport.get_extra_info("peername")),
-            shown_address(transport.get_extra_info("sockname")),
-        )
+        ends = self._ends
         named = _logged_in(node.authenticator, request, ends)
         account = named or node.authenticator.enter(*ends)
         if account is None or b"INFO" not in account.permissions.commands:
@@ -268,6 +276,25 @@ class WebConnection(NodeConnection, asyncio.Protocol):
     def _send_metrics(self) -> None:
         send = partial(self._send, 200, content_type=CONTENT_TYPE_LATEST)
         self._web.exposition.get(send, self._reader)
+
+    def _send_targets(self) -> None:
+        targets = [it.http for _, it in sorted(self.shell.node.table.nodes.items()) if it.http]
+        self._send(200, orjson.dumps([{"targets": targets}]), _JSON)
+
+    def _send_jobs(self) -> None:
+        """Answer with a page of jobs. Even a member of the cluster reads them as a user."""
+        node, request, ends = self.shell.node, self._request, self._ends
+        assert request is not None, "it is being answered"
+        account = _logged_in(node.authenticator, request, ends) or node.authenticator.enter(*ends)
+        pairs = (it.partition(b"=") for it in request.target.partition(b"?")[2].split(b"&"))
+        fields = {k.decode(): unquote_to_bytes(it.replace(b"+", b" ")) for k, _, it in pairs}
+
+        def answer(found: dict[str, Any]) -> None:
+            error = found.get("error", "")
+            status = 403 if error.startswith(("NOPERM", "NOAUTH")) else 400 if error else 200
+            self._send(status, orjson.dumps(found.get("ok", found)), _JSON)
+
+        job_pages.ask(node, self._web.watch.jobs(), fields, account, ends, answer)
 
     def _send_findings(self, found: Sequence[str]) -> None:
         lines = found or ["ok", *health.warnings(self.shell.node)]

@@ -50,7 +50,7 @@ def test_the_status_has_the_queues_but_no_name_that_its_user_may_not_read(tmp_pa
         client.rpush("web:jobs", "job")
         wait_until(lambda: len(admin.ask(node.admin, "STATUS", "USAGE")["queues"]) == 2, "sampled")
         text = eraft("status", "--node", node.admin).stdout
-    assert ('"web:jobs"' in text, text.count("(you may not read it)")) == (True, 2)
+    assert ('"web:jobs"' in text, text.count("(you may not read it)")) == (True, 1)
     assert "secret" not in text and "private" not in text
 
 

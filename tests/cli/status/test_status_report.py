@@ -11,7 +11,8 @@ from eraft.cli.status import move_status, redundancy, status_command, status_rep
 from eraft.cli.table import recover_groups
 from eraft.diagnosis import from_status
 from eraft.diagnosis.advice import buckets_to_move, duration
-from eraft.diagnosis.usage_records import Database, Disk, Group, Queue, Usage
+from eraft.diagnosis.job_records import Figures, JobQueue, Jobs
+from eraft.diagnosis.usage_records import Database, Disk, Queue, Usage
 from eraft.node.monitoring.usage import view
 
 
@@ -514,33 +515,49 @@ def test_a_learner_that_is_behind_does_not_fail_the_status():
     assert from_status.mark_lagging(found, found)
 
 
-def described(mode, *queues, full_in_s=None):
+def described(mode, *queues, keys=(), full_in_s=None, refusal=""):
     """Return the lines about a node with these queues, and with single blanks between cells."""
     databases = (Database(0, 1, 0, None, None), Database(3, 2, 0, 1234, 2048))
-    usage = Usage(queues, True, databases, Disk(1024, 3 * 2**20, full_in_s))
+    usage = Usage(keys, True, databases, Disk(1024, 3 * 2**20, full_in_s))
     found = report(node(1, group(0, "leader"), group(1, "leader"))) | {"mode": mode}
-    lines = status_command.describe(found | view.of_cluster({1: usage}, None))
-    return [re.sub(r"(?<=\S)  +", " ", it) for it in lines]
+    shown = view.of_cluster({1: usage}, {1: Jobs(queues, len(keys), refusal)}, None, 0)
+    return [re.sub(r"(?<=\S)  +", " ", it) for it in status_command.describe(found | shown)]
+
+
+def job_queue(database, library, name, **figures):
+    return JobQueue(database, library, "", name, "", 1, 9, 0, False, 600, Figures(**figures))
 
 
 def test_standalone_mode_has_databases_in_place_of_buckets_and_roles():
-    lines = described("standalone", Queue(3, "mail", "list", 1500, 60, 0, 90), full_in_s=3600)
-    assert lines[:6] == [
-        '!! Queue "mail" in db3 has grown while nothing was taken, for 1m30s',
-        "   It has 1,500 jobs, 60 more a minute, and no worker waits for them.",
+    mail = job_queue(
+        3, "celery", "mail", waiting=1500, oldest_s=95, unattended_s=90, in_per_minute=6
+    )
+    shared = job_queue(3, "celery", None, active=4, workers=0)
+    keys = Queue(3, "mail", "list", 1500, 60, 0, 90), Queue(3, "history", "zset", 20, -5, 0, None)
+    lines = described("standalone", shared, mail, keys=keys, full_in_s=3600, refusal="it is full")
+    assert lines[:9] == [
+        "!! New jobs are refused",
+        "   It is full.",
+        "   Add workers or disk space, or delete keys.",
+        '!! Queue "mail" in db3 has no worker, for 1m30s',
+        "   1,500 jobs wait, the oldest for 1m35s.",
         "   Start its workers, or find out why they take no jobs.",
         "!! The disk of node 1 is full in about 1h00m",
         "   The node then refuses new jobs, but workers can still take old ones.",
         "   Add workers or disk space, or delete keys.",
     ]
-    assert lines[-10:] == [
+    assert lines[-14:] == [
         "database keys size clients",
         "db0 0 - 1",
         "db3 1,234 ~2 KiB 2",
         "",
-        "database queue type length per minute waiting",
-        'db3 "mail" list 1,500 +60 0 STUCK for 1m30s',
-        "only the stuck and the longest queues are shown",
+        "database queue library waiting oldest active scheduled failed workers in/min out/min",
+        'db3 "mail" celery 1,500 1m35s - - - - 6 - STUCK for 1m30s',
+        'db3 "*" celery - - 4 - - 0 - - shared',
+        "at least 2 more queues with jobs cannot be watched: name one with `eraft queues watch`",
+        "",
+        "database largest collections type length per minute",
+        'db3 "history" zset 20 -5',
         "",
         "disk of log data full in",
         "node 1 1 KiB 3.0 MiB 1h00m",
@@ -548,16 +565,18 @@ def test_standalone_mode_has_databases_in_place_of_buckets_and_roles():
     assert not re.search("bucket|role|master", "\n".join(lines))
 
 
-def test_cluster_mode_has_queues_with_their_groups_and_no_databases():
-    stream = Queue(0, "events", "stream", 9, 0, 1, 40, (Group("g", 7, 2, 1, 40),))
-    lines = described("cluster", Queue(0, "x" * 61, "zset", 20, -5, 3, None), stream)
-    assert lines[0] == '!! Queue "events" has grown while nothing was taken, for 40s'
-    assert lines[-10:-4] == [
+def test_cluster_mode_has_queues_and_no_databases():
+    old = job_queue(0, "unknown", "x" * 61, waiting=1, oldest_s=601, oldest_predates_history=True)
+    lines = described("cluster", job_queue(0, "huey", "idle", waiting=0, idle_workers=3), old)
+    assert lines[:2] == [
+        f'!! Queue "{"x" * 60}..." has jobs older than 10m00s, for 1s',
+        "   1 job waits, the oldest for at least 10m01s.",
+    ]
+    assert lines[-8:-3] == [
         "16384 of 16384 buckets owned",
         "",
-        "queue type length per minute waiting",
-        '"events" stream 9 0 1 STUCK for 40s',
-        '  "g" group lag 7 1 2 pending STUCK for 40s',
-        f'"{"x" * 60}"... zset 20 -5 3',
+        "queue library waiting oldest active scheduled failed workers in/min out/min",
+        f'"{"x" * 60}"... unknown 1 >=10m01s - - - - - - OLD JOBS',
+        '"idle" huey 0 - - - - 3 idle - -',
     ]
     assert lines[-1] == "node 1 1 KiB 3.0 MiB -"

@@ -28,9 +28,9 @@ const nodeNames = (items) => [items.length > 1 ? "nodes " : "node ", make("span.
 
 // A node with a certificate may take plain HTTP too. If this page came that way from such a node,
 // the browser may not know the cluster's CA, so the link stays plain.
-function link(node, found, text) {
+function link(node, found, text, part = "") {
   const scheme = !node.encrypts ? "http:" : ownNode(found)?.encrypts ? location.protocol : "https:";
-  return make("a", { href: `${scheme}//${node.http}/` }, text);
+  return make("a", { href: `${scheme}//${node.http}/${part}` }, text);
 }
 
 // Links to the consoles of the other nodes. If none of them answers, this node may be the one that
@@ -312,6 +312,7 @@ function show(found) {
   status(found);
   section("moving", moving(found));
   section("queues", queues(found));
+  section("collections", collections(found));
   section("databases", databases(found));
   load(found);
   section("nodes", nodes(found));
@@ -372,4 +373,12 @@ $("charts").addEventListener("keydown", (event) => {
   event.preventDefault();
   lookAt((pointed ?? 0) + step);
 });
+window.addEventListener("hashchange", followAddress);
+$("look-state").addEventListener("change", () => beginLook(look.queue));
+$("look-more").addEventListener("click", () => readJobs(look));
+$("look-form").addEventListener("submit", (event) => {
+  event.preventDefault();
+  beginLook(look.queue);
+});
+followAddress();
 ask();

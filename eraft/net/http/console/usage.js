@@ -1,11 +1,9 @@
-// What clients keep: queues and databases, and the disks that they fill.
+// What clients keep: large collections and databases, and the disks that they fill.
 
-const MANY_QUEUES = 8, FILLS_S = 4 * 3600;
+const MANY_KEYS = 5, FILLS_S = 4 * 3600;
 const TYPES = { list: "list", zset: "sorted set", stream: "stream" };
 
-const isStuck = (it) => it.stuck_s !== null;
 const keyName = (it) => (it.name === null ? make("span.soft", "a key that you may not read") : make("span.key", it.name || '""'));
-const stuckFor = (it) => isStuck(it) && [" ", make("b.stuck", `stuck for ${duration(it.stuck_s * 1000)}`)];
 const bytes = (value) => (value < 2 ** 20 ? `${Math.ceil(value / 1024)} KiB` : size(value));
 
 function trend(change) {
@@ -17,26 +15,15 @@ function numbers(titles, rows) {
   return make("table.numbers", make("thead", make("tr", titles.map(heading))), make("tbody", rows));
 }
 
-function queueRows(queue, found) {
-  const kind = [isStandalone(found) && `db${queue.database}`, TYPES[queue.type]].filter(Boolean).join(", ");
+function collections(found) {
+  const first = found.queues.filter((it) => !it.has_jobs), rest = first.splice(MANY_KEYS);
+  if (!first.length) return [];
+  const kind = (it) => [isStandalone(found) && `db${it.database}`, TYPES[it.type]].filter(Boolean).join(", ");
+  const row = (it) => make("tr", make("th", { scope: "row" }, keyName(it), " ", make("small", kind(it))),
+    make("td", count(it.length)), make("td", trend(it.per_minute)));
+  const table = (those) => numbers(["Key", "Length", "Trend"], those.map(row));
   return [
-    make("tr", { class: isStuck(queue) ? "stuck" : null },
-      make("th", { scope: "row" }, keyName(queue), " ", make("small", kind), stuckFor(queue)),
-      make("td", count(queue.length)), make("td", trend(queue.per_minute)), make("td", count(queue.workers))),
-    queue.groups.map((it) => make("tr.group",
-      make("th", { scope: "row" }, make("small", "group "), it.name !== null && keyName(it), stuckFor(it)),
-      make("td", count(it.lag), make("small", " lag")), make("td", count(it.pending), make("small", " pending")),
-      make("td", count(it.workers)))),
-  ];
-}
-
-function queues(found) {
-  if (!found.queues.length) return [];
-  const order = (a, b) => isStuck(b) - isStuck(a) || (b.workers > 0) - (a.workers > 0) || b.length - a.length;
-  const first = [...found.queues].sort(order), rest = first.splice(MANY_QUEUES);
-  const table = (those) => numbers(["Queue", "Length", "Trend", "Workers waiting"], those.map((it) => queueRows(it, found)));
-  return [
-    make("h2", "Queues", found.more_queues && [" ", make("small", "the stuck and the longest ones")]),
+    make("h2", "Largest other collections"),
     table(first),
     ...(rest.length ? [make("details", make("summary", `${rest.length} more`), table(rest))] : []),
   ];

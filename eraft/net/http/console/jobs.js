@@ -1,0 +1,111 @@
+// Job queues, and a look into one. Names and payloads are users' text, and never HTML.
+
+const MANY_QUEUES = 12, SEARCH_STEPS = 100;
+const QUEUE_TITLES = ["Waiting", "Oldest", "In progress", "Scheduled", "Failed", "Workers", "In/min", "Out/min"];
+const STATES = { waiting: "Waiting", active: "In progress", scheduled: "Scheduled", failed: "Failed" };
+const LIBRARIES = { celery: "Celery", rq: "RQ", sidekiq: "Sidekiq", bullmq: "BullMQ", asynq: "Asynq", stream: "consumer group", unknown: "" };
+let look = null;  // the queue that is open, with the jobs that were read
+
+const known = (value) => (value === null ? make("span.soft", { title: "unknown" }, "–") : count(value));
+const fragment = (it) => `#${new URLSearchParams({ database: it.database, library: it.library, queue: it.name })}`;
+const kindOf = (it, found) => [isStandalone(found) && `db${it.database}`, LIBRARIES[it.library] ?? it.library].filter(Boolean).join(", ");
+
+// In cluster mode only the leader reads a queue's keys, so its console opens the queue.
+function queueName(it, found) {
+  if (it.name === null) return make("span.soft", "a queue that you may not read");
+  const name = it.shared ? `all queues${it.name === "*" ? "" : ` of ${it.name}`}` : make("span.key", it.name || '""');
+  const leader = found.nodes.find((node) => node.id === it.node_id);
+  if (isStandalone(found) || it.node_id === found.node) return make("a", { href: fragment(it) }, name);
+  return leader?.http ? link(leader, found, name, fragment(it)) : name;
+}
+
+function remark(it) {
+  if (it.stuck_s !== null) return make("b.stuck", `no worker for ${duration(it.stuck_s * 1000)}`);
+  return it.old ? make("b.stuck", "old jobs") : it.paused && make("small", "paused");
+}
+
+function queueRow(it, found) {
+  const oldest = it.waiting || it.oldest_s ? `${it.oldest_predates_history ? "≥ " : ""}${duration(it.oldest_s * 1000)}` : make("span.soft", "–");
+  const workers = it.workers === null && it.idle_workers ? `${count(it.idle_workers)} idle` : known(it.workers);
+  const cells = [known(it.waiting), it.old ? make("b.stuck", oldest) : oldest, ...[it.active, it.scheduled, it.failed].map(known),
+    workers, known(it.in_per_minute), known(it.out_per_minute)];
+  return make("tr", { role: "row" },
+    make("th", { scope: "row", role: "rowheader" }, queueName(it, found), " ", make("small", kindOf(it, found)), " ", remark(it)),
+    cells.map((content, n) => cell(QUEUE_TITLES[n], content)));
+}
+
+function queues(found) {
+  if (!found.job_queues.length) return [];
+  const first = [...found.job_queues], rest = first.splice(MANY_QUEUES);
+  const table = (those) => cards(["Queue", ...QUEUE_TITLES], those.map((it) => [queueRow(it, found)]));
+  return [
+    make("h2", "Queues", found.omitted_queues > 0 && [" ", make("small", `not watched: ${count(found.omitted_queues)} or more with jobs`)]),
+    table(first),
+    ...(rest.length ? [make("details", make("summary", `${rest.length} more`), table(rest))] : []),
+  ];
+}
+
+// Looking into a queue
+
+function jobItem(it) {
+  return make("li",
+    make("p", make("b", it.name), " ", make("span.key", it.id), " ",
+      make("small", { title: it.key }, STATES[it.state] ?? it.state, `, ${count(it.size_bytes)} bytes`)),
+    make("pre", it.text));
+}
+
+function progress() {
+  if (look.error) return make("span.gone", look.error);
+  if (!look.text) return look.isReading ? "Reading…" : `${count(look.jobs.size)} of ${count(Math.max(look.total, look.jobs.size))} jobs`;
+  const part = look.cursor === null ? "" : ` of ${count(Math.max(look.total, look.searched))}`;
+  return `Found ${count(look.jobs.size)} in ${count(look.searched)}${part} jobs`
+    + (look.isReading ? "…" : look.hasMoved ? "; the queue has changed meanwhile" : "")
+    + (look.isPartial ? "; you may not read the keys that it shares with other queues" : "");
+}
+
+function showJobs() {
+  fill($("look-progress"), [progress()]);
+  fill($("look-jobs"), [...look.jobs.values()].map(jobItem));
+  $("look-more").hidden = look.isReading || look.cursor === null || Boolean(look.error);
+}
+
+// Read a page, or search until there is one.
+async function readJobs(mine) {
+  const before = mine.jobs.size;
+  mine.isReading = true;
+  try {
+    for (let step = 0; step < SEARCH_STEPS && mine === look && mine.cursor !== null && mine.jobs.size === before; step++) {
+      showJobs();
+      const request = new URLSearchParams({ ...mine.queue, state: mine.state, text: mine.text, cursor: mine.cursor });
+      const answer = await fetch(`${location.origin}/jobs.json?${request}`, { cache: "no-store" });
+      const page = await answer.json();
+      if (!answer.ok) throw new Error(page.error);
+      // A push lets a search read some jobs again.
+      page.jobs.forEach((it) => mine.jobs.set(mine.text && it.id ? JSON.stringify(it) : mine.jobs.size, it));
+      mine.hasMoved ||= mine.searched > 0 && mine.total !== page.total;
+      Object.assign(mine, { cursor: page.cursor, total: page.total, isPartial: page.is_partial, searched: mine.searched + page.searched });
+    }
+  } catch (error) {
+    mine.error = error.message;
+  }
+  mine.isReading = false;
+  if (mine === look) showJobs();
+}
+
+function beginLook(queue) {
+  const text = $("look-text").value, state = $("look-state").value;
+  look = { queue, text, state, cursor: "", jobs: new Map(), searched: 0, total: 0 };
+  readJobs(look);
+}
+
+// Open the queue that the page's address names.
+function followAddress() {
+  const queue = Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
+  $("look").hidden = !queue.library;
+  look = null;
+  if (!queue.library) return;
+  fill($("look-name"), [queue.queue ?? ""]);
+  $("look-form").reset();
+  beginLook(queue);
+  $("look").scrollIntoView({ block: "nearest" });
+}

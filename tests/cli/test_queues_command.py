@@ -1,0 +1,49 @@
+"""`eraft queues`, and the HTTP pages for jobs and targets, on a real cluster."""
+
+import json
+import urllib.request
+from collections.abc import Iterator
+
+import pytest
+
+from tests.cli.local import eraft, wait_until
+from tests.cluster.nodes import Cluster, running
+
+pytestmark = pytest.mark.ci
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with running(tmp_path_factory.mktemp("queues") / "c", "--groups", 2) as cluster:
+        yield cluster
+
+
+def test_named_queues_of_all_groups_are_listed_shown_and_searched(cluster: Cluster) -> None:
+    def queues(*words: object):
+        return eraft("queues", *words, "--dir", cluster.directory)
+
+    assert queues().stdout.startswith("no job queue is known")
+    with cluster.client() as client:
+        for name in ("a", "b"):  # in different groups
+            client.lpush(name, *(f"job-{n}" for n in range(1500)))
+            assert "may wait for 2h00m" in queues("watch", name, "--max-age", "2h").stdout
+    wait_until(lambda: len(json.loads(queues("--json").stdout)["queues"]) == 2, "both are listed")
+    assert queues().stdout.splitlines()[1].split()[:3] == ['"a"', "unknown", "1,500"]
+    for name in ("a", "b"):
+        shown, found = queues("show", name, "--limit", 2), queues("find", name, "job-0")
+        assert shown.stdout == "waiting  job-0\nwaiting  job-1\n"
+        assert (found.stdout, found.stderr) == ("waiting  job-0\n", "found 1 job in 1,500\n")
+    assert [it.returncode for it in (queues("find", "a", "none"), queues("show", "c"))] == [0, 1]
+    wrong = ("--max-age", "10"), ("--max-age", "999d"), ("--database", 1)
+    assert [queues("watch", "a", *it).returncode for it in wrong] == [2, 2, 2]
+    assert [queues("unwatch", "a").returncode for _ in range(2)] == [0, 1]
+    queues("watch", "line\nbreak")
+    wait_until(lambda: r"line\x0abreak" in queues().stdout, "it is listed")
+    assert queues("watch", r"line\x0abreak", "--max-age", "1h30m").stdout.startswith(r'"line\x0a')
+    before = eraft("queues", "--json", "--dir", cluster.directory, "show", "b", "--limit", 1)
+    assert json.loads(before.stdout)["jobs"][0]["text"] == "job-0"
+
+
+def test_one_address_finds_all_nodes(cluster: Cluster) -> None:
+    with urllib.request.urlopen(f"http://{cluster.node('n2')['http']}/targets") as answer:
+        assert json.load(answer) == [{"targets": [it["http"] for it in cluster.file()["nodes"]]}]
