@@ -65,20 +65,105 @@ groups:
           description: The log of the node has the traceback, under `internal error`.
           runbook: docs/runbooks/internal-errors.md
 
-      - alert: EraftQueueStuck
-        # Only a leader tells of a queue, so the alert is about the cluster: it outlasts an election.
+      - alert: EraftPushesRefused
         expr: |
-          max by (cluster, exported_cluster, db, queue) (
-            max_over_time(eraft_queue_stuck_seconds[1m])
-            * on (job, instance) group_left (cluster, exported_cluster)
-              max by (job, instance, cluster, exported_cluster) (max_over_time(eraft_build_info[1m]))
+          sum by (cluster, exported_cluster, role) (
+            increase(eraft_writes_refused_total[5m])
+            * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
           ) > 0
-        for: 5m
         labels: {severity: critical}
         annotations:
-          summary: 'queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} has grown while nothing was taken'
-          description: Start its workers, or find out why they take no jobs.
+          summary: |-
+            {{ if eq $labels.role "worker" -}}
+            cluster {{ $labels.cluster }} refuses the writes of workers, and jobs may be lost
+            {{- else -}}
+            cluster {{ $labels.cluster }} refuses new jobs or other writes
+            {{- end }}
+          description: Its disks are nearly full. Add workers or room.
+          runbook: docs/runbooks/disk-short.md
+
+      # Every node exports all queues, so these alerts outlast the death of a node.
+      - alert: EraftQueueStuck
+        expr: |
+          max by (cluster, exported_cluster, db, queue, library) (
+            (
+              eraft_queue_unattended_seconds > 300 and eraft_queue_max_age_seconds
+              unless eraft_queue_named{library=~"unknown|stream|huey"} == 0
+            ) * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: 'queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} has had no worker for {{ $value | humanizeDuration }}'
+          description: Jobs wait, and none leaves. Start its workers, or find out why they take no jobs.
           runbook: docs/runbooks/queue-stuck.md
+
+      - alert: EraftQueueStuck
+        # With these libraries, a worker that is busy with a long job gives no sign of life.
+        expr: |
+          max by (cluster, exported_cluster, db, queue, library) (
+            (
+              eraft_queue_unattended_seconds > 300 and eraft_queue_max_age_seconds
+              and eraft_queue_named{library=~"unknown|stream|huey"} == 0
+            ) * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: 'no job has left queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} for {{ $value | humanizeDuration }}'
+          description: Its workers have ended, or are busy with long jobs.
+          runbook: docs/runbooks/queue-stuck.md
+
+      - alert: EraftJobOld
+        expr: |
+          max by (cluster, exported_cluster, db, queue, library) (
+            (eraft_queue_oldest_seconds > eraft_queue_max_age_seconds and eraft_queue_paused == 0 and eraft_queue_named == 1)
+            * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: 'the oldest job of queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} has waited for {{ $value | humanizeDuration }}'
+          description: Its workers are too few, or have ended. `eraft queues watch` sets another limit.
+          runbook: docs/runbooks/job-old.md
+
+      - alert: EraftJobOld
+        expr: |
+          max by (cluster, exported_cluster, db, queue, library) (
+            (eraft_queue_oldest_seconds > eraft_queue_max_age_seconds and eraft_queue_paused == 0 and eraft_queue_named == 0)
+            * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: 'the oldest job of queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} has waited for {{ $value | humanizeDuration }}'
+          description: Its workers are too few, or have ended. `eraft queues watch` sets another limit.
+          runbook: docs/runbooks/job-old.md
+
+      - alert: EraftJobsFail
+        # At least 10 failures in 10 minutes, and over a tenth of the jobs that were taken. A new series
+        # would have too few samples for its mean.
+        expr: |
+          max by (cluster, exported_cluster, db, queue, library) (
+            (
+              10 * avg_over_time(eraft_queue_per_minute{flow="failed"}[10m]) >= 10
+              > ignoring (flow) avg_over_time(eraft_queue_per_minute{flow="out"}[10m])
+              and ignoring (flow) eraft_queue_per_minute{flow="failed"} offset 2m
+            ) * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: 'jobs of queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} fail: {{ $value | printf "%.0f" }} in 10 minutes'
+          description: "`eraft queues show QUEUE --state failed` lists them."
+          runbook: docs/runbooks/jobs-fail.md
+
+      - alert: EraftQueuesOmitted
+        expr: |
+          max by (cluster, exported_cluster) (
+            eraft_queues_omitted * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          ) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "cluster {{ $labels.cluster }} has more queues with jobs than it can watch"
+          description: The others raise no alerts. Name those that matter with `eraft queues watch`.
+          runbook: docs/runbooks/job-old.md
 
       - alert: EraftUnnamedQueueStuck
         # The user of Prometheus may not read the key, or more queues are stuck than have metrics.
@@ -91,7 +176,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "queues in db{{ $labels.db }} of cluster {{ $labels.cluster }} have grown while nothing was taken"
+          summary: "queues in db{{ $labels.db }} of cluster {{ $labels.cluster }} have no worker"
           description: "`eraft status` names them. Start their workers, or find out why they take no jobs."
           runbook: docs/runbooks/queue-stuck.md
 

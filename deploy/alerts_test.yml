@@ -58,6 +58,7 @@ tests:
       - {series: 'eraft_internal_errors_total{job="eraft", instance="a"}', values: 0x40 1x40}
       - {series: 'eraft_disk_refused_rank{job="eraft", instance="a"}', values: 2x80}
       - {series: 'eraft_queues_stuck{job="eraft", instance="a", db="0"}', values: 1x80}
+      - {series: 'eraft_queues_omitted{job="eraft", instance="a"}', values: 1x80}
       - {series: 'eraft_returned_elements_total{job="eraft", instance="a"}', values: 0x40 1x40}
       - {series: 'eraft_peers{job="eraft", instance="a"}', values: 2x80}
       - {series: 'eraft_certificate_expires_seconds{job="eraft", instance="a"}', values: 1000000x80}
@@ -73,6 +74,7 @@ tests:
           - {labels: '{alertname="EraftNodeAiling"}', value: 1}
           - {labels: '{alertname="EraftInternalErrors"}', value: 1}
           - {labels: '{alertname="EraftUnnamedQueueStuck"}', value: 1}
+          - {labels: '{alertname="EraftQueuesOmitted"}', value: 1}
           - {labels: '{alertname="EraftJobsReturned"}', value: 1}
           - {labels: '{alertname="EraftDiskShort"}', value: 1}
           - {labels: '{alertname="EraftDiskFillsUp"}', value: 1}
@@ -85,22 +87,69 @@ tests:
           - {labels: '{alertname="EraftAuthorityExpires"}', value: 1}
           - {labels: '{alertname="EraftClientsRefused"}', value: 1}
 
-  - name: a stuck queue whose leader changes, and a disk that fills by its own estimate
+  - name: a stuck queue while a node dies, and a disk that fills by its own estimate
     interval: 15s
     input_series:
       - {series: 'eraft_build_info{job="eraft", instance="a", cluster="shop:1"}', values: 1x72 stale}
       - {series: 'eraft_build_info{job="eraft", instance="b", cluster="shop:1"}', values: 1x80}
-      - {series: 'eraft_queues_stuck{job="eraft", instance="a", db="2"}', values: 1x72 stale}
-      - {series: 'eraft_queues_stuck{job="eraft", instance="b", db="2"}', values: _x74 1x6}
-      - {series: 'eraft_queue_stuck_seconds{job="eraft", instance="a", db="2", queue="mail"}', values: 30+15x72 stale}
-      - {series: 'eraft_queue_stuck_seconds{job="eraft", instance="b", db="2", queue="mail"}', values: _x74 1140+15x6}
+      - {series: 'eraft_queues_stuck{job="eraft", instance="b", db="2"}', values: 1x80}
+      - {series: 'eraft_queue_stuck_seconds{job="eraft", instance="b", db="2", queue="mail"}', values: 60+15x80}
       - {series: 'eraft_disk_full_seconds{job="eraft", instance="b"}', values: 7200-15x80}
+      - {series: 'eraft_queue_unattended_seconds{job="eraft", instance="a", db="2", queue="mail", library="celery"}', values: 0+15x72 stale}
+      - {series: 'eraft_queue_max_age_seconds{job="eraft", instance="a", db="2", queue="mail", library="celery"}', values: 600x72 stale}
+      - {series: 'eraft_queue_unattended_seconds{job="eraft", instance="b", db="2", queue="mail", library="celery"}', values: 0+15x80}
+      - {series: 'eraft_queue_oldest_seconds{job="eraft", instance="b", db="2", queue="mail", library="celery"}', values: 0+15x80}
+      - {series: 'eraft_queue_max_age_seconds{job="eraft", instance="b", db="2", queue="mail", library="celery"}', values: 600x80}
+      - {series: 'eraft_queue_paused{job="eraft", instance="b", db="2", queue="mail", library="celery"}', values: 0x80}
+      - {series: 'eraft_queue_named{job="eraft", instance="b", db="2", queue="mail", library="celery"}', values: 0x80}
+      - {series: 'eraft_queue_unattended_seconds{job="eraft", instance="b", db="2", queue="own", library="unknown"}', values: 0+15x80}
+      - {series: 'eraft_queue_max_age_seconds{job="eraft", instance="b", db="2", queue="own", library="unknown"}', values: 3600x80}
+      - {series: 'eraft_queue_named{job="eraft", instance="b", db="2", queue="own", library="unknown"}', values: 0x80}
+      - {series: 'eraft_queue_unattended_seconds{job="eraft", instance="b", db="2", queue="named", library="unknown"}', values: 0+15x80}
+      - {series: 'eraft_queue_oldest_seconds{job="eraft", instance="b", db="2", queue="named", library="unknown"}', values: 0+15x80}
+      - {series: 'eraft_queue_max_age_seconds{job="eraft", instance="b", db="2", queue="named", library="unknown"}', values: 60x80}
+      - {series: 'eraft_queue_paused{job="eraft", instance="b", db="2", queue="named", library="unknown"}', values: 0x80}
+      - {series: 'eraft_queue_named{job="eraft", instance="b", db="2", queue="named", library="unknown"}', values: 1x80}
+      - {series: 'eraft_queue_unattended_seconds{job="eraft", instance="b", db="2", queue="off", library="rq"}', values: 0+15x80}
+      - {series: 'eraft_queue_oldest_seconds{job="eraft", instance="b", db="2", queue="off", library="rq"}', values: 0+15x80}
+      - {series: 'eraft_queue_paused{job="eraft", instance="b", db="2", queue="off", library="rq"}', values: 0x80}
+      - {series: 'eraft_queue_named{job="eraft", instance="b", db="2", queue="off", library="rq"}', values: 1x80}
+      - {series: 'eraft_queue_oldest_seconds{job="eraft", instance="b", db="2", queue="paused", library="bullmq"}', values: 0+15x80}
+      - {series: 'eraft_queue_max_age_seconds{job="eraft", instance="b", db="2", queue="paused", library="bullmq"}', values: 600x80}
+      - {series: 'eraft_queue_paused{job="eraft", instance="b", db="2", queue="paused", library="bullmq"}', values: 1x80}
+      - {series: 'eraft_queue_named{job="eraft", instance="b", db="2", queue="paused", library="bullmq"}', values: 0x80}
     promql_expr_test:
-      - expr: 'count by (alertname, queue) (ALERTS{alertstate="firing"})'
+      - expr: 'count by (alertname, queue, severity) (ALERTS{alertstate="firing"})'
         eval_time: 20m
         exp_samples:
-          - {labels: '{alertname="EraftQueueStuck", queue="mail"}', value: 1}
-          - {labels: '{alertname="EraftDiskFillsUp"}', value: 1}
+          - {labels: '{alertname="EraftQueueStuck", queue="mail", severity="critical"}', value: 1}
+          - {labels: '{alertname="EraftQueueStuck", queue="named", severity="critical"}', value: 1}
+          - {labels: '{alertname="EraftQueueStuck", queue="own", severity="warning"}', value: 1}
+          - {labels: '{alertname="EraftJobOld", queue="mail", severity="warning"}', value: 1}
+          - {labels: '{alertname="EraftJobOld", queue="named", severity="critical"}', value: 1}
+          - {labels: '{alertname="EraftDiskFillsUp", severity="warning"}', value: 1}
+      - {expr: 'ALERTS{alertname="EraftQueueStuck"}', eval_time: 5m, exp_samples: []}
+
+  - name: failures that are many, or few, or a small share; and refused pushes
+    interval: 15s
+    input_series:
+      - {series: 'eraft_build_info{job="eraft", instance="a", cluster="shop:1"}', values: 1x80}
+      - {series: 'eraft_writes_refused_total{job="eraft", instance="a", role="producer"}', values: 0x75 1+9x4}
+      - {series: 'eraft_writes_refused_total{job="eraft", instance="a", role="worker"}', values: 3x80}
+      - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="many", library="rq", flow="failed"}', values: 3x80}
+      - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="many", library="rq", flow="out"}', values: 20x80}
+      - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="few", library="rq", flow="failed"}', values: 0x76 5x3}
+      - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="few", library="rq", flow="out"}', values: 1x80}
+      - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="share", library="rq", flow="failed"}', values: 3x80}
+      - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="share", library="rq", flow="out"}', values: 40x80}
+      - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="new", library="rq", flow="failed"}', values: _x78 5x1}
+      - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="new", library="rq", flow="out"}', values: _x78 5x1}
+    promql_expr_test:
+      - expr: 'count by (alertname, queue, role) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="EraftJobsFail", queue="many"}', value: 1}
+          - {labels: '{alertname="EraftPushesRefused", role="producer"}', value: 1}
 
   # One cluster is healthy, the other is not. Neither job nor instance names the cluster.
   - name: two clusters in one job

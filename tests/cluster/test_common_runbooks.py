@@ -6,7 +6,6 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
-from itertools import count, islice
 from pathlib import Path
 
 import pytest
@@ -83,15 +82,11 @@ def test_a_node_is_down_and_comes_back(cluster: Cluster) -> None:
 def test_a_stuck_queue_is_named_until_a_job_is_taken(cluster: Cluster) -> None:
     stuck, *looks, over = examples("queue-stuck.md")
     (hold,) = blocks("runbooks/queue-stuck.md")
-    jobs = count()  # a sample that has both a push and a pop sees the pop by the two new ends
     with cluster.wire() as wire:
-        assert wire.ask("BLPOP", "mail", "2.5") == b"*-1\r\n"  # a worker, for one sample
-
-        def is_stuck() -> bool:
-            wire.ask("LPUSH", "mail", *islice(jobs, 1000))
-            return not lacking(cluster, stuck)
-
-        wait_until(is_stuck, "the queue is stuck")
+        wire.ask("SADD", "_kombu.binding.mail", "mail\x06\x16\x06\x16mail")
+        wait_until(lambda: '"mail"' in run(cluster, "eraft queues"), "the queue is found")
+        wire.ask("LPUSH", "mail", *range(200))
+    wait_until(lambda: not lacking(cluster, stuck), "the queue is stuck")
     for look in looks:
         run(cluster, look.command)
     assert run(cluster, hold) == "0\n"

@@ -83,17 +83,27 @@ def check_databases_are_shown(browser: Browser) -> None:
 
 
 def check_queues_are_shown(cluster: Cluster, browser: Browser) -> None:
-    name = "<img src=x>" + "x" * 200
+    name, payload = "<img src=x>" + "x" * 200, "<img src=x onerror=alert(1)>" + "y" * 300
     with cluster.client() as client:
         client.rpush(name, *range(1234))
-        client.xadd("events", {"a": "b"})
+        for number in range(60):
+            client.xadd("events", {"number": number, "text": payload * (number == 55)})
         client.xgroup_create("events", "readers", 0)
-    shows(browser, name, "1,234", "group readers", "1 lag", "Full in")
-    assert fits(browser)
-    assert "stuck for 1 min 5 s" in with_change(browser, "it.queues[0].stuck_s = 65")
-    assert "may not read" in with_change(browser, "it.queues[0].name = null")
+    shows(browser, name, "1,234", "events/readers", "Full in")
+    assert "no worker for 1 min 5 s" in with_change(browser, "it.job_queues[0].stuck_s = 65")
+    assert "may not read" in with_change(browser, "it.job_queues[0].name = null")
+    shows(browser, "events/readers")
+    browser.open(values(browser, "#queues a", "href")[0])  # at the queue's leader
+    shows(browser, "Jobs in events/readers", "50 of 60 jobs")
+    browser.ask("$('look-more').click()")
+    shows(browser, "60 of 60 jobs")
+    browser.ask("$('look-text').value = 'onerror'; $('look-form').requestSubmit()")
+    shows(browser, "Found 1 in 60 jobs", payload)
+    assert (browser.ask("document.images.length"), fits(browser)) == (0, True)
     with cluster.client() as client:
         client.delete(name)
+    browser.open(f"http://{cluster.node('n1')['http']}/")
+    shows(browser, "as node 1 sees it")
 
 
 def check_an_axis_has_one_unit(browser: Browser) -> None:

@@ -124,7 +124,7 @@ def machines(directory: Path, network: str) -> Iterator[Redis]:
 
 @pytest.fixture(scope="module")
 def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]:
-    """Scrapes a cluster in which a queue has grown for a while."""
+    """Scrapes a cluster in which a named queue has an old job."""
     directory = tmp_path_factory.mktemp("monitoring")
     network = (
         f"127.{1 + os.getpid() % 250}.{os.getpid() // 250 % 250}."  # so the ports are the usual
@@ -132,6 +132,7 @@ def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]
     with machines(directory, network) as client:
         client.execute_command(*USER.replace("PASSWORD", "secret").split())
         client.xgroup_create("events", "readers", mkstream=True)
+        client.config_set("watched-queues", "0:mail=2")
         server = Prometheus(directory, network)
 
         def has_seen_it() -> bool:
@@ -139,11 +140,11 @@ def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]
             with suppress(ResponseError):
                 client.get("mail")
             with suppress(OSError):  # it does not listen yet
-                return bool(server.value_of('ALERTS{alertname="EraftQueueStuck"}'))
+                return bool(server.value_of('ALERTS{alertname="EraftJobOld"}'))
             return False
 
         try:
-            wait_until(has_seen_it, "Prometheus has seen the stuck queue")
+            wait_until(has_seen_it, "Prometheus has seen the old job")
             yield server
         finally:
             server.end()
@@ -167,9 +168,22 @@ def test_the_board_shows_one_cluster_of_several() -> None:
     } == {}
 
 
-def test_only_the_stuck_queue_raises_an_alert(prometheus: Prometheus) -> None:
+def test_only_the_old_job_raises_an_alert(prometheus: Prometheus) -> None:
     rules = prometheus.ask("rules")["groups"][0]["rules"]
     assert {rule["name"]: rule["health"] for rule in rules if rule["health"] == "err"} == {}
-    assert [it["name"] for it in rules if it["state"] == "firing"] == []
-    (alert,) = prometheus.value_of('ALERTS{alertname=~".*Stuck"}')
-    assert (alert["metric"]["queue"], alert["metric"]["db"]) == ("mail", "0")
+    ((alert,),) = (it["alerts"] for it in rules if it["state"] == "firing")
+    assert (alert["labels"]["alertname"], alert["labels"]["severity"]) == (
+        "EraftJobOld",
+        "critical",
+    )
+    summary = r'the oldest job of queue "mail" in db0 of cluster shop\S* has waited for \d+s'
+    assert re.fullmatch(summary, alert["annotations"]["summary"])
+
+
+def test_every_node_exports_the_queue_for_the_recipe_of_keda(prometheus: Prometheus) -> None:
+    (recipe,) = blocks("operate/queues.md", "yaml")
+    query = re.search(r"query: (.*)", recipe)[1]
+    assert int(prometheus.value_of(query)[0]["value"][1]) > 0
+    wait_until(
+        lambda: len(prometheus.value_of('eraft_queue_jobs{queue="mail"}')) == 3, "all have it"
+    )
