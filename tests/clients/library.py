@@ -30,6 +30,7 @@ CACHE = (
 )
 GO_MODULES = {
     "go_redis": "github.com/redis/go-redis/v9",
+    "asynq": "github.com/hibiken/asynq",
     "rueidis": "github.com/redis/rueidis",
     "redsync": "github.com/go-redsync/redsync/v4",
 }

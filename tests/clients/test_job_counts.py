@@ -1,0 +1,87 @@
+"""The figures of each library's queue equal those of its own API, and its jobs can be found."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from eraft.cli import admin
+from tests.cli.local import eraft, wait_until
+from tests.clients.job_libraries import NAMES, JobLibrary
+from tests.clients.library import Missing
+from tests.cluster.nodes import Cluster, running
+
+STATES = ("waiting", "active", "scheduled", "failed")
+WAITING = [f"plain-{n}" for n in range(11)]
+WANTED = "plain-Müller-4711"
+UNKNOWN = {
+    "celery": {"scheduled", "failed"},
+    "dramatiq": {"workers"},
+    "huey": {"active", "failed", "workers"},
+    "arq": {"failed", "workers"},
+    "bullmq": {"workers"},
+}
+
+pytestmark = pytest.mark.downloads
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with running(tmp_path_factory.mktemp("counts") / "c", "--mode", "standalone") as cluster:
+        yield cluster
+
+
+def rows_of(cluster: Cluster, database: int) -> list[dict]:
+    usage = admin.ask(cluster.node("n2")["admin"], "STATUS", "USAGE")
+    return [it for it in usage["job_queues"] if it["database"] == database]
+
+
+def figures_of(rows: list[dict]) -> dict[str, int]:
+    """Return the known figures of a queue, with those of the keys that it shares."""
+    known = {name: it[name] for it in rows for name in (*STATES, "workers") if it[name] is not None}
+    return known | {"unfinished": sum(known.get(it, 0) for it in STATES[:3])}
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_a_queue_is_shown_as_its_library_counts_it(cluster: Cluster, tmp_path: Path, name) -> None:
+    database = NAMES.index(name)
+    try:
+        library = JobLibrary(name, tmp_path, cluster.url("n1", database))
+    except Missing as why:
+        pytest.skip(str(why))
+    with library:
+        library.start_worker()
+        library.send("doomed-1", "doomed-2", "later-1", "later-2", "later-3")
+        wait_until(lambda: len(library.events("began")) == 2, "the doomed jobs have run")
+        library.send("hanging")
+        wait_until(lambda: len(library.events("began")) == 3, "the worker is busy")
+        library.send(*WAITING, WANTED)
+
+        def agrees() -> bool:
+            own, shown = library.counts(), figures_of(rows_of(cluster, database))
+            print(own, shown)
+            return own.items() <= shown.items() and shown.get("active", 1) > 0
+
+        wait_until(agrees, "the counts agree")
+        rows = rows_of(cluster, database)
+        shown, (queue,) = figures_of(rows), [it for it in rows if not it["shared"]]
+        assert (queue["library"], queue["name"]) == (name, "arq:queue" if name == "arq" else "mail")
+        assert {*STATES, "workers"} - shown.keys() == UNKNOWN.get(name, set())
+        assert shown["waiting"] >= len(WAITING) - 1  # some libraries prefetch
+        assert (shown.get("scheduled", 3), shown.get("failed", 2)) == (3, 2)
+        if name != "huey":  # a busy worker of the others shows life
+            wait_until(lambda: is_attended(cluster, database), "the worker shows life")
+        where = "--dir", cluster.directory, "--database", database, "--json"
+        (job,) = json.loads(eraft("queues", "find", queue["name"], "Müller", *where).stdout)["jobs"]
+        assert (job["state"], WANTED in job["text"]) == ("waiting", True)
+        if job["id"]:
+            by_id = eraft("queues", "find", queue["name"], job["id"], *where)
+            assert job in json.loads(by_id.stdout)["jobs"]
+
+
+def is_attended(cluster: Cluster, database: int) -> bool:
+    (queue,) = (it for it in rows_of(cluster, database) if not it["shared"])
+    return queue["oldest_s"] >= 4 and queue["unattended_s"] == 0
