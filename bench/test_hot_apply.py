@@ -29,7 +29,7 @@ def test_apply(hot: Hot, measure: Measure, payload: bytes, monkeypatch: pytest.M
     monkeypatch.setattr(apply, "apply_fast_path", hot.apply.apply_fast_path)
     rows = ReplicaRows(MemoryStore(), 1)
     machine = ShardStateMachine(rows)
-    machine.ownership.served[:] = OWNED
+    machine.ownership.open[:] = OWNED
 
     def run() -> list[Any]:
         replies: list[Any] = []

@@ -43,3 +43,5 @@ REPLAY_FAILURES: Final = 5  # the checkpoint of a failed `_REPLAY` tells all fai
 SHADOW_PAGES: Final = 5  # the store may have SPILLED rows
 SCRIPT_TICKETS: Final = 5  # `_TAKE` is logged: the pop of a script can have a ticket
 WATCHED_QUEUES: Final = 5  # the setting `watched-queues`
+FENCES: Final = 5  # `_REPLAY` can fence a database for a restore
+FLUSH_SENDERS: Final = 5  # a logged flush names its user and address

@@ -383,6 +383,17 @@ SLOW_ARG_BYTES = 128
 COPY_CHUNK_BYTES = 256 * KIB  # of commands in an answer; a larger one comes alone
 RDB_WINDOW_BYTES = 1 * MIB  # of an RDB file in memory, or one larger string
 RDB_BLOCK_BYTES = 64 * MIB  # of a listpack in such a file: a larger one is not read
+FLUSH_SENDER_BYTES = 256  # of the user, the address and the name with which a flush is logged
+ARCHIVE_FETCH_BYTES = 1 * MIB  # of entries in an answer to LOG; a larger one comes alone
+ARCHIVE_OBJECT_BYTES = 16 * MIB  # of entries, at which a log object is written before its second
+ARCHIVE_PIECE_BYTES = 4 * MIB  # of a base in one object
+ARCHIVE_SPOOL_BYTES = 1024 * MIB  # of objects that wait for the store
+ARCHIVE_REPLAYED_BYTES = (
+    1024 * MIB
+)  # of a group's entries, below which their size calls for no base
+ARCHIVE_READS_AHEAD = 16  # objects
+ARCHIVE_LAG_S = 30  # from which the status and the console warn
+ARCHIVE_GAP_SHOWN_S = 3600  # for which they tell of a gap
 ADMIN_REPLY_BYTES = 64 * MIB
 REPLAY_COMMANDS = 1024  # of one ERAFT.REPLAY: their checks take 20 ms
 

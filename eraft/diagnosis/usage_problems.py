@@ -1,4 +1,4 @@
-"""Refused pushes, neglected queues and disks that fill, from the usage that STATUS USAGE has."""
+"""The problems of queues, disks, restores and the archive, from the usage that STATUS USAGE has."""
 
 from __future__ import annotations
 
@@ -20,6 +20,8 @@ _MAKE_ROOM: Final = "Add workers or disk space, or delete keys."
 
 def headline(usage: Json, standalone: bool) -> str:
     """Return the worst problem of the queues in a few words, "" if they have none."""
+    if usage["restoring"]:
+        return f"Database {usage['restoring'][0]} is being restored"
     if usage["push_refusal"]:
         return f"{_REFUSED}: the disks are nearly full"
     neglected = _neglected(usage)
@@ -34,6 +36,10 @@ def headline(usage: Json, standalone: bool) -> str:
 
 def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
     """Yield the problems, the worst first, each with its age in seconds."""
+    for database in usage["restoring"]:
+        what = f"Database {database} refuses clients: a backup is being restored into it."
+        todo = "If `eraft backup restore` has ended, run it again, or run it with --abandon."
+        yield Problem(Level.UNSERVED, what, "", todo), 0
     if why := usage["push_refusal"]:
         yield Problem(Level.READ_ONLY, f"{_REFUSED}.", sentence(why), _MAKE_ROOM), 0
     neglected = _neglected(usage)
@@ -48,6 +54,24 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
             what = f"The disk of node {disk['node_id']} is full in about {left}."
             why = "The node then refuses new jobs, but workers can still take old ones."
             yield Problem(Level.RISK, what, why, _MAKE_ROOM), 0
+    if usage["archive"] is not None:
+        yield from _of_archive(usage["archive"])
+
+
+def _of_archive(archive: Json) -> Iterator[tuple[Problem, int]]:
+    lag_s, silent_s, gap_ago_s = archive["lag_s"], archive["silent_s"], archive["gap_ago_s"]
+    if lag_s >= limits.ARCHIVE_LAG_S:
+        why = f"It lacks the writes of the last {duration(lag_s)}."
+        if silent_s is None or silent_s >= limits.ARCHIVE_LAG_S / 2:
+            what = "The archive is behind: its archiver is silent."
+            todo = "Start `eraft archive run`. If you want no archive: `eraft archive forget`."
+        else:
+            what, todo = "The archive is behind.", "Read the archiver's log, and check its store."
+        yield Problem(Level.RISK, what, why, todo), 0
+    if gap_ago_s is not None and gap_ago_s < limits.ARCHIVE_GAP_SHOWN_S:
+        why = f"It has ended {duration(gap_ago_s)} ago. No moment in it can be restored."
+        todo = "`eraft archive status URL` shows the gap, and the archiver's log its cause."
+        yield Problem(Level.RISK, "The archive has a gap.", why, todo), 0
 
 
 def _neglected(usage: Json) -> list[Json]:

@@ -392,7 +392,7 @@ class Reserve(AccountsChange):
     def from_words(cls, words: Sequence[bytes]) -> Self:
         if len(words) > 1:
             raise ProtocolError("too many arguments")
-        return cls(words[0].decode("latin-1") if words else "")
+        return cls(schema.name(words[0].decode("latin-1"), "user") if words else "")
 
     def change(self, accounts: Accounts) -> Accounts:
         return accounts.reserved_for(self.name)

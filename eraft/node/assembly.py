@@ -9,7 +9,7 @@ from random import Random
 from eraft.errors import LogCorrupt
 from eraft.metaserver.initial_table import bootstrap_table
 from eraft.metaserver.table import ConfigTable
-from eraft.node.auth.authenticator import Authenticator
+from eraft.node.auth.authenticator import RESTORING, Authenticator
 from eraft.node.clients.service import Service
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.disk.disk_speed import DiskSpeed
@@ -274,6 +274,9 @@ def _on_users(node: Node) -> None:
     node.lease_switch.follow(node.authenticator.copy.lease_reads)
     for client in list(node.service.clients.values()):
         client.on_users_changed()
+        blocked, authenticator = client.session.blocked, node.authenticator
+        if blocked and authenticator.only and not authenticator.admits(client.session.account):
+            blocked.unblock(RESTORING)  # or it would pop from half a list
     node.events.subscriptions.on_users_changed()
     node.events.sentinel_subscriptions.on_users_changed()
     for shard in node.router.groups.values():

@@ -37,15 +37,21 @@ _USED_NAME: Final = b"batches"
 this kind: the digest covers each range, and earlier releases delete none."""
 _BUCKET_BYTES: Final = 2
 _NODE_BYTES: Final = 8
-_SEQUENCE_BYTES: Final = ID.size - _NODE_BYTES
+SEQUENCE_BYTES: Final = ID.size - _NODE_BYTES
 
 
 def known_answer(rows: ReplicaRows, bucket: int, batch_id: bytes) -> bytes | None:
     """Return the encoded replies to the node's last batch, LATE for an earlier one, else None."""
     row, sequence = rows.get(_row_key(rows, _name(bucket, batch_id))), batch_id[_NODE_BYTES:]
-    if row is None or row[:_SEQUENCE_BYTES] < sequence:
+    if row is None or row[:SEQUENCE_BYTES] < sequence:
         return None
-    return row[_SEQUENCE_BYTES:] if row.startswith(sequence) else LATE
+    return row[SEQUENCE_BYTES:] if row.startswith(sequence) else LATE
+
+
+def last_replies(rows: ReplicaRows, bucket: int, node: int) -> bytes | None:
+    """Return the encoded replies to a node's last batch, None before its first one."""
+    row = rows.get(_row_key(rows, _name(bucket, ID.pack(node, 0, 0))))
+    return None if row is None else row[SEQUENCE_BYTES:]
 
 
 def keep(rows: ReplicaRows, bucket: int, batch_id: bytes, replies: bytes) -> None:
@@ -58,7 +64,7 @@ def put(rows: ReplicaRows, name: bytes, row: bytes) -> None:
     key = _row_key(rows, name)
     if rows.get(key) is None:
         rows.set_meta(_USED_NAME, b"1")
-    rows.put(key, row[:_SEQUENCE_BYTES])
+    rows.put(key, row[:SEQUENCE_BYTES])
     digest = rows.digest
     rows.put(key, row)
     rows.digest = digest
@@ -93,7 +99,7 @@ def bucket_of(name: bytes) -> int:
 def check(name: bytes, row: bytes) -> None:
     """Raise ProtocolError unless this can be the row of a batch."""
     is_named = len(name) == _BUCKET_BYTES + _NODE_BYTES and bucket_of(name) in databases.BY_BUCKET
-    if not is_named or type(reply_codec.decode(row[_SEQUENCE_BYTES:])) is not list:
+    if not is_named or type(reply_codec.decode(row[SEQUENCE_BYTES:])) is not list:
         raise ProtocolError(f"no batch is named {name[:40]!r} and has a row of {len(row)} bytes")
 
 

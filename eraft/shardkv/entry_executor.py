@@ -12,7 +12,7 @@ from eraft import limits
 from eraft._impl import apply, resp
 from eraft._impl import row_codec as codec
 from eraft._shared import ticket_index
-from eraft.shardkv import batches, pubsub
+from eraft.shardkv import batches, fence, pubsub
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
 from eraft.shardkv.fiber import Steps, YieldTurn, in_slices
 from eraft.shardkv.handlers import READS, WRITES
@@ -106,7 +106,7 @@ class EntryExecutor:
         self.failed_at: list[int] = []
         """After an exception: the offset behind the command that has raised it, in the commands
         that contain it, and then the same for each command around it."""
-        self._served = ownership.served
+        self._ownership, self._open = ownership, ownership.open
         self._data = Data(rows)
         self.tickets = TicketTable(rows, ownership, self._data, self._execute_call)
         """The blocked commands."""
@@ -116,7 +116,7 @@ class EntryExecutor:
         self._others: dict[bytes, Callable[[list[bytes]], Any]] = {}
 
     def _new_entry(self, index: int, payload: bytes) -> Entry:
-        entry = Entry(index, payload, self._served, apply.COMMANDS_OFFSET)
+        entry = Entry(index, payload, self._open, apply.COMMANDS_OFFSET)
         entry.tickets = self.tickets.index
         return entry
 
@@ -276,19 +276,26 @@ class EntryExecutor:
             data.prefix, args[key_index] if key_index else spec_of(args).key_of(args)
         )
         bucket = row_key[_BUCKET_HIGH] << 8 | row_key[_BUCKET_LOW]
-        if not self._entry.served[bucket]:  # spares nearly every command a call
+        is_open = self._entry.served[bucket]  # spares nearly every command a call
+        if not is_open and not (args[0] in pubsub.LOGGED and self._is_fenced(bucket)):
             return self._reject_unowned(bucket, args)
         if not self._answers and args[0] in READS:
             return None
         return execute_in_turns(function, data, args, row_key)
 
-    def _reject_unowned(self, bucket: int, args: list[bytes]) -> NotOwned | None:
-        """Return the reply to a command whose bucket is not served, otherwise None."""
+    def _is_fenced(self, bucket: int) -> bool:
+        """Return whether a bucket is served, but closed for the commands that are under way."""
+        return bucket in self._ownership.fenced and self._entry.served is self._open
+
+    def _reject_unowned(self, bucket: int, args: list[bytes]) -> NotOwned | resp.ReplyError | None:
+        """Return the reply to a command whose bucket is not open, otherwise None."""
         served = self._entry.served
         if served[bucket]:
             return None
+        if self._is_fenced(bucket):
+            return fence.LOADING
         rejected = NotOwned(bucket, args)
-        if served is self._served:  # no client waits for the commands of a `_CHUNK`
+        if served is self._open:  # no client waits for the commands of a `_CHUNK`
             self.not_owned = rejected
         return rejected
 

@@ -5,7 +5,8 @@ request has a number too, which comes before those of the commands in it. Operat
 numbers into their settings, so the numbering must never change.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
+from itertools import groupby
 from typing import Final, NamedTuple
 
 from eraft._impl import apply, resp
@@ -54,6 +55,11 @@ def _numbered(
             number = part.number
 
 
+def number_before(payload: bytes, offset: int) -> int:
+    """Return the number of the outermost command that ends at an offset, 0 if none does."""
+    return next((it.number for it in numbered(payload) if not it.within and it.end == offset), 0)
+
+
 def number_at(payload: bytes, skipped: Collection[int], ends: list[int]) -> int | None:
     """Return the number of the command that `ShardStateMachine.failed_at` points to.
 
@@ -68,18 +74,23 @@ def number_at(payload: bytes, skipped: Collection[int], ends: list[int]) -> int 
 
 def skip(payload: bytes, numbers: Collection[int]) -> bytes:
     """Return a payload in which errors replace the commands with these numbers."""
-    skipped = [it for it in numbered(payload) if it.number in numbers]
-    return _skip(payload, [(*it.within, it) for it in skipped])
+    return replace(payload, lambda it: _SKIPPED if it.number in numbers else None)
 
 
-def _skip(commands: bytes, paths: list[tuple[Command, ...]]) -> bytes:
+def replace(payload: bytes, new_args: Callable[[Command], list[bytes] | None]) -> bytes:
+    """Return a payload with other commands in place of those for which `new_args` has some."""
+    changes = [((*it.within, it), args) for it in numbered(payload) if (args := new_args(it))]
+    return _replace(payload, changes)
+
+
+def _replace(commands: bytes, changes: list[tuple[tuple[Command, ...], list[bytes]]]) -> bytes:
     """Replace the last command of each path. Their first ones are in `commands`, in this order."""
     parts, offset = [], 0
-    for command in {path[0].number: path[0] for path in paths}.values():
-        inner = [path[1:] for path in paths if path[0] is command]
-        args = _SKIPPED
-        if command.commands is not None and all(inner):
-            args = [*command.args, _skip(command.commands, inner)]
+    for command, own in groupby(changes, lambda it: it[0][0]):
+        inner = [(path[1:], args) for path, args in own]
+        path, args = inner[0]
+        if path and command.commands is not None:
+            args = [*command.args, _replace(command.commands, inner)]
         parts += [commands[offset : command.start], resp.encode_command(args)]
         offset = command.end
     return b"".join([*parts, commands[offset:]])

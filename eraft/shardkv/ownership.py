@@ -76,7 +76,13 @@ class Ownership(base_classes.OwnershipBase):
         self.states = bytearray(BUCKETS)
         """A `State` for each bucket."""
         self.served = bytearray(BUCKETS)
-        """1 for each bucket whose commands are executed here, otherwise 0."""
+        """1 for each bucket whose commands are answered here, otherwise 0."""
+        self.fenced: frozenset[int] = frozenset()
+        """The served buckets that are being restored: see `fence.py`."""
+        self.fencings = 0
+        """Counts how often a bucket was fenced."""
+        self.open = bytearray(BUCKETS)
+        """As `served`, without the fenced buckets: the commands of these are executed."""
         self._starts: dict[int, set[int]] = {}
         """By epoch: where its runs begin."""
         self._moving: dict[int, Run] = {}
@@ -103,7 +109,7 @@ class Ownership(base_classes.OwnershipBase):
     @property
     def served_runs(self) -> list[tuple[int, int]]:
         """First and last bucket of each run of adjacent served buckets, in order."""
-        return [(run.start(), run.end() - 1) for run in _SERVED_RUN.finditer(self.served)]
+        return runs_in(self.served)
 
     def within(self, start: int, end: int) -> list[Run]:
         """Return the runs between two buckets, both included, cut to that range."""
@@ -122,6 +128,15 @@ class Ownership(base_classes.OwnershipBase):
         """Return whether a database that is served here has certainly been so since `epoch_of`."""
         present = self.epoch_of(bucket)
         return epoch == present or (present < 0 and epoch == self._before_export.get(bucket))
+
+    def fence(self, buckets: frozenset[int]) -> None:
+        """Fence those of these buckets that are served, and no others."""
+        fenced = frozenset(it for it in buckets if self.served[it])
+        for bucket in self.fenced | fenced:
+            self.open[bucket] = self.served[bucket] and bucket not in fenced
+        self.version += fenced != self.fenced
+        self.fencings += not fenced <= self.fenced
+        self.fenced = fenced
 
     def export(self, run: Run) -> None:
         """Set the state of buckets that begin to be exported."""
@@ -200,7 +215,9 @@ class Ownership(base_classes.OwnershipBase):
         self.states[run.start : run.end + 1] = bytes((run.state,)) * size
         served = bytes((run.state in SERVED,)) * size
         changed = self.served[run.start : run.end + 1] != served
-        self.served[run.start : run.end + 1] = served
+        self.served[run.start : run.end + 1] = self.open[run.start : run.end + 1] = served
+        for bucket in self.fenced:
+            self.open[bucket] = 0
         return changed
 
     def _mark(self) -> None:
@@ -212,6 +229,11 @@ class Ownership(base_classes.OwnershipBase):
             for kind in layout.DIRTY_MARKS
         ]
         self._rows.release_shadows()  # another replica may send a page that ends in memory here
+
+
+def runs_in(buckets: bytes | bytearray) -> list[tuple[int, int]]:
+    """Return first and last bucket of each run of adjacent ones that have a 1, in order."""
+    return [(run.start(), run.end() - 1) for run in _SERVED_RUN.finditer(buckets)]
 
 
 def readable(row: bytes) -> bool:

@@ -14,7 +14,7 @@ the reply still learns which keys to repair. Before protocol 5 it has only the f
 
 Among the commands, `CLOCK ms` sets the clock for those behind it, as some store the present time.
 The reply has the checkpoint, the number of the database's keys with the expired ones, and the first
-error if there is one.
+error if there is one. With another `key`, the command restores a backup: see `fence.py`.
 """
 
 from collections.abc import Iterator

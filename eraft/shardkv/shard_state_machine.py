@@ -11,7 +11,16 @@ from eraft import limits
 from eraft._impl import hashing, reply_codec, resp
 from eraft._impl import row_codec as codec
 from eraft._shared import pending_replies
-from eraft.shardkv import batches, group_config, idempotency, ownership, replay, transactions
+from eraft.shardkv import (
+    batches,
+    fence,
+    group_config,
+    idempotency,
+    logged_commands,
+    ownership,
+    replay,
+    transactions,
+)
 from eraft.shardkv.changed_keys import EVERYTHING, note_change
 from eraft.shardkv.commands import hash_expiry
 from eraft.shardkv.entry_executor import UNKNOWN, Entry, EntryExecutor, NotOwned, execute_in_turns
@@ -61,6 +70,7 @@ class ShardStateMachine(EntryExecutor):
         group_config.load(rows)
         self.ownership = Ownership(rows)
         """The buckets that are served."""
+        self.ownership.fence(fence.fenced_buckets(rows))
         super().__init__(rows, self.ownership)
         self.sweeper = Sweeper(rows, self.ownership)
         """Deletes the expiry index entries of buckets that have moved to another group."""
@@ -183,8 +193,10 @@ class ShardStateMachine(EntryExecutor):
 
         Keys of buckets that are not served stay as they are, and so do those of a replay.
         """
-        is_held = partial(replay.is_under_way, self.rows)
-        return self._data.expiries.due(now_ms, limit, self.ownership.served, is_held)
+        return self._data.expiries.due(now_ms, limit, self.ownership.served, self._is_replayed)
+
+    def _is_replayed(self, bucket: int) -> bool:
+        return bucket in self.ownership.fenced or replay.is_under_way(self.rows, bucket)
 
     def _measure(self, args: list[bytes]) -> Any:
         if len(args) != 2 or not self._entry.served[hashing.bucket_of(args[1])]:
@@ -232,8 +244,12 @@ class ShardStateMachine(EntryExecutor):
         """`_REPLAY`: execute another server's writes if the checkpoint is the expected one."""
         _, key, expected, checkpoint, commands = args
         data, bucket = self._data, hashing.bucket_of(key)
-        if rejected := self._reject_unowned(bucket, args):
+        is_restore = key in fence.KEYS
+        rejected = self._reject_unowned(bucket, args)
+        if rejected and not (is_restore and rejected is fence.LOADING):
             return rejected
+        if is_restore:
+            return (yield from self._restore(bucket, args))
         row_key = codec.data_key(data.prefix, key)
         try:
             found = data.find_short(row_key)
@@ -241,24 +257,52 @@ class ShardStateMachine(EntryExecutor):
             return refusal.reply
         present, error = found[2] if found else b"", None
         if present == expected:
-            tag, errors = key.removesuffix(replay.CHECKPOINT), list[bytes]()
-            for clock_ms, run in replay.by_clock(commands):
-                replies = yield from self._execute_at(clock_ms, tag, run)
-                errors += (bytes(it) if type(it) is resp.ReplyError else b"" for it in replies)
+            errors = yield from self._execute_replayed(
+                key.removesuffix(replay.CHECKPOINT), commands
+            )
             error = next(filter(None, errors), None)
             present = replay.failed_checkpoint(errors, data.protocol) if error else checkpoint
             if present:
                 data.put(row_key, present)
             elif data.head(row_key):
                 data.remove(row_key, 0)
+        return [present, self._count_keys(bucket), error]
+
+    def _restore(self, bucket: int, args: list[bytes]) -> Steps:
+        """`_REPLAY` with the key of a fence. The reply also has the fence's position."""
+        _, key, expected, checkpoint, commands = args
+        found, error = fence.read(self.rows, bucket), None
+        if found.checkpoint == expected:
+            if not found.is_up:
+                if replay.is_under_way(self.rows, bucket):
+                    return fence.IMPORTING
+                number = logged_commands.number_before(self._entry.payload, self._entry.offset)
+                found = found._replace(position=b"%d:%d" % (self._entry.index, number))
+                yield from self.tickets.evict_all(bucket)
+                self.ownership.fence(self.ownership.fenced | {bucket})
+            errors = yield from self._execute_replayed(key.removesuffix(fence.NAME), commands)
+            error = next(filter(None, errors), None)
+            found = found._replace(checkpoint=replay.FAILED + checkpoint if error else checkpoint)
+            fence.write(self.rows, bucket, found)
+            self.ownership.fence(fence.fenced_buckets(self.rows))
+        return [found.checkpoint, self._count_keys(bucket), error, found.position]
+
+    def _count_keys(self, bucket: int) -> int:
         index = self.rows.key_index
-        keys = index.sizes(bucket)[0] if index.cursor is None else replay.UNCOUNTED
-        return [present, keys, error]
+        return index.sizes(bucket)[0] if index.cursor is None else replay.UNCOUNTED
+
+    def _execute_replayed(self, tag: bytes, commands: bytes) -> Steps:
+        """Execute the commands of `_REPLAY`; return the error of each, b"" for none."""
+        errors = list[bytes]()
+        for clock_ms, run in replay.by_clock(commands):
+            replies = yield from self._execute_at(clock_ms, tag, run)
+            errors += (bytes(it) if type(it) is resp.ReplyError else b"" for it in replies)
+        return errors
 
     def _execute_at(self, clock_ms: int, tag: bytes, commands: bytes) -> Steps:
         """Return the replies to commands that see another clock, which nothing else does."""
         data, own_ms, replies = self._data, self.clock_ms, list[Any]()
-        inner = Entry(self._entry.index, commands, self._entry.served, 0)
+        inner = Entry(self._entry.index, commands, self.ownership.served, 0)
         inner.left_bytes, inner.too_large = limits.RELAY_RESERVED_BYTES, resp.OK
         with closing(self._execute_within(inner, replies)) as steps:
             is_done = False
@@ -280,7 +324,8 @@ class ShardStateMachine(EntryExecutor):
         entry, bucket = self._entry, hashing.bucket_of(tag)
         inner, replies = entry.enter(commands)
         replies = replies or []
-        if rejected := self._reject_unowned(bucket, args):
+        rejected = self._reject_unowned(bucket, args)
+        if rejected and (given or rejected is not fence.LOADING):  # else each command is refused
             return rejected
         known = batches.known_answer(self.rows, bucket, batch_id)
         if known is not None:
@@ -295,12 +340,12 @@ class ShardStateMachine(EntryExecutor):
     def _on_tickets(self, args: list[bytes]) -> Any:
         entry, message = self._entry, messages.Message.read(args)
         issued, entry.begun = entry.begun[0] if entry.begun else None, None
-        is_served = entry.served[message.head.bucket]
+        is_served = entry.served[message.head.bucket] or self._is_fenced(message.head.bucket)
         return self.tickets.on_message(message, issued) if is_served else None
 
     def _evict(self, args: list[bytes]) -> Any:
         head = messages.Head.decode(args[1])
-        is_served = self._entry.served[head.bucket]
+        is_served = self._entry.served[head.bucket] or self._is_fenced(head.bucket)
         return self.tickets.evict(head, messages.Extent(int(args[2]))) if is_served else None
 
     def _take(self, args: list[bytes]) -> Any:
@@ -344,6 +389,8 @@ class ShardStateMachine(EntryExecutor):
         generation = rows.generation
         if State.FROZEN in states:
             return bucket_transfer.FROZEN
+        if self.ownership.fenced:
+            return fence.LOADING
         if State.IMPORTING in states:
             for first, last in self.ownership.served_runs:
                 rows.delete_range(*layout.bucket_range(generation, layout.DATA, first, last))
@@ -362,6 +409,8 @@ class ShardStateMachine(EntryExecutor):
         if not self._data.tag:
             return UNKNOWN
         bucket = hashing.bucket_of(self._data.tag)
+        if self._is_fenced(bucket):
+            return fence.LOADING
         self._data.clear(bucket)
         self._moves.on_flushed(self._entry.index, bucket, bucket)
         self.tickets.on_flushed(bucket)
@@ -406,6 +455,7 @@ class ShardStateMachine(EntryExecutor):
         if self.ownership.version != version:
             self._data.expiries.next_key = b""  # keys of buckets that are served now may be due
             self.rows.has_garbage = self.rows.has_pages
+            self.ownership.fence(fence.fenced_buckets(self.rows))
             self.tickets.load()
         return reply
 

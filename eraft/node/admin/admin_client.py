@@ -9,9 +9,11 @@ import orjson
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.databases import DATABASES
 from eraft.errors import ProtocolError
 from eraft.metaserver import operations
 from eraft.metaserver.operations import SetUser
+from eraft.node.admin.archive_commands import Archiving
 from eraft.node.admin.copy_command import Copying
 from eraft.node.admin.recover_command import recover
 from eraft.node.auth.authenticator import BEHIND, NOT_READY, Account
@@ -26,7 +28,9 @@ from eraft.node.turn import Job
 from eraft.shardkv.permissions import check_command_rules
 from eraft.types import BUCKETS
 
-COMMANDS = "STATUS, META, COPY, BACKED-UP, COMPACT, JOBS, ADOPT, RECOVER or PING"
+COMMANDS = (
+    "STATUS, META, COPY, BACKED-UP, LOG, BASE, ARCHIVED, COMPACT, JOBS, ADOPT, RECOVER or PING"
+)
 ACCEPTED = (b"ACCEPT-DATA-LOSS", b"ACCEPT-TOTAL-LOSS")
 """The arguments by which an operator accepts the loss of RECOVER; the second begins anew."""
 
@@ -35,10 +39,19 @@ _NO_OPERATOR = resp.ReplyError(
     b"NOPERM this user is no operator: that takes all commands of the category @admin"
 )
 _MEASURES = {b"BYTES": "bytes", b"LOAD": "load"}
+_DELETIONS: dict[tuple[bytes, ...], int | None] = {
+    (b"DELETIONS",): None,
+    **{(b"DELETIONS", b"%d" % it): it for it in range(DATABASES)},
+}
+"""The database that the last arguments of COPY name."""
 
 
 def _is_gid(text: bytes) -> bool:
     return text.isdigit() and len(text) < 10
+
+
+def _are_numbers(texts: list[bytes], count: int) -> bool:
+    return len(texts) == count and all(it.isdigit() and len(it) < 19 for it in texts)
 
 
 class AdminClient:
@@ -72,6 +85,7 @@ class AdminClient:
         self.output_full = False
         self._waits = False
         self._copying = Copying(node, self._gone)
+        self._archiving = Archiving(node, self._gone)
         self.parser = resp.Parser(
             resp.CommandTable(()),
             bytearray(_NO_LANES),
@@ -101,6 +115,7 @@ class AdminClient:
         """Called when the connection is gone."""
         self.replies.close()
         self._copying.close()
+        self._archiving.close()
         self._node.service.waiting.forget(self)
         self._on_close = do_nothing
 
@@ -155,6 +170,9 @@ class AdminClient:
         def succeed(value: Any) -> None:
             answer({"ok": value})
 
+        def reply(value: Any) -> None:
+            self._resolve(pending, value)
+
         if name == b"PING" and len(args) == 1:
             self._resolve(pending, resp.Simple(b"PONG"))
         elif name == b"AUTH" and len(args) == 3:
@@ -177,11 +195,23 @@ class AdminClient:
             succeed(node.table.to_dict())
         elif name == b"COPY" and len(args) == 2 and _is_gid(args[1]):
             self._copying.begin(int(args[1]), answer)
-        elif name == b"COPY" and len(args) == 1:
+        elif name == b"COPY" and tuple(args[2:]) in _DELETIONS and _is_gid(args[1]):
+            database = _DELETIONS[tuple(args[2:])]
+            self._copying.begin(int(args[1]), answer, as_deletions=True, database=database)
+        elif name in (b"COPY", b"BASE") and len(args) == 1:
+            read = self._copying.read_next if name == b"COPY" else self._archiving.read_base
             try:
-                self._copying.read_next(lambda data: self._resolve(pending, data))
+                read(reply)
             except ProtocolError as error:
                 answer({"error": str(error)})
+        elif name == b"BASE" and len(args) == 2 and _is_gid(args[1]):
+            self._archiving.begin_base(int(args[1]), answer)
+        elif name == b"LOG" and _are_numbers(args[1:], 2) and int(args[2]):
+            self._archiving.read_log(int(args[1]), int(args[2]), answer, reply)
+        elif name == b"ARCHIVED" and _are_numbers(args[1:], 3):
+            node.catalog.archive.take(*map(int, args[1:]))
+            revision = node.authenticator.revision
+            succeed({"table_version": node.table.version, "users_revision": revision})
         elif name == b"BACKED-UP" and len(args) == 2 and args[1].isdigit() and len(args[1]) < 16:
             node.catalog.note_backup(int(args[1]))
             succeed(None)

@@ -1,11 +1,23 @@
-"""The reply to a FLUSHALL that goes to several groups, or to several databases."""
+"""Flushes: their command for the log, and the reply if they go to several groups or databases."""
 
 from typing import Any
 
+from eraft import features, limits
 from eraft._impl import resp
+from eraft.node.clients.connection import Connection
 from eraft.node.replica.proposals import NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.routing import masters
 from eraft.node.session.reply_queue import PendingReply
+from eraft.shardkv.flushes import Sender
+
+
+def logged(connection: Connection, name: bytes, sent: bytes) -> list[bytes]:
+    """Return the flush of this name that the log gets for the command that a client has sent."""
+    if connection.service.router.protocol < features.FLUSH_SENDERS:
+        return [name]
+    session = connection.session
+    sender = Sender(sent, session.user, session.addr.encode(), session.name)
+    return [name, *(it[: limits.FLUSH_SENDER_BYTES] for it in sender)]
 
 
 class Flushes:

@@ -1,15 +1,15 @@
-"""Admission of ERAFT.REPLAY, with which `eraft import` applies the writes of a Redis."""
+"""Admission of ERAFT.REPLAY, with which `eraft import` and a restore load one database."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Final
 
-from eraft import databases, limits
+from eraft import databases, features, limits
 from eraft._impl import resp
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.connection import Connection
-from eraft.shardkv import replay
+from eraft.shardkv import fence, replay
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, to_int
@@ -25,9 +25,11 @@ _TOO_LARGE: Final = error(b"ERAFT.REPLAY takes at most %d bytes" % limits.TRANSA
 
 def admit(connection: Connection, args: list[bytes]) -> list[bytes]:
     """Admit the commands of a request; return the one command that the log gets for them."""
-    if not connection.session.stored or args[1] not in replay.CHECKPOINTS:
+    is_restore = args[1] in fence.KEYS and connection.service.router.protocol >= features.FENCES
+    keys = fence.KEYS if is_restore else replay.CHECKPOINTS
+    if not connection.session.stored or args[1] not in keys:
         raise CommandError(_NO_CHECKPOINT)
-    tag = databases.TAGS[replay.CHECKPOINTS.index(args[1])]
+    tag = databases.TAGS[keys.index(args[1])]
     commands = [_admit_write(connection, it, tag) for it in _split(args)]
     connection.turn.answer_budget.left_bytes -= len(commands) * limits.PART_WORK_BYTES
     logged = [replay.REPLAY, *args[1:_COMMANDS_AT], resp.encode(commands, 0, len(commands), 2)]

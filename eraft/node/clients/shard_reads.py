@@ -19,6 +19,7 @@ from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import ClientMemory, PendingReply, ReplyQueue
 from eraft.node.session.session import Session
 from eraft.node.shards.shard_base import ShardBase
+from eraft.shardkv import fence
 from eraft.shardkv.fiber import Steps
 from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.watching import Watched
@@ -294,6 +295,9 @@ class CommandRead(ReadBase):
         """Whether it has proved too much work for a turn."""
 
     def serve(self, shard: ShardBase) -> bool:
+        if shard.is_fenced(self.bucket):
+            self.on_reply(shard, fence.LOADING)
+            return True
         if not shard.serves(self.bucket):
             self.reroute()
             return True

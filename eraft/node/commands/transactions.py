@@ -59,7 +59,8 @@ def _exec(_context: ServerContext, _session: Session, _args: Args) -> Any:
     flags="admin noscript",
     use="RW access update",
     protocol=features.REPLAY,
-    differs="Only `eraft import` needs this command, to [follow a Redis](import-export.md).",
+    differs="Only eraft's tools need this command, to [follow a Redis](import-export.md) and to"
+    " [restore one database](backups.md).",
 )
 def _once(_context: ServerContext, _session: Session, _args: Args) -> Any:
     raise AssertionError("the connection executes it")

@@ -146,7 +146,11 @@ class Watch:
 
     def usage_for(self, reader: Permissions | None) -> dict[str, Any]:
         """Return the JSON of the queues, databases and disks, as a user or a member may see it."""
-        return view.of_cluster(self.usages(), self.jobs(), reader, self._node.turn.wall_ms)
+        node, reports = self._node, self._present()[0].values()
+        return view.of_cluster(self.usages(), self.jobs(), reader, node.turn.wall_ms) | {
+            "restoring": sorted({it for report in reports for it in report.restoring}),
+            "archive": node.catalog.archive.described(),
+        }
 
     def unready_reasons(self) -> list[str]:
         """Return why `/ready` fails: clients or the other nodes cannot rely on this one yet."""

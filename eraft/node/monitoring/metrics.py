@@ -14,7 +14,7 @@ from eraft import IMPL, __version__, limits
 from eraft.diagnosis.usage_records import Usage
 from eraft.jobs.sources import State
 from eraft.node.histogram import BOUNDS_S, Histogram
-from eraft.node.monitoring import health
+from eraft.node.monitoring import health, node_reports
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.usage import view
 from eraft.node.node import Node
@@ -345,6 +345,21 @@ def _cluster(node: Node, watch: Watch) -> Iterator[_Family]:
         "last_backup_seconds",
         "When the last complete backup began, in Unix time. 0 if none is known.",
         node.catalog.last_backup_ms / 1000,
+    )
+    yield _Family(
+        "archived_seconds",
+        "The moment up to which the archive has all groups, in Unix time. 0 without an archive.",
+        node.catalog.archive.archived_ms / 1000,
+    )
+    yield _Family(
+        "archive_gap_seconds",
+        "When the archive's last gap ended, in Unix time. 0 if it has none.",
+        node.catalog.archive.gap_ms / 1000,
+    )
+    yield _Family(
+        "databases_restoring",
+        "Databases that this node leads, and that refuse clients until a restore is complete.",
+        len(node_reports.restoring(node)),
     )
     others = [node_id for node_id in node.table.nodes if node_id != node.node_id]
     connected = sum(node.peers[node_id].connected for node_id in others)

@@ -9,6 +9,7 @@ from typing import Annotated, Any, NamedTuple
 import orjson
 
 from eraft import __version__, limits, schema
+from eraft.databases import BY_BUCKET, DATABASES
 from eraft.diagnosis.faults import Fault, read_codes, write_codes
 from eraft.diagnosis.job_records import Jobs
 from eraft.diagnosis.usage_records import Usage
@@ -103,6 +104,8 @@ class Report(NamedTuple):
     """The node's release of eraft; "" from nodes that do not tell it yet."""
     busy_percent: _Number = None
     """The share of the time in which its event loop has run, or waited for a core."""
+    restoring: Annotated[tuple[int, ...], array(whole(0, DATABASES - 1), DATABASES)] = ()
+    """The databases led there that a restore has fenced."""
 
 
 _REPORT = schema.Codec(Report)
@@ -143,7 +146,14 @@ def of_node(
         node.address.peer,
         __version__,
         busy_percent,
+        restoring(node),
     )
+
+
+def restoring(node: Node) -> tuple[int, ...]:
+    """Return the databases led by a node that a restore has fenced."""
+    led = node.service.batches.led
+    return tuple(BY_BUCKET[it] for shard in led for it in shard.state_machine.ownership.fenced)
 
 
 def encode(report: Report, usage: Usage | None = None, jobs: Jobs | None = None) -> bytes:

@@ -59,7 +59,7 @@ def measure_buckets(
 
 def of_node(node: Node, keys: Mapping[int, int]) -> dict[str, Any]:
     """Return the status; `keys` are by gid, null for groups whose keys were not counted."""
-    turn, context = node.turn, node.service.context
+    turn, context, log = node.turn, node.service.context, _log(node)
     view = ClusterView(node.router, node.identity.cluster_id, turn.now_s, turn.wall_ms)
     codes = write_codes(it.refusal for it in node.peers.values())
     codes += write_codes(it.quarantined for it in node.quarantines.values())
@@ -86,15 +86,18 @@ def of_node(node: Node, keys: Mapping[int, int]) -> dict[str, Any]:
         "reserved_for": node.authenticator.only.decode() or None,
         "quarantined": node.quarantined or None,
         "refuses_writes": node.disk_space.full or None,
+        "room_bytes": node.disk_space.room_for_pushes(log["size_bytes"] if log else 0),
+        "archive": node.catalog.archive.described(),
         "store_stalled": node.writing.stall or None,
         "warnings": health.warnings(node),
         "unregistered": _unregistered(node),
         "unconnected": _unconnected(node),
         "disk_busy_s": round(node.journal.busy_s, 3),
-        "log": _log(node),
+        "log": log,
         "sends_snapshot": node.sending.progress,
         "moves": node.mover.progress(),
         "moved": list(node.mover.ended),
+        "tickets": sum(node.service.ticket_server.count()[:2]),
         "connections": len(node.service.clients),
         "client_memory_bytes": node.service.memory.held_bytes,
         "groups": _groups(node, keys),

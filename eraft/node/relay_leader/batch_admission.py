@@ -14,7 +14,7 @@ from eraft.node.execution.admission import WritePath, book, classify
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader import checks
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import transactions
+from eraft.shardkv import flushes, transactions
 from eraft.shardkv.command_table.specs import Kind, spec_of
 
 _KINDS: Final = (Kind.READ, Kind.WRITE)
@@ -69,6 +69,10 @@ class Admission:
             relay_frames.check_serial(args)
         if args[0] == _AS or args == [b"FLUSHDB"]:
             return self._use_write_set()  # it may be long, so it is checked then
+        if args[0] == flushes.FLUSHDB and flushes.sender_of(args):
+            # On no write set, the log keeps its sender, and its place among the other commands.
+            self._is_expensive = not self.needs_write_set
+            return self._is_expensive
         is_cheap = self._is_cheap_transaction(args)
         if is_cheap and not args[2]:
             return True

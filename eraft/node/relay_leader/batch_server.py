@@ -16,7 +16,7 @@ from eraft.node.relay_leader.read_batch import ReadBatch, RefusedBatch
 from eraft.node.relay_leader.request import Request
 from eraft.node.relay_leader.write_set_batch import WriteSetBatch
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import transactions
+from eraft.shardkv import fence, pubsub, transactions
 
 
 class BatchServer:
@@ -103,8 +103,9 @@ class BatchServer:
         admission = Admission(shard, batch.tag, batch.commands)
         shard.loads.add(batch.bucket, admission.count, batch.turn.now_s)
         shard.proposing.proposed += admission.count
-        commands = _without_refused(shard, admission.commands)
-        if not admission.needs_write_set:
+        is_fenced = shard.is_fenced(batch.bucket)
+        commands = _without_refused(shard, admission.commands, is_fenced)
+        if is_fenced or not admission.needs_write_set:  # the log knows if it is a repeat
             shard.add(batch.command(commands), batch, admission.cost_bytes)
         elif users > self._context.server.authenticator.revision:
             batch.answer(Answer.AGAIN)
@@ -114,12 +115,13 @@ class BatchServer:
             shard.scripts.add(script)
 
 
-def _without_refused(shard: ShardReplica, commands: bytes) -> bytes:
-    """Return the commands, with its error in place of each for which the disks are too full."""
-    if shard.refusal is None:
+def _without_refused(shard: ShardReplica, commands: bytes, is_fenced: bool) -> bytes:
+    """Return the commands, with its error in place of each that a fence or full disks refuse."""
+    if shard.refusal is None and not is_fenced:
         return commands
-    kept = [
-        [transactions.ERROR, bytes(refusal)] if (refusal := shard.refusal_of(args)) else args
-        for args in transactions.split(commands)
-    ]
+    kept = []
+    for args in transactions.split(commands):
+        is_loading = is_fenced and args[0] not in pubsub.LOGGED
+        refusal = fence.LOADING if is_loading else shard.refusal_of(args)
+        kept.append([transactions.ERROR, bytes(refusal)] if refusal else args)
     return resp.encode(kept, 0, len(kept), 2)

@@ -16,7 +16,7 @@ from eraft.node.relay_leader.request import Request
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.shards.shard_base import ShardBase
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import handlers, scan
+from eraft.shardkv import fence, handlers, scan
 from eraft.shardkv.command_table.fast_commands import all_commands
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE
@@ -70,6 +70,9 @@ class ReadBatch(Request):
 
     def serve(self, shard: ShardReplica) -> bool:
         """Execute the next commands; return False if the log's clock has to advance first."""
+        if shard.is_fenced(self.bucket):
+            self.answer(Answer.REFUSED, fence.LOADING)
+            return True
         if not (shard.serving and shard.serves(self.bucket)):
             self.reroute()
             return True

@@ -79,6 +79,10 @@ class Applying:
         """Return whether committed entries wait to be applied."""
         return self.up_to > self.applied
 
+    def skipped(self) -> list[tuple[int, int, int]]:
+        """See `Skipping.positions`."""
+        return self._skipping.positions()
+
     def answer_next(self) -> None:
         """Apply the newest entry, if it is the next one and has a waiter.
 

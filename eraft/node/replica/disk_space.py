@@ -134,6 +134,12 @@ class DiskSpace:
         """Return why the group that this replica leads takes no writes at all, "" if it does."""
         return self.full or self._short_quorum(replica, Rank.DRAIN)
 
+    def room_for_pushes(self, log_bytes: int) -> int | None:
+        """Return how much more data fits, None if that is unknown. The log gives way to data."""
+        if not self.room_bytes:
+            return None
+        return self.room_bytes + log_bytes - self.budget.mark_bytes(Rank.PUSH)
+
     def refusal(self, replica: Replica) -> Refusal | None:
         """Return the writes that the group led here refuses, None if it takes all."""
         if self.full:

@@ -52,6 +52,10 @@ class Skipping:
         numbers = self._numbers.get((index, term))
         return logged_commands.skip(logged, numbers) if numbers else logged
 
+    def positions(self) -> list[tuple[int, int, int]]:
+        """Return index, term and number of each command that is skipped."""
+        return [(*entry, it) for entry, numbers in self._numbers.items() for it in sorted(numbers)]
+
     def on_durable(self) -> None:
         """Called when no start will apply these entries again."""
         logger.warning("group %d: skip_commands is done: remove it from this node", self._gid)

@@ -344,9 +344,7 @@ class Router:
         if admits and group.serving:
             # All buckets at once, as digits of large numbers: a loop over scattered buckets would
             # delay the node by milliseconds.
-            mask = int.from_bytes(
-                group.state_machine.ownership.served.translate(_SERVED_MASK), "big"
-            )
+            mask = int.from_bytes(group.state_machine.ownership.open.translate(_SERVED_MASK), "big")
             others = int.from_bytes(batches, "big")
             mine = int.from_bytes(bytes((number,)) * BUCKETS, "big")
             batches[:] = (others ^ ((others ^ mine) & mask)).to_bytes(BUCKETS, "big")

@@ -8,12 +8,10 @@ from eraft._shared import pending_replies
 from eraft.node.session.reply_queue import PendingReply, session_of
 from eraft.node.session.session import Session
 from eraft.node.turn import Turn
-from eraft.shardkv import pubsub, transactions
+from eraft.shardkv import flushes, pubsub, transactions
 from eraft.shardkv.command_table import tags
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL
 from eraft.shardkv.idempotency import ONCE
-
-_FLUSHES = (b"FLUSHALL", b"FLUSHDB")
 
 
 def by_waiter(
@@ -30,7 +28,7 @@ def note_all(turn: Turn, duration_s: float, commands: Iterable[tuple[object, lis
         (session, waiter, args) for waiter, args in commands if (session := session_of(waiter))
     )
     for session, waiter, args in deque(of_clients, maxlen=slow.room):
-        if args[0] not in _FLUSHES or isinstance(waiter, PendingReply):
+        if args[0] not in flushes.NAMES or isinstance(waiter, PendingReply):
             note_slow(turn, duration_s, args, session)
         elif waiter not in slow.flushes:
             slow.flushes.add(waiter)
@@ -51,6 +49,8 @@ def _as_sent(args: list[bytes], tag: bytes) -> list[bytes]:
         return first if args[0] == ONCE or not first else [b"EXEC", *first]
     if args[0] in pubsub.LOGGED:
         return [args[0][1:], *args[2:4]]
+    if flushes.sender_of(args):
+        return args[:1]
     spec = ALL_COMMANDS.get(args[0].upper())
     if spec is None:
         return []

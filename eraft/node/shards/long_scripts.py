@@ -88,7 +88,8 @@ class LongScript:
         shard = self._shard
         leads = shard.serving and shard.leading and shard.raft.term == self._term
         is_next = shard.entries.last_index + 1 == self._index  # the core appends entries, too
-        return leads and is_next and not self._script.client.closed
+        is_wanted = shard.serves(self._script.bucket) and not self._script.client.closed
+        return leads and is_next and is_wanted
 
     def _slices(self) -> Generator[None, None, Outcome | None]:
         """Return None if the run has become invalid."""

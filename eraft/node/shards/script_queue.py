@@ -172,7 +172,7 @@ class ScriptQueue:
             has_room = not (batch.full or shard.batch_overfull or budget.spent or turn.scripts_wait)
             if not (usable and has_room and data.serve()) or (script.is_long and batch.count):
                 later.append(script)
-            elif not shard.state_machine.ownership.served[script.bucket]:
+            elif not shard.state_machine.ownership.open[script.bucket]:
                 script.client.route_held()
             elif script.is_long:
                 self.long, usable = script, False

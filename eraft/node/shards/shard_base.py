@@ -179,8 +179,12 @@ class ShardBase(Replica):
     # Commands
 
     def serves(self, bucket: int) -> bool:
-        """Return whether the group serves a bucket, by its applied state."""
-        return bool(self.state_machine.ownership.served[bucket])
+        """Return whether the group executes the commands of a bucket, by its applied state."""
+        return bool(self.state_machine.ownership.open[bucket])
+
+    def is_fenced(self, bucket: int) -> bool:
+        """Return whether the group has a bucket, but refuses its commands for a restore."""
+        return bucket in self.state_machine.ownership.fenced
 
     def prefetch(
         self, row_keys: list[bytes], is_wanted: Callable[[], bool], on_done: Callable[[], None]

@@ -19,6 +19,7 @@ from eraft.metaserver.version_chain import VersionChain, follow
 from eraft.node.disk.flushing import Flushing
 from eraft.node.peers.gossip import Gossip
 from eraft.node.replica.replica_host import ReplicaHost
+from eraft.node.table.archive_note import ArchiveNote
 from eraft.node.table.meta_client import MetaClient
 from eraft.storage.items import node_item
 from eraft.storage.replica_rows import ReplicaRows
@@ -81,6 +82,7 @@ class Catalog:
         """Called if the metaserver will never register this node, which thus can never serve."""
         self._copy = "", -inf
         """The peer address at which a copy of this node has last registered, and when."""
+        self.archive = ArchiveNote(rows, host.turn, self.flush_soon)
         self._address = address
         self._on_table = on_table
         self._turn = host.turn

@@ -182,7 +182,8 @@ class BucketSession:
         self._sent_s = self._leased_s = -inf
         """When the last message was first sent, and when the lease began."""
         self._local_leadership: object = None
-        """The group and the term in which this node serves the bucket, None if it does not."""
+        """The group and the term in which this node serves the bucket, None if it does not. It
+        also changes with each fence, as that evicts even the leader's own tickets."""
         self._leadership_changed_s = -inf
 
     @property
@@ -380,7 +381,9 @@ class BucketSession:
 
     def _find_local_leadership(self) -> object:
         shard = self._host.router.leader_here(self._bucket)
-        return None if shard is None else (shard.gid, shard.raft.term)
+        if shard is None:
+            return None
+        return shard.gid, shard.raft.term, shard.state_machine.ownership.fencings
 
     def _revalidate(self, claims: list[Claim]) -> None:
         for claim in claims:

@@ -6,6 +6,10 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any, Final, NamedTuple
 
+from eraft._impl import reply_codec, resp
+from eraft._impl import row_codec as codec
+from eraft.shardkv.fiber import Steps
+from eraft.shardkv.types.keyspace import Data
 from eraft.shardkv.types.value_types import LIST, SET, SORTED_SET, ValueType
 from eraft.shardkv.waits import BLOCKING_COMMANDS
 
@@ -31,6 +35,43 @@ class Return(NamedTuple):
         for start in range(0, len(elements), RETURNED_AT_ONCE):
             part = elements[start : start + RETURNED_AT_ONCE]
             yield [name, self.key, *options, *(arg for it in part for arg in it)]
+
+
+class Popped(NamedTuple):
+    """What a ticket has got."""
+
+    tag: bytes
+    args: list[bytes]
+    reply: bytes
+    """In `reply_codec`; empty if it can have no elements."""
+    expiry_ms: int
+    """That of the key from which it has popped."""
+
+    def to_return(self) -> Return | None:
+        """Return its elements, None if it has none."""
+        reply = reply_codec.decode(self.reply) if self.reply else None
+        if reply in (None, resp.NO_ARRAY, []) or type(reply) is resp.ReplyError:
+            return None
+        return RETURNED[self.args[0]](self.tag, self.args, reply)
+
+
+def put_back(
+    data: Data, found: Return, expiry_ms: int, run: Callable[[list[bytes]], Steps]
+) -> Steps:
+    """Put elements back; False if their key has another type now, or would have expired."""
+    row_key = codec.data_key(data.prefix, found.key)
+    exists = data.head(row_key) is not None
+    if data.type_of(row_key) is not found.type if exists else 0 < expiry_ms <= data.clock_ms:
+        return False
+    if found.removal is not None and (
+        found.removal[1] == found.key or (yield from run(found.removal)) != 1
+    ):
+        return False  # a list that was rotated has lost nothing
+    for command in found.commands():
+        yield from run(command)
+    if expiry_ms and not exists:
+        yield from run([b"PEXPIREAT", found.key, b"%d" % expiry_ms])
+    return True
 
 
 def _to_list(key: bytes, elements: list[bytes], end: bytes) -> Return:

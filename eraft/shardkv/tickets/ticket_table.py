@@ -8,16 +8,15 @@ from typing import Any, Final
 
 from eraft import features, limits
 from eraft._impl import reply_codec, resp
-from eraft._impl import row_codec as codec
 from eraft._shared import ticket_index
-from eraft.shardkv import batches, waits
+from eraft.shardkv import batches, fence, waits
 from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.fiber import Steps
 from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.tickets import calls, lines, takes
 from eraft.shardkv.tickets.messages import RETURN, Answer, Extent, Head, Message
 from eraft.shardkv.tickets.records import FrontSession, Records, State, Ticket
-from eraft.shardkv.tickets.returns import RETURNED, Return
+from eraft.shardkv.tickets.returns import Popped, Return, put_back
 from eraft.shardkv.types.keyspace import Data, View
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
@@ -87,6 +86,12 @@ class TicketTable:
     def find_ended(self, clock_ms: int) -> Iterator[tuple[Ticket, resp.ReplyError]]:
         """See `lines.find_ended`."""
         return lines.find_ended(self.index, self._rows, clock_ms)
+
+    def popped(self, buckets: bytes) -> list[Popped]:
+        """Return the pops that an eviction would undo now, in its order; `buckets` as `served`."""
+        own = (self.index.of_bucket(it) for it in self.index.buckets() if buckets[it])
+        filled = [it for tickets in own for it in tickets if it.state is _FILLED]
+        return [*map(self._popped, sorted(filled, key=attrgetter("place"), reverse=True))]
 
     # Log commands
 
@@ -190,6 +195,16 @@ class TicketTable:
             yield from self._take_back(evicted, keeps_moves=extent is Extent.FILLED)
         return resp.OK
 
+    def evict_all(self, bucket: int) -> Steps:
+        """Take back the tickets of all fronts, as their database is about to be fenced."""
+        tickets = self.index.of_bucket(bucket) if bucket in self.index.buckets() else []
+        self._begin_work()
+        for node in sorted({it.node for it in tickets}):
+            session = self.records.session(bucket, node)
+            session = session._replace(evictions=session.evictions + RETURN)
+            self.records.put_session(bucket, node, session)
+        yield from self._take_back(tickets)
+
     def on_flushed(self, only_bucket: int | None = None) -> None:
         """Called when all keys were deleted, or those of one bucket: no element comes back."""
         for bucket in self.index.buckets():
@@ -212,7 +227,9 @@ class TicketTable:
     def _issue(self, number: int, node: int, serial: int, call: calls.Call) -> Steps:
         if (ticket := self.index.issue(number, node, serial, call)) is None:
             return
-        if (resolved := self._resolve_ids(call)) is not None:
+        if number in self._ownership.fenced:
+            self.index.settle(ticket, _FILLED, encode_reply(fence.LOADING))
+        elif (resolved := self._resolve_ids(call)) is not None:
             self.index.settle(ticket, _AGAIN, resolved)
         elif self._runs_before_waiting(call.request):
             yield from self._fill(ticket, may_wait=True)
@@ -294,11 +311,7 @@ class TicketTable:
     def _take_back(self, tickets: Iterable[Ticket], *, keeps_moves: bool = False) -> Steps:
         """Delete tickets, and return their elements: those that were popped last come first."""
         for ticket in sorted(tickets, key=attrgetter("place"), reverse=True):
-            call, found = ticket.call, None
-            if ticket.state is _FILLED and call.sources:
-                reply = reply_codec.decode(self.index.reply(ticket))
-                if reply not in (None, resp.NO_ARRAY, []) and type(reply) is not resp.ReplyError:
-                    found = RETURNED[call.args[0]](call.tag, call.args, reply)
+            call, found = ticket.call, self._popped(ticket).to_return()
             is_undone = found is None or (yield from self._return(found, ticket.expiry_ms))
             if keeps_moves and not is_undone and call.is_move:
                 self.index.restate(ticket, _LASTING)
@@ -307,24 +320,21 @@ class TicketTable:
             if self._is_turn_over(len(call.conditions)):
                 yield
 
+    def _popped(self, ticket: Ticket) -> Popped:
+        has_elements = ticket.state is _FILLED and ticket.call.sources
+        reply = self.index.reply(ticket) if has_elements else b""
+        return Popped(ticket.call.tag, ticket.call.args, reply, ticket.expiry_ms)
+
     def _return(self, found: Return, expiry_ms: int) -> Steps:
-        """Put elements back; False if their key has another type now, or would have expired."""
-        data, row_key = self._data, codec.data_key(self._data.prefix, found.key)
-        exists = data.head(row_key) is not None
-        if data.type_of(row_key) is not found.type if exists else 0 < expiry_ms <= data.clock_ms:
-            return False
-        if found.removal is not None and (
-            found.removal[1] == found.key or (yield from self._run(found.removal)) != 1
-        ):
-            return False  # a list that was rotated has lost nothing
-        for command in found.commands():
-            yield from self._run(command)
+        def run(command: list[bytes]) -> Steps:
+            reply = yield from self._run(command)
             if self._is_turn_over(len(command)):
                 yield
-        if expiry_ms and not exists:
-            yield from self._run([b"PEXPIREAT", found.key, b"%d" % expiry_ms])
-        self.returned += len(found.elements)
-        return True
+            return reply
+
+        is_undone = yield from put_back(self._data, found, expiry_ms, run)
+        self.returned += len(found.elements) * is_undone
+        return is_undone
 
     def _run(self, args: list[bytes]) -> Steps:
         return self._execute(b"", calls.encode(b"", args))

@@ -6,29 +6,26 @@ import pytest
 
 from eraft import limits
 from eraft._impl import hashing
-from eraft.errors import StoreStalled
-from eraft.node.admin.copy_command import Copy, Copying
-from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.admin.copy_command import Copying
+from eraft.shardkv.types import row_commands
 from eraft.shardkv.write_ranks import Rank
 from tests.sim.opening import opened
+from tests.sim.replica_rows import rows_of
 from tests.sim.world import World
 
 
 def commands(world: World) -> bytes:
     """Return the commands in a copy of group 1."""
-    shard = world.nodes[world.leader(1)].replicas[1]
-    assert isinstance(shard, ShardReplica)
-    copy = Copy(shard)
-    found = b""
-    while True:
-        try:
-            reading = copy.read()
-            while True:
-                next(reading)
-        except StopIteration as end:
-            if isinstance(end.value, int):
-                return found
-            found += end.value
+    leader, found = world.leader(1), []
+    copying = Copying(world.nodes[leader], bool)
+    with world.acting(leader):
+        copying.begin(1, found.append)
+    world.until(lambda: bool(found))
+    while type(found[-1]) is not int:
+        with world.acting(leader):
+            copying.read_next(found.append)
+        world.settle()
+    return b"".join(found[1:-1])
 
 
 def test_a_copy_has_only_keys_that_exist_and_are_served() -> None:
@@ -56,8 +53,26 @@ def test_no_copy_begins_within_an_entry_whose_rows_will_be_staged(
         world.step()
     monkeypatch.setattr(limits, "STAGED_ROWS", 1)
     assert rows.needs_steps
-    with pytest.raises(StoreStalled, match="partly applied"):
-        commands(world)
+    shard = world.nodes[1].replicas[1]
+    assert "partly applied" in Copying(world.nodes[1], bool)._take(shard, False, None)["error"]
+
+
+@pytest.mark.parametrize(
+    ("fill", "pop", "wanted"),
+    [
+        ("RPUSH {q} a b", "BLPOP {q} 0", [b"{q} list 0 LAST a b"]),
+        ("RPUSH {q} a", "BRPOP {q} 0", [b"{q} list 0 LAST a"]),
+        ("ZADD {q} 1 a", "BZPOPMIN {q} 0", [b"{q} zset 0 LAST 1.0 a"]),
+        ("RPUSH {q} a b", "BLMOVE {q} {q}taken LEFT LEFT 0", [b"{q} list 0 LAST a b"]),
+    ],
+)
+def test_a_copy_has_the_jobs_that_are_in_tickets(fill: str, pop: str, wanted: list[bytes]) -> None:
+    world = opened(nodes=1)
+    world.connect(1).ask(fill)
+    assert b"$1\r\na\r\n" in world.connect(1).ask(pop)
+    rows = rows_of(world.nodes[1].replicas[1])
+    assert [b" ".join(it[1:]) for it in row_commands.split(commands(world))] == wanted
+    assert rows_of(world.nodes[1].replicas[1]) == rows
 
 
 def test_a_copy_has_the_rows_that_a_stalled_store_lacks() -> None:
@@ -82,7 +97,7 @@ def test_a_copy_has_the_rows_that_a_stalled_store_lacks() -> None:
 def test_a_copy_ends_with_an_error_before_it_takes_the_room_of_workers(
     first: Rank, then: Rank, survives: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("eraft.node.admin.copy_command.COPY_SLICE_ROWS", 1)
+    monkeypatch.setattr("eraft.shardkv.key_copy.COPY_SLICE_ROWS", 1)
     world = opened(nodes=1)
     world.connect(1).ask("RPUSH q a b c d e f")
     node, found = world.nodes[1], []

@@ -57,7 +57,7 @@ def test_a_read_is_not_answered_if_its_bucket_leaves_before_it_is_served() -> No
     client.send("GET a")
     ownership = world.nodes[1].replicas[1].state_machine.ownership
     ownership.version += 1
-    ownership.served[:] = bytes(len(ownership.served))
+    ownership.served[:] = ownership.open[:] = bytes(len(ownership.served))
     world.settle()
     assert client.received == b""
     world.until(lambda: client.received.startswith(b"-"))

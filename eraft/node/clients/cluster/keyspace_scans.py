@@ -13,8 +13,8 @@ from functools import partial
 from typing import Any
 
 from eraft._impl import resp
+from eraft.node.clients import flushes
 from eraft.node.clients.connection import Connection
-from eraft.node.clients.flushes import Flushes
 from eraft.node.clients.service import Service
 from eraft.node.clients.shard_reads import ReadBase
 from eraft.node.execution.reading import Deferred
@@ -56,7 +56,9 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     elif _frozen(shards) and (write or not connection.is_late(since_s)):
         connection.hold_for_route(spec, args, since_s, FROZEN)
     elif write:
-        _flush(service, connection.open_reply(now_s), args)
+        _flush(
+            service, connection.open_reply(now_s), flushes.logged(connection, args[0], spec.name)
+        )
     else:
         connection.reads += 1
         _KeyspaceRead(connection, connection.open_reply(now_s), args, shards).begin()
@@ -88,9 +90,9 @@ def _flush(service: Service, pending: PendingReply, args: list[bytes]) -> None:
     if refusal := next(filter(None, (shard.refusal_of(args) for shard in led)), None):
         pending.fail(refusal)
         return
-    flushes = Flushes(pending, len(led))
+    waiter = flushes.Flushes(pending, len(led))
     for shard in led:
-        shard.add(args, flushes)
+        shard.add(args, waiter)
 
 
 class _KeyspaceRead:

@@ -21,6 +21,7 @@ from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.script_calls import ScriptCalls
 from eraft.node.shards.script_queue import Outcome, QueuedRequest
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv import fence
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.tickets import takes
@@ -93,6 +94,8 @@ def _route(
         shard = connection.service.batches.shard(decision.gid)
         is_late = connection.is_late(since_s) and not shard.is_busy
         refusal = shard.refusal_of_all or (CLUSTER_DOWN if is_late else None)
+        if connection.session.stored and shard.is_fenced(bucket):
+            refusal = fence.LOADING
         if refusal is None:
             return shard
         connection.reply(refusal)

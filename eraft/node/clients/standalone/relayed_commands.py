@@ -11,9 +11,8 @@ from typing import Any, Final
 
 from eraft import databases, limits
 from eraft._impl import resp
-from eraft.node.clients import script_tickets
+from eraft.node.clients import flushes, script_tickets
 from eraft.node.clients.connection import Connection
-from eraft.node.clients.flushes import Flushes
 from eraft.node.execution.invocation import KEYS_AT, Invocation, count_keys
 from eraft.node.relay import relay_frames
 from eraft.node.relay.backlog import Run
@@ -26,6 +25,7 @@ from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import Aborted
+from eraft.shardkv.flushes import FLUSHALL, FLUSHDB
 
 _ALL_QUEUES: Final = resp.RELAYED_WRITES + KINDS
 """`Queue.writing` during FLUSHALL, for which any command waits."""
@@ -41,7 +41,11 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         kind = WRITES if "write" in spec.flags else LONG_READS
     else:
         kind = WRITES if spec.kind is _WRITE else READS
-    if (queue := enter(connection, kind, spec, args, since_s)) is not None:
+    if (queue := enter(connection, kind, spec, args, since_s)) is None:
+        return
+    if spec.name == FLUSHDB:
+        send(connection, queue, flushes.logged(connection, FLUSHDB, FLUSHDB), since_s)
+    else:
         send(connection, queue, tags.add(spec, args, connection.parser.tag), since_s)
 
 
@@ -71,9 +75,10 @@ def flush_others(connection: Connection, answer: Callable[[Any], None]) -> None:
 
 
 def _flush(connection: Connection, pending: PendingReply, numbers: Sequence[int]) -> None:
-    flushes = Flushes(pending, len(numbers))
+    waiter = flushes.Flushes(pending, len(numbers))
+    command = flushes.logged(connection, FLUSHDB, FLUSHALL)
     for database in numbers:
-        connection.service.relays.queue(database, WRITES).add([b"FLUSHDB"], flushes)
+        connection.service.relays.queue(database, WRITES).add(command, waiter)
 
 
 class _Callback(PendingReply):

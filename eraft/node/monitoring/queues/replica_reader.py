@@ -60,11 +60,11 @@ class ReplicaReader:
 
     def serves(self, key: bytes) -> bool:
         """Return whether a key belongs to the replica's group."""
-        return bool(self._shard.ownership.served[layout.bucket_in(self.row_key(key))])
+        return bool(self._shard.ownership.open[layout.bucket_in(self.row_key(key))])
 
     def _served(self, key: bytes) -> bytes:
         row_key = self.row_key(key)
-        if not self._shard.ownership.served[layout.bucket_in(row_key)]:
+        if not self._shard.ownership.open[layout.bucket_in(row_key)]:
             raise Unreadable("the key is in another group")
         return row_key
 

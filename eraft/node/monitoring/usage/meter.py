@@ -15,7 +15,6 @@ from eraft.node.monitoring.queues.meter import QueueMeter
 from eraft.node.monitoring.usage import database_bytes
 from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv.write_ranks import Rank
 
 _FIRST_PROBES: Final = 4
 """In each sample while a database has no estimate, and one from then on: among many deleted rows,
@@ -106,7 +105,6 @@ class UsageMeter:
         log_bytes = 0 if node.quarantined else node.log.size_bytes
         stats = node.store.stats()
         data_bytes = sum(stats.get(it, 0) for it in ("files_bytes", "blob_files_bytes"))
-        if space.room_bytes:  # the log gives way to data, so its room counts as free
-            room_bytes = space.room_bytes + log_bytes - space.budget.mark_bytes(Rank.PUSH)
+        if (room_bytes := space.room_for_pushes(log_bytes)) is not None:
             self._disk.note(node.turn.now_s, room_bytes)
         return Disk(log_bytes, data_bytes, self._disk.full_in_s)

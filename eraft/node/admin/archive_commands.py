@@ -1,0 +1,151 @@
+"""LOG and BASE: the applied entries and a snapshot of any replica, for `eraft archive run`.
+
+A node retains no entry for the archiver, and never waits for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from typing import Any, Final
+
+import orjson
+
+from eraft import limits
+from eraft._impl import resp
+from eraft.errors import LogCompacted, ProtocolError, StoreStalled
+from eraft.node.admin.copy_command import HOSTED, LATE
+from eraft.node.node import Node
+from eraft.node.replica.read_request import AnsweredRead
+from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.snapshots.sending import SNAPSHOT_SLICE_ROWS
+from eraft.node.table.meta_client import OnAnswer
+from eraft.node.turn import Job
+from eraft.storage import rows as layout
+from eraft.storage.snapshots import ROWS_PER_CHECK, SnapshotSource
+
+_NO_LEADER: Final = {"error": "this replica knows no leader"}
+_RELEASED: Final = resp.ReplyError(
+    b"TRYAGAIN the disk is nearly full, and clients need the space that this base has kept"
+)
+
+
+class Archiving:
+    """The entries and the base that one archiver's connection reads."""
+
+    def __init__(self, node: Node, gone: Callable[[], bool]) -> None:
+        self._node = node
+        self._gone = gone
+        self._source: SnapshotSource | None = None
+        self._is_released = False
+
+    def read_log(
+        self, gid: int, first: int, answer: OnAnswer, reply: Callable[[list[bytes]], None]
+    ) -> None:
+        """Call `reply` with a head and the entries from `first` on, or `answer` with an error.
+
+        The read index tells an idle group from a replica that is cut off.
+        """
+
+        def read(shard: ShardReplica, asked_ms: int) -> dict[str, Any]:
+            head, entries = self._head(shard, asked_ms), b""
+            try:
+                entries = _entries(shard, first)
+            except LogCompacted:
+                head["compacted"] = True
+            return {"reply": [orjson.dumps(head), entries]}
+
+        self._confirm(gid, read, lambda it: reply(it["reply"]) if "reply" in it else answer(it))
+
+    def begin_base(self, gid: int, answer: OnAnswer) -> None:
+        """Take a snapshot of a replica, with all that was acknowledged before."""
+
+        def take(shard: ShardReplica, asked_ms: int) -> dict[str, Any]:
+            self.close()
+            snapshot_id = self._node.random.getrandbits(63)
+            try:
+                self._source = SnapshotSource(shard.rows, snapshot_id, shard.state)
+            except StoreStalled as stall:
+                return {"error": f"try again: {stall}"}
+            self._is_released = False
+            self._node.pins.add(self._release)
+            return {"ok": self._head(shard, asked_ms) | {"id": snapshot_id}}
+
+        self._confirm(gid, take, answer)
+
+    def read_base(self, on_chunk: Callable[[bytes | None], None]) -> None:
+        """Call back with the next chunk, None behind the last; ProtocolError without a base."""
+        if self._source is None:
+            raise ProtocolError("there is no base: BASE gid begins one")
+        self._node.turn.start(Job(self._next_chunk(self._source), on_chunk, self._gone))
+
+    def close(self) -> None:
+        """Let go of the base."""
+        if self._source is not None:
+            self._node.pins.discard(self._release)
+            self._source.close()
+            self._source = None
+
+    def _release(self) -> None:
+        assert self._source is not None, "only a base is pinned"
+        self._is_released = True
+        self._source.close()
+
+    def _next_chunk(self, source: SnapshotSource) -> Generator[None, None, bytes | None]:
+        while not source.finished:
+            looks = iter(range(1, SNAPSHOT_SLICE_ROWS // ROWS_PER_CHECK))
+            if chunk := source.advance(lambda: next(looks, 0) > 0):  # noqa: B023
+                return chunk
+            yield
+        self.close()
+        return _RELEASED if self._is_released else None
+
+    def _confirm(
+        self, gid: int, read: Callable[[ShardReplica, int], dict[str, Any]], answer: OnAnswer
+    ) -> None:
+        """Answer by `read`, which gets the group's time before the read index was asked for."""
+        node, shard = self._node, self._node.replicas.get(gid)
+        if node.state_machine is not None:
+            answer(HOSTED)
+        elif not isinstance(shard, ShardReplica):
+            answer({"error": f"this node has no replica of group {gid}"})
+        else:
+            asked_ms = shard.now_ms
+            shard.read(
+                AnsweredRead(
+                    node.turn,
+                    lambda: read(shard, asked_ms),
+                    answer,
+                    rerouted=_NO_LEADER,
+                    expired=LATE,
+                )
+            )
+
+    def _head(self, shard: ShardReplica, asked_ms: int) -> dict[str, Any]:
+        rows = shard.rows
+        index, _, clock_ms, digest = layout.decode_applied(
+            rows.get(layout.applied_key(rows.generation))
+        )
+        return {
+            "store_id": self._node.identity.store_id,
+            "replica_id": shard.replica_id,
+            "leads": shard.leading,
+            "serves": 1 in shard.state_machine.ownership.served,
+            "applied": index,
+            "digest": digest,
+            "clock_ms": max(asked_ms, clock_ms),
+            "offset_ms": shard.clock_offset_ms,
+            "skips": shard.applying.skipped(),
+            "compacted": False,
+        }
+
+
+def _entries(shard: ShardReplica, first: int) -> bytes:
+    """Return the next applied entries, from memory or else from the disk; raises LogCompacted."""
+    entries, last = shard.entries, shard.applied
+    if first > last:
+        return b""
+    if first >= entries.first_index:
+        return entries.slice(first, last, limits.ARCHIVE_FETCH_BYTES)[0]
+    log = shard.host.journal.log
+    last = min(last, entries.base_index)
+    return log.read(shard.gid, first, last, limits.ARCHIVE_FETCH_BYTES)[0]
