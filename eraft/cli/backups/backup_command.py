@@ -19,12 +19,10 @@ from eraft.cli.arguments import (
     add_count,
     add_operations,
     add_switch,
-    if_interrupted,
     interruptible,
 )
-from eraft.cli.backups import archive, group_copies, restoring, retention, stream
+from eraft.cli.backups import archive, group_copies, readers, restore_command, retention, stream
 from eraft.cli.backups.archive import Manifest, Part
-from eraft.cli.backups.command_reader import Damaged
 from eraft.cli.backups.meter import Meter
 from eraft.cli.files import text_files
 from eraft.cli.nodes import Nodes, add_nodes, all_nodes
@@ -43,6 +41,7 @@ EXAMPLES = """
   eraft backup create /backups/monday --node 10.0.0.1:26379
   eraft backup verify /backups/monday
   eraft backup restore /backups/monday --node 10.1.0.1:26379
+  eraft backup restore /backups/monday --database 3 --into 9 --node 10.0.0.1:26379
   eraft backup create /backups --keep 7 --node 10.0.0.1:26379
   eraft backup create - --node 10.0.0.1:26379 | aws s3 cp - s3://bucket/monday.tar
   aws s3 cp s3://bucket/monday.tar - | eraft backup restore - --node 10.1.0.1:26379
@@ -52,15 +51,6 @@ Reads all keys through the nodes' admin ports, and writes a backup to DIR on thi
 DIR must be empty or not exist, unless you give --keep. An interrupted backup has no
 manifest.json, and cannot be restored.
 """
-RESTORE_TEXT = """
-Restores a backup into an empty cluster. The cluster must have the same mode as the original,
-but may have different groups and nodes. The command verifies a directory before it loads
-anything, and verifies standard input (-) while loading it.
-
-The cluster refuses other clients until the restore is complete, even if the command is
-interrupted. In that case, run the command again, and it starts from the beginning.
-"""
-_UNFINISHED = "the cluster refuses clients until you run this command again and it finishes"
 
 
 def add_parser(commands: Commands) -> None:
@@ -70,9 +60,9 @@ def add_parser(commands: Commands) -> None:
     verify = add_command(
         inner, "verify", run_verify, "check that a backup is complete and undamaged"
     )
-    restore = add_command(
-        inner, "restore", run_restore, "restore a backup into an empty cluster", RESTORE_TEXT
-    )
+    summary = "restore a backup, or one of its databases"
+    restore = add_command(inner, "restore", restore_command.run, summary, restore_command.TEXT)
+    restore_command.add_flags(restore)
     for operation in (create, verify, restore):
         operation.add_argument(
             "directory",
@@ -155,60 +145,15 @@ def _tell_nodes(nodes: Nodes, began_ms: int) -> None:
 
 
 def run_verify(args: argparse.Namespace) -> int:
-    backup = _open(args.directory)
-    meter = _verify(backup)
+    backup = readers.open_backup(args.directory)
+    meter = readers.meter("verify", backup)
+    for _ in backup.commands(meter.add):
+        pass
+    progress_line.clear()
     manifest = backup.manifest
     made = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(manifest.began_ms / 1000))
     has_users = "with users" if manifest.users_sha256 else "without users"
     maker = f"made by eraft {manifest.eraft or 'of an unknown version'}"
     keys = counted(manifest.keys, "key")
     print(f"backup OK: {keys}, {made}, {has_users}, {maker}, {meter.rate()}")
-    return 0
-
-
-def _open(name: str) -> archive.Reader | stream.Reader:
-    if name == "-":
-        return stream.Reader(sys.stdin.buffer)
-    if Path(name).is_file():
-        raise Damaged(f"{name} is not a directory; to read a streamed backup, give: - < {name}")
-    is_other = Path(name).is_dir() and not Path(name, archive.MANIFEST).exists()
-    if is_other and (kept := retention.backups(Path(name))):
-        raise Damaged(f"{name} holds several backups: name one; the newest is {kept[0]}")
-    return archive.Reader(Path(name))
-
-
-def _meter(name: str, backup: archive.Reader | stream.Reader) -> Meter:
-    return Meter(name, backup.manifest.size_bytes if isinstance(backup, archive.Reader) else 0)
-
-
-def _verify(backup: archive.Reader | stream.Reader) -> Meter:
-    meter = _meter("verify", backup)
-    for _ in backup.commands(meter.add):
-        pass
-    progress_line.clear()
-    return meter
-
-
-def run_restore(args: argparse.Namespace) -> int:
-    nodes, backup = all_nodes(args), _open(args.directory)
-    if backup.format > archive.format_of(nodes):
-        raise CommandFailed(
-            f"the cluster does not support backup format {backup.format}: upgrade all nodes, and"
-            " run `eraft upgrade finish`"
-        )
-    if backup.mode != (mode := archive.mode_of(nodes)):
-        raise CommandFailed(
-            f"the backup is from {backup.mode} mode, not {mode} mode: restore it into a cluster"
-            f" with --mode {backup.mode}, then convert it with `eraft export` and `eraft import`"
-        )
-    if isinstance(backup, archive.Reader):
-        _verify(backup)
-    meter = _meter("restore", backup)
-    try:
-        with interruptible(), if_interrupted(_UNFINISHED):
-            restoring.restore(nodes, backup.commands(meter.add), lambda: backup.accounts)
-    except Damaged as error:
-        raise Damaged(f"{error}; {_UNFINISHED}") from error
-    progress_line.clear()
-    print(f"{counted(backup.manifest.keys, 'key was', 'keys were')} restored, {meter.rate()}")
     return 0

@@ -22,7 +22,9 @@ from eraft.cli.elections import through_elections
 from eraft.cli.nodes import Nodes
 from eraft.cli.status import status_report
 from eraft.cli.table.meta_request import why_silent
+from eraft.databases import BUCKET_OF
 from eraft.errors import EraftError
+from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
 from eraft.types import METASERVER_GID
 
@@ -111,12 +113,14 @@ def _find_leaders(nodes: Nodes) -> dict[int, str]:
     return found
 
 
-def _begin_copy(nodes: Nodes, gid: int, meter: Meter) -> tuple[admin.Connection, dict[str, Any]]:
+def _begin_copy(
+    nodes: Nodes, gid: int, check: Callable[[], None], *options: str | int
+) -> tuple[admin.Connection, dict[str, Any]]:
     """Return a connection with a copy, and its header. The node need not lead from then on."""
-    meter.check()
+    check()
     connection = admin.Connection(_find_leaders(nodes)[gid], answer_s=status_report.COUNT_S)
     try:
-        return connection, connection.json("COPY", gid)
+        return connection, connection.json("COPY", gid, *options)
     except BaseException:
         connection.close()
         raise
@@ -135,13 +139,26 @@ def _read_copy(connection: admin.Connection) -> admin.Reply:
 def copy_group(nodes: Nodes, gid: int, write: Write, meter: Meter) -> dict[str, Any]:
     """Write the commands of a group; return the copy's header, with the count as `keys`."""
     connection, head = through_elections(
-        partial(_begin_copy, nodes, gid, meter), timeout_s=LEADER_S
+        partial(_begin_copy, nodes, gid, meter.check), timeout_s=LEADER_S
     )
     with connection:
         while isinstance(data := _read_copy(connection), bytes):
             write(data)
             meter.add(len(data))
         return {**head, "keys": data}
+
+
+def deletions(nodes: Nodes, database: int | None) -> Iterator[bytes]:
+    """Yield DELs for all keys of the cluster or of a database, while no bucket moves."""
+    gids, options = [*leaders(nodes)], list[int]()
+    if database is not None:
+        table = ConfigTable.from_dict(ask_metaserver(nodes, "QUERY"))
+        gids, options = [table.owner(BUCKET_OF[database])], [database]
+    for gid in gids:
+        begin = partial(_begin_copy, nodes, gid, lambda: None, "DELETIONS", *options)
+        with through_elections(begin, timeout_s=LEADER_S)[0] as connection:
+            while isinstance(data := _read_copy(connection), bytes):
+                yield data
 
 
 def copy_all(nodes: Nodes, directory: Path, meter: Meter) -> tuple[Part, ...]:

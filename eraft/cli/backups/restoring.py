@@ -1,20 +1,23 @@
-"""Restore of a backup into an empty cluster, which is reserved meanwhile."""
+"""Restore of a backup, or of the keys that match a pattern, into a reserved cluster."""
 
 from __future__ import annotations
 
 import hashlib
+import re
 import secrets
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from functools import partial
-from typing import Final
+from itertools import islice
+from typing import Final, NamedTuple
 
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups import archive, clock_offsets, group_copies
 from eraft.cli.backups.command_reader import Command
 from eraft.cli.backups.command_sender import CommandSender
+from eraft.cli.backups.selection import Selection
 from eraft.cli.credentials import Credentials, mine
 from eraft.cli.elections import is_permanent, through_elections
 from eraft.cli.nodes import Nodes
@@ -28,10 +31,27 @@ from eraft.types import METASERVER_GID
 
 _USER: Final = "eraft-restore-"
 """Name prefix of the only user allowed during a restore. Each run has its own user."""
+_MATCH_USER: Final = "eraft-match-"
+"""The same for some keys. Their pattern and its hash follow, so no other run deletes them."""
 _CHECK_USER: Final = "eraft-look-"
 """Name prefix of the only user allowed while the cluster is checked for keys."""
 
 _KNOWN_S: Final = 5.0
+_DELETED_AT_ONCE: Final = 4096
+
+
+class _InUse(CommandFailed):
+    """The cluster has keys that the restore would replace."""
+
+
+class _Scope(NamedTuple):
+    """The keys that a restore takes over."""
+
+    user: str
+    """The prefix of its users."""
+    check: Callable[[], None]
+    """Raises _InUse if there are some, and they have to stay."""
+    clear: Callable[[CommandSender], None]
 
 
 def client_addresses(nodes: Nodes) -> dict[str, str]:
@@ -50,41 +70,78 @@ def client_addresses(nodes: Nodes) -> dict[str, str]:
     return {it: direct.get(it, it) for it in found}
 
 
-@contextmanager
-def reserved(nodes: Nodes) -> Iterator[tuple[CommandSender, admin.Connection]]:
-    """Reserve the cluster for the yielded connections. After an error it stays reserved.
+def reserved(nodes: Nodes) -> AbstractContextManager[tuple[CommandSender, admin.Connection]]:
+    """Reserve an empty cluster for the yielded connections. After an error it stays reserved."""
 
-    The cluster is reserved for a separate user until it is known to be empty. So a rerun after an
-    interruption never deletes the keys of a cluster in use. Deleting the user ends the reservation.
+    def clear(sender: CommandSender) -> None:
+        while _count_keys(nodes):  # those of an interrupted restore
+            through_elections(lambda: _delete_keys(nodes, sender))
+
+    return _reserved(nodes, _Scope(_USER, lambda: _refuse_keys(_count_keys(nodes)), clear))
+
+
+def is_reserved(nodes: Nodes) -> bool:
+    """Return whether the cluster refuses clients for a restore, or may do so."""
+    try:
+        return bool(nodes.ask("STATUS")["reserved_for"])
+    except EraftError:
+        return True
+
+
+def _matching(nodes: Nodes, selection: Selection, *, replaces: bool) -> _Scope:
+    def check() -> None:
+        if not replaces and (keys := sum(1 for _ in selection.deletions(nodes))):
+            what = f"the cluster has {counted(keys, 'key')} under that pattern"
+            raise _InUse(f"{what}: give --replace to delete what is there")
+
+    def clear(sender: CommandSender) -> None:
+        deletions = selection.deletions(nodes)
+        while batch := [*islice(deletions, _DELETED_AT_ONCE)]:
+            sender.send(batch)
+
+    legible = re.sub(rb"[^\w.:-]", b"_", selection.match[:24]).decode()  # as `schema.name` allows
+    digest = hashlib.sha256(selection.match).hexdigest()[:16]
+    return _Scope(f"{_MATCH_USER}{legible}-{digest}-", check, clear)
+
+
+@contextmanager
+def _reserved(nodes: Nodes, scope: _Scope) -> Iterator[tuple[CommandSender, admin.Connection]]:
+    """Reserve the cluster for the yielded connections, and clear the scope.
+
+    The cluster is reserved for a separate user until the scope has passed its check. So a rerun
+    after an interruption never deletes keys in use. Deleting the user ends the reservation.
     A superseded run has lost its user, and so cannot end the reservation of its successor.
     """
     addresses, mode = client_addresses(nodes), archive.mode_of(nodes)
     password, run = secrets.token_hex(32).encode(), secrets.token_hex(4)
-    checker, user = _CHECK_USER + run, _USER + run
+    checker, user = _CHECK_USER + run, scope.user + run
     accounts = group_copies.copy_accounts(nodes)
-    if accounts.only and not accounts.only.startswith((_CHECK_USER, _USER)):
-        raise CommandFailed(f"the cluster is reserved for user {accounts.only}")
-    interrupted = accounts.only.startswith(_USER)
+    if accounts.only and not accounts.only.startswith((_CHECK_USER, scope.user)):
+        is_other = accounts.only.startswith((_USER, _MATCH_USER))
+        hint = ": finish the restore that was interrupted, with its flags" * is_other
+        raise CommandFailed(f"the cluster is reserved for user {accounts.only}{hint}")
+    interrupted = accounts.only.startswith(scope.user)
     if not accounts.only:
-        _refuse_keys(_count_keys(nodes))  # before clients notice anything
+        scope.check()  # before clients notice anything
     rules = ("reset", "on", f"#{hashlib.sha256(password).hexdigest()}", "~*", "+@all")
     for name in (checker, user):
         group_copies.ask_metaserver(nodes, "SETUSER", name, *rules)
     # The restore may change the passwords of other operators.
     with logged_in(nodes.first, user, password) as operator:
         _reserve(nodes, operator, user if interrupted else checker)
-        before = [name for name in accounts.users if name.startswith((_CHECK_USER, _USER))]
+        before = [name for name in accounts.users if name.startswith((_CHECK_USER, scope.user))]
         if before:
             _change_users(operator, "DELUSER", *before)  # stops earlier runs
-        keys = _count_keys(nodes)
-        if keys and not interrupted:
+        try:
+            if not interrupted:
+                scope.check()
+        except _InUse:
             _delete_own_users(operator, checker, user)
-            _refuse_keys(keys)
+            raise
         _reserve(nodes, operator, user)
+        _await_tickets(nodes)
         with closing(CommandSender(addresses, mode, user, password)) as sender:
-            while keys:  # those of an interrupted restore
-                through_elections(lambda: _delete_keys(nodes, sender))
-                keys = _count_keys(nodes)
+            scope.clear(sender)
             yield sender, operator
             with _awaiting_release(nodes, user, password):
                 _delete_own_users(operator, checker, user)
@@ -110,7 +167,17 @@ def _delete_own_users(operator: admin.Connection, *users: str) -> None:
 
 def _refuse_keys(keys: int) -> None:
     if keys:
-        raise CommandFailed(f"the cluster has {counted(keys, 'key')}: a restore needs an empty one")
+        raise _InUse(f"the cluster has {counted(keys, 'key')}: a restore needs an empty one")
+
+
+def _await_tickets(nodes: Nodes) -> None:
+    """Wait until no worker can pop from a list that is being loaded, nor return a job to it."""
+
+    def count() -> int:
+        return sum(it.get("tickets", 0) for it in status_report.ask_all(nodes.addresses).values())
+
+    if through_elections(count, lambda it: not it, group_copies.LEADER_S):
+        raise CommandFailed("some jobs are still on their way to workers: stop these")
 
 
 def _reserve(nodes: Nodes, operator: admin.Connection, user: str) -> None:
@@ -194,6 +261,29 @@ def restore(
             sender.send(commands)
         if (accounts := users()) is not None:
             _restore_accounts(accounts, sender, operator)
+
+
+def restore_matching(
+    nodes: Nodes, selection: Selection, batches: Iterable[list[Command]], *, replaces: bool
+) -> None:
+    """Load the selected keys; all others, and the users, stay."""
+    scope = _matching(nodes, selection, replaces=replaces)
+    with group_copies.moves_held(nodes), _reserved(nodes, scope) as (sender, _):
+        sender.offsets_ms = clock_offsets.by_bucket(nodes)
+        for commands in batches:
+            sender.send(commands)
+
+
+def abandon_matching(nodes: Nodes, selection: Selection) -> bool:
+    """End an interrupted `restore_matching`; return whether its keys had to be deleted."""
+    only = group_copies.copy_accounts(nodes).only
+    if not only:
+        raise CommandFailed("the cluster has no unfinished restore")
+    scope = _matching(nodes, selection, replaces=True)
+    if only.startswith(_CHECK_USER):  # it has changed nothing
+        scope = scope._replace(user=_CHECK_USER + "end-", clear=lambda _: None)
+    with group_copies.moves_held(nodes), _reserved(nodes, scope):
+        return not only.startswith(_CHECK_USER)
 
 
 def _restore_accounts(

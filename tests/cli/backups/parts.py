@@ -3,11 +3,10 @@
 import hashlib
 from collections.abc import Iterator
 from contextlib import closing
-from types import SimpleNamespace
 from typing import Any
 
 from eraft.cli.backups.archive import Part
-from eraft.node.admin.copy_command import Copy
+from eraft.shardkv.key_copy import KeyCopy
 from tests.shardkv.group import Group, finish
 
 
@@ -16,14 +15,13 @@ def part(gid: int, commands: list[bytes], *runs: tuple[int, int]) -> Part:
     return Part(gid, 7, runs, len(commands), len(data), hashlib.sha256(data).hexdigest())
 
 
-def begin_copy(group: Group, clock_offset_ms: int = 0) -> Copy:
-    shard: Any = SimpleNamespace(
-        gid=1, rows=group.rows, state_machine=group.state_machine, clock_offset_ms=clock_offset_ms
-    )
-    return Copy(shard)
+def begin_copy(group: Group, clock_offset_ms: int = 0) -> KeyCopy:
+    machine = group.state_machine
+    group.rows.write()
+    return KeyCopy(machine, bytes(machine.ownership.served), clock_offset_ms)
 
 
-def answers(copy: Copy) -> Iterator[Any]:
+def answers(copy: KeyCopy) -> Iterator[Any]:
     """The answers to COPY; the last one is the number of keys, or an error."""
     with closing(copy):
         while type(answer := finish(copy.read())) is bytes:

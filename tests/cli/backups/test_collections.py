@@ -1,7 +1,6 @@
 """Collections in backups, exports and imports, with a group in place of a cluster."""
 
 import io
-from argparse import Namespace
 from collections.abc import Iterator
 from types import SimpleNamespace
 from typing import Any
@@ -14,13 +13,15 @@ from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.backups import (
     archive,
-    backup_command,
     collection_pieces,
     command_reader,
+    readers,
+    restore_command,
     stream,
 )
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.backups.redis_commands import Exporter
+from eraft.cli.main import build_parser
 from eraft.cli.migration import redis_collections, redis_import
 from eraft.cli.migration import source as redis_source
 from eraft.cli.migration.destination import Destination
@@ -117,7 +118,7 @@ def test_a_copy_has_the_pages_of_its_moment(queue: Group) -> None:
 def test_a_copy_reads_a_collection_in_slices(queue: Group, monkeypatch: pytest.MonkeyPatch) -> None:
     assert max(map(len, [*answers(begin_copy(queue))][:-1])) < 3 * limits.COPY_CHUNK_BYTES
     monkeypatch.setattr(limits, "COPY_CHUNK_BYTES", limits.MIB)
-    monkeypatch.setattr("eraft.node.admin.copy_command.COPY_SLICE_ROWS", 10)
+    monkeypatch.setattr("eraft.shardkv.key_copy.COPY_SLICE_ROWS", 10)
     assert len(list(begin_copy(queue).read())) == 5
 
 
@@ -300,7 +301,8 @@ def test_a_cluster_of_protocol_2_is_not_touched_by_a_newer_backup(
 
     stream.Writer(file := io.BytesIO(), archive.FORMAT).end()
     backup = stream.Reader(io.BytesIO(file.getvalue()))
-    monkeypatch.setattr(backup_command, "all_nodes", lambda _: SimpleNamespace(ask=ask))
-    monkeypatch.setattr(backup_command, "_open", lambda _: backup)
+    monkeypatch.setattr(restore_command, "all_nodes", lambda _: SimpleNamespace(ask=ask))
+    monkeypatch.setattr(readers, "open_backup", lambda _: backup)
+    args = build_parser("backup").parse_args(["backup", "restore", "-", "--node", "n:1"])
     with pytest.raises(CommandFailed, match="support backup format 3: .*`eraft upgrade finish`"):
-        backup_command.run_restore(Namespace(directory="-"))
+        restore_command.run(args)

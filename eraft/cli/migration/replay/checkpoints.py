@@ -16,23 +16,19 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from eraft import limits
 from eraft.cli import admin
-from eraft.cli.arguments import CommandFailed, restated
+from eraft.cli.arguments import CommandFailed
+from eraft.cli.backups import replay_request
 from eraft.cli.backups.command_reader import Command
 from eraft.cli.backups.command_sender import CommandSender
+from eraft.cli.backups.replay_request import BATCH_BYTES, BATCH_COMMANDS
 from eraft.databases import TAGS, split_key
 from eraft.quoting import counted
 from eraft.shardkv import replay
 from eraft.shardkv.types import row_commands
 
-_BATCH_BYTES: Final = 256 * limits.KIB
-_BATCH_COMMANDS: Final = limits.REPLAY_COMMANDS // 2
 _VALUE: Final = re.compile(rb"(\w+) (-?\d+) \w+")
 _IN_SNAPSHOT: Final = -1
-_COUNT_AGAIN_S: Final = 0.2
-_NEVER: Final = b"-"
-"""No checkpoint has this value, so a request that expects it only reads."""
 
 
 @dataclass(slots=True)
@@ -132,7 +128,7 @@ class Checkpoints:
     def count(self, database: int) -> int:
         """Return how many keys a database has, with the expired ones and without its checkpoint."""
         while (found := self._read(database))[1] == replay.UNCOUNTED:
-            time.sleep(_COUNT_AGAIN_S)
+            time.sleep(replay_request.COUNT_AGAIN_S)
         return found[1] - bool(found[0])
 
     # Commands
@@ -146,7 +142,7 @@ class Checkpoints:
         """Add one of them."""
         found = split_key(piece.key)
         assert found is not None, "the destination has added the tag"
-        if len(piece.data) > _BATCH_BYTES:  # the largest piece leaves no room in its request
+        if len(piece.data) > BATCH_BYTES:  # the largest piece leaves no room in its request
             self._flush(found[0])
         self.add(found[0], [piece.data])
 
@@ -160,7 +156,7 @@ class Checkpoints:
         batch.size_bytes += sum(map(len, commands))
         if offset is not None:
             self._ends[database] = offset
-        if batch.size_bytes >= _BATCH_BYTES or len(batch.commands) >= _BATCH_COMMANDS:
+        if batch.size_bytes >= BATCH_BYTES or len(batch.commands) >= BATCH_COMMANDS:
             self._flush(database)
 
     def flush(self) -> None:
@@ -190,18 +186,12 @@ class Checkpoints:
         self._values[database] = wanted
 
     def _read(self, database: int) -> tuple[bytes, int]:
-        value, keys, _ = self._request(database, _NEVER, b"", [])
+        value, keys, _ = self._request(database, replay_request.NEVER, b"", [])
         return value, keys
 
     def _request(
         self, database: int, expected: bytes, wanted: bytes, commands: list[bytes]
     ) -> tuple[bytes, int, bytes | None]:
-        key, parts, count = replay.CHECKPOINTS[database], list[bytes](), 0
-        for command in commands:
-            words, _, rest = command[1:].partition(b"\r\n")
-            parts += (admin.bulk(words), rest)
-            count += 1 + int(words)
-        head = admin.encode("ERAFT.REPLAY", key, expected, wanted, more=count)
-        with restated(admin.Refused, CommandFailed, "the cluster refuses ERAFT.REPLAY"):
-            value, keys, error = self.request(b"".join((head, *parts)), key)
+        key = replay.CHECKPOINTS[database]
+        value, keys, error = replay_request.send(self.request, key, expected, wanted, commands)
         return value, keys, error

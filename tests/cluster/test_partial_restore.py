@@ -1,0 +1,185 @@
+"""Restores of one database, or of some keys, into clusters that serve."""
+
+import itertools
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from redis import Redis
+from redis.exceptions import BusyLoadingError
+
+from eraft.cli import admin
+from eraft.cli.backups import command_sender, replay_request, restore_command
+from eraft.cli.main import main
+from tests.cli.local import ERAFT, eraft, wait_until
+from tests.cluster.archives import interrupt_at, ok
+from tests.cluster.nodes import Cluster
+
+pytestmark = pytest.mark.slow
+
+JOBS = [b"%04d" % number * 250 for number in range(1500)]
+
+
+class Source:
+    """A standalone cluster, and a backup of it in which database 3 has a long queue."""
+
+    def __init__(self, cluster: Cluster, backup: Path) -> None:
+        self.cluster, self.backup = cluster, backup
+        self.clients = {it: Redis.from_url(cluster.url("n1", it), retry=None) for it in (3, 4, 9)}
+        self.clients[3].flushall()
+        self.clients[3].rpush("queue", *JOBS)
+        self.clients[3].hset("user:1", "name", "old")
+        self.clients[3].set("user:2", "old", ex=1000)
+        self.clients[4].set("neighbour", 1)
+        assert main(["backup", "create", str(backup), "--dir", str(cluster.directory)]) == 0
+
+    def restore(self, *flags: object) -> int:
+        words = ("backup", "restore", self.backup, "--dir", self.cluster.directory, *flags)
+        return main([*map(str, words)])
+
+    def check(self, database: int) -> None:
+        client = self.clients[database]
+        assert sorted(client.keys()) == [b"queue", b"user:1", b"user:2"]
+        assert client.lrange("queue", 0, -1) == JOBS and client.ttl("user:2") > 900
+
+
+@pytest.fixture
+def source(standalone: Cluster, tmp_path: Path) -> Iterator[Source]:
+    source = Source(standalone, tmp_path / "backup")
+    yield source
+    source.clients[3].flushall()
+    for client in source.clients.values():
+        client.close()
+
+
+def test_a_database_goes_into_an_empty_one_or_replaces_keys(source: Source, capsys) -> None:
+    own = source.clients[3]
+    assert source.restore("--database", 3, "--into", 9) == 0
+    source.check(9)
+    own.mset({"user:1": "new", "user:3": "new", "other": "new"})
+    assert source.restore("--database", 3, "--match", "user:*") == 1
+    assert "has 3 keys under that pattern" in capsys.readouterr().err
+    assert source.restore("--database", 3, "--match", "user:*", "--replace") == 0
+    assert sorted(own.keys()) == [b"other", b"queue", b"user:1", b"user:2"]
+    assert own.hget("user:1", "name") == b"old"
+    assert source.restore("--database", 3, "--match", "typo*", "--replace") == 1
+    assert source.restore("--database", 5, "--into", 3, "--replace") == 1
+    assert "has no such keys" in capsys.readouterr().err and own.dbsize() == 4
+    assert source.clients[4].keys() == [b"neighbour"]
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("flags", [(), ("--match", "[qu]*")], ids=["all", "matching"])
+def test_the_same_command_goes_on_after_any_step(source: Source, flags, monkeypatch) -> None:
+    own, refusals = source.clients[3], 0
+    for step in itertools.count():
+        own.flushdb()
+        own.rpush("queue", "later")
+        with monkeypatch.context() as patch:
+            interrupt_at(patch, step, lambda: None)
+            if source.restore("--database", 3, "--replace", *flags) == 0:
+                break
+        try:
+            assert own.lrange("queue", 0, -1) in ([b"later"], JOBS)
+        except BusyLoadingError:
+            refusals += 1
+        assert source.clients[4].incr("neighbour")
+        assert source.restore("--database", 3, "--replace", *flags) == 0
+        source.check(3)
+    assert refusals >= 8
+
+
+def test_an_interrupted_restore_is_shown_and_can_be_abandoned(
+    source: Source, monkeypatch, capsys
+) -> None:
+    own, directory = source.clients[3], source.cluster.directory
+    own.set("other", 1)
+    with monkeypatch.context() as patch:
+        interrupt_at(patch, 9, lambda: None)
+        assert source.restore("--database", 3, "--replace", "--match", "queue") == 130
+    assert "database 3 refuses clients until" in capsys.readouterr().err
+    wait_until(lambda: source.cluster.status()["restoring"] == [3], "the status tells it")
+    assert "!! Database 3 refuses clients" in eraft("status", "--dir", directory).stdout
+    assert source.restore("--database", 3, "--replace") == 1
+    assert 'other keys ("queue")' in capsys.readouterr().err
+    assert source.restore("--database", 3, "--abandon") == 0
+    assert sorted(own.keys()) == [b"other", b"user:1", b"user:2"]
+    assert source.restore("--database", 3, "--abandon") == 1
+
+
+def test_a_key_that_comes_just_before_the_fence_stays(source: Source, monkeypatch) -> None:
+    send = replay_request.send
+
+    def racing(request, key, expected, wanted, commands):
+        if b'"loaded":-2' in wanted:
+            source.clients[9].set("racing", 1)
+        return send(request, key, expected, wanted, commands)
+
+    monkeypatch.setattr(replay_request, "send", racing)
+    assert source.restore("--database", 3, "--into", 9) == 1
+    assert source.clients[9].keys() == [b"racing"]
+
+
+def test_a_damaged_stream_and_a_full_disk_change_nothing(
+    source: Source, monkeypatch, capsys
+) -> None:
+    where = ("--dir", str(source.cluster.directory))
+    stream = subprocess.check_output([*ERAFT, "backup", "create", "-", *where])
+    command = [*ERAFT, "backup", "restore", "-", "--database", "3", "--replace", *where]
+    source.clients[3].set("later", 1)
+    damaged = stream.replace(b"07770777", b"07770778")
+    assert subprocess.run(command, input=damaged, capture_output=True, check=False).returncode == 2
+    ask_all = restore_command.status_report.ask_all
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            restore_command.status_report,
+            "ask_all",
+            lambda *it: {at: node | {"room_bytes": 1000} for at, node in ask_all(*it).items()},
+        )
+        assert source.restore("--database", 3, "--replace") == 1
+    assert "has room for" in capsys.readouterr().err and source.clients[3].exists("later")
+    subprocess.run(command, input=stream, capture_output=True, check=True)
+    source.check(3)
+
+
+def test_times_to_live_run_on_unless_they_are_shifted(source: Source, tmp_path, capsys) -> None:
+    own, source.backup = source.clients[9], tmp_path / "short"
+    own.set("short", 1, px=1500)
+    assert (
+        main(["backup", "create", str(source.backup), "--dir", str(source.cluster.directory)]) == 0
+    )
+    wait_until(lambda: not own.exists("short"), "the key has expired")
+    assert source.restore("--database", 9, "--replace") == 0
+    assert "1 of them had expired" in capsys.readouterr().out and not own.exists("short")
+    assert source.restore("--database", 9, "--replace", "--shift-ttls") == 0
+    assert "had expired" not in capsys.readouterr().out
+
+
+def test_some_keys_are_restored_in_cluster_mode(
+    cluster: Cluster, tmp_path: Path, monkeypatch, capsys
+) -> None:
+    where, backup = ["--dir", str(cluster.directory)], str(tmp_path / "backup")
+    restore, matching = ["backup", "restore", backup, *where], ["--match", "user:*", "--replace"]
+    with cluster.client() as client:
+        client.flushall()
+        client.mset_nonatomic({f"user:{it}": "old" for it in range(20)})
+        ok("backup", "create", backup, *where)
+        client.mset_nonatomic({"user:1": "new", "user:99": "new", "other": "new"})
+    assert main([*restore, "--database", "0"]) == 2
+    assert main([*restore, *matching[:2]]) == 1
+    with monkeypatch.context() as patch:
+
+        def crash(*_: object) -> None:
+            raise admin.Unreachable("as planned")
+
+        patch.setattr(command_sender.CommandSender, "send", crash)
+        assert main([*restore, *matching]) == 1
+    out, err = capsys.readouterr()
+    assert "the cluster refuses clients until" in err and "extract URL DIR --at 2" in out
+    assert main(restore) == main([*restore, "--match", "*", "--replace"]) == 1
+    assert "reserved for user eraft-match-user:_-" in capsys.readouterr().err
+    assert main([*restore, *matching]) == 0
+    with cluster.client() as client:
+        assert client.mget_nonatomic("user:1", "user:99", "other") == ["old", None, "new"]
+        client.flushall()
