@@ -37,6 +37,7 @@ suite=(
     tests/cli/certificates tests/net/tls                               # cryptography
     tests/net/http                                                     # h11, prometheus-client
     tests/net/peers/test_links.py                                      # uvloop
+    tests/compat/test_archives.py                                      # backports.zstd
     tests/scripting/test_lua.py                                        # lupa
     tests/clients/test_exactly_once.py                                 # redis, with a real cluster
 )

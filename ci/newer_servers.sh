@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Install the servers with which tests compare what came after Redis 7.0.
+# Install the servers with which tests compare what came after Redis 7.0, and an S3 server.
 # Usage: ci/newer_servers.sh DIR; then give the tests ERAFT_NEWER_SERVERS=DIR.
 set -euo pipefail
 
@@ -9,4 +9,5 @@ done <<END
 7.4 redis-server=7.4
 8.8 redis-server=8.8
 valkey valkey-server=9.1
+seaweedfs seaweedfs=4.18
 END

@@ -31,7 +31,7 @@ check_clients() { make test-clients; }
 check_servers() {
     ci/newer_servers.sh "$work/servers"
     ERAFT_NEWER_SERVERS=$work/servers make test test-ci test-system \
-        ARGS="tests/shardkv/commands tests/shardkv/test_notifications.py tests/docs"
+        ARGS="tests/shardkv/commands tests/shardkv/test_notifications.py tests/docs tests/cluster/test_archive.py"
 }
 
 check_lowest() { ci/lowest.sh; }

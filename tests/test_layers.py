@@ -17,6 +17,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("__main__",),
     ("pytest_plugin",),
     ("cli",),
+    ("archive",),
     ("client",),
     ("learn",),
     ("host",),

@@ -167,16 +167,20 @@ def _entry(gid: int, entries: entry_log.EntryLog, index: int, number: int) -> Sh
     return {"index": index, "term": entries.term(index), "commands": commands, "problem": problem}
 
 
-def _command(entry: str, command: Command, in_full: bool) -> Shown:
-    args = command.args
+def command_text(args: list[bytes], *, in_full: bool = False) -> str:
+    """Return a command as redis-cli reads it, or only the beginnings of its arguments."""
     words = [_quoted(it, in_full) for it in (args if in_full else args[:_SHOWN_ARGS])]
     if _WORD.fullmatch(args[0]):
         words[0] = args[0].decode()
     if len(words) < len(args):
         words.append(f"... ({len(args) - 1} arguments)")
+    return " ".join(words)
+
+
+def _command(entry: str, command: Command, in_full: bool) -> Shown:
     return {
         "position": f"{entry}:{command.number}",
-        "text": " ".join(words),
+        "text": command_text(command.args, in_full=in_full),
         "within": [f"{entry}:{it.number}" for it in command.within],
         "warnings": list(_warnings(entry, command)) if in_full else [],
     }

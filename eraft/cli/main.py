@@ -30,6 +30,7 @@ Try a cluster locally:       eraft cluster start --dir DIR
 Deploy a cluster:            eraft up, on each machine
 Set up each node yourself:   eraft init, eraft serve, eraft meta join, eraft meta open
 Check a cluster:             eraft status, eraft queues
+Undo a mistake:              eraft archive, eraft backup
 Learn how Raft works:        eraft learn
 
 Run `eraft COMMAND --help` for details and examples. The exit status is 0 on success,
@@ -52,6 +53,7 @@ MODULES: Final = {
     "meta": "table.meta_operations",
     "upgrade": "upgrade",
     "backup": "backups.backup_command",
+    "archive": "archive.archive_command",
     "export": "backups.export_command",
     "import": "migration.import_command",
     "check-redis": "migration.check.check_command",

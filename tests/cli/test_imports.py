@@ -11,7 +11,7 @@ from eraft.cli.main import MODULES
 from tests.cli.local import ERAFT
 
 OF_A_NODE = {"rocksdict", "eraft.shardkv.command_table.specs", "eraft.node.node"}
-HANDLE_VALUES = {"backup", "export", "import", "check-redis", "log"}
+HANDLE_VALUES = {"archive", "backup", "export", "import", "check-redis", "log"}
 RUN_A_NODE = {"dev", "redis-server", "valkey-server"}
 
 pytestmark = pytest.mark.usefixtures("real_starts")

@@ -20,6 +20,8 @@ NONE: Final[Status] = {
     "more_queues": False,
     "databases": [],
     "disks": [],
+    "restoring": [],
+    "archive": None,
 }
 """The usage of a cluster whose nodes tell none."""
 _HIDDEN: Final = "(you may not read it)"

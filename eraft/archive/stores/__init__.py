@@ -1,0 +1,20 @@
+"""The stores of an archive: flat maps of names to objects, which are created once."""
+
+import re
+
+from eraft.archive.stores.directory import DirectoryStore
+from eraft.archive.stores.store import Store
+from eraft.errors import ConfigError
+
+
+def open_store(url: str) -> Store:
+    """Return the store of `s3://bucket/prefix`, or of a directory."""
+    if url.startswith("s3://"):
+        try:
+            from eraft.archive.stores.s3 import S3Store
+        except ModuleNotFoundError as error:
+            raise ConfigError(f"S3 needs {error.name}: pip install 'eraft[s3]'") from error
+        return S3Store(url)
+    if re.match(r"\w+://", url):
+        raise ConfigError(f"{url}: an archive is in a directory, or at s3://bucket/prefix")
+    return DirectoryStore(url)

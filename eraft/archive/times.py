@@ -1,0 +1,38 @@
+"""Moments and durations as users write and read them. A moment is in Unix ms."""
+
+import re
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from eraft.errors import ConfigError
+
+_EPOCH: Final = datetime.fromtimestamp(0, UTC)
+_MS: Final = timedelta(milliseconds=1)
+_DURATION: Final = re.compile(r"([1-9][0-9]{0,5})([smhd])")
+_UNIT_MS: Final = {"s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+
+
+def shown(time_ms: int) -> str:
+    """Return a moment as `read_moment` takes it."""
+    return (_EPOCH + time_ms * _MS).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def read_duration(text: str) -> int:
+    """Return a duration such as 90s, 15m, 12h or 7d in ms."""
+    if (found := _DURATION.fullmatch(text.strip())) is None:
+        raise ConfigError(f"{text!r} is not a duration such as 90s, 15m, 12h or 7d")
+    return int(found[1]) * _UNIT_MS[found[2]]
+
+
+def read_moment(text: str, now_ms: int) -> int:
+    """Return a moment in ISO 8601 with a zone, or one such as "10m ago"."""
+    text = text.strip()
+    if text.endswith("ago"):
+        return max(now_ms - read_duration(text.removesuffix("ago")), 0)
+    try:
+        moment = datetime.fromisoformat(re.sub(" ?UTC$", "Z", text))
+    except ValueError:
+        raise ConfigError(f'{text!r} is not a time such as {shown(now_ms)} or "10m ago"') from None
+    if moment.tzinfo is None:
+        raise ConfigError(f"{text!r} has no time zone: add Z for UTC, or an offset such as +02:00")
+    return max((moment - _EPOCH) // _MS, 0)

@@ -1,0 +1,101 @@
+"""`eraft archive`: its operations, and `run` and `forget`, which talk to the nodes."""
+
+from __future__ import annotations
+
+import argparse
+import tempfile
+from contextlib import suppress
+
+from eraft.archive import times
+from eraft.archive.stores import open_store
+from eraft.cli import admin, logs
+from eraft.cli.archive import check_commands, extract_command, log_command, opening
+from eraft.cli.archive.archiver import Archiver, Policy
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    add_operations,
+    add_path,
+    interruptible,
+)
+from eraft.cli.nodes import add_nodes, all_nodes
+from eraft.errors import EraftError
+
+TEXT = """
+Keeps an archive of a cluster, from which you can restore any moment. URL is a directory, or
+s3://bucket/prefix. For S3, install eraft[s3], and set the keys and the endpoint as for the AWS
+command line: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and perhaps AWS_ENDPOINT_URL.
+
+Only `run` and `forget` need the cluster. A TIME has a zone, such as 2030-01-31T14:05:00Z, or has
+the form "10m ago".
+"""
+EXAMPLES = """
+  eraft archive run s3://bucket/prod --keep 7d --node 10.0.0.1:26379
+  eraft archive status s3://bucket/prod
+  eraft archive log s3://bucket/prod --database 3 --command FLUSHDB --from "1h ago"
+  eraft archive extract s3://bucket/prod ./before --before 2:921:2
+  eraft backup restore ./before --database 3 --replace --node 10.0.0.1:26379
+"""
+RUN_TEXT = """
+Copies the committed log of each group to the archive about once a second, and at times a snapshot
+of it, a base. The command runs until you stop it, and goes on where the archive ends. Nodes never
+wait for it. One cluster has one archiver.
+"""
+FORGET_TEXT = """
+Tells the nodes that the cluster has no archiver any longer, which ends their warnings. Stop
+`eraft archive run` first. The archive stays as it is.
+"""
+
+
+def add_parser(commands: Commands) -> None:
+    summary = "archive a cluster, and get a backup of any moment"
+    inner = add_operations(commands, "archive", summary, TEXT, EXAMPLES)
+    archiver = add_command(inner, "run", run, "copy a cluster to its archive", RUN_TEXT)
+    opening.add_url(archiver)
+    archiver.add_argument(
+        "--keep",
+        type=times.read_duration,
+        metavar="DURATION",
+        help="delete what only older moments need, such as 7d or 12h (default: keep everything)",
+    )
+    archiver.add_argument(
+        "--base-every",
+        type=times.read_duration,
+        default="1d",
+        metavar="DURATION",
+        help="take a base at least this often (default 1d)",
+    )
+    summary = "where up to 1 GiB waits while the store is away (default: the temporary directory)"
+    add_path(archiver, "--spool", "DIR", summary)
+    add_nodes(archiver)
+    check_commands.add_status(inner)
+    log_command.add_parser(inner)
+    extract_command.add_parser(inner)
+    check_commands.add_verify(inner)
+    add_nodes(add_command(inner, "forget", forget, "stop the warnings of an archive", FORGET_TEXT))
+
+
+def run(args: argparse.Namespace) -> int:
+    policy = Policy(args.keep, args.base_every, args.spool or tempfile.gettempdir())
+    archiver = Archiver(all_nodes(args), open_store(args.url), policy)
+    logs.start("text")
+    with interruptible():
+        archiver.start()
+        with suppress(KeyboardInterrupt):
+            archiver.record()
+        archiver.finish()
+    return 0
+
+
+def forget(args: argparse.Namespace) -> int:
+    problems = []
+    for where in {*all_nodes(args).addresses.values()}:
+        try:
+            admin.ask(where, "ARCHIVED", 0, 0, 0)
+        except EraftError as error:
+            problems.append(str(error))
+    if problems:
+        raise CommandFailed(f"some nodes still expect an archiver: {'; '.join(problems)}")
+    print("the nodes expect no archiver any longer")
+    return 0

@@ -1,0 +1,126 @@
+"""`eraft archive status` and `verify`."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterator
+from itertools import islice, pairwise
+from typing import Any
+
+import orjson
+
+from eraft.archive import objects, times
+from eraft.archive.contents import Archive
+from eraft.archive.replaying import verification
+from eraft.cli.archive import opening
+from eraft.cli.arguments import CommandFailed, Commands, add_command, add_json, add_switch
+from eraft.cli.status.status_report import columns, size
+from eraft.diagnosis.advice import duration
+from eraft.quoting import counted
+
+STATUS_TEXT = """
+Shows which moments the archive can restore, its gaps, and each group's last base. The command reads
+only a few objects. It fails if no moment is restorable, or if a log object or a part of a last
+base is missing. While the cluster is idle, the last moment is up to a minute old.
+"""
+VERIFY_TEXT = """
+Reads all objects, and checks their checksums and that they follow each other. With --replay, it
+also replays each group from one base to the next, and compares the keys and the digests.
+"""
+
+
+def add_status(commands: Commands) -> None:
+    parser = add_command(commands, "status", status, "show the restorable moments", STATUS_TEXT)
+    opening.add_url(parser)
+    add_json(parser)
+
+
+def add_verify(commands: Commands) -> None:
+    parser = add_command(commands, "verify", verify, "check the whole archive", VERIFY_TEXT)
+    opening.add_url(parser)
+    add_switch(parser, "--replay", "also replay all entries")
+    opening.add_replay_flags(parser)
+
+
+def status(args: argparse.Namespace) -> int:
+    with opening.opened(args.url, "status") as archive:
+        report = _report(archive)
+    print(orjson.dumps(report).decode() if args.json else "\n".join(_lines(args.url, report)))
+    return 0 if report["from_ms"] and not report["missing"] else 1
+
+
+def _report(archive: Archive) -> dict[str, Any]:
+    newest, sequences, from_ms = archive.newest, archive.sequences, archive.earliest_ms()
+    holes = (it + 1 for it, after in pairwise(sequences) if after > it + 1)
+    return {
+        "cluster": newest.cluster,
+        "mode": newest.mode,
+        "from_ms": from_ms,
+        "to_ms": max(newest.archived_ms, from_ms) if from_ms else None,
+        "objects": len(sequences),
+        "missing": [*map(objects.log_name, holes), *_missing_pieces(archive)],
+        "gaps": [it._asdict() for it in newest.gaps if it.after_ms > (from_ms or 0)],
+        "groups": [
+            {
+                "gid": it.gid,
+                "to_ms": it.covered_ms or None,
+                "index": it.index,
+                "base_ms": it.base.time_ms if it.base and it.base.pieces else None,
+                "base_bytes": it.base.size_bytes if it.base else 0,
+                "logged_bytes": it.logged_bytes,
+            }
+            for it in newest.tracks
+            if not it.is_removed
+        ],
+    }
+
+
+def _missing_pieces(archive: Archive) -> Iterator[str]:
+    """Yield the first missing piece of each group's last base."""
+    stored = {f"{objects.BASE}/{it}" for it in archive.store.names(objects.BASE)}
+    for track in archive.newest.tracks:
+        if (base := track.base) is not None and not track.is_removed:
+            names = (objects.piece_name(track.gid, base, it) for it in range(base.pieces))
+            yield from islice((it for it in names if it not in stored), 1)
+
+
+def _lines(url: str, report: dict[str, Any]) -> Iterator[str]:
+    def shown(time_ms: int | None) -> str:
+        return times.shown(time_ms) if time_ms else "-"
+
+    what = f"cluster {report['cluster']}, {report['mode']} mode"
+    yield f"{url}: {what}, {counted(report['objects'], 'log object')}"
+    if report["from_ms"]:
+        age = duration(max(opening.now_ms() - report["to_ms"], 0) / 1000)
+        yield f"restorable from {shown(report['from_ms'])} to {shown(report['to_ms'])} ({age} ago)"
+    else:
+        yield "!! no moment is restorable: some group has no complete base"
+    for gap in report["gaps"]:
+        span = f"from {shown(gap['before_ms'])} to {shown(gap['after_ms'])}"
+        yield f"!! group {gap['gid']} has a gap {span}"
+    for name in report["missing"]:
+        yield f"!! {name} is missing: so are the moments from there to the next base"
+    rows = [
+        (
+            *(str(it["gid"]), shown(it["to_ms"]), str(it["index"]), shown(it["base_ms"])),
+            *(size(it["base_bytes"]), size(it["logged_bytes"])),
+        )
+        for it in report["groups"]
+    ]
+    yield ""
+    yield from columns(("group", "archived up to", "entry", "last base", "size", "log since"), rows)
+
+
+def verify(args: argparse.Namespace) -> int:
+    with opening.opened(args.url, "verify") as archive:
+        histories = verification.check_objects(archive)
+        if archive.earliest_ms() is None:
+            raise CommandFailed("no moment is restorable: some group has no complete base")
+        if args.replay:
+            with opening.scratch_for(archive, args) as scratch:
+                for stretches in histories:
+                    verification.check_replays(scratch, stretches)
+    logs, bases = len(archive.sequences), sum(map(len, histories))
+    replayed = ", all replayed" * args.replay
+    print(f"archive OK: {counted(logs, 'log object')}, {counted(bases, 'base')}{replayed}")
+    return 0

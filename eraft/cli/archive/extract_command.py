@@ -1,0 +1,125 @@
+"""`eraft archive extract`: an ordinary backup of any moment."""
+
+from __future__ import annotations
+
+import argparse
+import hashlib
+import os
+import sys
+from collections import defaultdict
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+from eraft.archive import times
+from eraft.archive.replaying import extraction
+from eraft.archive.replaying.extraction import Moment, Share
+from eraft.archive.replaying.machine import Scratch
+from eraft.cli import progress_line
+from eraft.cli.archive import opening
+from eraft.cli.arguments import CommandFailed, Commands, add_command, add_switch, restated
+from eraft.cli.backups import archive as backup
+from eraft.cli.backups.archive import Manifest, Part
+from eraft.cli.backups.meter import Meter
+from eraft.cli.files import text_files
+from eraft.databases import BY_BUCKET
+from eraft.errors import ConfigError
+from eraft.quoting import counted
+from eraft.shardkv import fence, replay
+from eraft.shardkv.ownership import runs_in
+
+TEXT = """
+Replays the archive up to a moment, and writes a backup of it to DIR, which must be empty or not
+exist. `eraft backup restore` loads that backup, or one of its databases. The replay compares its
+digests with those that the cluster had, and needs about as much scratch space as the data.
+"""
+_BEHIND_MS: Final = 3000
+"""A group whose archive ends so much earlier than another's is named."""
+
+
+def add_parser(commands: Commands) -> None:
+    parser = add_command(commands, "extract", run, "write a backup of any moment", TEXT)
+    opening.add_url(parser)
+    parser.add_argument("directory", type=text_files.path, metavar="DIR", help="the new backup")
+    moment = parser.add_mutually_exclusive_group(required=True)
+    moment.add_argument("--at", type=opening.moment, metavar="TIME", help="the moment")
+    moment.add_argument(
+        "--before",
+        type=opening.position,
+        metavar="POSITION",
+        help="the moment just before a command, as `eraft archive log` shows it",
+    )
+    add_switch(moment, "--latest", "each group as far as it is archived")
+    opening.add_replay_flags(parser)
+    add_switch(parser, "--ignore-digests", "go on although the replay differs from the cluster")
+
+
+def run(args: argparse.Namespace) -> int:
+    if args.at is not None and args.at > opening.now_ms():
+        raise ConfigError(
+            f"{times.shown(args.at)} is in the future: check its zone, or give --latest"
+        )
+    directory = Path(args.directory)
+    with (
+        opening.opened(args.url, "extract") as archive,
+        backup.prepared(directory),
+        opening.scratch_for(archive, args, checks_digests=not args.ignore_digests) as scratch,
+    ):
+        moment = _replayed(scratch, args)
+        shares = extraction.shares(scratch, moment)
+        with restated(OSError, CommandFailed, str(directory)):
+            parts = tuple(_write_parts(directory, shares))
+            backup.check_buckets({part.gid: part.buckets for part in parts})
+            newest, accounts = archive.newest, archive.accounts(moment.time_ms)
+            manifest = Manifest(newest.cluster, moment.time_ms, parts, mode=newest.mode)
+            backup.write(directory, manifest, accounts)
+        warnings = [*_warnings(moment, shares)]
+        if accounts is None:
+            warnings.append("the archive has no users and functions of that moment")
+    for warning in warnings:
+        print(f"warning: {warning}", file=sys.stderr)
+    when = f"just before {args.before}, at" if args.before else "as of"
+    keys, groups = counted(manifest.keys, "key"), counted(len(parts), "group")
+    print(f"{directory}: {keys} from {groups}, {when} {times.shown(moment.time_ms)}")
+    return 0
+
+
+def _replayed(scratch: Scratch, args: argparse.Namespace) -> Moment:
+    if args.latest:
+        return extraction.latest(scratch)
+    if args.before:
+        return extraction.before(scratch, args.before)
+    return extraction.at(scratch, args.at)
+
+
+def _write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
+    by_group, meter = defaultdict[int, list[Share]](list), Meter("write")
+    for share in shares:
+        by_group[share.replay.gid].append(share)
+    for gid, own in sorted(by_group.items()):
+        digest, keys = hashlib.sha256(), 0
+        with open(directory / f"group-{gid}.resp", "wb", opener=backup.private) as file:
+            for data in (it for by, buckets in own for it in by.copy(buckets, by.offset_ms)):
+                if isinstance(data, int):
+                    keys += data
+                else:
+                    file.write(data)
+                    digest.update(data)
+                    meter.add(len(data))
+            file.flush()
+            os.fsync(file.fileno())
+            ranges = tuple(sorted(it for share in own for it in runs_in(share.buckets)))
+            yield Part(gid, own[0].replay.index, ranges, keys, file.tell(), digest.hexdigest())
+    progress_line.clear()
+
+
+def _warnings(moment: Moment, shares: list[Share]) -> Iterator[str]:
+    for gid, end_ms in sorted(moment.ends_ms.items()):
+        if not end_ms:
+            yield f"the archive has no base of group {gid}"
+        elif moment.time_ms - end_ms > _BEHIND_MS:
+            yield f"the archive has group {gid} only up to {times.shown(end_ms)}"
+    for state, buckets in shares:
+        for bucket in (it for it in BY_BUCKET if buckets[it]):
+            if fence.read(state.rows, bucket).is_up or replay.is_under_way(state.rows, bucket):
+                yield f"database {BY_BUCKET[bucket]} was being restored or imported: it has a part"

@@ -1,0 +1,110 @@
+"""The parts of all operations that read an archive: flags, progress and the scratch store."""
+
+from __future__ import annotations
+
+import argparse
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from functools import partial
+from typing import Final
+
+from eraft.archive import times
+from eraft.archive.contents import Archive
+from eraft.archive.replaying.machine import Scratch
+from eraft.archive.stores import open_store
+from eraft.cli import progress_line
+from eraft.cli.arguments import CommandFailed, add_path, interruptible, restated
+from eraft.cli.backups.meter import Meter
+from eraft.cli.files import text_files
+from eraft.errors import ConfigError, StorageError
+from eraft.node import skipped_commands
+from eraft.node.skipped_commands import Position
+from eraft.storage.replica_rows import RocksStore
+
+_STALL_S: Final = 0.05
+
+
+def add_url(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "url",
+        type=lambda text: text if "://" in text else text_files.path(text),
+        metavar="URL",
+        help="the archive: a directory, or s3://bucket/prefix",
+    )
+
+
+def add_replay_flags(parser: argparse.ArgumentParser) -> None:
+    summary = "where the replay keeps its data (default: the temporary directory)"
+    add_path(parser, "--scratch", "DIR", summary)
+    parser.add_argument(
+        "--skip",
+        type=position,
+        action="append",
+        default=[],
+        metavar="POSITION",
+        help="a command of the setting skip_commands that the archiver has missed; can be repeated",
+    )
+
+
+def position(text: str) -> Position:
+    found = skipped_commands.parse(text, "position")
+    if len(found) != 1:
+        raise ConfigError(f"position: {text!r} is not GROUP:INDEX:NUMBER, such as 1:5012:3")
+    return found[0]
+
+
+def moment(text: str) -> int:
+    return times.read_moment(text, now_ms())
+
+
+def now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+@contextmanager
+def opened(url: str, name: str) -> Iterator[Archive]:
+    """Yield an archive, and show how far each pass over its objects has come."""
+    archive, meter = Archive(open_store(url)), Meter(name)
+
+    def on_read(size_bytes: int, share: float) -> None:
+        meter.share = lambda: share
+        meter.add(size_bytes)
+
+    archive.on_read = on_read
+    try:
+        with interruptible():
+            yield archive
+    finally:
+        progress_line.clear()
+
+
+@contextmanager
+def scratch_for(
+    archive: Archive, args: argparse.Namespace, *, checks_digests: bool = True
+) -> Iterator[Scratch]:
+    """Yield a store that is deleted afterwards."""
+    where = f"the scratch directory {args.scratch or tempfile.gettempdir()}"
+    with ExitStack() as stack:
+        with restated(OSError, ConfigError, where):
+            path = stack.enter_context(tempfile.TemporaryDirectory("", "eraft-", args.scratch))
+        try:
+            with closing(RocksStore(path)) as store:
+                yield Scratch(
+                    archive,
+                    store,
+                    args.skip,
+                    checks_digests=checks_digests,
+                    on_stall=partial(_await_room, store),
+                )
+        except StorageError as error:
+            raise CommandFailed(
+                f"{where} may be full; give another with --scratch: {error}"
+            ) from None
+
+
+def _await_room(store: RocksStore) -> None:
+    """Wait for a store that stalls. If its disk is full, only a flush raises the error."""
+    store.flush()
+    time.sleep(_STALL_S)

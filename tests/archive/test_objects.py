@@ -1,0 +1,136 @@
+"""Objects that are missing, damaged or old."""
+
+from dataclasses import replace
+
+import pytest
+
+from eraft.archive import objects, times
+from eraft.archive.contents import Archive, Unrestorable
+from eraft.archive.objects import Damaged
+from eraft.archive.recording import retention
+from eraft.archive.replaying import extraction, verification
+from eraft.archive.replaying.machine import Differs, Scratch
+from eraft.errors import ConfigError
+from eraft.node.skipped_commands import Position
+from eraft.schema import U63
+from eraft.storage.replica_rows import MemoryStore
+from eraft.types import PROTOCOL
+from tests.archive.site import Site, keys_of
+from tests.sim.archiving import DictStore
+
+pytestmark = pytest.mark.slow
+
+
+def written(base_every_ms: int) -> tuple[DictStore, list[int]]:
+    """Return an archive, and the moments at which `n` was 0, 1 and so on."""
+    site, moments = Site(1, nodes=1), []
+    site.archiver.base_every_ms = base_every_ms
+    site.archiver.restart()
+    for number in range(12):
+        site.ask(f"SET n {number}")
+        moments.append(site.mark())
+        site.world.tick(10)
+    site.archive()
+    return site.archiver.store, moments
+
+
+def value_at(store: DictStore, time_ms: int) -> int:
+    scratch = Scratch(Archive(store), MemoryStore())
+    return int(keys_of(scratch, extraction.at(scratch, time_ms))["n"])
+
+
+def rewritten(data: bytes, sequence: int, **changes: object) -> bytes:
+    found = objects.decode_log(data, sequence, "")
+    body = b"".join(found.sections()[0].values())
+    return objects.encode_log(replace(found.header, **changes), body)[0]
+
+
+@pytest.mark.parametrize(
+    ("name", "change", "why"),
+    [
+        ("log", lambda _: None, "is missing"),
+        ("log", lambda it: it[5][:-1], "cut off"),
+        ("log", lambda it: it[5].replace(b'"gid":1', b'"gid":2'), "checksum"),
+        ("log", lambda it: it[6], "wrong place: it was written as log/0+6"),
+        ("log", lambda it: rewritten(it[5], 5, archive="other"), "belongs to another archive"),
+        ("log", lambda it: rewritten(it[5], 5, previous="00"), "does not follow"),
+        ("log", lambda it: rewritten(it[5], 5, protocol=PROTOCOL + 1), "newer cluster.*use eraft"),
+        ("base", lambda _: None, "is missing"),
+        ("base", lambda it: it[5], "wrong place"),
+        ("base", lambda _: b"", "cut off"),
+    ],
+)
+def test_a_wrong_object_is_named(name: str, change, why: str) -> None:
+    store, moments = written(10**9)
+    logs = {it: store.objects[objects.log_name(it)] for it in (5, 6)}
+    name = objects.log_name(5) if name == "log" else f"base/{next(store.names('base'))}"
+    store.delete(name)
+    if (data := change(logs)) is not None:
+        store.create(name, data)
+    with pytest.raises(Damaged, match=f"memory/{name}.*{why}"):
+        value_at(store, moments[-1])
+    with pytest.raises(Damaged, match=why):
+        verification.check_objects(Archive(store))
+
+
+def test_moments_before_a_missing_object_and_behind_the_next_base_are_restorable() -> None:
+    store, moments = written(3000)
+    store.delete(objects.log_name(Archive(store).stretch_at(1, moments[3]).last))
+    assert [value_at(store, moments[it]) for it in (1, 11)] == [1, 11]
+    with pytest.raises(Damaged, match="is missing"):
+        value_at(store, moments[3])
+
+
+def test_a_base_that_the_entries_do_not_lead_to_is_found() -> None:
+    store, _ = written(3000)
+    scratch = Scratch(Archive(store), MemoryStore(), checks_digests=False)
+    (stretches,) = verification.check_objects(scratch.archive)
+    verification.check_replays(scratch, stretches)
+    scratch.skips = [Position(1, it, 1) for it in range(1, stretches[1].base.index + 1)]
+    with pytest.raises(Differs, match="do not lead to its base"):
+        verification.check_replays(scratch, stretches)
+
+
+@pytest.mark.parametrize("base_every_ms", [2000, 10**9])
+def test_retention_keeps_its_window_and_the_base_before(base_every_ms: int) -> None:
+    store, moments = written(base_every_ms)
+    store.create("log/README", b"not of eraft")
+    count = len(store.objects)
+    assert retention.expire(Archive(store), 60_000, U63) == 0
+    assert retention.expire(Archive(store), 0, moments[0] - 60_000) == 0
+    deleted = retention.expire(Archive(store), Archive(store).newest.archived_ms - moments[8], U63)
+    assert deleted == count - len(store.objects) and "log/README" in store.objects
+    assert [value_at(store, it) for it in moments[8:]] == [8, 9, 10, 11]
+    value_at(store, max(Archive(store).earliest_ms(), moments[0]))
+    (stretches,) = verification.check_objects(Archive(store))
+    assert len(stretches) == len([*store.names("base")])
+    if base_every_ms == 10**9:
+        assert deleted == 0
+    else:
+        with pytest.raises(Unrestorable, match="it begins at"):
+            value_at(store, moments[2])
+    retention.expire(Archive(store), 0, U63)
+    assert value_at(store, moments[-1] + 500) == 11
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["2030-01-31T14:05:00Z", "2030-01-31 16:05+02:00", " 2030-01-31 14:05:00 UTC\r", "10m ago"],
+)
+def test_a_moment_has_a_zone_or_is_relative(text: str) -> None:
+    now_ms = times.read_moment("2030-01-31T14:15:00.000Z", 0)
+    assert times.shown(times.read_moment(text, now_ms)) == "2030-01-31T14:05:00.000Z"
+
+
+@pytest.mark.parametrize(
+    ("text", "why"),
+    [
+        ("2030-01-31T14:05", "no time zone"),
+        ("2030-01-31", "no time zone"),
+        ("yesterday", "not a time"),
+        ("10 ago", "not a duration"),
+    ],
+)
+def test_other_moments_are_refused(text: str, why: str) -> None:
+    with pytest.raises(ConfigError, match=why):
+        times.read_moment(text, 0)
