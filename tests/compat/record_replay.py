@@ -2,7 +2,7 @@
 
 from eraft import features, limits
 from eraft._impl import resp
-from eraft.shardkv import replay
+from eraft.shardkv import batches, fence, replay
 from tests.compat.entries import Entry
 from tests.compat.record_budget import config
 from tests.compat.recorded import Recorded
@@ -39,4 +39,23 @@ def failures() -> list[Entry]:
     return group.entries
 
 
-PARTS = (replayed, failures)
+def restored() -> list[Entry]:
+    """A fence, what it refuses, a failure behind it, its end, and a flush with its sender."""
+    group = Recorded("a restored database")
+    group.entry(config(limits.MIB, features.FENCES))
+
+    def fenced(expected: bytes, wanted: bytes, *lines: str) -> list[bytes]:
+        return [replay.REPLAY, fence.KEYS[0], *request(expected, wanted, *lines)[2:]]
+
+    def batch(number: int, line: str) -> list[bytes]:
+        command = resp.encode_command(line.encode().split())
+        return [batches.BATCH, b"{db0}", batches.ID.pack(1, 1, number), b"", command]
+
+    group.entry(fenced(b"", b"1", "RPUSH {db0}q x"), batch(1, "FLUSHDB"), [b"FLUSHALL"])
+    ((failed, keys, _, _),) = group.entry(fenced(b"1", b"2", "INCR {db0}q"))
+    assert (failed, keys) == (replay.FAILED + b"2", 1)
+    group.entry(fenced(failed, fence.OPEN + b"3"), batch(2, "FLUSHDB FLUSHALL user 1.2.3.4:5 name"))
+    return group.entries
+
+
+PARTS = (replayed, failures, restored)

@@ -14,6 +14,7 @@ from eraft.node.peers import handshake
 from eraft.node.snapshots.receiving import SNAPSHOT_KEEP_S
 from eraft.storage.snapshots import generations
 from tests.linear.checker import explain_all
+from tests.sim.archiving import ArchiveCheck
 from tests.sim.availability import AvailabilityCheck
 from tests.sim.change_faults import ChangeFaults
 from tests.sim.check_keys import check_keys
@@ -61,6 +62,8 @@ HURRIES_EVERY = 8
 """In the other seeds the first elections wait for timeouts, and so have any winner."""
 LEASES_EVERY = 13
 """In one seed in so many leaders read by their leases, and faults aim at those."""
+ARCHIVES_EVERY = 11
+"""In one seed in so many the cluster is archived, and the archive is replayed."""
 PATIENCE_EVERY = 27
 """In one seed in so many the nodes have PATIENCE_S, which some faults outlast."""
 PATIENCE_S = 3.0
@@ -172,6 +175,8 @@ class Simulation:
             self.histories, self.workload.flush, PortableRandom(seed + (1 << 47))
         )
         self._over = False
+        self.archives = seed % ARCHIVES_EVERY == ARCHIVES_EVERY - 1
+        self.archive: ArchiveCheck | None = None
         self.operator: Operator | None = None
         if seed % REPLACES_EVERY == 2:
             self.operator = Operator(self.world, self.nemesis, PortableRandom(seed + (1 << 40)))
@@ -223,6 +228,8 @@ class Simulation:
     def _run(self) -> Outcome:
         world = self.world
         world.trace(f"kinds of faults: {sorted({kind.__name__ for kind in self.nemesis.kinds})}")
+        if self.archives:
+            self.archive = ArchiveCheck(world, PortableRandom(self.seed + (1 << 54)))
         self._start_clients()
         self._strike()
         world.on_leader = self._on_leader
@@ -237,6 +244,8 @@ class Simulation:
         self.pipelining_clients.stop()
         self._recover()
         self._check_outcome()
+        if self.archive is not None:
+            self.archive.finish()
         self._check_last_faults()
         return Outcome(
             self.seed,
