@@ -246,6 +246,42 @@ groups:
           description: "`journalctl -u eraft-backup` says why, on the machine that makes them."
           runbook: docs/runbooks/backup-old.md
 
+      - alert: EraftArchiveBehind
+        # A cluster that has no archiver is left alone.
+        expr: |
+          0 < max by (cluster, exported_cluster) (
+            eraft_archived_seconds * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          ) < time() - 90
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the archive of cluster {{ $labels.cluster }} ends at {{ $value | humanizeTimestamp }}"
+          description: Later writes cannot be restored. The archiver is down, or cannot reach a group or its store.
+          runbook: docs/runbooks/archive-behind.md
+
+      - alert: EraftArchiveGap
+        expr: |
+          0 < max by (cluster, exported_cluster) (
+            eraft_archive_gap_seconds * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          ) > time() - 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "the archive of cluster {{ $labels.cluster }} has a gap before {{ $value | humanizeTimestamp }}"
+          description: No moment in the gap can be restored.
+          runbook: docs/runbooks/archive-behind.md
+
+      - alert: EraftRestoreUnfinished
+        expr: |
+          sum by (cluster, exported_cluster) (
+            eraft_databases_restoring * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          ) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "a database of cluster {{ $labels.cluster }} refuses its clients for a restore"
+          description: If `eraft backup restore` has ended, run it again.
+          runbook: docs/runbooks/undo.md
+
       - alert: EraftLeadersChange
         # More than two for each replica. An upgrade, which restarts all nodes, has about one. Nodes that
         # have just crashed count too.

@@ -223,6 +223,33 @@ tests:
         exp_samples:
           - {labels: '{alertname="EraftClusterDown", cluster="shop:1"}', value: 1}
 
+  - name: archives that are current, behind, with a gap or absent, and a restore that has ended midway
+    interval: 1m
+    input_series:
+      - {series: 'eraft_build_info{job="eraft", instance="a", cluster="dead"}', values: 1x90}
+      - {series: 'eraft_build_info{job="eraft", instance="b", cluster="gap"}', values: 1x90}
+      - {series: 'eraft_build_info{job="eraft", instance="c", cluster="gap"}', values: 1x90}
+      - {series: 'eraft_build_info{job="eraft", instance="d", cluster="none"}', values: 1x90}
+      - {series: 'eraft_archived_seconds{job="eraft", instance="a"}', values: 60x90}
+      - {series: 'eraft_archived_seconds{job="eraft", instance="b"}', values: 60x90}
+      - {series: 'eraft_archived_seconds{job="eraft", instance="c"}', values: 0+60x90}
+      - {series: 'eraft_archived_seconds{job="eraft", instance="d"}', values: 0x90}
+      - {series: 'eraft_archive_gap_seconds{job="eraft", instance="c"}', values: 0x9 600x80}
+      - {series: 'eraft_archive_gap_seconds{job="eraft", instance="d"}', values: 0x90}
+      - {series: 'eraft_databases_restoring{job="eraft", instance="a"}', values: 0x14 1x9 0x66}
+      - {series: 'eraft_databases_restoring{job="eraft", instance="d"}', values: 1x30 0x59}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="EraftArchiveBehind", cluster="dead"}', value: 1}
+          - {labels: '{alertname="EraftArchiveGap", cluster="gap"}', value: 1}
+          - {labels: '{alertname="EraftRestoreUnfinished", cluster="none"}', value: 1}
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{alertname="EraftArchiveBehind", cluster="dead"}', value: 1}
+
   - name: a wrong clock, and backups that have ceased in one of three clusters
     interval: 1m
     input_series:

@@ -76,6 +76,14 @@ serviceMonitor:
   interval: 15s
   labels: {}
 
+archive:
+  # With one such as s3://bucket/prod, a Deployment archives every write there.
+  url: ""
+  keep: 7d
+  # A Secret with the archiver's environment: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and
+  # perhaps AWS_ENDPOINT_URL.
+  secretName: ""
+
 backup:
   # An existing PersistentVolumeClaim. With one, a CronJob makes backups there.
   claimName: ""

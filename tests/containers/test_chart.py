@@ -42,6 +42,7 @@ def helm(*words: str) -> subprocess.CompletedProcess[str]:
     [
         "insecure=true,zones.enabled=false,onePodPerNode=true,nodes=2,serviceMonitor.enabled=true",
         "tls.secretName=a,password.secretName=b,serviceMonitor.enabled=true,backup.claimName=c",
+        "insecure=true,archive.url=s3://bucket/prod,archive.secretName=s3",
     ],
 )
 @pytest.mark.containers
@@ -56,6 +57,7 @@ def test_it_passes_the_linter(values: str) -> None:
         ("replicas=3", "set tls.secretName and password.secretName"),
         ("tls.secretName=a", "set tls.secretName and password.secretName"),
         ("insecure=true,mode=single", "mode"),
+        ("insecure=true,archive.url=/archive", "url"),
         ("insecure=true,replica=5", "replica"),
         ("insecure=true,backup.restore=a", "backup.restore needs backup.claimName"),
     ],
@@ -79,6 +81,14 @@ def test_large_numbers_stay_as_they_are_written(tmp_path: Path) -> None:
 def test_the_pods_get_the_mode() -> None:
     text = helm("template", "--set", "insecure=true,mode=standalone").stdout
     assert '{name: ERAFT_MODE, value: "standalone"}' in text
+
+
+@pytest.mark.containers
+def test_the_archiver_gets_its_store_and_is_no_machine() -> None:
+    values = "insecure=true,archive.url=s3://bucket/prod,archive.secretName=s3"
+    text = helm("template", "--set", values, "--show-only", "templates/archiver.yaml").stdout
+    assert '"archive","run","s3://bucket/prod","--keep=7d","--spool=/spool"]' in text
+    assert 'secretRef: {name: "s3"}' in text and "component: machine" not in text
 
 
 def test_it_has_the_version_of_eraft() -> None:

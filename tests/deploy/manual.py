@@ -6,6 +6,7 @@ CERTS, SETTINGS, SERVICE, UP, STATUS, CLIENTS, USER = blocks("deploy/systemd.md"
 (URL,) = blocks("deploy/systemd.md", "text")
 _, SECRETS, HELM_INSTALL, _ = blocks("deploy/kubernetes.md")
 _, METRICS = blocks("operate/monitoring.md")
+ARCHIVE_LOGIN = blocks("operate/archive.md")[1]
 BACKUP, BACKUP_LOGIN, _, TRIAL, RESTORE = blocks("operate/backups.md")
 LOGIN = STATUS.removesuffix("eraft status\n")
 """The variables that the pages on operating eraft assume."""

@@ -13,7 +13,7 @@ import pytest
 from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, wait_until
 from tests.deploy import systemd
-from tests.deploy.manual import BACKUP_LOGIN, CERTS, SERVICE, SETTINGS
+from tests.deploy.manual import ARCHIVE_LOGIN, BACKUP_LOGIN, CERTS, SERVICE, SETTINGS
 
 pytestmark = pytest.mark.system
 
@@ -26,10 +26,11 @@ COPY = "cp certs/ca.crt certs/m1.crt certs/m1.key /etc/eraft/\n"
 
 
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="there is no systemd")
-def test_systemd_accepts_the_unit(tmp_path: Path) -> None:
+@pytest.mark.parametrize("name", ["eraft.service", "eraft-archive.service"])
+def test_systemd_accepts_the_unit(name: str, tmp_path: Path) -> None:
     """With a program that exists here."""
-    unit = tmp_path / UNIT.name
-    unit.write_text(UNIT.read_text().replace("/opt/eraft/bin/eraft", "/bin/true"))
+    unit = tmp_path / name
+    unit.write_text(UNIT.with_name(name).read_text().replace("/opt/eraft/bin/eraft", "/bin/true"))
     done = subprocess.run(
         ["systemd-analyze", "verify", "--man=no", str(unit)],
         capture_output=True,
@@ -71,6 +72,13 @@ def test_a_machine_runs_the_service(machine: systemd.Booted) -> None:
 
     machine.do(BACKUP_LOGIN + "systemctl start eraft-backup")
     assert "manifest.json" in machine.do("ls /var/lib/eraft-backups/*")
+
+    machine.do(ARCHIVE_LOGIN.replace("s3://my-bucket/prod", "/var/lib/eraft-archive"))
+    machine.do("systemctl start eraft-archive")
+    status = path + "eraft archive status /var/lib/eraft-archive"
+    wait_until(lambda: "restorable from" in machine.run(status)[1], "the cluster is archived")
+    machine.do("systemctl stop eraft-archive")
+    assert machine.do("systemctl show eraft-archive -P Result").split() == ["success"]
 
     machine.do(certs)
     says("loaded a new certificate", 2)  # the node and `eraft up`

@@ -85,7 +85,7 @@ tolerations: {{ toJson .Values.tolerations }}
 {{- end }}
 {{- end -}}
 
-{{/* The pod of a job that runs `command` as an operator; with `backups` it has their volume. */}}
+{{/* The pod of a job or the `archiver` that runs `command` as an operator; with `backups` it has their volume. */}}
 {{- define "eraft.operatorPod" -}}
 {{- $name := include "eraft.name" .root }}
 {{- $nodes := list }}
@@ -95,10 +95,10 @@ tolerations: {{ toJson .Values.tolerations }}
 metadata:
   labels:
     {{- include "eraft.labels" .root | nindent 4 }}
-    app.kubernetes.io/component: job
+    app.kubernetes.io/component: {{ if .archiver }}archiver{{ else }}job{{ end }}
 spec:
   {{- include "eraft.pod" .root | nindent 2 }}
-  restartPolicy: Never
+  restartPolicy: {{ if .archiver }}Always{{ else }}Never{{ end }}
   containers:
     - name: eraft
       {{- include "eraft.container" .root | nindent 6 }}
@@ -110,13 +110,23 @@ spec:
         - {name: ERAFT_MACHINE, value: {{ $name }}-0}
         - {name: ERAFT_NODE, value: {{ join "," $nodes | quote }}}
         {{- include "eraft.credentials" .root | indent 8 }}
+      {{- if and .archiver .root.Values.archive.secretName }}
+      envFrom:
+        - secretRef: {name: {{ quote .root.Values.archive.secretName }}}
+      {{- end }}
       volumeMounts:
         {{- include "eraft.secretMounts" .root | indent 8 }}
+        {{- if .archiver }}
+        - {name: spool, mountPath: /spool}
+        {{- end }}
         {{- if .backups }}
         - {name: backups, mountPath: /backups}
         {{- end }}
   volumes:
     {{- include "eraft.secretVolumes" .root | indent 4 }}
+    {{- if .archiver }}
+    - {name: spool, emptyDir: {}}
+    {{- end }}
     {{- if .backups }}
     - name: backups
       persistentVolumeClaim:

@@ -7,7 +7,7 @@ import pytest
 
 from eraft import limits
 from tests.cluster.nodes import Node
-from tests.net.http.test_web import Browser, answer, browsing
+from tests.net.http.browsing import Browser, answer, browsing
 
 pytestmark = pytest.mark.slow
 JOBS = b"/jobs.json?database=0&library=unknown&queue=mail"
