@@ -56,21 +56,29 @@ def stage(file: Path, pages: Path) -> None:
 
 
 def navigation() -> str:
-    """Return the parts and pages of the table of contents, as a line of the settings."""
+    """Return the table of contents as a line of the settings. Each audience gets a tab."""
 
-    def entry(title: str, value: str) -> str:
-        return f"{{{json.dumps(title)} = {value}}}"
+    def page(title: str, file: str | Path) -> str:
+        return f"{{{json.dumps(title)} = {json.dumps(str(file))}}}"
 
-    parts = [entry("Overview", '"README.md"'), entry("Contents", f'"{CONTENTS}"')]
-    for part in (ROOT / CONTENTS).read_text().split("\n## ")[1:]:
-        pages = []
+    def section(text: str, entries: list[str]) -> str:
+        title = text.partition("\n")[0]
+        return f"{{{json.dumps(title)} = [{', '.join(entries)}]}}"
+
+    def pages(part: str) -> list[str]:
+        entries = []
         for title, link in re.findall(r"(?m)^- \[(.+?)\]\((.+?)\)", part):
-            page = str(resolve(CONTENTS, link))
-            pages.append(entry(title.replace("`", ""), json.dumps(page)))
-            if page == LESSONS:
-                pages.append(entry("Watch the lessons", '"lessons/index.html"'))
-        parts.append(entry(part.partition("\n")[0], f"[{', '.join(pages)}]"))
-    return f"nav = [{', '.join(parts)}]"
+            file = resolve(CONTENTS, link)
+            entries.append(page(title.replace("`", ""), file))
+            if str(file) == LESSONS:
+                entries.append(page("Watch the lessons", "lessons/index.html"))
+        return entries
+
+    tabs = [page("Overview", "README.md"), page("Contents", CONTENTS)]
+    for audience in (ROOT / CONTENTS).read_text().split("\n## ")[1:]:
+        parts = [section(part, pages(part)) for part in audience.split("\n### ")[1:]]
+        tabs.append(section(audience, parts))
+    return f"nav = [{', '.join(tabs)}]"
 
 
 def main(generator: str, directory: Path) -> None:

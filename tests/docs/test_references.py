@@ -43,6 +43,12 @@ def test_the_contents_list_every_page_once() -> None:
     assert sorted(link for link in listed if not link.startswith("..")) == sorted(pages)
 
 
+def test_the_contents_part_the_pages_of_users_from_those_of_contributors() -> None:
+    _, users, contributors = (DOCS / "README.md").read_text().split("\n## ")
+    assert re.findall(r"\(internals/(.+?)\)", users) == ["benchmarks.md"]
+    assert set(re.findall(r"\]\(([\w.]+)/", contributors)) == {"..", "internals"}
+
+
 def test_every_command_in_the_manual_has_flags_that_eraft_knows(capsys, monkeypatch) -> None:
     monkeypatch.setenv("ERAFT_NODE", "10.0.0.1:26379")
     parser, refused = build_parser(), []

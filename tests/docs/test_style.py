@@ -2,7 +2,7 @@
 
 import re
 
-from tests.docs.pages import DOCS, PAGES
+from tests.docs.pages import DOCS, PAGES, blocks
 
 REQUIRED_READING = ("start", "move", "guides", "guarantees", "deploy", "operate")
 MAX_WORDS = 15_000
@@ -28,3 +28,9 @@ def test_only_the_table_of_releases_names_their_commits():
 
 def test_pages_for_operators_name_no_tests():
     assert not saying(r"\btests/\w", pages(*REQUIRED_READING, "runbooks"))
+
+
+def test_sample_output_in_runbooks_names_no_version():
+    for page in pages("runbooks"):
+        shown = "".join(blocks(page, "console|text"))
+        assert not re.search(r"(?<![\d.])0\.\d+\.\d+", shown), page.name
