@@ -2,8 +2,10 @@
 
 import pytest
 
+from eraft import limits
 from eraft.archive.contents import Unrestorable
 from eraft.archive.replaying import extraction
+from eraft.metaserver.users import Accounts
 from eraft.node.skipped_commands import Position
 from tests.archive.site import Site, keys_of
 
@@ -36,6 +38,27 @@ def test_a_moment_within_an_object_ends_its_replay() -> None:
     first, second = site.writes(b"SET")
     assert site.at(first.time_ms) == site.at(second.time_ms - 1) == {"k": "1"}
     assert site.at(second.time_ms) == {"k": "2"}
+
+
+def test_an_archiver_that_catches_up_claims_no_moment_too_early(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "ARCHIVE_FETCH_BYTES", 1)
+    monkeypatch.setattr(limits, "ARCHIVE_OBJECT_BYTES", 1)
+    site = Site(1)
+    site.archiver.is_running = False
+    for number in range(3):
+        site.ask(f"SET k {number}")
+        site.world.tick(2)
+    site.archiver.restart()
+    assert [site.at(it.time_ms)["k"] for it in site.writes(b"SET")] == ["0", "1", "2"]
+
+
+def test_a_moment_has_the_users_of_its_time() -> None:
+    site, moments = Site(1), []
+    versions = [Accounts().with_user(name, ["on"]) for name in ("early", "late")]
+    for accounts in versions:
+        site.archiver.recorder.on_users(accounts.to_json())
+        moments.append(site.mark())
+    assert [site.archive().accounts(it) for it in moments] == versions
 
 
 def test_a_cut_before_a_flush_keeps_the_pushes_of_its_entry() -> None:
@@ -80,6 +103,13 @@ def test_a_search_finds_subcommands_and_the_flush_of_a_key() -> None:
         [b"FLUSHDB"],
     ]
     assert len(site.writes(b"XGROUP")) == 1
+
+
+def test_a_search_for_a_key_finds_a_flush_in_an_entry_without_that_key() -> None:
+    site = Site(1)
+    site.ask("SET session 1")
+    site.ask("FLUSHDB")
+    assert [it.args[0] for it in site.writes(key=b"session")] == [b"SET", b"FLUSHDB"]
 
 
 def test_no_cut_is_within_a_transaction() -> None:

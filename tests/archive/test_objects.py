@@ -113,6 +113,25 @@ def test_retention_keeps_its_window_and_the_base_before(base_every_ms: int) -> N
     assert value_at(store, moments[-1] + 500) == 11
 
 
+def test_retention_keeps_the_window_of_a_group_while_another_was_behind() -> None:
+    site = Site(nodes=1)
+    own, other, store = site.owner(0), site.owner(site.other_database()), site.archiver.store
+    site.ask("SET n 0")
+    site.archiver.base_every_ms = 1000
+    site.archiver.restart()
+    for paused in (set(), {own}, {own, other}):  # the other's base is the newer one
+        site.archiver.paused = paused
+        site.world.tick(40)
+    oldest_ms = site.mark()
+    site.ask("SET n 1")
+    for paused in ({other}, set()):
+        site.archiver.paused = paused
+        site.world.tick(40)
+    archive = site.archive()
+    assert retention.expire(archive, archive.newest.archived_ms - oldest_ms, U63)
+    assert value_at(store, oldest_ms) == 0
+
+
 @pytest.mark.parametrize(
     "text",
     ["2030-01-31T14:05:00Z", "2030-01-31 16:05+02:00", " 2030-01-31 14:05:00 UTC\r", "10m ago"],

@@ -49,6 +49,17 @@ def test_pushes_of_a_group_that_is_behind_are_refused() -> None:
         pushed(site, from_ms, site.mark())
 
 
+def test_pushes_on_both_sides_of_a_base_are_found() -> None:
+    site = Site(1)
+    site.archiver.base_every_ms = 1000
+    site.archiver.restart()
+    from_ms = site.mark()
+    site.ask("RPUSH q a")
+    site.world.until(lambda: site.archiver.recorder.tracks[1].base.time_ms > from_ms + 500)
+    site.ask("RPUSH q b")
+    assert pushed(site, from_ms, site.mark()) == ["RPUSH q a", "RPUSH q b"]
+
+
 def test_pushes_keep_their_order_across_a_move() -> None:
     site = Site()
     from_ms, gids = site.mark(), [site.owner(site.other_database()), site.owner(0)]

@@ -69,6 +69,15 @@ def test_a_database_goes_into_an_empty_one_or_replaces_keys(source: Source, caps
     assert source.clients[4].keys() == [b"neighbour"]
 
 
+def test_a_pattern_replaces_the_keys_of_the_target_database(source: Source) -> None:
+    target = source.clients[9]
+    target.mset({"user:3": "new", "other": "new"})
+    flags = ("--database", 3, "--into", 9, "--match", "user:*")
+    assert source.restore(*flags) == 1
+    assert source.restore(*flags, "--replace") == 0
+    assert sorted(target.keys()) == [b"other", b"user:1", b"user:2"]
+
+
 @pytest.mark.ci
 @pytest.mark.parametrize("flags", [(), ("--match", "[qu]*")], ids=["all", "matching"])
 def test_the_same_command_goes_on_after_any_step(source: Source, flags, monkeypatch) -> None:
@@ -106,6 +115,18 @@ def test_an_interrupted_restore_is_shown_and_can_be_abandoned(
     assert source.restore("--database", 3, "--abandon") == 0
     assert sorted(own.keys()) == [b"other", b"user:1", b"user:2"]
     assert source.restore("--database", 3, "--abandon") == 1
+
+
+def test_a_restore_that_has_only_fenced_takes_no_other_backup_and_is_abandoned_without_loss(
+    source: Source, monkeypatch, capsys
+) -> None:
+    with monkeypatch.context() as patch:
+        interrupt_at(patch, 3, lambda: None)
+        assert source.restore("--database", 3, "--replace") == 130
+    assert source.restore("--database", 4, "--into", 3, "--replace") == 1
+    assert "unfinished restore of another backup" in capsys.readouterr().err
+    assert source.restore("--database", 3, "--abandon") == 0
+    source.check(3)
 
 
 def test_a_key_that_comes_just_before_the_fence_stays(source: Source, monkeypatch) -> None:
