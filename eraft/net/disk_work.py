@@ -28,7 +28,7 @@ from eraft.storage.log_files import DiskFiles
 from eraft.storage.replica_rows import RocksStore
 from eraft.storage.segments import Preparation
 from eraft.storage.write_ahead_log import LogOptions, WriteAheadLog
-from eraft.types import METASERVER_GID
+from eraft.types import BUCKETS, METASERVER_GID
 
 logger = logging.getLogger("eraft")
 
@@ -207,7 +207,10 @@ class DiskWork:
         if self._disk.log is not None and not self._shell.node.quarantined:
             self._disk.log.retry_preparation()
             self.prepare_segments()
-        self._store.garbage.count_large_rows(self._large_rows())
+        garbage = self._store.garbage
+        garbage.count_large_rows(self._large_rows())
+        for rows in (it.rows for it in self._shell.node.replicas.values()):
+            garbage.count_keys(rows.data_prefix, rows.key_index.count(b"\1" * BUCKETS, 0))
         self._compactor.begin_if_due()
 
     def _large_rows(self) -> int | None:

@@ -66,6 +66,14 @@ class _Region:
     rows: int = 0
     size_bytes: int = 0
     """Of the rows that were written."""
+    keys: int = 0
+    max_keys: int = 0
+    """Of clients: how many it has, and has had since its last pass began."""
+
+    @property
+    def lost_keys(self) -> int:
+        """The tombstones of keys that have lasted, unlike locks."""
+        return min(self.max_keys - self.keys, self.tombstones)
 
     def dead_bytes(self, older_bytes: float) -> float:
         """Return its garbage. Deletions beyond the written rows are of older ones of that size."""
@@ -128,6 +136,11 @@ class Garbage:
             self._largest_bytes = max(self._largest_bytes, max(sizes, default=0))
             start = end
 
+    def count_keys(self, prefix: bytes, count: int) -> None:
+        """Note the number of keys in a region. Those that go may be unlike all recent writes."""
+        region = self._regions[prefix]
+        region.keys, region.max_keys = count, max(region.max_keys, count)
+
     def count_large_rows(self, count: int | None) -> None:
         """Note the number of large rows, None if it is unknown.
 
@@ -163,7 +176,7 @@ class Garbage:
         self.pieces = self._divide(usage.tables)
         for prefix, region in self._regions.items():
             if self._spans == [_ALL] or _span(prefix) in self._spans:
-                region.tombstones = 0
+                region.tombstones, region.max_keys = 0, region.keys
         if self._spans == [_ALL]:
             self._unplaced, self.changes, self.requested = 0, 0, False
             self._first_large_rows = self._max_large_rows = self._large_rows
@@ -211,8 +224,9 @@ class Garbage:
         mean_bytes, without_blobs = size_bytes / rows, usage.total("size") / rows
         # Most deletions of keys without a write before are of locks, and the like.
         dead = {
-            prefix: it.dead_bytes(
-                mean_bytes if prefix[GENERATION_BYTES:] == _PAGE else without_blobs
+            prefix: max(
+                it.dead_bytes(mean_bytes if prefix[GENERATION_BYTES:] == _PAGE else without_blobs),
+                it.lost_keys * min(mean_bytes, limits.CACHED_ROW_BYTES),  # large rows are counted
             )
             for prefix, it in self._regions.items()
         }

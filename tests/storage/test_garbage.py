@@ -223,3 +223,24 @@ def test_a_pass_goes_on_to_the_next_region_after_one_of_several_pieces() -> None
     garbage.advance(tables)
     assert garbage.pieces == rest
     assert [start for start, _ in rest] == [KEYS + b"a\0", PAGES]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("restart", [False, True], ids=["among small writes", "restarted"])
+def test_keys_with_small_blobs_count_with_them(tmp_path: Path, restart: bool, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "GARBAGE_BYTES", limits.MIB)
+    store, keys = filled(tmp_path, 600, 8000)
+    if restart:
+        store.close()
+        store = RocksStore(str(tmp_path))
+    for _ in range(0 if restart else 10 * len(keys)):
+        store.write({KEYS + b"counter": b"1"})
+    store.garbage.count_keys(KEYS, len(keys))
+    store.write({KEYS + b"lock %d" % number: None for number in range(len(keys))})
+    assert not compacts(store)
+    store.write(dict.fromkeys(keys))
+    store.garbage.count_keys(KEYS, 0)
+    assert compacts(store)
+    assert size_bytes(store) < limits.MIB / 2
+    assert not compacts(store)
+    store.close()
