@@ -3,8 +3,9 @@
 import pytest
 
 from eraft import limits
+from eraft.databases import DATABASES
 from eraft.node.shards import script_queue
-from tests.node.relay.fronts import OK, leader_of, shard_of
+from tests.node.relay.fronts import OK, answer, leader_of, shard_of
 from tests.node.tickets import workers
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
@@ -163,3 +164,38 @@ def test_a_busy_leader_that_steps_down_lets_commands_be_late_again():
     world.until(lambda: shard.is_busy)
     world.until(lambda: not shard.serving)
     assert not shard.is_busy
+
+
+def test_clients_that_have_given_up_do_not_delay_the_next_new_one(monkeypatch):
+    monkeypatch.setattr(limits, "READ_WORK_BYTES", 1)
+    world = opened(nodes=1)
+    clients = [world.connect(1) for _ in range(8)]
+    for client in clients:
+        client.ask("LRANGE l 0 -1")
+    world.conditions.turn_us = 1000, 1000
+    for client in clients:
+        client.send(*["LRANGE l 0 -1"] * 100)
+    *impatient, new = [world.connect(1) for _ in range(50)]
+    for client in *impatient, new:
+        client.send("LRANGE l 0 -1")
+    world.run_for(20_000)
+    for client in impatient:
+        client.hang_up()
+    world.until(lambda: new.received)
+    backlog = world.nodes[1].replicas[1].reads.backlog
+    assert backlog.small and not backlog.large
+
+
+def test_more_batches_than_a_leader_can_serve_in_time_are_only_slow(monkeypatch):
+    world = opened(mode="standalone")
+    clients = [world.connect(it) for it in world.ids for _ in range(DATABASES)]
+    for number, client in enumerate(clients):
+        answer(world, client, f"SELECT {number % DATABASES}", "DEL k")
+    monkeypatch.setattr(script_queue, "SCRIPT_WORK_BYTES", limits.ANSWER_WORK_BYTES)
+    world.conditions.disk_us = 120_000, 120_000
+    sent_us = world.now_us
+    for client in clients:
+        client.send(encoded(b"EVAL", b"return redis.call('INCR', KEYS[1])", b"1", b"n"))
+    world.until(lambda: all(it.received for it in clients), ticks=2000)
+    assert [it.received for it in clients if it.received.startswith(b"-")] == []
+    assert world.now_us - sent_us > 1e6 * limits.HOLD_LONGEST_S

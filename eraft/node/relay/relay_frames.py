@@ -65,7 +65,7 @@ class Answer(IntEnum):
     WORKING = 6
     """Another answer follows."""
     BUSY = 7
-    """Another answer follows a long command: no client is to time out."""
+    """Another answer follows a long command or other batches: no client is to time out."""
     PIECE = 8
     """A piece of the reply to the first command: u64 its offset, u64 the size behind it, bytes."""
 

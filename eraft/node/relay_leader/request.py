@@ -79,8 +79,9 @@ class Request:
         if not self.is_led or (self.is_long and not is_reachable(self.front)):
             self.answer(Answer.AGAIN)
         elif self.turn.now_s - self._told_s >= limits.RELAY_BUSY_S:
+            is_busy = self.is_long or self.shard.progress_s > self._told_s
             self._told_s = self.turn.now_s
-            self._send(Answer.BUSY if self.is_long else Answer.WORKING, b"")
+            self._send(Answer.BUSY if is_busy else Answer.WORKING, b"")
 
     def close_on_error(self, error: Exception) -> None:
         """Refuse the batch because of an error before anything of it was logged."""

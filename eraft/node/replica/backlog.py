@@ -55,10 +55,10 @@ class ReadBacklog:
 
     def pop(self) -> Read:
         """Take out the read whose turn it is."""
-        self.served += 1
-        is_due = not self.served % TURNS_PER_LARGE_READ
+        is_due = not (self.served + 1) % TURNS_PER_LARGE_READ
         queues = self.large if self.large and (is_due or not self.small) else self.small
         client = next(iter(queues))
+        self.served += not client.gone  # or clients that have given up would starve their retries
         reads = queues.pop(client)
         read = reads.pop(0)
         if reads:
@@ -67,14 +67,23 @@ class ReadBacklog:
 
     def take(self, now_s: float = float("inf")) -> list[Read]:
         """Take out the reads whose deadline is not after `now_s`, by default all."""
-        for client in [it for it, reads in self.parked.items() if _is_late(reads[0], now_s)]:
-            self.resume(client)
-        taken: list[Read] = []
+        taken = self.take_parked(now_s)
         for queues in (self.small, self.large, self.parked):
             for client, reads in list(queues.items()):
                 taken += take_late(reads, now_s)
                 if not reads:
                     del queues[client]
+        return taken
+
+    def take_parked(self, now_s: float) -> list[Read]:
+        """Take out the late reads of the clients that wait for the rows of a late one."""
+        taken: list[Read] = []
+        for client in [it for it, reads in self.parked.items() if _is_late(reads[0], now_s)]:
+            taken += take_late(self.parked[client], now_s)
+            if self.parked[client]:
+                self.resume(client)
+            else:
+                del self.parked[client]
         return taken
 
 

@@ -214,6 +214,10 @@ class ReadQueue(base_classes.ReadsBase):
         reads.clear()
         _each(lost, lambda read: read.reroute())
 
+    def expire_parked(self, deadline_s: float) -> None:
+        """Answer the parked reads up to this deadline: a prefetch may hang, or be dropped."""
+        _each(self.backlog.take_parked(deadline_s), lambda read: read.expire())
+
     def expire(self, now_s: float) -> None:
         """Answer reads whose deadline has passed, wherever they wait."""
         if self.backlog or self.backlog.parked:

@@ -37,7 +37,9 @@ class ShardReplica(ShardBase):
         self.confirmed_s = -NEVER
         """When the last applied entry of this replica was proposed: no other one led before."""
         self._ownership = self._applied_at_tick = -1
-        self._overloaded_until_s = self._busy_until_s = -NEVER
+        self._overloaded_until_s = -NEVER
+        self.progress_s = -NEVER
+        """When it was last seen to work off queues as leader."""
         self._progress = (0, 0, 0)
         self.wake_at = NEVER
         """The applied index at which a move can resume."""
@@ -67,12 +69,12 @@ class ShardReplica(ShardBase):
         has_queues = self.batching or self.proposals or reads.backlog
         # Reads go on while the disks of the followers hang, but then writes are not just slow.
         if has_queues and self._progress != before and self._oldest_wait_s < limits.OVERLOAD_S:
-            self._busy_until_s = self.turn.now_s + self.turn.answer_s
+            self.progress_s = self.turn.now_s
 
     @property
     def is_busy(self) -> bool:
         """Whether it works off queues as leader. Then no command is late: its turn will come."""
-        return self.serving and self.turn.now_s < self._busy_until_s
+        return self.serving and self.turn.now_s < self.progress_s + self.turn.answer_s
 
     @property
     def _oldest_wait_s(self) -> float:
@@ -108,6 +110,7 @@ class ShardReplica(ShardBase):
 
     def expire(self) -> None:
         if self.is_busy:
+            self.reads.expire_parked(self.turn.now_s - limits.OVERLOAD_S)
             return
         self.proposing.expire(CLUSTER_DOWN)
         if self.proposals.deposed and self.host.options.patience_s:

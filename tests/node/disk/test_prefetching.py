@@ -187,3 +187,17 @@ def test_a_leader_that_waits_for_rows_steps_down_only_if_its_disk_stalls(stalls:
         world.stalled.add(client.node_id)
     world.tick(limits.ELECTION_TICKS + 4)
     assert replica.leading != stalls
+
+
+@pytest.mark.slow
+def test_a_read_whose_prefetch_hangs_is_refused_although_writes_go_on(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "PREFETCH_THREADS", 0)
+    world, client = cold()
+    writer = world.connect(client.node_id)
+    writer.on_data = lambda: world.later(0, 0, writer.send, "SET k v")
+    world.conditions.disk_us = 70_000, 70_000
+    writer.send("SET k v")
+    client.send("GET {k}1")
+    world.tick(round((limits.OVERLOAD_S + limits.ANSWER_DEADLINE_S + 1) / limits.TICK_S))
+    assert client.received.startswith(b"-CLUSTERDOWN ")
+    assert b"-" not in writer.received
