@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import Final, NamedTuple, TypeVar
 
 from eraft import limits
@@ -154,6 +154,22 @@ class Archive:
     def _find(self, holds: Callable[[Header], bool]) -> int:
         return bisect_left(self.sequences, True, key=lambda it: holds(self.header(it)))
 
+    @cached_property
+    def gaps(self) -> list[Gap]:
+        """All gaps, by their ends. A header has only the last ones."""
+        found = {*self.newest.gaps}
+        while len(found) >= objects.KEPT_GAPS:
+            at = self._find(lambda it: bool(it.gaps) and it.gaps[-1] in found)
+            around = map(self.header, self.sequences[max(at - 1, 0) : at + 1])
+            if not (older := [gap for it in around for gap in it.gaps if gap not in found]):
+                break
+            found.update(older)
+        return sorted(found, key=lambda it: it.after_ms)
+
+    def gaps_within(self, from_ms: int, to_ms: int) -> list[Gap]:
+        """Return the gaps that overlap a period."""
+        return [it for it in self.gaps if it.before_ms < to_ms and from_ms < it.after_ms]
+
     def earliest_ms(self) -> int | None:
         """Return the moment from which all groups have their bases, None before the first ones."""
         header = self.first_with(lambda it: it.archived_ms > 0 and self._is_whole(it))
@@ -166,7 +182,7 @@ class Archive:
 
     def stretch_at(self, gid: int, time_ms: int) -> Stretch:
         """Return what has to be replayed for a moment; raises Unrestorable."""
-        for gap in self.newest.gaps_within(time_ms, time_ms):
+        for gap in self.gaps_within(time_ms, time_ms):
             if gap.gid == gid:
                 raise _in_gap(gap, time_ms)
         header = self.first_with(lambda it: it.track(gid).covered_ms >= time_ms)
@@ -179,7 +195,7 @@ class Archive:
                 " earlier moment, or --latest"
             )
         track = header.track(gid)
-        if track.since_ms > time_ms and track.earlier_ms:  # a header lists only the last gaps
+        if track.since_ms > time_ms and track.earlier_ms:
             raise _in_gap(Gap(gid, track.earlier_ms, track.since_ms), time_ms)
         return self.stretch_before(header, gid, lambda base: base.time_ms > time_ms)
 
@@ -207,6 +223,14 @@ class Archive:
 
     def find_entry(self, gid: int, index: int) -> tuple[Header, Entry]:
         """Return an entry with its object, from the newest history that has it."""
+        for found in self.entries_at(gid, index):
+            return found
+        raise Unrestorable(
+            f"the archive has no entry {index} of group {gid}: it has expired, or is not archived"
+        )
+
+    def entries_at(self, gid: int, index: int) -> Iterator[tuple[Header, Entry]]:
+        """Yield each history's entry of an index with its object, the newest first."""
         last: Header | None = self.newest
         while last is not None and (history := last.track(gid).history):
 
@@ -218,11 +242,8 @@ class Archive:
                 track = header.track(gid)
                 if track.history == history and track.index - track.count < index:
                     entries = entries_of(track, self.read(header.sequence).sections()[0][gid])
-                    return header, next(it for it in entries if it.entry_index == index)
+                    yield header, next(it for it in entries if it.entry_index == index)
             last = self.last_without(lambda it: is_reached(it, (history, 0)))
-        raise Unrestorable(
-            f"the archive has no entry {index} of group {gid}: it has expired, or is not archived"
-        )
 
 
 def _in_gap(gap: Gap, time_ms: int) -> Unrestorable:

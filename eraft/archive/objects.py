@@ -36,6 +36,7 @@ FORMAT: Final = 1
 MAGIC: Final = b"eraft archive\n"
 LOG: Final = "log"
 BASE: Final = "base"
+KEPT_GAPS: Final = 32
 
 _HASH_BYTES: Final = 32
 _SIZE: Final = struct.Struct("<I")
@@ -142,17 +143,13 @@ class Header:
     """The newest moment at which all groups with buckets are restorable."""
     tracks: Annotated[tuple[Track, ...], array(schema.Codec(Track).read, U32)] = ()
     gaps: Annotated[tuple[Gap, ...], array(schema.Codec(Gap).read_array, U32)] = ()
-    """The last ones."""
+    """The last KEPT_GAPS ones, and all that no earlier header has."""
     users: int = 0
     """The last object with the users, the functions and the settings; 0 if none has them."""
 
     def track(self, gid: int) -> Track:
         """Return the track of a group, an empty one if the group is not known yet."""
         return next((it for it in self.tracks if it.gid == gid), None) or Track(gid)
-
-    def gaps_within(self, from_ms: int, to_ms: int) -> list[Gap]:
-        """Return the gaps that overlap a period."""
-        return [it for it in self.gaps if it.before_ms < to_ms and from_ms < it.after_ms]
 
 
 _HEADER: Final = schema.Codec(Header)

@@ -51,9 +51,8 @@ def test_compacted_entries_leave_a_gap_between_restorable_moments() -> None:
         site.at((gap.before_ms + after_ms) // 2)
 
 
-@pytest.mark.parametrize("writes", [0, 30], ids=["shorter-log", "longer-log"])
-def test_a_recovery_begins_a_history_and_the_old_one_keeps_what_was_lost(writes: int) -> None:
-    site = Site(1)
+def recover_without_the_last_writes(site: Site) -> tuple[int, int]:
+    """Return the node that is left, and a moment that it has lost. The archiver is stopped."""
     world = site.world
     leader = world.leader(1)
     left = world.others(leader)[0]
@@ -70,6 +69,28 @@ def test_a_recovery_begins_a_history_and_the_old_one_keeps_what_was_lost(writes:
     for gid in (0, 1):
         assert world.admin(left, "RECOVER", str(gid), "ACCEPT-DATA-LOSS").startswith(b"$")
         world.until(lambda gid=gid: world.leader(gid) == left)
+    return left, lost_ms
+
+
+def test_a_position_that_a_recovery_has_used_again_needs_its_history() -> None:
+    site = Site(1)
+    left, _ = recover_without_the_last_writes(site)
+    site.archiver.restart()
+    position = site.writes()[-1].position
+    for _ in range(8):
+        site.ask("SET k new", node=left)
+    assert [it.position for it in site.writes()].count(position) == 2
+    with pytest.raises(Unrestorable, match=r"--history 2 for \S+Z, or --history 1 for \S+Z"):
+        site.before(position)
+    scratch = site.scratch()
+    moments = [extraction.before(scratch, position, history) for history in (1, 2)]
+    assert [keys_of(scratch, it) for it in moments] == [{"k": "lost"}, {"k": "new"}]
+
+
+@pytest.mark.parametrize("writes", [0, 30], ids=["shorter-log", "longer-log"])
+def test_a_recovery_begins_a_history_and_the_old_one_keeps_what_was_lost(writes: int) -> None:
+    site = Site(1)
+    left, lost_ms = recover_without_the_last_writes(site)
     for _ in range(writes):
         site.ask("SET other 1", node=left)
     site.archiver.restart()
@@ -194,7 +215,7 @@ def test_a_group_that_is_removed_before_its_last_entries_are_read_leaves_a_gap()
     site.world.until(lambda: source not in site.world.table.groups, 2000)
     site.archiver.restart()
     assert site.latest() == {"k": "1"}
-    assert [it.gid for it in site.archive().newest.gaps_within(within_ms, within_ms)] == [source]
+    assert [it.gid for it in site.archive().gaps_within(within_ms, within_ms)] == [source]
     with pytest.raises(Unrestorable):
         site.at(within_ms)
 
@@ -231,3 +252,12 @@ def test_a_skipped_command_is_skipped_again(is_told: bool, monkeypatch) -> None:
             site.latest()
         assert site.latest(skips=[position]) == {"a": "1"}
         assert site.latest(checks_digests=False) == {"a": "1", "skipped": "1"}
+
+
+def test_a_skipped_transaction_does_not_shift_a_cut_in_its_entry() -> None:
+    site = Site(1)
+    site.ask("RPUSH q a", "MULTI", "SET skipped 1", "EXEC", "FLUSHDB")
+    _, skipped, flush = (it.position for it in site.writes())
+    assert skipped.entry_index == flush.entry_index
+    scratch = site.scratch(skips=[skipped])
+    assert keys_of(scratch, extraction.before(scratch, flush)) == {"q": "a"}

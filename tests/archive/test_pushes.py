@@ -3,7 +3,9 @@
 import pytest
 
 from eraft._impl import resp
+from eraft.archive import objects
 from eraft.archive.contents import Unrestorable
+from eraft.archive.objects import Damaged, Gap
 from eraft.archive.replaying import pushes
 from eraft.node.shards.shard_base import NoReply
 from eraft.shardkv import batches
@@ -68,3 +70,46 @@ def test_pushes_keep_their_order_across_a_move() -> None:
         site.move(0, gid)
     site.ask("RPUSH q 2")
     assert pushed(site, from_ms, site.mark()) == ["RPUSH q 0", "RPUSH q 1", "RPUSH q 2"]
+
+
+def test_pushes_in_a_missing_first_object_are_not_passed_over() -> None:
+    site = Site(1)
+    site.archiver.is_running = False
+    site.world.tick(2)
+    site.ask("RPUSH q a")
+    site.archiver.restart()
+    (push,), to_ms = site.writes(), site.mark()
+    header, _ = site.archive().find_entry(*push.position[:2])
+    site.archiver.store.delete(objects.log_name(header.sequence))
+    with pytest.raises(Damaged, match="is missing"):
+        pushed(site, push.time_ms, to_ms)
+
+
+def test_a_gap_is_known_behind_many_later_ones() -> None:
+    site = Site(1)
+    from_ms, to_ms = site.mark(), site.mark()
+    gaps = [Gap(1, from_ms, to_ms), *(Gap(2, to_ms + it, to_ms + it + 1) for it in range(80))]
+    for number, gap in enumerate(gaps):
+        site.archiver.recorder.add_gap(gap)
+        if number >= 40:
+            site.archiver.recorder.cut()
+    with pytest.raises(Unrestorable, match="group 1 has a gap"):
+        pushed(site, from_ms, to_ms)
+    assert site.archive().gaps == gaps
+
+
+def test_pushes_of_a_group_that_has_given_up_its_buckets_are_awaited() -> None:
+    site = Site(1)
+    assert site.world.meta(1, "JOIN", "2", "1", "2", "3").startswith(b"$")
+    site.world.until(lambda: site.world.ready(2) and not site.world.table.moves)
+    site.move(0, 2)
+    from_ms, site.archiver.paused = site.mark(), {2}
+    site.world.tick(4)
+    site.ask("RPUSH q a")
+    to_ms = site.mark()
+    site.move(0, 1)
+    assert 2 not in site.world.table.owners()
+    with pytest.raises(Unrestorable, match="all groups only up to"):
+        pushed(site, from_ms, to_ms)
+    site.archiver.paused = set()
+    assert pushed(site, from_ms, to_ms) == ["RPUSH q a"]

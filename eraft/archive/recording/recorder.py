@@ -11,7 +11,6 @@ from eraft.archive import objects
 from eraft.archive.objects import Gap, Header, Track
 from eraft.metaserver.table import ConfigTable
 
-_KEPT_GAPS: Final = 32
 _REMOVAL_MS: Final = 5000
 """A group that was last read so long before its removal may have had buckets again."""
 _IDLE_MS: Final = 60_000
@@ -44,7 +43,7 @@ class Recorder:
         """Some group has changed up to this time."""
         self._users = b""
         self._has_new_users = False
-        self.in_use: set[int] = set()
+        self._owners: set[int] = set()
         """The groups that have buckets, or are getting some."""
 
     @property
@@ -56,6 +55,12 @@ class Recorder:
     def stores(self) -> tuple[str, ...]:
         """The store ids of the cluster's nodes."""
         return self._header.stores
+
+    @property
+    def in_use(self) -> set[int]:
+        """The groups with buckets: by the config table, or as far as they are archived."""
+        tracks = (it for it in self.tracks.values() if it.history and not it.is_removed)
+        return self._owners | {it.gid for it in tracks if not it.is_empty}
 
     @property
     def archived_ms(self) -> int:
@@ -77,7 +82,7 @@ class Recorder:
             self.tracks[gid] = Track(gid, earlier_ms=self.last.archived_ms)
         for gid in table.removed_groups:
             self._remove(self.tracks.get(gid, Track(gid, earlier_ms=self.last.archived_ms)), table)
-        self.in_use = {it.gid for it in table.buckets} | {it.dst for it in table.moves}
+        self._owners = {it.gid for it in table.buckets} | {it.dst for it in table.moves}
         stores = tuple(sorted(it.store_id for it in table.nodes.values()))
         self._header = replace(self._header, protocol=table.protocol, stores=stores)
 
@@ -120,7 +125,9 @@ class Recorder:
         """Note a gap, unless it is known."""
         gaps = self._header.gaps
         if all((it.gid, it.after_ms) != (gap.gid, gap.after_ms) for it in gaps):
-            self._header = replace(self._header, gaps=(*gaps, gap)[-_KEPT_GAPS:])
+            dropped = set(gaps[: 1 - objects.KEPT_GAPS]).intersection(self.last.gaps)
+            kept = (it for it in gaps if it not in dropped)
+            self._header = replace(self._header, gaps=(*kept, gap))
 
     def tick(self) -> None:
         """Write an object if one is due. Call this each second."""

@@ -92,10 +92,11 @@ def writes(archive: Archive, wanted: Filter) -> Iterator[Write]:
 
 
 def _in_order(archive: Archive, wanted: Filter) -> Iterator[Write]:
-    first = archive.first_with(lambda it: any(t.time_ms >= wanted.from_ms - 1 for t in it.tracks))
+    early = archive.last_without(lambda it: any(t.time_ms >= wanted.from_ms - 1 for t in it.tracks))
+    first = early.sequence + 1 if early else archive.sequences[0]  # which may be missing
     last = archive.first_with(lambda it: it.archived_ms > wanted.to_ms) or archive.newest
     is_standalone, held = archive.newest.mode == databases.STANDALONE, list[Write]()
-    for found in archive.read_all(first.sequence, last.sequence) if first else ():
+    for found in archive.read_all(first, last.sequence):
         blobs = found.sections()[0]
         for track in found.header.tracks:
             if track.count and wanted.may_be_in(blobs[track.gid]):

@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 from eraft import databases
 from eraft.archive import times
-from eraft.archive.contents import Entry, Stretch, Unrestorable
-from eraft.archive.objects import Base
+from eraft.archive.contents import Archive, Entry, Stretch, Unrestorable
+from eraft.archive.objects import Base, Header, Skip
 from eraft.archive.replaying.commands import boundary_before
 from eraft.archive.replaying.machine import Replay, Scratch
 from eraft.node.skipped_commands import Position
@@ -73,17 +73,17 @@ def latest(scratch: Scratch) -> Moment:
     return moment
 
 
-def before(scratch: Scratch, position: Position) -> Moment:
+def before(scratch: Scratch, position: Position, history: int | None = None) -> Moment:
     """Replay a group up to a command, and the others up to its time."""
     archive, (gid, index, number) = scratch.archive, position
-    header, entry = archive.find_entry(gid, index)
+    header, entry = _find(archive, position, history)
     later = _numbers_from(entry, position)
     moment = Moment(entry.time_ms, exact_gid=gid)
     replay = Replay(scratch, archive.stretch_before(header, gid, lambda it: it.index >= index))
     replay.run_through(index - 1)
     if number > 1:  # the digest of the object is that behind the whole entry
-        cut = entry._replace(track=replace(entry.track, digest=None))
-        replay.apply(cut, partial(logged_commands.skip, numbers=later))
+        skips = (*entry.track.skips, *(Skip(index, it) for it in later))
+        replay.apply(entry._replace(track=replace(entry.track, digest=None, skips=skips)))
     replay.write()
     moment.replays[gid] = replay
     for track in archive.newest.tracks:
@@ -93,6 +93,21 @@ def before(scratch: Scratch, position: Position) -> Moment:
         if track.gid != gid:
             _replay_until(scratch, moment, track.gid, time_ms)
     return moment
+
+
+def _find(archive: Archive, position: Position, history: int | None) -> tuple[Header, Entry]:
+    """Return the entry of a position. A recovery uses indexes again, so there can be several."""
+    gid, index, _ = position
+    found = {it[1].track.history: it for it in archive.entries_at(gid, index) if it[1].time_ms}
+    if history in found:
+        return found[history]
+    if not found:
+        return archive.find_entry(gid, index)
+    if history is None and len(found) == 1:
+        return found.popitem()[1]
+    flags = (f"--history {it} for {times.shown(entry.time_ms)}" for it, (_, entry) in found.items())
+    why = "was used again after a recovery" if history is None else "is not in that history"
+    raise Unrestorable(f"{position} {why}: give {', or '.join(flags)}")
 
 
 def _numbers_from(entry: Entry, position: Position) -> range:

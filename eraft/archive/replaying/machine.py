@@ -122,8 +122,8 @@ class Replay:
     def _executed(self, entry: Entry) -> bytes:
         """Return the payload as the replicas have executed it."""
         index = entry.entry_index
-        numbers = [it.number for it in entry.track.skips if it.entry_index == index]
-        numbers += (it.number for it in self._scratch.skips if it[:2] == (self.gid, index))
+        numbers = {it.number for it in entry.track.skips if it.entry_index == index}
+        numbers |= {it.number for it in self._scratch.skips if it[:2] == (self.gid, index)}
         return logged_commands.skip(entry.payload, numbers) if numbers else entry.payload
 
     def _execute(self, entry: Entry, payload: bytes) -> None:

@@ -53,7 +53,7 @@ def between(
     if to_ms > archive.newest.archived_ms:
         until = times.shown(archive.newest.archived_ms)
         raise Unrestorable(f"the archive has all groups only up to {until}: ask for less")
-    for gid, before_ms, after_ms in archive.newest.gaps_within(from_ms, to_ms):
+    for gid, before_ms, after_ms in archive.gaps_within(from_ms, to_ms):
         raise Unrestorable(
             f"group {gid} has a gap from {times.shown(before_ms)} to {times.shown(after_ms)}:"
             " ask for the times before and after it separately"

@@ -59,7 +59,7 @@ def _report(archive: Archive) -> dict[str, Any]:
         "to_ms": max(newest.archived_ms, from_ms) if from_ms else None,
         "objects": len(sequences),
         "missing": [*map(objects.log_name, holes), *_missing_pieces(archive)],
-        "gaps": [it._asdict() for it in newest.gaps if it.after_ms > (from_ms or 0)],
+        "gaps": [it._asdict() for it in archive.gaps if it.after_ms > (from_ms or 0)],
         "groups": [
             {
                 "gid": it.gid,

@@ -17,7 +17,7 @@ from eraft.archive.replaying.extraction import Moment, Share
 from eraft.archive.replaying.machine import Scratch
 from eraft.cli import progress_line
 from eraft.cli.archive import opening
-from eraft.cli.arguments import CommandFailed, Commands, add_command, add_switch, restated
+from eraft.cli.arguments import CommandFailed, Commands, add_command, add_switch, restated, whole
 from eraft.cli.backups import archive as backup
 from eraft.cli.backups.archive import Manifest, Part
 from eraft.cli.backups.meter import Meter
@@ -50,6 +50,12 @@ def add_parser(commands: Commands) -> None:
         help="the moment just before a command, as `eraft archive log` shows it",
     )
     add_switch(moment, "--latest", "each group as far as it is archived")
+    parser.add_argument(
+        "--history",
+        type=lambda text: whole(text, "the number of a history"),
+        metavar="N",
+        help="which command --before means, if a recovery has used its position again",
+    )
     opening.add_replay_flags(parser)
     add_switch(parser, "--ignore-digests", "go on although the replay differs from the cluster")
 
@@ -59,6 +65,8 @@ def run(args: argparse.Namespace) -> int:
         raise ConfigError(
             f"{times.shown(args.at)} is in the future: check its zone, or give --latest"
         )
+    if args.history is not None and not args.before:
+        raise ConfigError("--history needs --before")
     directory = Path(args.directory)
     with (
         opening.opened(args.url, "extract") as archive,
@@ -88,7 +96,7 @@ def _replayed(scratch: Scratch, args: argparse.Namespace) -> Moment:
     if args.latest:
         return extraction.latest(scratch)
     if args.before:
-        return extraction.before(scratch, args.before)
+        return extraction.before(scratch, args.before, args.history)
     return extraction.at(scratch, args.at)
 
 

@@ -96,7 +96,7 @@ def run(args: argparse.Namespace) -> int:
             count = _print_writes(
                 archive, args, Filter(from_ms, to_ms, args.database, args.key, names)
             )
-    for gid, before_ms, after_ms in archive.newest.gaps_within(from_ms, to_ms):
+    for gid, before_ms, after_ms in archive.gaps_within(from_ms, to_ms):
         span = f"from {times.shown(before_ms)} to {times.shown(after_ms)}"
         print(f"warning: the archive lacks the writes of group {gid} {span}", file=sys.stderr)
     from_ms, to_ms = max(from_ms, first_ms), min(to_ms, archive.newest.archived_ms)
