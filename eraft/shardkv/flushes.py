@@ -3,7 +3,8 @@
     <FLUSHDB | FLUSHALL> sent user address name
 
 `sent` is the client's own command: in standalone mode a FLUSHALL is logged as a FLUSHDB of each
-database. The state machine ignores the arguments. A flush in a transaction or a script has none.
+database. The state machine ignores the arguments. A script leaves the last two empty, and a
+transaction with an idempotency token has none.
 """
 
 from typing import Final, NamedTuple

@@ -95,6 +95,31 @@ def test_a_flushall_is_listed_once_and_undone_in_all_groups(mode: str) -> None:
     assert site.before(second.position) == {}
 
 
+@pytest.mark.parametrize("name", [b"FLUSHDB", b"FLUSHALL"])
+def test_a_flush_in_a_transaction_has_its_sender_and_is_undone(name: bytes) -> None:
+    site = Site()
+    site.ask("RPUSH q a")
+    site.mark()
+    assert site.ask("CLIENT SETNAME deploy", "MULTI", name.decode(), "EXEC")[-1] == [b"OK"]
+    (flush,) = site.writes(name)
+    assert site.before(flush.position) == {"q": "a"}
+    assert flush.sender == (name, b"default", b"10.0.0.9:9", b"deploy")
+
+
+def test_another_client_can_repeat_a_flush_with_a_token() -> None:
+    site = Site(1)
+    for name in ("first", "second"):
+        sent = (f"CLIENT SETNAME {name}", "MULTI", "ERAFT.ONCE k 0123456789abcdef", "FLUSHDB")
+        assert site.ask(*sent, "EXEC", "INCR n")[-2][-1] == b"OK"
+    assert site.ask("GET n") == [b"2"]
+
+
+def test_a_flush_in_a_script_has_its_user() -> None:
+    site = Site(1)
+    site.ask("EVAL \"redis.call('flushdb')\" 0")
+    assert [it.sender for it in site.writes()] == [(b"FLUSHDB", b"default", b"", b"")]
+
+
 def test_a_search_finds_subcommands_and_the_flush_of_a_key() -> None:
     site = Site(1)
     site.ask("XGROUP CREATE k group $ MKSTREAM", "SET other 1", "FLUSHDB")

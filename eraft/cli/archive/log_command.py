@@ -163,8 +163,8 @@ def _line(write: Write) -> str:
     line = f"{times.shown(write.time_ms)}  {write.position}{database}  {command_text(write.args)}"
     if (sender := write.sender) is not None:
         name = f", client {quoting.quoted(sender.name)}" if sender.name else ""
-        line += f"  by user {quoting.quoted(sender.user)} from {quoting.printable(sender.address)}"
-        line += name
+        where = f"from {quoting.printable(sender.address)}" if sender.address else "in a script"
+        line += f"  by user {quoting.quoted(sender.user)} {where}{name}"
     if write.args[0] in NAMES and write.node:
         line += f"{',' if sender else ' '} at node {write.node}"
     return line

@@ -8,16 +8,21 @@ from eraft.node.clients.connection import Connection
 from eraft.node.replica.proposals import NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.routing import masters
 from eraft.node.session.reply_queue import PendingReply
-from eraft.shardkv.flushes import Sender
+from eraft.shardkv.flushes import NAMES, Sender
 
 
 def logged(connection: Connection, name: bytes, sent: bytes) -> list[bytes]:
     """Return the flush of this name that the log gets for the command that a client has sent."""
-    if connection.service.router.protocol < features.FLUSH_SENDERS:
-        return [name]
+    return [name, *sender(connection, sent)]
+
+
+def sender(connection: Connection, sent: bytes) -> list[bytes]:
+    """Return the arguments that name the client of a flush, none for any other command."""
+    if sent not in NAMES or connection.service.router.protocol < features.FLUSH_SENDERS:
+        return []
     session = connection.session
-    sender = Sender(sent, session.user, session.addr.encode(), session.name)
-    return [name, *(it[: limits.FLUSH_SENDER_BYTES] for it in sender)]
+    fields = Sender(sent, session.user, session.addr.encode(), session.name)
+    return [it[: limits.FLUSH_SENDER_BYTES] for it in fields]
 
 
 class Flushes:

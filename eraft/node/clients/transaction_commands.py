@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from eraft import databases, limits
 from eraft._impl import resp
+from eraft.node.clients import flushes
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.connection import Connection
 from eraft.node.routing import router
@@ -80,7 +81,7 @@ def _add(
         decision = connection.route(bucket, spec.kind is Kind.WRITE)
         if isinstance(decision, (router.Moved, router.Refuse)):
             raise validation.CommandError(decision.reply)
-    transaction.add(spec, args, tag)
+    transaction.add(spec, args, tag, flushes.sender(connection, spec.name))
 
 
 def _queue_server_command(
@@ -99,7 +100,7 @@ def _queue_server_command(
     if spec.name == b"MONITOR":
         transaction.add_error(_NO_MONITOR)
     else:
-        transaction.defer(spec, args, connection.parser.tag)
+        transaction.defer(spec, args, connection.parser.tag, flushes.sender(connection, spec.name))
 
 
 def on_queued(connection: Connection, names: list[bytes]) -> None:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
+from eraft import limits
 from eraft.node.commands import dispatch
 from eraft.node.commands.client_subcommands import describe
 from eraft.node.commands.context import Later, ServerContext
@@ -14,6 +15,7 @@ from eraft.node.session.session import Session
 from eraft.node.wrong_mode import NOT_STANDALONE
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import error
+from eraft.shardkv.flushes import FLUSHDB, Sender
 from eraft.shardkv.permissions import Denied
 from eraft.shardkv.pubsub import Scope
 
@@ -40,6 +42,10 @@ class Caller:
     def count_receivers(self, scope: Scope, channel: bytes) -> int:
         """Return how many subscribers would get a message."""
         return self.context.subscriber_counts.receivers(scope, channel)
+
+    def flush_sender(self) -> Sender:
+        """Return the sender of a script's flush. A front tells only the user."""
+        return Sender(FLUSHDB, self.session.user[: limits.FLUSH_SENDER_BYTES], b"", b"")
 
     def authorize(
         self, spec: CommandSpec, args: list[bytes], where: bytes = b"lua"

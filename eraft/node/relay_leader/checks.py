@@ -10,7 +10,7 @@ from eraft._impl import apply, relayed, reply_codec, resp
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.fast_syntax import FastSyntax
 from eraft.node.relay.relay_frames import decode_command
-from eraft.shardkv import idempotency, pubsub, scan, transactions, watching
+from eraft.shardkv import flushes, idempotency, pubsub, scan, transactions, watching
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.inspection import inspectors
@@ -123,7 +123,7 @@ class Checker:
             return args[0] in KEYLESS
         if spec.kind is _SCRIPT:
             return True
-        validation.admit(spec, args)
+        validation.admit(spec, args[:1] if flushes.sender_of(args) else args)
         if spec.kind is Kind.KEYSPACE:
             return scan.is_in_bucket(spec, self._tag if Kind.WRITE in self._kinds else b"")
         return self._are_tagged(validation.keys_of(spec, args))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import cached_property
 
 from eraft import features, limits
@@ -97,8 +98,12 @@ class Transaction:
             else:
                 self.cheap = False
 
-    def add(self, spec: CommandSpec, args: list[bytes], tag: bytes = b"") -> None:
+    def add(
+        self, spec: CommandSpec, args: list[bytes], tag: bytes = b"", sender: Sequence[bytes] = ()
+    ) -> None:
         """Add a command whose keys are in one bucket, or in the database of this tag.
+
+        A flush gets its `sender` as arguments, unless another connection may repeat it by a token.
 
         Raises:
             CommandError: it cannot be in a transaction, or that becomes too large.
@@ -139,6 +144,7 @@ class Transaction:
             args = [spec.name, *args[1:]]
         if tag and args[0] != transactions.ERROR:
             args = tags.add(spec, args, tag)
+            args += () if self._has_token else sender
         self.batch.add(args)
 
     def add_error(self, reply: resp.ReplyError) -> None:
@@ -147,7 +153,9 @@ class Transaction:
         self._make_room(args)
         self.batch.add(args)
 
-    def defer(self, spec: CommandSpec, args: list[bytes], tag: bytes) -> None:
+    def defer(
+        self, spec: CommandSpec, args: list[bytes], tag: bytes, sender: Sequence[bytes]
+    ) -> None:
         """Add a command that the node executes behind those on keys; raises as `add`.
 
         Of a FLUSHALL these are the databases of other groups.
@@ -156,7 +164,7 @@ class Transaction:
             raise CommandError(error(_NO_TOKEN % spec.name))
         position = self.batch.count
         if spec.name == b"FLUSHALL":
-            self.add(ALL_COMMANDS[b"FLUSHDB"], args, tag)
+            self.add(ALL_COMMANDS[b"FLUSHDB"], args, tag, sender)
         else:
             self._make_room(args)
             self.batch.add(_PLACEHOLDER)

@@ -8,7 +8,7 @@ from eraft._impl import fast_calls, hashing, resp
 from eraft._impl import row_codec as codec
 from eraft.errors import Overloaded
 from eraft.fast_syntax import DELETIONS
-from eraft.shardkv import pubsub, scan
+from eraft.shardkv import flushes, pubsub, scan
 from eraft.shardkv.command_table import redis_names, tags, validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS, CommandSpec, Kind
 from eraft.shardkv.commands.many_keys import to_read
@@ -58,6 +58,7 @@ class TooLong(Aborted):
 class Caller(Protocol):
     """The user and the client of a script; see `eraft.node.execution.caller`."""
 
+    def flush_sender(self) -> flushes.Sender: ...
     def authorize(self, spec: CommandSpec, args: list[bytes]) -> Denied | None: ...
     def call_server(self, args: list[bytes]) -> Any: ...
     def count_receivers(self, scope: pubsub.Scope, channel: bytes) -> int: ...
@@ -166,7 +167,10 @@ class ScriptCalls(fast_calls.CallsBase):
             return self.caller.call_server(args)
         if self.tag:
             admitted = validation.admit(spec, args, self.tag)
-            return self.execute(spec, tags.add(spec, admitted, self.tag))
+            stored = tags.add(spec, admitted, self.tag)
+            if spec.name == flushes.FLUSHDB and self.protocol >= features.FLUSH_SENDERS:
+                stored.extend(self.caller.flush_sender())
+            return self.execute(spec, stored)
         if spec.name == b"PUBLISH":
             return self.execute(spec, args)
         if spec.kind is Kind.KEYSPACE:
