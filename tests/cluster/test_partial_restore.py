@@ -9,12 +9,22 @@ import pytest
 from redis import Redis
 from redis.exceptions import BusyLoadingError
 
+from eraft import limits
+from eraft.archive import times
 from eraft.cli import admin
-from eraft.cli.backups import command_sender, replay_request, restore_command
+from eraft.cli.archive.opening import now_ms
+from eraft.cli.backups import (
+    command_sender,
+    group_copies,
+    replay_request,
+    restore_command,
+    restoring,
+)
 from eraft.cli.main import main
+from eraft.cli.status import status_report
 from tests.cli.local import ERAFT, eraft, wait_until
 from tests.cluster.archives import interrupt_at, ok
-from tests.cluster.nodes import Cluster
+from tests.cluster.nodes import Cluster, running
 
 pytestmark = pytest.mark.slow
 
@@ -204,3 +214,108 @@ def test_some_keys_are_restored_in_cluster_mode(
     with cluster.client() as client:
         assert client.mget_nonatomic("user:1", "user:99", "other") == ["old", None, "new"]
         client.flushall()
+
+
+def test_a_value_that_the_cluster_would_refuse_changes_nothing(
+    source: Source, tmp_path: Path, capsys
+) -> None:
+    source.clients[3].rpush("queue", bytes(2 * limits.MIB))
+    ok("backup", "create", tmp_path / "large", "--dir", source.cluster.directory)
+    flags = ("--mode", "standalone", "--nodes", 1, "--replicas", 1, "--value-size-bytes", 2**20)
+    with running(tmp_path / "c", *flags) as small, Redis.from_url(small.url("n1", 3)) as own:
+        own.set("later", 1)
+        source.cluster, source.backup = small, tmp_path / "large"
+        assert source.restore("--database", 3, "--replace") == 1
+        assert "value_size_bytes" in capsys.readouterr().err and own.keys() == [b"later"]
+
+
+def test_a_key_that_is_too_long_for_another_database_changes_nothing(
+    source: Source, tmp_path: Path
+) -> None:
+    source.clients[3].set(bytes(limits.KEY_SIZE_BYTES - len("{db3}")), 1)
+    source.backup = tmp_path / "long"
+    ok("backup", "create", source.backup, "--dir", source.cluster.directory)
+    with Redis.from_url(source.cluster.url("n1", 10), retry=None) as target:
+        target.set("later", 1)
+        assert source.restore("--database", 3, "--into", 10, "--replace") == 1
+        assert target.keys() == [b"later"]
+
+
+def test_a_whole_restore_does_not_lock_out_an_unfinished_one(
+    source: Source, monkeypatch, capsys
+) -> None:
+    source.clients[3].flushall()
+    with monkeypatch.context() as patch:
+        interrupt_at(patch, 3, lambda: None)
+        assert source.restore("--database", 3) == 130
+    wait_until(lambda: source.cluster.status()["restoring"] == [3], "the status tells it")
+    monkeypatch.setattr(command_sender, "_RETRY_TIMEOUT_S", 2)
+    assert source.restore() == 1
+    assert source.restore("--database", 3, "--abandon") == 0
+    assert "database 3 has an unfinished restore" in capsys.readouterr().err
+
+
+def test_keys_are_replaced_while_another_group_has_no_leader(source: Source, monkeypatch) -> None:
+    gather, own = status_report.gather, source.cluster.group_of(3)
+
+    def leaderless(*args, **options):
+        report = gather(*args, **options)
+        groups = [it if it["gid"] in (0, own) else it | {"leader": None} for it in report["groups"]]
+        return report | {"groups": groups}
+
+    monkeypatch.setattr(status_report, "gather", leaderless)
+    monkeypatch.setattr(group_copies, "LEADER_S", 2)
+    assert source.restore("--database", 3, "--match", "user:*", "--replace") == 0
+
+
+@pytest.fixture
+def matching(cluster: Cluster, client, tmp_path: Path) -> list[str]:
+    """The command that replaces a key in cluster mode, whose value is "new" by now."""
+    where, backup = ["--dir", str(cluster.directory)], str(tmp_path / "backup")
+    client.set("k", "old")
+    assert main(["backup", "create", backup, *where]) == 0
+    client.set("k", "new")
+    return ["backup", "restore", backup, *where, "--match", "k", "--replace"]
+
+
+def let_nodes_tell(monkeypatch: pytest.MonkeyPatch, **fields: int) -> None:
+    ask_all = status_report.ask_all
+
+    def told(*args, **options):
+        return {at: node | fields for at, node in ask_all(*args, **options).items()}
+
+    monkeypatch.setattr(status_report, "ask_all", told)
+
+
+def test_a_restore_that_has_only_waited_for_workers_is_abandoned_without_loss(
+    matching: list[str], client, monkeypatch
+) -> None:
+    with monkeypatch.context() as patch:
+        let_nodes_tell(patch, tickets=1)
+        patch.setattr(group_copies, "LEADER_S", 0.5)
+        assert main(matching) == 1
+    assert main([*matching, "--abandon"]) == 0
+    assert client.get("k") == "new"
+
+
+def test_a_full_disk_changes_nothing_in_cluster_mode(
+    matching: list[str], client, monkeypatch
+) -> None:
+    let_nodes_tell(monkeypatch, room_bytes=1)
+    assert main(matching) == 1 and client.get("k") == "new"
+
+
+def test_the_moment_that_undoes_a_restore_is_behind_the_last_write(
+    matching: list[str], client, monkeypatch, capsys
+) -> None:
+    logged_in, written_ms = restoring.logged_in, []
+
+    def racing(*args):
+        client.set("k", "last")
+        written_ms.append(now_ms())
+        return logged_in(*args)
+
+    monkeypatch.setattr(restoring, "logged_in", racing)
+    assert main(matching) == 0
+    moment = capsys.readouterr().out.partition("--at ")[2].split()[0]
+    assert times.read_moment(moment, 0) >= written_ms[0]

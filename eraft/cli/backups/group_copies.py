@@ -99,12 +99,12 @@ def leaders(nodes: Nodes) -> dict[int, str]:
     return through_elections(partial(_find_leaders, nodes), timeout_s=LEADER_S)
 
 
-def _find_leaders(nodes: Nodes) -> dict[int, str]:
+def _find_leaders(nodes: Nodes, only: int | None = None) -> dict[int, str]:
     report = status_report.gather(dict(nodes.addresses))
     where = {node["node_id"]: node.get("asked", "") for node in report["nodes"]}
     found = {}
     for group in report["groups"]:
-        if group["gid"] != METASERVER_GID and not group["empty"]:
+        if group["gid"] != METASERVER_GID and not group["empty"] and only in (None, group["gid"]):
             if away := group["hidden_leader"]:
                 raise CommandFailed(f"node {away} cannot be reached from here: see `eraft status`")
             if group["leader"] is None:
@@ -118,7 +118,7 @@ def _begin_copy(
 ) -> tuple[admin.Connection, dict[str, Any]]:
     """Return a connection with a copy, and its header. The node need not lead from then on."""
     check()
-    connection = admin.Connection(_find_leaders(nodes)[gid], answer_s=status_report.COUNT_S)
+    connection = admin.Connection(_find_leaders(nodes, gid)[gid], answer_s=status_report.COUNT_S)
     try:
         return connection, connection.json("COPY", gid, *options)
     except BaseException:
@@ -150,8 +150,9 @@ def copy_group(nodes: Nodes, gid: int, write: Write, meter: Meter) -> dict[str, 
 
 def deletions(nodes: Nodes, database: int | None) -> Iterator[bytes]:
     """Yield DELs for all keys of the cluster or of a database, while no bucket moves."""
-    gids, options = [*leaders(nodes)], list[int]()
-    if database is not None:
+    if database is None:
+        gids, options = [*leaders(nodes)], list[int]()
+    else:
         table = ConfigTable.from_dict(ask_metaserver(nodes, "QUERY"))
         gids, options = [table.owner(BUCKET_OF[database])], [database]
     for gid in gids:

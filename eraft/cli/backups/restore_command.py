@@ -9,12 +9,13 @@ import shutil
 import sys
 import tempfile
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from typing import Final
 
-from eraft import features
+from eraft import features, limits
 from eraft.archive import times
 from eraft.cli import progress_line
 from eraft.cli.arguments import (
@@ -30,7 +31,7 @@ from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.cli.backups.database_restore import DatabaseRestore
 from eraft.cli.backups.readers import Backup
-from eraft.cli.backups.selection import Selection, Tally
+from eraft.cli.backups.selection import Needs, Selection, Tally
 from eraft.cli.nodes import Nodes, all_nodes
 from eraft.cli.status import status_report
 from eraft.databases import BUCKET_OF, DATABASES, STANDALONE
@@ -52,6 +53,8 @@ If the command is interrupted, clients are still refused: run it again.
 _UNFINISHED: Final = "{} refuses clients until you run this command again and it finishes"
 _OR_ABANDON: Final = _UNFINISHED + ", or add --abandon"
 _CLUSTER: Final = "the cluster"
+_UNDO_MARGIN_S: Final = 0.25
+"""Nothing is written so long before and after the moment that undoes a restore: clocks differ."""
 
 Reopen = Callable[[], Backup]
 
@@ -140,15 +143,16 @@ def _restore(
 ) -> None:
     checked, now_ms = reopen(), time.time_ns() // 1_000_000
     _check_backup(nodes, checked)
-    size = Tally(now_ms)
+    needs = Needs()
     if isinstance(checked, archive.Reader) or is_partial or args.shift_ttls:
-        for _ in size.count(selection.of(checked.commands(readers.meter("verify", checked).add))):
-            pass
+        for commands in selection.of(checked.commands(readers.meter("verify", checked).add)):
+            if is_partial:
+                needs.add(commands)
         progress_line.clear()
         backup = reopen()
     else:
         backup = checked
-    if is_partial and not size.keys:
+    if is_partial and not needs.bucket_bytes:
         raise CommandFailed("the backup has no such keys: nothing was changed")
     if args.shift_ttls:
         selection = replace(selection, shift_ms=max(now_ms - checked.manifest.began_ms, 0))
@@ -159,12 +163,9 @@ def _restore(
 
     if selection.database is not None:
         name = _name_of(checked.manifest, selection.database)
-        _restore_database(nodes, name, selection, size, batches, replaces=args.replace)
+        _restore_database(nodes, name, selection, needs, batches, replaces=args.replace)
     elif is_partial:
-        if args.replace and not restoring.is_reserved(nodes):
-            _tell_undo("keys", f"--at {times.shown(time.time_ns() // 1_000_000)}")
-        with _hinting(_OR_ABANDON.format(_CLUSTER), lambda: restoring.is_reserved(nodes)):
-            restoring.restore_matching(nodes, selection, batches(selection), replaces=args.replace)
+        _restore_matching(nodes, selection, needs, batches(selection), replaces=args.replace)
     else:
         with _hinting(_UNFINISHED.format(_CLUSTER), lambda: True, Damaged):
             restoring.restore(nodes, batches(selection), lambda: backup.accounts)
@@ -203,11 +204,31 @@ def _name_of(manifest: archive.Manifest, database: int) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
+def _restore_matching(
+    nodes: Nodes,
+    selection: Selection,
+    needs: Needs,
+    batches: Iterator[list[Command]],
+    *,
+    replaces: bool,
+) -> None:
+    def on_closed() -> None:
+        if replaces:
+            time.sleep(_UNDO_MARGIN_S)
+            _tell_undo("keys", f"--at {times.shown(time.time_ns() // 1_000_000)}")
+            time.sleep(_UNDO_MARGIN_S)
+
+    if not restoring.is_reserved(nodes):
+        _check_needs(nodes, needs)
+    with _hinting(_OR_ABANDON.format(_CLUSTER), lambda: restoring.is_reserved(nodes)):
+        restoring.restore_matching(nodes, selection, batches, on_closed, replaces=replaces)
+
+
 def _restore_database(
     nodes: Nodes,
     name: str,
     selection: Selection,
-    size: Tally,
+    needs: Needs,
     batches: Callable[[Selection], Iterator[list[Command]]],
     *,
     replaces: bool,
@@ -215,7 +236,7 @@ def _restore_database(
     with _database(nodes, selection) as run:
         bucket = BUCKET_OF[run.database]
         if not run.is_fenced:
-            _check_room(nodes, bucket, size.size_bytes)
+            _check_needs(nodes, needs)
         offset_ms = offsets_ms[bucket] if (offsets_ms := clock_offsets.by_bucket(nodes)) else 0
         run.begin(name, replaces=replaces)
         if replaces:
@@ -247,12 +268,29 @@ def _hinting(
         raise kind(f"{error}; {hint}") from error
 
 
-def _check_room(nodes: Nodes, bucket: int, size_bytes: int) -> None:
-    table = ConfigTable.from_dict(nodes.ask("STATUS", "TABLE"))
-    members = table.groups[table.owner(bucket)].node_ids
+def _check_needs(nodes: Nodes, needs: Needs) -> None:
+    """Refuse now what the cluster would refuse once the old keys are deleted."""
+    if needs.key_bytes > limits.KEY_SIZE_BYTES:
+        raise CommandFailed("a key is too long for that database: give --into with one below 10")
+    with closing(
+        CommandSender(restoring.client_addresses(nodes), archive.mode_of(nodes))
+    ) as sender:
+        if needs.value_bytes > (max_bytes := sender.max_value_bytes()):
+            raise CommandFailed(
+                f"the backup has a value of {needs.value_bytes} bytes, and the cluster takes"
+                f" {max_bytes}: raise `value_size_bytes`"
+            )
+    _check_room(nodes, needs)
+
+
+def _check_room(nodes: Nodes, needs: Needs) -> None:
+    table, by_node = ConfigTable.from_dict(nodes.ask("STATUS", "TABLE")), Counter[int]()
+    owners = table.owners()
+    for bucket, size_bytes in needs.bucket_bytes.items():
+        by_node.update(dict.fromkeys(table.groups[owners[bucket]].node_ids, size_bytes))
     for node in status_report.ask_all(nodes.addresses).values():
-        room_bytes = node.get("room_bytes")
-        if room_bytes is not None and room_bytes < size_bytes and node["node_id"] in members:
+        room_bytes, size_bytes = node.get("room_bytes"), by_node[node.get("node_id", 0)]
+        if room_bytes is not None and max(room_bytes, 0) < size_bytes:
             room, needed = (status_report.size(it) for it in (max(room_bytes, 0), size_bytes))
             raise CommandFailed(
                 f"node {node['node_id']} has room for {room}, and the keys need {needed}: add"

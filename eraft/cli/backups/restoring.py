@@ -21,7 +21,7 @@ from eraft.cli.backups.selection import Selection
 from eraft.cli.credentials import Credentials, mine
 from eraft.cli.elections import is_permanent, through_elections
 from eraft.cli.nodes import Nodes
-from eraft.cli.status import status_report
+from eraft.cli.status import status_report, usage_status
 from eraft.errors import EraftError
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.setting_values import shown
@@ -52,6 +52,8 @@ class _Scope(NamedTuple):
     check: Callable[[], None]
     """Raises _InUse if there are some, and they have to stay."""
     clear: Callable[[CommandSender], None]
+    on_closed: Callable[[], None] = lambda: None
+    """Called between the clients' last write and the restore's first one."""
 
 
 def client_addresses(nodes: Nodes) -> dict[str, str]:
@@ -73,11 +75,17 @@ def client_addresses(nodes: Nodes) -> dict[str, str]:
 def reserved(nodes: Nodes) -> AbstractContextManager[tuple[CommandSender, admin.Connection]]:
     """Reserve an empty cluster for the yielded connections. After an error it stays reserved."""
 
+    def check() -> None:
+        # In a reserved cluster, nobody could end the restore of that database.
+        for database in usage_status.ask(status_report.gather(dict(nodes.addresses)))["restoring"]:
+            raise _InUse(f"database {database} has an unfinished restore: finish or abandon that")
+        _refuse_keys(_count_keys(nodes))
+
     def clear(sender: CommandSender) -> None:
         while _count_keys(nodes):  # those of an interrupted restore
             through_elections(lambda: _delete_keys(nodes, sender))
 
-    return _reserved(nodes, _Scope(_USER, lambda: _refuse_keys(_count_keys(nodes)), clear))
+    return _reserved(nodes, _Scope(_USER, check, clear))
 
 
 def is_reserved(nodes: Nodes) -> bool:
@@ -132,14 +140,15 @@ def _reserved(nodes: Nodes, scope: _Scope) -> Iterator[tuple[CommandSender, admi
         before = [name for name in accounts.users if name.startswith((_CHECK_USER, scope.user))]
         if before:
             _change_users(operator, "DELUSER", *before)  # stops earlier runs
+        _await_tickets(nodes)  # a job that returns counts as a key
         try:
             if not interrupted:
                 scope.check()
+                scope.on_closed()
         except _InUse:
             _delete_own_users(operator, checker, user)
             raise
         _reserve(nodes, operator, user)
-        _await_tickets(nodes)
         with closing(CommandSender(addresses, mode, user, password)) as sender:
             scope.clear(sender)
             yield sender, operator
@@ -264,10 +273,15 @@ def restore(
 
 
 def restore_matching(
-    nodes: Nodes, selection: Selection, batches: Iterable[list[Command]], *, replaces: bool
+    nodes: Nodes,
+    selection: Selection,
+    batches: Iterable[list[Command]],
+    on_closed: Callable[[], None],
+    *,
+    replaces: bool,
 ) -> None:
     """Load the selected keys; all others, and the users, stay."""
-    scope = _matching(nodes, selection, replaces=replaces)
+    scope = _matching(nodes, selection, replaces=replaces)._replace(on_closed=on_closed)
     with group_copies.moves_held(nodes), _reserved(nodes, scope) as (sender, _):
         sender.offsets_ms = clock_offsets.by_bucket(nodes)
         for commands in batches:

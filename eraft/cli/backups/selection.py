@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 
+from eraft._impl import hashing
 from eraft._impl import row_codec as codec
 from eraft.cli.backups import group_copies
 from eraft.cli.backups.command_reader import Command
@@ -76,6 +78,25 @@ class Tally:
                     self.keys += 1
                     self.expired += 0 < _expiry_ms(command) <= self.now_ms
             yield commands
+
+
+@dataclass(slots=True)
+class Needs:
+    """The room and the limits that a cluster must have for a selection."""
+
+    bucket_bytes: Counter[int] = field(default_factory=Counter)
+    key_bytes: int = 0
+    """Of the longest key."""
+    value_bytes: int = 0
+    """Of the longest argument."""
+
+    def add(self, commands: list[Command]) -> None:
+        """Take some more commands."""
+        for key, data, *_ in commands:
+            self.bucket_bytes[hashing.bucket_of(key)] += len(data)
+            self.key_bytes = max(self.key_bytes, len(key))
+            for args in row_commands.split(data):
+                self.value_bytes = max(self.value_bytes, *map(len, args))
 
 
 def _tag(database: int | None) -> bytes:
