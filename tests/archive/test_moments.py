@@ -106,6 +106,16 @@ def test_a_flush_in_a_transaction_has_its_sender_and_is_undone(name: bytes) -> N
     assert flush.sender == (name, b"default", b"10.0.0.9:9", b"deploy")
 
 
+@pytest.mark.parametrize(
+    "flush", [("MULTI", "FLUSHDB", "EXEC"), ("EVAL \"redis.call('flushdb')\" 0",)]
+)
+def test_a_cut_before_a_flush_on_a_write_set_keeps_the_pushes_before_it(flush) -> None:
+    site = Site(1)
+    assert site.ask("RPUSH q a", *flush, "RPUSH q late", "RPUSH q last")[-2:] == [1, 2]
+    (write,) = site.writes(b"FLUSHDB")
+    assert site.before(write.position) == {"q": "a"}
+
+
 def test_another_client_can_repeat_a_flush_with_a_token() -> None:
     site = Site(1)
     for name in ("first", "second"):

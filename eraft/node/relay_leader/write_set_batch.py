@@ -111,6 +111,8 @@ class WriteSetBatch(QueuedRequest):
             try:
                 self._prepare(request, args, calls, data)
                 outcome = request.execute(shard, self, calls, data)
+                if self.earlier_writes and data.cleared:
+                    raise Retry  # a flush begins its own batch, so an archive can be cut before it
             except (Retry, Aborted) as end:
                 if not replies and type(end) is TooLong:
                     raise
