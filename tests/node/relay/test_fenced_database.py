@@ -30,7 +30,8 @@ def check_refused(site: Site) -> None:
         assert site.ask("MULTI", "GET k", "RPOP q", "EXEC", node=node)[-1] == LOADING
         assert site.ask("PUBLISH news 1", node=node) == [0]
         assert site.ask("SELECT 1", "SET k 1", "GET k", node=node)[1:] == [b"OK", b"1"]
-    for command in ("GET {db0}k", "LRANGE {db0}q 0 -1", "RPOP {db0}q", SCRIPT.format("{db0}")):
+    stored = ["GET {db0}k", "LRANGE {db0}q 0 -1", "RPOP {db0}q", SCRIPT.format("{db0}")]
+    for command in (*stored, "KEYS *", "SCAN 0"):
         leader = site.world.leader(site.owner(0))
         assert site.ask("ERAFT.STORED", command, node=leader)[1] == LOADING, command
 

@@ -25,7 +25,7 @@ from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Job
-from eraft.shardkv import scan
+from eraft.shardkv import fence, scan
 from eraft.shardkv.command_table.arguments import scan_cursor
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.ownership import State
@@ -182,6 +182,8 @@ class _KeyspaceRead:
         try:
             with closing(steps):
                 while not any(shard.has_given_up(rows) for shard, rows in scanned):
+                    if any(it.state_machine.ownership.fenced for it in self._shards):
+                        return fence.LOADING
                     yield next(steps)
             return CLUSTER_DOWN
         except StopIteration as end:
