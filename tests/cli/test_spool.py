@@ -1,9 +1,11 @@
 """The objects that wait for the store of an archive."""
 
 import shutil
+import sys
 from pathlib import Path
 
 from eraft import limits
+from eraft.archive.objects import Header
 from eraft.archive.recording.recorder import Written
 from eraft.cli.archive import spool
 from eraft.cli.archive.spool import Spool
@@ -32,3 +34,12 @@ def test_a_disk_that_fails_loses_no_object(tmp_path: Path, monkeypatch) -> None:
     assert queue.first() == written
     queue.pop()
     assert not queue.is_full
+
+
+def test_the_header_of_an_object_on_the_disk_leaves_the_memory(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(spool, "_MEMORY_BYTES", 0)
+    queue, header = Spool(str(tmp_path)), Header("archive", "cluster", "standalone")
+    references = sys.getrefcount(header)
+    queue.put(Written("name", b"data", header))
+    is_kept = sys.getrefcount(header) > references
+    assert (queue.first().header, queue.pop(), is_kept) == (header, None, False)

@@ -6,6 +6,7 @@ Its files have no names, so they end with the process. The next one fetches thei
 from __future__ import annotations
 
 import os
+import pickle
 import tempfile
 import threading
 from collections import deque
@@ -20,10 +21,11 @@ _MEMORY_BYTES: Final = 2 * limits.ARCHIVE_PIECE_BYTES
 
 class _Item(NamedTuple):
     written: Written
-    """Without its data if that is in the file."""
+    """Only its name if it is in the file: a header can take more memory than the data."""
     size_bytes: int
     file: IO[bytes] | None = None
-    offset: int = 0
+    start: int = 0
+    end: int = 0
 
 
 class Spool:
@@ -66,24 +68,24 @@ class Spool:
         file = self._file
         if file is None or file.closed or file.tell() >= _FILE_BYTES:
             file = self._file = tempfile.TemporaryFile(dir=self._directory, buffering=0)  # noqa: SIM115
-        offset, rest = file.tell(), memoryview(written.data)
+        start, rest = file.tell(), memoryview(pickle.dumps(written))
         while rest:
             rest = rest[file.write(rest) :]
-        return _Item(written._replace(data=b""), len(written.data), file, offset)
+        return _Item(Written(written.name, b""), len(written.data), file, start, file.tell())
 
     def first(self) -> Written:
         """Wait for the oldest object, and return it."""
         with self._changed:
             self._changed.wait_for(lambda: self._items)
-            written, size_bytes, file, offset = self._items[0]
-        if file is None:
-            return written
-        return written._replace(data=os.pread(file.fileno(), size_bytes, offset))
+            written, _, file, start, end = self._items[0]
+        if file is not None:
+            written = pickle.loads(os.pread(file.fileno(), end - start, start))
+        return written
 
     def pop(self) -> None:
         """Remove the oldest object, and close its file if no other one is in that."""
         with self._changed:
-            _, size_bytes, file, _ = self._items.popleft()
+            _, size_bytes, file, *_ = self._items.popleft()
             self.size_bytes -= size_bytes
             if file and file is not next((it.file for it in self._items if it.file), None):
                 file.close()
