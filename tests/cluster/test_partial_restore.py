@@ -319,3 +319,18 @@ def test_the_moment_that_undoes_a_restore_is_behind_the_last_write(
     assert main(matching) == 0
     moment = capsys.readouterr().out.partition("--at ")[2].split()[0]
     assert times.read_moment(moment, 0) >= written_ms[0]
+
+
+def test_keys_of_all_types_go_into_another_database(source: Source, tmp_path: Path) -> None:
+    own, source.backup = source.clients[3], tmp_path / "types"
+    own.set("largest", b"x" * limits.LARGEST_VALUE_BYTES, ex=1000)
+    writes = ("SETBIT bits 9000000 1", "SADD set a", "ZADD scores 1.5 a", "PFADD counted a")
+    writes += ("HEXPIRE user:1 1000 FIELDS 1 name", "XADD x * a 1", "XGROUP CREATE x g 0")
+    for write in (*writes, "XREADGROUP GROUP g c STREAMS x >"):
+        own.execute_command(*write.split())
+    ok("backup", "create", source.backup, "--dir", source.cluster.directory)
+    assert source.restore("--database", 3, "--into", 9) == 0
+    reads = ("STRLEN largest", "PEXPIRETIME largest", "BITPOS bits 1", "SMEMBERS set", "DBSIZE")
+    reads += ("ZSCORE scores a", "PFCOUNT counted", "HPEXPIRETIME user:1 FIELDS 1 name")
+    for read in map(str.split, (*reads, "XINFO STREAM x FULL")):
+        assert source.clients[9].execute_command(*read) == own.execute_command(*read), read

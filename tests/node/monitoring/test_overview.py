@@ -83,3 +83,10 @@ def test_groups_name_the_nodes_whose_replicas_join_and_leave() -> None:
     cluster.order("REPLICAS", "1", "ADD", "3", "REMOVE", "3", ticks=0)
     group = overview(cluster)["groups"][1]
     assert (group["joining"], group["leaving"]) == ([3], [3])
+
+
+def test_a_lagging_archive_and_its_gap_are_problems() -> None:
+    cluster = Watched(1)
+    earlier_ms = str(cluster.world.nodes[1].turn.wall_ms - 600_000)
+    cluster.world.admin(1, "ARCHIVED", "1", earlier_ms, earlier_ms)
+    assert overview(cluster)["alarms"] == ["The archive is behind.", "The archive has a gap."]
