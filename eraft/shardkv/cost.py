@@ -71,6 +71,14 @@ def count_values(args: list[bytes]) -> int:
     return 0 if has_short_reply(spec, args) else 1
 
 
+def count_ranges(args: list[bytes]) -> int:
+    """Return how many ranges of elements the reply to a write or a transaction can have."""
+    if args[0] in INTERNAL:
+        return sum(count_ranges(part) for part in parts(args) if part[0] not in WITHOUT_ROWS)
+    spec = ALL_COMMANDS[args[0]]
+    return len(keys_of(spec, args)) if spec.elements and spec.elements(args) > 1 else 0
+
+
 def sizes_of_all(args: list[bytes], size_of: SizeOf) -> Iterable[tuple[bytes, int]]:
     """Return each key that a write or a transaction sets, and how large its value can become."""
     if args[0] in INTERNAL:

@@ -6,7 +6,7 @@ from libc.stdint cimport int64_t, uint64_t
 from libc.string cimport memcmp
 
 from eraft._core.client.fast_commands cimport (
-    Call, CommandTable, FastCommand, appends, inspect, may_be_large, values_of,
+    Call, CommandTable, FastCommand, appends, inspect, may_be_large, takes_whole, values_of,
 )
 from eraft._core.client.fast_reads cimport count_replies, encode as encode_rows
 from eraft._shared.pending_replies cimport Counts
@@ -65,12 +65,16 @@ cdef class Scanner:
         self._tag = tag
         self._commands = commands
 
-    def skip_cheap(self, WriteBatch batch not None, Py_ssize_t max_values):
+    def skip_cheap(
+        self, WriteBatch batch not None, Py_ssize_t max_values, Py_ssize_t unapplied_bytes=0
+    ):
         cdef Py_ssize_t values = 0, own, growth_bytes
         cdef int bucket = eraft_bucket(self._tag, <size_t>len(self._tag))
         self.growth_bytes, max_values = 0, max(max_values, 0)
         while self._read():
             own = values_of(&_call)
+            if takes_whole(&_call):
+                own *= 1 + (unapplied_bytes + self.offset) // _max_bytes
             growth_bytes = self.growth_bytes + _measure.size * appends(&_call)
             if growth_bytes > _max_bytes or (values + own) << (growth_bytes > 0) > max_values:
                 break

@@ -37,22 +37,26 @@ class Scanner:
         self._tag = tag
         self._commands = commands
 
-    def skip_cheap(self, batch: WriteBatch, max_values: int) -> int:
+    def skip_cheap(self, batch: WriteBatch, max_values: int, unapplied_bytes: int = 0) -> int:
         """Pass over the commands that may be logged without an estimate of their cost.
 
         They are small, append little, and neither copy nor return a value that may be large, as far
         as the group's write batch knows. Return how many values they return: at most `max_values`.
-        Appends may double the size of a value, so beside them each counts twice.
+        Appends may double the size of a value, so beside them each counts twice. A whole
+        collection may get all bytes that are ahead of it: the `unapplied_bytes`, and the earlier
+        commands. So it counts once more for each small value that these amount to.
         """
         values = self.growth_bytes = 0
         for call, end in self._calls():
             growth_bytes = self.growth_bytes + (end - self.offset) * call.appends
-            counted = (values + call.values) * (2 if growth_bytes else 1)
+            ahead = (unapplied_bytes + self.offset) // limits.CACHED_ROW_BYTES
+            own = call.values * (1 + ahead * call.whole)
+            counted = (values + own) * (2 if growth_bytes else 1)
             if growth_bytes > limits.CACHED_ROW_BYTES or counted > max(max_values, 0):
                 break
             if may_be_large(batch, call):
                 break
-            values += call.values
+            values += own
             self.offset, self.growth_bytes = end, growth_bytes
             self.count += 1
         return values

@@ -13,13 +13,13 @@ cdef class Admission:
     cdef readonly bint needs_write_set
     cdef readonly bytes commands
     cdef object _shard, _tag
-    cdef int64_t _left_bytes, _value_bytes
+    cdef int64_t _left_bytes, _value_bytes, _unapplied_bytes
     cdef bint _is_expensive
 
-    cdef _skip_cheap(self, scanner, max_values)
+    cdef _skip_cheap(self, scanner, max_values, Py_ssize_t offset)
 
     @cython.locals(is_full=bint, end=Py_ssize_t)
     cdef _admit(self, scanner, bytes commands)
 
-    cdef bint _add(self, list args, checker, bint is_first) except -1
+    cdef bint _add(self, list args, checker, Py_ssize_t offset) except -1
     cdef bint _use_write_set(self) except -1

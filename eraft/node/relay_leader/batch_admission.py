@@ -14,7 +14,7 @@ from eraft.node.execution.admission import WritePath, book, classify
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader import checks
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import flushes, transactions
+from eraft.shardkv import cost, flushes, transactions
 from eraft.shardkv.command_table.specs import Kind, spec_of
 
 _KINDS: Final = (Kind.READ, Kind.WRITE)
@@ -36,15 +36,18 @@ class Admission:
         self._left_bytes = limits.RELAY_RESERVED_BYTES
         self._value_bytes = limits.CACHED_ROW_BYTES
         """How large a small value can be behind the commands so far."""
+        self._unapplied_bytes = shard.proposals.pending_bytes + shard.batch.size_bytes
+        """Of the writes before this batch. No row shows yet what they add to a collection."""
         self._is_expensive = False
         scanner = relayed.Scanner(checks.batch_commands(), tag, commands, limits.RELAY_INSPECTIONS)
-        self._skip_cheap(scanner, self._left_bytes // self._value_bytes)
+        self._skip_cheap(scanner, self._left_bytes // self._value_bytes, 0)
         end = scanner.offset if scanner.offset == len(commands) else self._admit(scanner, commands)
         self.count += scanner.count
         self.commands = commands[:end]
 
-    def _skip_cheap(self, scanner: relayed.Scanner, max_values: int) -> None:
-        values = scanner.skip_cheap(self._shard.batch, max_values)
+    def _skip_cheap(self, scanner: relayed.Scanner, max_values: int, offset: int) -> None:
+        """Advance a scanner whose commands begin at this offset of the batch."""
+        values = scanner.skip_cheap(self._shard.batch, max_values, self._unapplied_bytes + offset)
         self._value_bytes += scanner.growth_bytes
         self._left_bytes -= values * self._value_bytes
 
@@ -56,15 +59,15 @@ class Admission:
             if is_full:
                 break
             args = checks.read_next(scanner, commands)
-            if not self._add(args, checker, end == 0):
+            if not self._add(args, checker, end):
                 break
             self.count += 1
             if not commands.startswith(_AS_START, scanner.offset):  # scripts come in crowds
-                self._skip_cheap(scanner, self._left_bytes // self._value_bytes)
+                self._skip_cheap(scanner, self._left_bytes // self._value_bytes, 0)
         return end
 
-    def _add(self, args: list[bytes], checker: checks.Checker, is_first: bool) -> bool:
-        """Admit a command, or return False."""
+    def _add(self, args: list[bytes], checker: checks.Checker, offset: int) -> bool:
+        """Admit the command at an offset of the batch, or return False."""
         if args[0] == _AS and len(args) != _AS_ARGS:
             relay_frames.check_serial(args)
         if args[0] == _AS or args == [b"FLUSHDB"]:
@@ -73,7 +76,7 @@ class Admission:
             # On no write set, the log keeps its sender, and its place among the other commands.
             self._is_expensive = not self.needs_write_set
             return self._is_expensive
-        is_cheap = self._is_cheap_transaction(args)
+        is_cheap = self._is_cheap_transaction(args, offset)
         if is_cheap and not args[2]:
             return True
         checker.check(args)
@@ -82,26 +85,29 @@ class Admission:
             return self._use_write_set()
         if not cost_bytes:
             return True
+        pushed_bytes = cost.count_ranges(args) * (self._unapplied_bytes + offset) if values else 0
+        if pushed_bytes > self._left_bytes and (offset or args[0] == transactions.EXEC):
+            return not offset and self._use_write_set()  # which shows the size of the reply
         is_expensive = path is WritePath.EXPENSIVE
         is_too_much = self.cost_bytes + cost_bytes > limits.EXPENSIVE_WRITE_BYTES
-        if (is_too_much and not is_first) or (is_expensive and self.needs_write_set):
+        if (is_too_much and offset) or (is_expensive and self.needs_write_set):
             return False
         self._is_expensive = self._is_expensive or is_expensive
         self.cost_bytes += cost_bytes
-        self._left_bytes -= cost_bytes + values * self._value_bytes
+        self._left_bytes -= cost_bytes + pushed_bytes + values * self._value_bytes
         if spec_of(args).kind is Kind.WRITE:
             book(self._shard, args, estimate, limits.CACHED_ROW_BYTES)  # replies must fit a frame
             if copies and cost_bytes <= limits.CACHED_ROW_BYTES:
                 self._value_bytes += sum(map(len, args))
         return True
 
-    def _is_cheap_transaction(self, args: list[bytes]) -> bool:
+    def _is_cheap_transaction(self, args: list[bytes], offset: int) -> bool:
         """Return whether it needs no estimate, and no check but that of its watched keys."""
         is_transaction = args[0] == transactions.EXEC and len(args) == _EXEC_ARGS
         if not (is_transaction and args[1].startswith(self._tag)):
             return False
         scanner = relayed.Scanner(checks.batch_commands(), self._tag, args[3])
-        self._skip_cheap(scanner, limits.TRANSACTION_VALUES)
+        self._skip_cheap(scanner, limits.TRANSACTION_VALUES, offset)
         return scanner.offset == len(args[3])
 
     def _use_write_set(self) -> bool:

@@ -53,3 +53,12 @@ def test_the_values_are_limited(twin):
 
 def test_writes_without_values_are_passed_over_when_the_room_is_overdrawn(twin):
     assert scan(twin, CHEAP, -1)[:2] == (0, 1)
+
+
+@pytest.mark.parametrize("ahead", [0, 1, 5])
+def test_a_whole_key_also_counts_for_the_unapplied_bytes(twin, ahead):
+    batch = twin.resp.WriteBatch(PREFIXES[1], 1)
+    batch.large_rows, batch.may_be_paged = set(), lambda _: False
+    commands = CHEAP + STOPS["no riding read"]
+    scanner = twin.relayed.Scanner(twin.resp.CommandTable(PLAIN_COMMANDS), b"{db1}", commands)
+    assert scanner.skip_cheap(batch, 9, max(ahead * limits.CACHED_ROW_BYTES - 1, 0)) == 2 + ahead
