@@ -8,17 +8,21 @@ import pytest
 from eraft import features, limits
 from eraft._impl import apply
 from eraft._pure.kv import apply as pure
+from eraft.archive.replaying import extraction
 from eraft.metaserver.operations import Move
 from eraft.node.disk import flushing
 from eraft.node.disk.holding import Holding
 from eraft.node.moves.move_target import Importer
 from eraft.storage import rows as layout
+from eraft.types import BUCKETS
 from tests.shardkv.group import Group
 from tests.shardkv.mover import FIRST, KEYS, LAST, Mover
 from tests.shardkv.types.trees import check_trees
+from tests.sim.archiving import Archiver
 from tests.sim.commands import parse
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
+from tests.sim.portable_random import PortableRandom
 from tests.sim.replica_rows import rows_of
 
 JOB_BYTES, BACKLOG = 2000, 30
@@ -168,6 +172,14 @@ def test_a_snapshot_has_the_held_jobs(queue: Queue) -> None:
     assert sum(map(len, queue.stored().values())) > BACKLOG * JOB_BYTES
     queue.run(BACKLOG // 5)
     queue.check()
+
+
+def test_the_base_of_an_archive_has_the_held_jobs(queue: Queue) -> None:
+    archiver = Archiver(queue.world, PortableRandom(1))
+    archiver.catch_up()
+    replay = extraction.latest(archiver.scratch()).replays[1]
+    copied = b"".join([*replay.copy(b"\1" * BUCKETS, 0)][:-1])
+    assert all(it in copied for it in queue.jobs)
 
 
 def test_nothing_is_held_while_the_cluster_can_go_back(queue: Queue, monkeypatch) -> None:
