@@ -137,14 +137,12 @@ groups:
           runbook: docs/runbooks/job-old.md
 
       - alert: EraftJobsFail
-        # At least 10 failures in 10 minutes, and over a tenth of the jobs that were taken. A new series
-        # would have too few samples for its mean.
+        # At least 10 failures in 10 minutes, and over a tenth of the jobs that were taken.
         expr: |
           max by (cluster, exported_cluster, db, queue, library) (
             (
-              10 * avg_over_time(eraft_queue_per_minute{flow="failed"}[10m]) >= 10
-              > ignoring (flow) avg_over_time(eraft_queue_per_minute{flow="out"}[10m])
-              and ignoring (flow) eraft_queue_per_minute{flow="failed"} offset 2m
+              sum_over_time(eraft_queue_per_minute{flow="failed"}[10m:1m]) >= 10
+              > ignoring (flow) sum_over_time(eraft_queue_per_minute{flow="out"}[10m:1m]) / 10
             ) * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
           )
         labels: {severity: warning}

@@ -144,6 +144,8 @@ tests:
       - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="share", library="rq", flow="out"}', values: 40x80}
       - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="new", library="rq", flow="failed"}', values: _x78 5x1}
       - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="new", library="rq", flow="out"}', values: _x78 5x1}
+      - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="young", library="rq", flow="failed"}', values: _x70 0x6 4x3}
+      - {series: 'eraft_queue_per_minute{job="eraft", instance="a", db="0", queue="young", library="rq", flow="out"}', values: _x70 4x10}
     promql_expr_test:
       - expr: 'count by (alertname, queue, role) (ALERTS{alertstate="firing"})'
         eval_time: 20m

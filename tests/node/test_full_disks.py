@@ -187,6 +187,17 @@ def test_a_retry_goes_on_while_its_producer_is_refused_and_counted(mode: str) ->
     assert refused == {"producer": 1, "worker": 2, "other": 0}
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("mode", MODES)
+def test_refusals_are_counted_while_the_disks_take_nothing_at_all(mode: str) -> None:
+    world, client = with_jobs(mode)
+    new, retry = (encoded(b"LPUSH", b"celery", celery(retries=it)) for it in (0, 1))
+    measure(world, 1)
+    assert answer(world, client, new, retry, script("LPUSH {q} a")).count(REFUSED) == 3
+    refused = world.nodes[world.leader(1)].disk_space.refused
+    assert refused == {"producer": 1, "worker": 1, "other": 1}
+
+
 def test_only_moves_of_elements_differ_from_the_denyoom_flag_of_redis() -> None:
     writes = {name: spec for name, spec in ALL_COMMANDS.items() if spec.kind is Kind.WRITE}
     growing = {name for name in writes if rank_of([name]) is not Rank.DRAIN}

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
 from eraft import limits
 from eraft._impl import relayed, reply_codec, resp
+from eraft.errors import InvariantViolation
 from eraft.node.execution import reading
 from eraft.node.execution.reading import Deferred
 from eraft.node.relay import relay_frames
@@ -16,6 +18,7 @@ from eraft.node.relay_leader.request import Request
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.shards.shard_base import ShardBase
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.shards.write_roles import rank_and_role
 from eraft.shardkv import fence, handlers, scan
 from eraft.shardkv.command_table.fast_commands import all_commands
 from eraft.shardkv.command_table.specs import Kind
@@ -233,4 +236,8 @@ class RefusedBatch(ReadBatch):
             self.answer(Answer.REFUSED, refusal)
 
     def _execute(self, args: list[bytes]) -> Any:
-        return super()._execute(args) if args[0] in handlers.READS else self._refusal
+        if args[0] in handlers.READS:
+            return super()._execute(args)
+        with suppress(InvariantViolation, RecursionError):  # nobody has checked this command
+            self.shard.host.disk_space.refused[rank_and_role(args)[1]] += 1
+        return self._refusal

@@ -15,6 +15,7 @@ from eraft.node.clients.shard_reads import SettledRead
 from eraft.node.execution import reading
 from eraft.node.execution.invocation import Invocation
 from eraft.node.execution.write_sets import WriteSetRequest
+from eraft.node.replica.disk_space import Role
 from eraft.node.replica.proposals import CLUSTER_DOWN, Waiter
 from eraft.node.routing import router
 from eraft.node.session.reply_queue import PendingReply
@@ -98,6 +99,7 @@ def _route(
             refusal = fence.LOADING
         if refusal is None:
             return shard
+        shard.host.disk_space.refused[Role.OTHER] += shard.refusal_of_all is not None
         connection.reply(refusal)
     else:
         connection.reply(decision.reply)
