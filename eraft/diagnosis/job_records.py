@@ -9,6 +9,9 @@ from eraft.diagnosis.usage_records import DatabaseNumber, Name, Number, read_nam
 from eraft.errors import ProtocolError
 from eraft.schema import array, optional
 
+COHORTS: Final = 24
+"""A record has at most so many."""
+
 
 def _read_text(value: object, where: str) -> str:
     if not isinstance(value, str) or len(value) > limits.REPORT_TEXT_CHARS:
@@ -39,6 +42,15 @@ class Figures(NamedTuple):
     failed_per_minute: Number = None
 
 
+class Cohort(NamedTuple):
+    """At least so many jobs in one key of a queue have at least this age."""
+
+    source: int
+    """The index of the key in the queue's layout."""
+    jobs: int
+    age_s: int
+
+
 class JobQueue(NamedTuple):
     """A queue as its library means it, or the keys that several queues share."""
 
@@ -56,6 +68,8 @@ class JobQueue(NamedTuple):
     max_age_s: Number
     """None if an operator has switched its alerts off."""
     figures: Annotated[Figures, schema.Codec(Figures).read_array]
+    cohorts: Annotated[tuple[Cohort, ...], array(schema.Codec(Cohort).read_array, COHORTS)] = ()
+    """The history of the waiting jobs, for replicas that have just started."""
 
     @property
     def stuck_s(self) -> int | None:

@@ -12,20 +12,25 @@ from operator import itemgetter
 from typing import Final
 
 _POINTS: Final = 64
+_COHORTS: Final = 8
+_SAMPLES: Final = 8
+"""Another replica's cohorts arrive within so many samples."""
 _MINUTE_S: Final = 60.0
 
 
 class Backlog:
     """The history of the jobs in one key, numbered by their arrival."""
 
-    __slots__ = ("_arrivals", "_first", "_points", "arrived", "length")
+    __slots__ = ("_arrivals", "_first", "_points", "_samples", "arrived", "length")
 
-    def __init__(self, now_s: float, length: int, arrivals: int) -> None:
-        """`arrivals` is a counter with any start."""
+    def __init__(self, now_s: float, length: int, arrivals: int, index: int = 0) -> None:
+        """`arrivals` is a counter with any start, and `index` is the applied index."""
         self.length = self.arrived = self._first = length
         self._arrivals = arrivals
         self._points = [(length, now_s)]
         """So many jobs had arrived by that time. Both ascend."""
+        self._samples = deque([(index, 0)], _SAMPLES)
+        """So many jobs had left at that index."""
 
     @property
     def left(self) -> int:
@@ -37,17 +42,35 @@ class Backlog:
         """Whether jobs may wait that were there before the history began."""
         return self.left < self._first
 
-    def note(self, now_s: float, length: int, arrivals: int) -> None:
+    def note(self, now_s: float, length: int, arrivals: int, index: int = 0) -> None:
         """Add a sample. Jobs that the counter does not explain count as new."""
         counted = arrivals - self._arrivals if arrivals >= self._arrivals else length
         self.arrived += max(counted, length - self.length)
         self.length, self._arrivals = length, arrivals
+        self._samples.append((index, self.left))
         points = self._points
         if self.arrived > points[-1][0]:
             points.append((self.arrived, now_s))
         del points[: min(bisect_right(points, self.left, key=itemgetter(0)), len(points) - 1)]
-        if len(points) > _POINTS:
+        while len(points) > _POINTS:
             self._thin(now_s)
+
+    def cohorts(self, now_s: float) -> dict[int, int]:
+        """Return some numbers of waiting jobs, each with an age that so many of them have."""
+        last = self.length - 1
+        jobs = (self.left + last * it // (_COHORTS - 1) for it in range(_COHORTS) if self.length)
+        points = (self._points[bisect_right(self._points, it, key=itemgetter(0))] for it in jobs)
+        return {arrived - self.left: int(now_s - at_s) for arrived, at_s in points}
+
+    def inherit(self, jobs: int, since_s: float, index: int) -> None:
+        """Add a cohort that another replica had at an index. Its jobs may be those that left."""
+        left = max((it for at, it in self._samples if at <= index), default=None)
+        if left is None or index > self._samples[-1][0]:
+            return
+        count, points = min(left + jobs, self.arrived), self._points
+        if count > self.left and not any(n >= count and at_s <= since_s for n, at_s in points):
+            kept = ((n, at_s) for n, at_s in points if n > count or at_s < since_s)
+            self._points = sorted([*kept, (count, since_s)])
 
     def _thin(self, now_s: float) -> None:
         """Drop the point whose jobs lose the smallest share of their age to the next one."""

@@ -6,11 +6,11 @@ to `or_unknown`, and no exception in one refuses a write or stops a node.
 
 from __future__ import annotations
 
+import json
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Final, NamedTuple
-
-import orjson
 
 from eraft import limits
 from eraft.jobs.reader import Command, Reader
@@ -19,6 +19,7 @@ from eraft.shardkv.write_ranks import Rank
 
 MAX_COUNT: Final = 2**53
 """The highest count that any reader of JSON takes."""
+_NUMBER: Final = re.compile(rb"[\d.]{0,30}")
 
 
 class KeyPattern(NamedTuple):
@@ -76,6 +77,8 @@ class Signs:
     """The library's own counter, where no key shows the jobs that leave."""
     failures: int | None = None
     """The library's own counter of failed attempts."""
+    are_all_idle: bool = False
+    """Whether each worker blocks on some queue, where `is_alive` cannot tell the queues apart."""
 
     def __post_init__(self) -> None:
         numbers = self.workers, self.processed, self.failures, *self.counts.values()
@@ -134,14 +137,24 @@ def parsed(payload: bytes) -> Any:
     """Return the JSON value in a payload; ValueError if it has none, or is too large."""
     if len(payload) > limits.JOB_PARSED_BYTES:
         raise ValueError("the payload is too large to parse")
-    return orjson.loads(payload)
+    # orjson would refuse NaN and lone surrogates, which Python's libraries write.
+    return json.loads(payload)
+
+
+def number_in(payload: bytes, name: str) -> float:
+    """Return a field of a job of any size. Libraries write their times behind the arguments."""
+    if len(payload) <= limits.JOB_PARSED_BYTES:
+        return float(parsed(payload)[name])
+    label = b'"%b":' % name.encode()
+    match = _NUMBER.match(payload, payload.rindex(label) + len(label))
+    return float(match[0] if match else b"")
 
 
 def text(value: Any) -> bytes:
     """Return a JSON value as text: a string as it is, and None as nothing."""
-    return (
-        value.encode() if isinstance(value, str) else b"" if value is None else orjson.dumps(value)
-    )
+    if not isinstance(value, str | None):
+        value = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    return (value or "").encode(errors="backslashreplace")
 
 
 def counter(read: Reader, key: bytes) -> int:

@@ -42,6 +42,9 @@ class Reader(Protocol):
     def blocked(self, key: bytes, group: bytes | None = None) -> int:
         """Return how many commands wait at a key, or only in one of its consumer groups."""
 
+    def blocked_in(self, library: str, prefix: bytes) -> int:
+        """Return a lower bound for the commands that wait at any of a library's queues."""
+
     def subscribers(self, pattern: bytes) -> int:
         """Return how many clients have subscribed to a pattern."""
 

@@ -26,6 +26,28 @@ def test_an_age_never_overstates_and_is_close_for_jobs_in_order(order: str, seed
         assert len(backlog._points) <= 64
 
 
+@pytest.mark.parametrize("order", NEXT)
+def test_an_age_that_replicas_pass_on_never_overstates(order: str) -> None:
+    rng, jobs, arrivals, cohorts = Random(1), [], 0, {}
+    leader, follower = Backlog(0, 0, 0), Backlog(0, 0, 0)
+    for now_s in range(1, 2000):  # also the index; the two take their samples in turn
+        added = rng.randrange(4)
+        jobs, arrivals = jobs + [now_s] * added, arrivals + added
+        for _ in range(min(rng.randrange(3), len(jobs))):
+            jobs.pop(NEXT[order](rng, len(jobs)))
+        if now_s % 500 == 0:
+            leader, follower = follower, Backlog(now_s, len(jobs), arrivals, now_s)
+        elif now_s % 2:
+            leader.note(now_s, len(jobs), arrivals, now_s)
+            cohorts = leader.cohorts(now_s)
+            assert all(age_s <= now_s - jobs[count - 1] for count, age_s in cohorts.items())
+        else:
+            follower.note(now_s, len(jobs), arrivals, now_s)
+            for count, age_s in cohorts.items() if now_s % 500 < 10 else ():
+                follower.inherit(count, now_s - age_s, now_s - 1)
+    assert order != "fifo" or follower.age_s(now_s) > 0.8 * (now_s - jobs[0])
+
+
 def test_jobs_from_before_the_history_are_as_old_as_that() -> None:
     backlog = Backlog(100, 2, 0)
     backlog.note(110, 2, 1)

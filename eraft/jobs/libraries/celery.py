@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from base64 import b64decode
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any, Final
 
 from eraft import limits
@@ -48,8 +49,8 @@ class Celery(Library):
         return Layout(key, tuple(InList(State.WAITING, it) for it in keys))
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
-        workers, is_busy = read.once(_workers, queue.prefix)
-        return Signs(workers if queue.name is None else None, is_busy)
+        signs = read.once(_workers, queue.prefix)
+        return signs if queue.name is None else replace(signs, workers=None)
 
     def summary(self, element: bytes, body: Any) -> Job:
         headers, encoded = _split(element)
@@ -80,7 +81,7 @@ def _split(message: bytes) -> tuple[Any, bytes]:
     return (rest[0] if isinstance(rest, list) else rest)["headers"], message[start:end]
 
 
-def _workers(read: Reader, prefix: bytes) -> tuple[int | None, bool]:
+def _workers(read: Reader, prefix: bytes) -> Signs:
     """Return the number of workers, and whether one is busy with jobs of some queue.
 
     A busy worker does not block, and `unacked` outlives a dead one. But each worker listens for
@@ -90,4 +91,5 @@ def _workers(read: Reader, prefix: bytes) -> tuple[int | None, bool]:
     count = sum(read.subscribers(b"%b/%b.%b" % (prefix, it, _CONTROL[0])) for it in databases)
     has_control = count or read.call(b"EXISTS", prefix + _BINDINGS + _CONTROL[0])
     workers = count if has_control else None
-    return workers, workers != 0 and bool(read.call(b"EXISTS", prefix + b"unacked"))
+    is_busy = workers != 0 and bool(read.call(b"EXISTS", prefix + b"unacked"))
+    return Signs(workers, is_busy, are_all_idle=0 < count <= read.blocked_in(Celery.name, prefix))

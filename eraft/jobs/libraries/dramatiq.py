@@ -13,6 +13,7 @@ from eraft.jobs.declaration import (
     QueueId,
     Signs,
     named,
+    number_in,
     parsed,
     text,
 )
@@ -75,11 +76,12 @@ class Dramatiq(Library):
             return None
         payload = others[-2][-1]
         if len(payload) > limits.JOB_PARSED_BYTES:
-            return Rank.EXCHANGE if b'"requeue_timestamp":' in payload else None
-        message = parsed(payload)
-        if message["options"].get("retries"):
+            is_retry = b'"requeue_timestamp":' in payload
+        else:
+            is_retry = parsed(payload)["options"].get("retries")
+        if is_retry:
             return Rank.EXCHANGE
-        is_due = float(heartbeat[2]) - message["message_timestamp"] >= _DELAYED_MS
+        is_due = float(heartbeat[2]) - number_in(payload, "message_timestamp") >= _DELAYED_MS
         return Rank.TRANSACTION if is_due else None
 
 

@@ -18,10 +18,13 @@ class RQ(Library):
     """The prefix ends with a colon."""
 
     name = "rq"
-    patterns = (KeyPattern("set", b":queues"),)
+    patterns = (KeyPattern("set", b":queues"), KeyPattern("list", b":queue:", anywhere=True))
 
     def find(self, read: Reader, key: bytes) -> Iterator[QueueId]:
-        if key.endswith(b":queues"):
+        namespace, is_queue, name = key.partition(b":queue:")
+        if is_queue and read.call(b"SISMEMBER", namespace + b":queues", key):
+            yield QueueId(self.name, namespace + b":", name)  # a large registry is read in part
+        elif key.endswith(b":queues"):
             prefix = key.removesuffix(b"queues")
             for member in members(read, key, limits.QUEUES_REGISTERED):
                 if member.startswith(prefix + b"queue:"):
@@ -45,10 +48,10 @@ class RQ(Library):
     def probe(self, read: Reader, queue: QueueId) -> Signs:
         key = _key(queue, b"workers")
         is_paused = bool(read.call(b"EXISTS", queue.prefix + b"suspended"))
-        if (count := read.call(b"SCARD", key)) > limits.QUEUE_WORKERS:
-            return Signs(count, True, is_paused)
         # The hash of a dead worker expires: within 90 s if it was busy, and otherwise in minutes.
         states = [read.once(_state, it) for it in members(read, key, limits.QUEUE_WORKERS)]
+        if (count := read.call(b"SCARD", key)) > limits.QUEUE_WORKERS:
+            return Signs(count if all(states) else None, any(states), is_paused)
         return Signs(sum(map(bool, states)), b"busy" in states, is_paused)
 
     def enqueued_ms(self, read: Reader, queue: QueueId) -> float | None:

@@ -14,6 +14,7 @@ from eraft.jobs.declaration import (
     QueueId,
     Signs,
     counter,
+    number_in,
     parsed,
     text,
 )
@@ -38,7 +39,7 @@ class Sidekiq(Library):
         prefix, is_queue, name = key.partition(b"queue:")
         if is_queue:
             is_known = name and read.call(b"SISMEMBER", prefix + b"queues", name)
-            names = [name] if is_known or name in (read.once(_processes, prefix)[1] or ()) else []
+            names = [name] if is_known or name in read.once(_processes, prefix)[1] else []
         elif key.endswith(b"queues"):
             prefix = key.removesuffix(b"queues")
             names = members(read, key, limits.QUEUES_REGISTERED)
@@ -59,14 +60,14 @@ class Sidekiq(Library):
         return Layout(prefix + b"*", sources)
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
-        busy, by_queue = read.once(_processes, queue.prefix)
+        busy, by_queue, is_whole = read.once(_processes, queue.prefix)
         if queue.name is not None:
-            workers = None if by_queue is None else by_queue[queue.name]
-            return Signs(workers, workers != 0)
+            workers = by_queue[queue.name]
+            return Signs(workers, workers > 0) if is_whole else Signs(is_alive=bool(busy))
         return Signs(
-            None if busy is None else len(busy),
-            busy != [],
-            counts={} if busy is None else {State.ACTIVE: sum(busy)},
+            len(busy) if is_whole else None,
+            bool(busy),
+            counts={State.ACTIVE: sum(busy)} if is_whole else {},
             processed=counter(read, queue.prefix + b"stat:processed"),
             failures=counter(read, queue.prefix + b"stat:failed"),
         )
@@ -92,9 +93,10 @@ class Sidekiq(Library):
             return Rank.EXCHANGE
         if name == b"ZADD":
             return Rank.PUSH if key.endswith(b"schedule") else None
-        job = parsed(payload)
-        is_due = _ms(job["enqueued_at"]) - _ms(job["created_at"]) >= _DELAYED_MS
-        return Rank.TRANSACTION if is_due else None
+        created_ms, pushed_ms = (
+            _ms(number_in(payload, it)) for it in ("created_at", "enqueued_at")
+        )
+        return Rank.TRANSACTION if pushed_ms - created_ms >= _DELAYED_MS else None
 
 
 def _key(queue: QueueId) -> bytes:
@@ -114,17 +116,15 @@ def _is_sidekiq(read: Reader, queue: QueueId) -> bool:
     return b'"jid"' in (read.call(b"LINDEX", _key(queue), b"-1") or b"")
 
 
-def _processes(read: Reader, prefix: bytes) -> tuple[list[int] | None, Counter[bytes] | None]:
-    """Return the busy threads of each live process, and the processes of each queue.
+def _processes(read: Reader, prefix: bytes) -> tuple[list[int], Counter[bytes], bool]:
+    """Return each live process's busy threads, each queue's processes, and whether that is all.
 
-    Both are None if there are too many. The hash of a process expires a minute after its death.
+    The hash of a process expires a minute after its death, but only a live one cleans the set.
     """
-    if read.call(b"SCARD", prefix + b"processes") > limits.QUEUE_WORKERS:
-        return None, None
     busy, by_queue = [], Counter[bytes]()
     for process in members(read, prefix + b"processes", limits.QUEUE_WORKERS):
         info, threads = read.call(b"HMGET", prefix + process, b"info", b"busy")
         if info is not None:
             busy.append(int(threads or 0))
             by_queue.update({it.encode() for it in parsed(info)["queues"]})
-    return busy, by_queue
+    return busy, by_queue, read.call(b"SCARD", prefix + b"processes") <= limits.QUEUE_WORKERS

@@ -5,13 +5,19 @@ from unittest.mock import Mock
 import pytest
 
 from eraft import limits
-from eraft.diagnosis.job_records import Figures, JobQueue
+from eraft.diagnosis.job_records import Cohort, Figures, JobQueue
 from eraft.jobs.declaration import QueueId
 from eraft.node.monitoring.queues.watched_queue import WatchedQueue
 from tests.node.monitoring.site import SAMPLE, Site
 from tests.node.relay.fronts import leader_of
 
 AN_HOUR_OLD = Figures(waiting=2, oldest_s=3600)
+
+
+def reported(index: int) -> JobQueue:
+    """Return the record of a leader that knows one job to be an hour old."""
+    cohorts = (Cohort(0, 1, 3600),)
+    return JobQueue(0, "unknown", "", "q", "", 1, index, 1, False, 600, AN_HOUR_OLD, cohorts)
 
 
 def sample(queue: WatchedQueue, length: int, *, now_s: int, index: int) -> int | None:
@@ -30,7 +36,7 @@ def queue() -> WatchedQueue:
 
 
 def test_an_age_that_was_taken_over_ends_when_a_job_leaves(queue: WatchedQueue) -> None:
-    queue.inherit(AN_HOUR_OLD, 10, 1)
+    queue.inherit(reported(10), 1)
     assert sample(queue, 2, now_s=3, index=10) == 3602
     assert sample(queue, 1, now_s=5, index=11) == 4
 
@@ -38,7 +44,7 @@ def test_an_age_that_was_taken_over_ends_when_a_job_leaves(queue: WatchedQueue) 
 @pytest.mark.parametrize(("index", "age_s"), [(10, 4), (11, 3602), (12, 4)])
 def test_an_age_is_only_taken_over_for_the_same_jobs(queue: WatchedQueue, index, age_s) -> None:
     sample(queue, 1, now_s=3, index=11)
-    queue.inherit(AN_HOUR_OLD, index, 3)
+    queue.inherit(reported(index), 3)
     assert sample(queue, 1, now_s=5, index=11) == age_s
 
 

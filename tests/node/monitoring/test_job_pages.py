@@ -6,6 +6,7 @@ import pytest
 
 from eraft import limits
 from eraft.cli.admin import encode
+from tests.docs.pages import blocks
 from tests.jobs.payloads import celery, sidekiq
 from tests.node.monitoring.site import Site
 
@@ -127,3 +128,19 @@ def test_a_wrong_request_is_answered_with_its_fault(site: Site) -> None:
     assert page(site, cursor="99:1-1")["jobs"] == page(site, cursor="0:1-1")["jobs"] == []
     site.do("SET mail text")
     assert "WRONGTYPE" in page(site)
+
+
+def test_a_job_is_found_by_a_long_number_or_beside_half_an_emoji(site: Site) -> None:
+    site.do(encode("LPUSH", "mail", celery(2**70), celery("Müller \ud83d", argsrepr="\ud83d")))
+    site.queues()
+    assert texts(page(site, str(2**70))) == [f"[[{2**70}],{{}}]"]
+    assert texts(page(site, "Müller")) == [r'[["Müller \ud83d"],{}]']
+
+
+def test_the_manual_s_rules_suffice_for_an_engineer_on_call_and_for_bull_board(site: Site) -> None:
+    rules = (it.strip().replace("PASSWORD", "any") for it in blocks("reference/queues.md", "text"))
+    site.do(*rules, "LPUSH mail job")
+    site.queues()
+    assert texts(page(site, user="oncall")) == ["job"]
+    count = "EVAL return(redis.call('LLEN',KEYS[1])) 1 bull:q:wait"
+    site.do("AUTH board any", "SELECT 4", "INFO server", "CLIENT LIST", count)

@@ -47,12 +47,12 @@ class Collections:
         queues: list[tuple[WatchedQueue, JobQueue]],
         now_s: float,
     ) -> list[Queue]:
-        """Return the keys of these job queues, and then the longest other ones."""
+        """Return the keys of these job queues, and the longest other ones."""
         chosen: dict[Key, _Chosen] = {}
         for queue, record in queues:
             _choose_keys(chosen, queue, record)
         of_jobs = {(it.database, key.key) for queue, it in queues for key in queue.layout.sources}
-        chosen |= self._others(readers, standalone, of_jobs)
+        chosen = self._longest_keys(readers, standalone, of_jobs) | chosen
         self._trends = {it: self._trends.get(it) or LastMinute() for it in chosen}
         found = []
         for (database, key), it in chosen.items():
@@ -65,18 +65,22 @@ class Collections:
                 found.append(Queue(database, name, it.type, length, change, workers, *it[2:]))
         return found
 
-    def _others(self, readers: Readers, standalone: bool, of_jobs: set[Key]) -> dict[Key, _Chosen]:
+    def _longest_keys(
+        self, readers: Readers, standalone: bool, of_jobs: set[Key]
+    ) -> dict[Key, _Chosen]:
+        """Return the longest keys with jobs in any state, and the longest ones without."""
         classes = defaultdict(list)
         for row_key, (items, number, _) in self._longest.known.items():
             database, key = split_row_key(row_key, standalone)
-            if (database, key) not in of_jobs and readers(database).serves(key):
-                classes[database, QUEUE_TYPES[number].name.decode()].append((items, key))
+            if readers(database).serves(key):
+                kind = QUEUE_TYPES[number].name.decode()
+                classes[database, kind, (database, key) in of_jobs].append((items, key))
         is_loading = self._shard.rows.key_index.cursor is not None
         is_cut = any(len(it) > limits.LONGEST_SHOWN for it in classes.values())
         self.has_more = is_cut or is_loading or self._longest.crowded
         return {
             (database, key): _Chosen(kind)
-            for (database, kind), those in classes.items()
+            for (database, kind, _), those in classes.items()
             for _, key in nlargest(limits.LONGEST_SHOWN, those)
         }
 

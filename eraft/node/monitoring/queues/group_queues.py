@@ -28,7 +28,9 @@ class GroupQueues:
 
     def __init__(self, shard: ShardStateMachine, now_s: float) -> None:
         self.shard = shard
-        self.began_s = now_s
+        self.changed_s = now_s
+        """When the replica began, or its buckets changed last."""
+        self._version = shard.ownership.version
         self.led_s = -inf
         """When the replica was the serving leader last."""
         self.queues = WatchList()
@@ -39,14 +41,17 @@ class GroupQueues:
         """Bring the set of queues up to date, in steps between which entries may be applied."""
         rows = self.shard.rows
         assert rows.matched is not None, "a node's replicas have that"
+        if self._version != self.shard.ownership.version:
+            self._version, self.changed_s = self.shard.ownership.version, now_s
         self.queues.begin(readers, named, now_s)
         self._forget(readers, now_s)
         for row_key in list(rows.matched.take(limits.KEYS_EXAMINED)):
             database, key = split_row_key(row_key, standalone)
-            if readers(database).serves(key):
-                self._add_all(readers(database), key, now_s)
+            read = readers(database)
+            if read.serves(key) and not read.is_fenced(key):
+                self._add_all(read, key, now_s)
                 yield
-            elif self.shard.imports:  # its bucket may be on its way here
+            elif self.shard.imports or read.is_fenced(key):  # it may become readable here
                 rows.matched.note({row_key: rows.get(row_key)})
         for row_key, pop in self._awaited().items():
             database, key = split_row_key(row_key, standalone)

@@ -21,7 +21,7 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Job
 
 _LEARNS_S: Final = 60.0
-"""For so long after its start, a replica takes over the queues and ages that its leader reports."""
+"""For so long after its start or a move, a replica takes over reported queues and ages."""
 
 
 class QueueMeter:
@@ -56,15 +56,15 @@ class QueueMeter:
     def _sample(self) -> Generator[None, None, float]:
         node, began_s = self._node, self._node.turn.now_s
         self._follow_replicas()
-        is_new = any(began_s - it.began_s < _LEARNS_S for it, _ in self._groups.values())
+        is_new = any(began_s - it.changed_s < _LEARNS_S for it, _ in self._groups.values())
         reported = view.merged(self._reported()) if is_new else []
-        reported = [it for it in reported if it.node_id != node.node_id]
         queues: list[JobQueue] = []
         keys: list[Queue] = []
         omitted, has_more = 0, False
         for gid, (group, collections) in self._groups.items():
             readers = self._readers(group)
-            steps = self._read(group, readers, [it for it in reported if it.record.gid == gid])
+            others = [it for it in reported if (it.node_id, it.record.gid) != (node.node_id, gid)]
+            steps = self._read(gid, group, readers, others)
             while (replica := self._replica(gid, group)) is not None:
                 if not group.shard.rows.partial and next(steps, self) is self:
                     break
@@ -76,6 +76,7 @@ class QueueMeter:
             if replica.serving or (replica.following and is_recent):
                 records = self._records(gid, group)
                 queues += (it for _, it in records)
+                queues += self._moved_away(gid, group, readers)
             if replica.serving:
                 standalone = node.router.standalone
                 keys += collections.describe(readers, standalone, records, node.turn.now_s)
@@ -106,7 +107,9 @@ class QueueMeter:
         @cache
         def reader(database: int) -> ReplicaReader:
             number = database if node.router.standalone else None
-            return ReplicaReader(group.shard, number, node.turn.wall_ms, subscribers)
+            return ReplicaReader(
+                group.shard, number, node.turn.wall_ms, subscribers, group.queues.keys_of
+            )
 
         return reader
 
@@ -115,22 +118,33 @@ class QueueMeter:
         return watched_queues.parse(self._node.authenticator.copy.watched_queues.encode())
 
     def _read(
-        self, group: GroupQueues, readers: Readers, reported: list[view.Row]
+        self, gid: int, group: GroupQueues, readers: Readers, reported: list[view.Row]
     ) -> Iterator[None]:
         """Sample the queues of a group, one in each step."""
         turn, rows = self._node.turn, group.shard.rows
         assert rows.longest is not None, "a shard keeps that"
         rows.longest.prune()
         for row in reported:
-            if row.identity not in group.queues.watched and not row.record.is_named:
-                group.queues.add(readers(row.record.database), row.id, row.layout.key, turn.now_s)
+            read, is_new = readers(row.record.database), row.identity not in group.queues.watched
+            if is_new and not row.record.is_named and read.serves(row.layout.key):
+                group.queues.add(read, row.id, row.layout.key, turn.now_s)
         yield from group.find(readers, self._node.router.standalone, self._named, turn.now_s)
         for (database, _, _), watched in group.queues.watched.items():
             watched.sample(readers(database), turn.now_s, rows.applied()[0])
             yield
         for row in reported:
-            if known := group.queues.watched.get(row.identity):
-                known.inherit(row.record.figures, row.record.applied, turn.now_s)
+            if row.record.gid == gid and (known := group.queues.watched.get(row.identity)):
+                known.inherit(row.record, turn.now_s)
+
+    def _moved_away(self, gid: int, group: GroupQueues, readers: Readers) -> Iterator[JobQueue]:
+        """Yield the last records of queues that have just moved, for their new group to learn."""
+        turn = self._node.turn
+        if turn.now_s - group.changed_s < limits.QUEUE_REPORT_S:
+            own = Jobs(tuple(it for it in self.jobs.queues if it.gid == gid))
+            for _, _, keys, record in view.merged({self._node.node_id: own}):
+                is_recent = turn.wall_ms - record.sampled_ms < 1000 * limits.QUEUE_REPORT_S
+                if is_recent and not readers(record.database).serves(keys.key):
+                    yield record
 
     def _records(self, gid: int, group: GroupQueues) -> list[tuple[WatchedQueue, JobQueue]]:
         found, named = [], group.queues.named
@@ -140,12 +154,12 @@ class QueueMeter:
                 max_age_s = named[name] if name else limits.QUEUE_MAX_AGE_S
                 place = gid, queue.index, queue.sampled_ms
                 fields = *view.fields_of(queue.id), *place, bool(name), max_age_s, queue.figures
-                found.append((queue, JobQueue(database, *fields)))
+                found.append((queue, JobQueue(database, *fields, queue.cohorts)))
         return found
 
     def _publish(self, queues: list[JobQueue], omitted: int, keys: list[Queue], more: bool) -> None:
         queues.sort(key=lambda it: (not it.is_named, it.stuck_s is None, not it.is_old))
         omitted += len(queues[limits.QUEUES_REPORTED :])
         self.jobs = Jobs(tuple(queues[: limits.QUEUES_REPORTED]), omitted, self.jobs.refusal)
-        self.keys = sorted(keys, key=lambda it: it.stuck_s is None)
+        self.keys = sorted(keys, key=lambda it: (it.stuck_s is None, -it.length))
         self.has_more_keys = more or len(keys) > limits.KEYS_REPORTED

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Any, Final, TypeAlias, TypeVar
 
@@ -14,6 +14,7 @@ from eraft.jobs.reader import GroupPosition, Reader, Unreadable
 from eraft.node.events.subscriber_counts import SubscriberCounts
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.handlers import READS
+from eraft.shardkv.ownership import SERVED, State
 from eraft.shardkv.pubsub import Scope
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.types.keyspace import TurnOver, View
@@ -27,6 +28,8 @@ _T = TypeVar("_T")
 _WORK_BYTES: Final = 4 * limits.JOB_PARSED_BYTES
 _COUNTS: Final = frozenset((b"LLEN", b"ZCARD", b"HLEN", b"SCARD", b"EXISTS"))
 """Their reply for a missing key is 0, and most keys of a queue are missing."""
+_HERE: Final = SERVED | {State.FROZEN}
+"""A move can still be aborted while its bucket is frozen."""
 
 
 def split_row_key(row_key: bytes, standalone: bool) -> tuple[int, bytes]:
@@ -44,15 +47,17 @@ class ReplicaReader:
         database: int | None,
         now_ms: int,
         subscribers: SubscriberCounts,
+        keys_of: Callable[[int, str, bytes], Iterable[bytes]],
     ) -> None:
-        """`database` is None in cluster mode."""
+        """`database` is None in cluster mode. For `keys_of`, see `WatchList`."""
         self.now_ms = now_ms
         self.database = database or 0
         self._tag = b"" if database is None else databases.TAGS[database]
         self._shard, self._rows = shard, shard.rows
         self._subscribers = subscribers
+        self._keys_of = keys_of
         self._results: dict[tuple[object, bytes], Any] = {}
-        self._streams: dict[bytes, dict[bytes, GroupPosition]] = {}
+        self._streams: dict[tuple[bytes, int], dict[bytes, GroupPosition]] = {}
 
     def row_key(self, key: bytes) -> bytes:
         """Return the key of a client's key among the rows."""
@@ -60,12 +65,17 @@ class ReplicaReader:
 
     def serves(self, key: bytes) -> bool:
         """Return whether a key belongs to the replica's group."""
-        return bool(self._shard.ownership.open[layout.bucket_in(self.row_key(key))])
+        return self._shard.ownership.states[layout.bucket_in(self.row_key(key))] in _HERE
+
+    def is_fenced(self, key: bytes) -> bool:
+        """Return whether a key's database is being restored."""
+        return layout.bucket_in(self.row_key(key)) in self._shard.ownership.fenced
 
     def _served(self, key: bytes) -> bytes:
-        row_key = self.row_key(key)
-        if not self._shard.ownership.open[layout.bucket_in(row_key)]:
-            raise Unreadable("the key is in another group")
+        row_key, ownership = self.row_key(key), self._shard.ownership
+        bucket = layout.bucket_in(row_key)
+        if ownership.states[bucket] not in _HERE or bucket in ownership.fenced:
+            raise Unreadable("the key is in another group, or is being restored")
         return row_key
 
     def _view(self) -> View:
@@ -92,13 +102,19 @@ class ReplicaReader:
             if group is None or (isinstance(condition, Entries) and condition.group == group)
         )
 
+    def blocked_in(self, library: str, prefix: bytes) -> int:
+        row_keys = map(self.row_key, self._keys_of(self.database, library, prefix))
+        lines = (line for it in row_keys for line in self._rows.awaited.get(it, {}).values())
+        return len({it for line in lines for it in islice(line, limits.QUEUE_WORKERS)})
+
     def subscribers(self, pattern: bytes) -> int:
         return self._subscribers.count(Scope.PATTERN, pattern)
 
     def groups(self, key: bytes) -> dict[bytes, GroupPosition]:
-        if key not in self._streams:
-            self._streams[key] = self._groups(key)
-        return self._streams[key]
+        at = key, self._rows.applied()[0]
+        if at not in self._streams:
+            self._streams[at] = self._groups(key)
+        return self._streams[at]
 
     def _groups(self, key: bytes) -> dict[bytes, GroupPosition]:
         view = self._view()

@@ -47,6 +47,14 @@ class WatchList:
         names = (database, queue.layout.name), (database, queue.layout.key)
         return next((it for it in names if it in self.named), None)
 
+    def keys_of(self, database: int, library: str, prefix: bytes) -> list[bytes]:
+        """Return the first key of each watched queue that a library has with a prefix."""
+        return [
+            it.layout.key
+            for identity, it in self.watched.items()
+            if identity[:2] == (database, library) and it.id.prefix == prefix
+        ]
+
     def count_omitted(self) -> int:
         """Return how many of the omitted queues had waiting jobs when they were looked at."""
         return sum(it.has_jobs for it in self.omitted.values())

@@ -5,7 +5,8 @@ from __future__ import annotations
 from math import inf
 from typing import Final
 
-from eraft.diagnosis.job_records import Figures
+from eraft import limits
+from eraft.diagnosis.job_records import COHORTS, Cohort, Figures, JobQueue
 from eraft.jobs.backlog import Backlog, LastMinute
 from eraft.jobs.declaration import MAX_COUNT, QueueId, Signs
 from eraft.jobs.libraries import LIBRARIES, layout_of
@@ -29,6 +30,7 @@ class WatchedQueue:
         self.origin = origin
         """The key that has revealed it, None if it is only named."""
         self.figures = Figures()
+        self.cohorts: tuple[Cohort, ...] = ()
         self.lengths: dict[Source, int | None] = {}
         self.sampled_ms = self.index = 0
         """The wall time and the applied index of the last sample."""
@@ -38,17 +40,13 @@ class WatchedQueue:
         self._backlogs: dict[Source, Backlog] = {}
         self._arrived = self._left = self._failed = 0
         self._rates = LastMinute(), LastMinute(), LastMinute()
-        self._attended_s: float | None = None
-        """When it was empty last, or had a sign of a worker; None if not in any sample."""
-        self._is_idle = False
-        self._began_s = now_s
+        self._attended_s, self._attended_index = now_s, 0
+        """When it was first sampled, was empty last, or had a sign of a worker."""
+        self._is_idle = True
+        self._all_idle_s = -inf
         self._position: int | None = None
         self._overdue: tuple[float, int] | None = None
         """The monotonic time and the wall time since which a due job has not been promoted."""
-        self._steady_index = 0
-        """The applied index since which no job has left."""
-        self._oldest_s = inf
-        """Since when a job waits, as another replica knows. That holds until a job leaves."""
 
     @property
     def is_doubtful(self) -> bool:
@@ -79,26 +77,25 @@ class WatchedQueue:
     def sample(self, read: Reader, now_s: float, index: int) -> None:
         """Read the queue. Only the parts that cannot be read become unknown."""
         left_before = self._left
-        self.lengths = {it: self._measure(read, it, now_s) for it in self.layout.sources}
-        if self._left > left_before or not self.sampled_ms:
-            self._steady_index, self._oldest_s = index, inf
         self.sampled_ms, self.index = read.now_ms, index
-        signs = or_unknown(self._library.probe, read, self.id) or Signs()
+        self.lengths = {it: self._measure(read, it, now_s) for it in self.layout.sources}
+        self.cohorts = self._cohorts(now_s)
+        probed = or_unknown(self._library.probe, read, self.id)
+        signs = probed or Signs()
         counts = {it: signs.counts.get(it, self._count(it)) for it in State}
         waiting, idle_workers = counts[State.WAITING], self._idle_workers(read)
         is_taken = self._left > left_before
         if signs.position is not None:
             is_taken = self._position not in (None, signs.position)
         self._position = signs.position
-        is_attended = signs.is_alive or idle_workers or is_taken
+        is_attended = self._is_alive(signs, now_s) or idle_workers or is_taken
         if is_attended or any(counts.values()):
             self.used_s = now_s
         oldest_s, is_bound = self._age_s(read, now_s, signs) if waiting else (0.0, False)
         overdue_s = self._overdue_s(read, now_s)
         was_idle, self._is_idle = self._is_idle, not (waiting or overdue_s)
-        if is_attended or signs.is_paused or self._is_idle or was_idle:
-            self._attended_s = now_s
-        unattended_s = now_s - (self._began_s if self._attended_s is None else self._attended_s)
+        if is_attended or signs.is_paused or self._is_idle or was_idle or not probed:
+            self._attended_s, self._attended_index = now_s, index
         has_age = waiting is not None or overdue_s
         self.figures = Figures(
             waiting,
@@ -109,16 +106,34 @@ class WatchedQueue:
             is_bound,
             signs.workers,
             idle_workers,
-            int(unattended_s) if has_age else None,
+            int(now_s - self._attended_s) if has_age and probed else None,
             signs.is_paused,
-            *self._per_minute(now_s, counts, signs),
+            *self._per_minute(now_s, counts, probed),
         )
 
-    def inherit(self, figures: Figures, index: int, now_s: float) -> None:
-        """Take over the older history of a leader, unless a job has left since its sample."""
-        if self.sampled_ms and self._steady_index <= index <= self.index and figures.waiting:
-            self._oldest_s = min(self._oldest_s, now_s - (figures.oldest_s or 0))
-            self._began_s = min(self._began_s, now_s - (figures.unattended_s or 0))
+    def inherit(self, record: JobQueue, now_s: float) -> None:
+        """Take over the older history of a leader, as far as it still holds."""
+        backlogs = dict(enumerate(map(self._backlogs.get, self.layout.sources)))
+        for cohort in record.cohorts:
+            if backlog := backlogs.get(cohort.source):
+                backlog.inherit(cohort.jobs, now_s - cohort.age_s, record.applied)
+        if self._attended_index <= record.applied <= self.index:
+            self._attended_s = min(self._attended_s, now_s - (record.figures.unattended_s or 0))
+
+    def _cohorts(self, now_s: float) -> tuple[Cohort, ...]:
+        found = (
+            Cohort(self.layout.sources.index(source), *it)
+            for source, backlog in self._backlogs.items()
+            if source.state is State.WAITING and backlog.length
+            for it in backlog.cohorts(now_s).items()
+        )
+        return tuple(sorted(found, key=lambda it: -it.age_s)[:COHORTS])
+
+    def _is_alive(self, signs: Signs, now_s: float) -> bool:
+        """Return whether a worker may be busy with a long job, and not just between two pops."""
+        if signs.are_all_idle:
+            self._all_idle_s = now_s
+        return signs.is_alive and now_s - self._all_idle_s > limits.QUEUE_STUCK_S / 2
 
     def _measure(self, read: Reader, source: Source, now_s: float) -> int | None:
         """Return the length of a source, and add it to the history."""
@@ -128,12 +143,11 @@ class WatchedQueue:
         arrivals = or_unknown(source.arrivals, read)
         if length is None or arrivals is None:
             self._backlogs.pop(source, None)
-            self._oldest_s = inf
         elif (backlog := self._backlogs.get(source)) is None:
-            self._backlogs[source] = Backlog(now_s, length, arrivals)
+            self._backlogs[source] = Backlog(now_s, length, arrivals, self.index)
         else:
             arrived, left = backlog.arrived, backlog.left
-            backlog.note(now_s, length, arrivals)
+            backlog.note(now_s, length, arrivals, self.index)
             if source.state is State.FAILED:
                 self._failed += backlog.arrived - arrived
             else:
@@ -153,7 +167,7 @@ class WatchedQueue:
     def _age_s(self, read: Reader, now_s: float, signs: Signs) -> tuple[float, bool]:
         """Return the age of the oldest job, and whether its arrival was before the history."""
         waiting = [it for source, it in self._backlogs.items() if source.state is State.WAITING]
-        age_s = max(0.0, now_s - self._oldest_s, *(it.age_s(now_s) for it in waiting))
+        age_s = max((it.age_s(now_s) for it in waiting), default=0.0)
         is_inherited = any(it.is_inherited for it in waiting)
         time_ms: float | None = signs.due_ms
         if time_ms is None and is_inherited:
@@ -176,11 +190,12 @@ class WatchedQueue:
         return 0.0
 
     def _per_minute(
-        self, now_s: float, counts: dict[State, int | None], signs: Signs
+        self, now_s: float, counts: dict[State, int | None], probed: Signs | None
     ) -> list[int | None]:
         """Return how many jobs have arrived, have left and have failed in the last minute."""
         has_waiting = counts[State.WAITING] is not None
-        has_failed = counts[State.FAILED] is not None
+        has_failed = probed and counts[State.FAILED] is not None  # else a counter may be missing
+        signs = probed or Signs()
         totals = (
             self._arrived if has_waiting else None,
             self._left if has_waiting else signs.processed,
