@@ -2,6 +2,8 @@
 
 import pytest
 
+from eraft import limits
+from eraft.node.shards.script_calls import ScriptCalls
 from eraft.scripting import Script
 from tests.node.relay.fronts import FRONT, OK, answer, replies, shard_of, standalone
 from tests.sim.conversation import encoded
@@ -67,3 +69,10 @@ def test_each_call_runs_its_own_script(world):
 @pytest.mark.parametrize("count", ["-1", "01", "2", "x", "100"])
 def test_a_wrong_number_of_keys_is_an_error(world, count):
     assert answer(world, world.connect(FRONT), f"EVALSHA {SHA1} {count} k").startswith(b"-ERR")
+
+
+def test_each_call_has_the_whole_time_limit():
+    calls = ScriptCalls(None, 0, lambda bucket: 0)
+    calls.left_s = 0
+    calls.begin(0)
+    assert calls.left_s == limits.TRANSACTION_SCRIPTS_S

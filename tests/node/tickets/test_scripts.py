@@ -250,3 +250,14 @@ def test_a_node_that_leads_keeps_a_ticket_of_which_it_has_not_heard_yet(world, a
     pass_time(world, 1)
     release(world, leader)
     assert answer(world, client) == A
+
+
+def test_a_transaction_does_not_take_the_ticket_of_the_script_before_it(world, ask, client):
+    answer(world, client, script(key=b"empty"))
+    lose_answers(world)
+    world.connect(FRONT).ask("SET k v")  # so that the next two share a batch
+    world.connect(FRONT).ask(script(key=b"empty"))
+    client.ask("MULTI", script(), "EXEC")
+    release(world, leader_of(world))
+    assert answer(world, client).endswith(b"+QUEUED\r\n" + replies([b"a"]))
+    assert (ask(READ), counts(world)) == (REST, (0, 0))

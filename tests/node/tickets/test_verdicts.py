@@ -337,3 +337,15 @@ def test_a_note_in_the_backlog_is_awaited_while_other_batches_pass(world, length
     other.send("SET k v")
     world.until(lambda: client.received.endswith(b":1\r\n"))
     assert queue_in_the_end(world) == queue
+
+
+def test_a_client_that_has_left_without_room_in_a_batch_is_not_awaited(world):
+    take_job(world, FRONT)
+    other, batch = world.connect(FRONT), world.nodes[FRONT].relays.queue(0, WRITES).batch
+    world.nodes[FRONT].relays.on_batch_drained = bool  # as if others took the room each time
+    batch.charge(limits.RELAY_BATCH_BYTES)
+    other.ask("SET k v")
+    with world.acting(FRONT):
+        world.nodes[FRONT].disconnect(other.client)
+        batch.take(0)
+    assert queue_in_the_end(world) == CONFIRMED
