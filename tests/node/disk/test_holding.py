@@ -273,3 +273,9 @@ def test_only_new_pages_are_shadow_pages(monkeypatch) -> None:
     group.execute(*push)
     assert group.rows.shadows.sizes
     assert stored.isdisjoint(group.rows.shadows.sizes)
+
+
+def test_a_hold_puts_a_flush_off_only_as_far_as_the_log_is_retained(queue: Queue) -> None:
+    queue.node.flushing.fit(BACKLOG * JOB_BYTES)
+    applied, log = queue.rows.applied()[0], queue.node.log
+    queue.world.until(lambda: queue.run(1) or (log.groups[1].released or 0) >= applied, ticks=20)
