@@ -388,3 +388,20 @@ def test_cluster_mode_has_queues_and_no_databases(monkeypatch) -> None:
     site = Site("cluster")
     site.run("RPUSH asynq:{db3}:pending a")
     assert site.page()["headline"] == 'Queue "db3" is stuck'
+
+
+@pytest.mark.ci
+def test_a_delayed_job_of_bullmq_is_overdue_from_its_time_on(site: Site) -> None:
+    site.do("HSET bull:q:meta version 6", "XADD bull:q:events * a b")
+    site.do(f"ZADD bull:q:delayed {site.world.nodes[1].turn.wall_ms << 12} 1")
+    site.tick(2 * SAMPLE)
+    assert site.queues()["q"]["oldest_s"] > 0
+
+
+@pytest.mark.ci
+def test_queues_of_the_same_name_show_the_jobs_of_their_own_databases(site: Site) -> None:
+    for database in (0, 1):
+        site.do(f"SELECT {database}", BINDING, f"LPUSH mail of-{database}")
+    site.queues()
+    pages = [site.admin("JOBS", it, "celery", "mail", "", "", "") for it in (0, 1)]
+    assert [job["text"] for it in pages for job in it["jobs"]] == ["of-0", "of-1"]
