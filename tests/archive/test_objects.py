@@ -11,6 +11,7 @@ from eraft.archive.recording import retention
 from eraft.archive.replaying import extraction, verification
 from eraft.archive.replaying.machine import Differs, Scratch
 from eraft.errors import ConfigError
+from eraft.metaserver.users import Accounts
 from eraft.node.skipped_commands import Position
 from eraft.schema import U63
 from eraft.storage.replica_rows import MemoryStore
@@ -153,3 +154,15 @@ def test_a_moment_has_a_zone_or_is_relative(text: str) -> None:
 def test_other_moments_are_refused(text: str, why: str) -> None:
     with pytest.raises(ConfigError, match=why):
         times.read_moment(text, 0)
+
+
+def test_retention_keeps_the_users_that_a_new_archiver_has_not_read_yet() -> None:
+    site, accounts = Site(1, nodes=1), Accounts().with_user("app", ["on"])
+    site.archiver.recorder.on_users(accounts.to_json())
+    site.mark()
+    site.archiver.base_every_ms = 1000
+    site.archiver.restart()
+    site.ask("SET n 0")
+    site.world.tick(80)
+    retention.expire(site.archive(), 0, U63)
+    assert site.archive().accounts(U63) == accounts
