@@ -47,7 +47,8 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
         yield _problem_of(queue, _title(queue, standalone))
     if (others := len(neglected) - _NAMED) > 0:
         what = counted(others, "more queue needs", "more queues need", grouped=True)
-        yield Problem(Level.RISK, f"{what} attention.", "", "List them", "eraft queues"), 0
+        age_s = max(_problem_of(it, "")[1] for it in neglected[_NAMED:])
+        yield Problem(Level.RISK, f"{what} attention.", "", "List them", "eraft queues"), age_s
     for disk in usage["disks"]:
         if disk["full_in_s"] is not None and 0 < disk["full_in_s"] < limits.DISK_FILLS_S:
             left = duration(disk["full_in_s"])

@@ -64,7 +64,7 @@ def _buckets(before: ConfigTable, after: ConfigTable) -> Iterator[str]:
     if before.paused != after.paused:
         yield "moves are paused" if after.paused else "moves are resumed"
     if before.held_until_ms != after.held_until_ms:
-        yield "moves wait for a backup" if after.held_until_ms else "moves wait no longer"
+        yield "moves wait " + ("for a backup or a restore" if after.held_until_ms else "no longer")
     if before.move_bytes_per_s != after.move_bytes_per_s:
         rate = after.move_bytes_per_s
         yield f"each node receives at most {rate} bytes/s" if rate else "no limit for moves"

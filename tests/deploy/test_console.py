@@ -90,7 +90,7 @@ def check_queues_are_shown(cluster: Cluster, browser: Browser) -> None:
             client.xadd("events", {"number": number, "text": payload * (number == 55)})
         client.xgroup_create("events", "readers", 0)
     shows(browser, name, "1,234", "events/readers", "Full in")
-    assert "no worker for 1 min 5 s" in with_change(browser, "it.job_queues[0].stuck_s = 65")
+    assert "no worker for 1 min 5\xa0s" in with_change(browser, "it.job_queues[0].stuck_s = 65")
     assert "may not read" in with_change(browser, "it.job_queues[0].name = null")
     shows(browser, "events/readers")
     browser.open(values(browser, "#queues a", "href")[0])  # at the queue's leader

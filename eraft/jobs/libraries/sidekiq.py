@@ -121,10 +121,12 @@ def _processes(read: Reader, prefix: bytes) -> tuple[list[int], Counter[bytes], 
 
     The hash of a process expires a minute after its death, but only a live one cleans the set.
     """
-    busy, by_queue = [], Counter[bytes]()
+    busy, by_queue, left_bytes = [], Counter[bytes](), limits.JOB_PARSED_BYTES
     for process in members(read, prefix + b"processes", limits.QUEUE_WORKERS):
         info, threads = read.call(b"HMGET", prefix + process, b"info", b"busy")
         if info is not None:
             busy.append(int(threads or 0))
+            if (left_bytes := left_bytes - len(info)) < 0:
+                return busy, by_queue, False
             by_queue.update({it.encode() for it in parsed(info)["queues"]})
     return busy, by_queue, read.call(b"SCARD", prefix + b"processes") <= limits.QUEUE_WORKERS

@@ -42,6 +42,14 @@ def test_more_dead_workers_than_are_read_show_no_life(site: Site, monkeypatch) -
     assert (site.stuck(), site.queues()["r"]["workers"]) == (set(), 3)
 
 
+def test_the_json_of_all_workers_together_is_bounded(site: Site, monkeypatch) -> None:
+    site.do("SADD queues s", "LPUSH queue:s job", "SADD processes a b c")
+    site.do(*(f'HSET {it} info {{"queues":["s"]}}' for it in "abc"))
+    assert site.queues()["s"]["workers"] == 3
+    monkeypatch.setattr(limits, "JOB_PARSED_BYTES", 40)
+    assert (site.queues()["s"]["workers"], site.stuck()) == (None, set())
+
+
 def test_workers_that_cannot_be_read_are_not_taken_for_dead(site: Site) -> None:
     site.do("SADD queues s", "LPUSH queue:s job", "SADD processes p", "HSET p info {}")
     site.tick(5 * SAMPLE)

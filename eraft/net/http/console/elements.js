@@ -69,8 +69,8 @@ function size(bytes) {
 function duration(ms) {
   const s = Math.max(Math.round(ms / 1000), 0), min = Math.floor(s / 60), h = Math.floor(min / 60);
   if (s < 60) return `${s} s`;
-  if (min < 60) return min < 10 && s % 60 ? `${min} min ${s % 60} s` : `${min} min`;
-  if (h < 48) return min % 60 ? `${h} h ${min % 60} min` : `${h} h`;
+  if (min < 60) return min < 10 && s % 60 ? `${min} min ${s % 60}\u00a0s` : `${min} min`;
+  if (h < 48) return min % 60 ? `${h} h ${min % 60}\u00a0min` : `${h} h`;
   return `${Math.floor(h / 24)} days`;
 }
 
