@@ -192,7 +192,7 @@ class Archive:
                 raise Unrestorable(f"the archive has no base of group {gid} yet")
             raise Unrestorable(
                 f"the archive has group {gid} only up to {times.shown(covered_ms)}: give an"
-                " earlier moment, or --latest"
+                " earlier moment, or --latest. An idle group's time advances once a minute"
             )
         track = header.track(gid)
         if track.since_ms > time_ms and track.earlier_ms:
@@ -258,6 +258,25 @@ def first_needed(header: Header) -> int:
     tracks = (it for it in header.tracks if it.history and not it.is_removed)
     needed = [it.base.sequence if it.base else it.start for it in tracks]
     return min(header.users or header.sequence, header.sequence, *needed)
+
+
+def find_missing(store: Store, header: Header) -> dict[int, str]:
+    """Return by group the first object that its state at this header needs, and the store lacks."""
+    first = first_needed(header)
+    stored = {
+        f"{folder}/{it}"
+        for folder in (objects.BASE, objects.LOG)
+        for it in store.names(folder)
+        if (objects.sequence_in(it) or 0) >= first
+    }
+    missing = {}
+    for track in header.tracks:
+        if (base := track.base) is not None and not track.is_removed:
+            names = [objects.piece_name(track.gid, base, it) for it in range(base.pieces)]
+            names += map(objects.log_name, range(base.sequence, header.sequence + 1))
+            if name := next((it for it in names if it not in stored), None):
+                missing[track.gid] = name
+    return missing
 
 
 def _ahead(

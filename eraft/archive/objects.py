@@ -47,6 +47,10 @@ class Damaged(EraftError):
     """An object of an archive is missing, or is not what it should be."""
 
 
+class TooNew(Damaged):
+    """An object is sound, but needs a later eraft."""
+
+
 @dataclass(frozen=True, slots=True)
 class Base:
     """A snapshot of a group. Without pieces, it is the empty state before the first entry."""
@@ -233,7 +237,7 @@ def _unseal(data: bytes, name: str, where: str) -> tuple[dict[str, Any], bytes]:
     fields: dict[str, Any] = orjson.loads(line)
     version, own_name = fields.pop("eraft"), fields.pop("name")
     if fields.pop("format") > FORMAT or fields.get("protocol", 0) > PROTOCOL:
-        raise Damaged(f"{where} is from a newer cluster than this eraft knows: use eraft {version}")
+        raise TooNew(f"{where} is from a newer cluster than this eraft knows: use eraft {version}")
     if own_name != name:
         raise Damaged(f"{where} is in the wrong place: it was written as {own_name}")
     return fields, packed

@@ -20,7 +20,7 @@ def shown(time_ms: int) -> str:
 def read_duration(text: str) -> int:
     """Return a duration such as 90s, 15m, 12h or 7d in ms."""
     if (found := _DURATION.fullmatch(text.strip())) is None:
-        raise ConfigError(f"{text!r} is not a duration such as 90s, 15m, 12h or 7d")
+        raise ConfigError(f"{text.strip()!r} is not a duration such as 90s, 15m, 12h or 7d")
     return int(found[1]) * _UNIT_MS[found[2]]
 
 
@@ -35,4 +35,6 @@ def read_moment(text: str, now_ms: int) -> int:
         raise ConfigError(f'{text!r} is not a time such as {shown(now_ms)} or "10m ago"') from None
     if moment.tzinfo is None:
         raise ConfigError(f"{text!r} has no time zone: add Z for UTC, or an offset such as +02:00")
+    if moment > datetime.max.replace(tzinfo=UTC):
+        raise ConfigError(f"{text!r} is too far in the future")
     return max((moment - _EPOCH) // _MS, 0)

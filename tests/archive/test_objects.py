@@ -1,5 +1,6 @@
 """Objects that are missing, damaged or old."""
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -10,6 +11,8 @@ from eraft.archive.objects import Damaged
 from eraft.archive.recording import retention
 from eraft.archive.replaying import extraction, verification
 from eraft.archive.replaying.machine import Differs, Scratch
+from eraft.cli.archive import opening
+from eraft.cli.main import main
 from eraft.errors import ConfigError
 from eraft.metaserver.users import Accounts
 from eraft.node.skipped_commands import Position
@@ -82,6 +85,32 @@ def test_moments_before_a_missing_object_and_behind_the_next_base_are_restorable
         value_at(store, moments[3])
 
 
+@pytest.mark.parametrize("folder", ["log", "base"])
+def test_the_status_offers_no_moment_behind_a_missing_object(folder, monkeypatch, capsys) -> None:
+    store, moments = written(10**9)
+    monkeypatch.setattr(opening, "open_store", lambda _: store)
+    name = objects.log_name(Archive(store).stretch_at(1, moments[5]).last)
+    store.delete(name if folder == "log" else f"base/{next(store.names('base'))}")
+    assert main(["archive", "status", "memory", "--json"]) == 1
+    to_ms = json.loads(capsys.readouterr().out)["to_ms"]
+    assert value_at(store, to_ms) in (4, 5) if folder == "log" else to_ms is None
+
+
+def test_objects_that_expire_during_a_verification_are_no_damage(monkeypatch, capsys) -> None:
+    store, check = written(2000)[0], verification.check_objects
+
+    def check_late(archive):
+        retention.expire(Archive(store), 0, U63)
+        return check(archive)
+
+    monkeypatch.setattr(opening, "open_store", lambda _: store)
+    monkeypatch.setattr(verification, "check_objects", check_late)
+    assert main(["archive", "verify", "memory"]) == 0
+    assert "starting again" in capsys.readouterr().err
+    store.delete(f"base/{max(store.names('base'))}")
+    assert main(["archive", "verify", "memory"]) == 1
+
+
 def test_a_base_that_the_entries_do_not_lead_to_is_found() -> None:
     store, _ = written(3000)
     scratch = Scratch(Archive(store), MemoryStore(), checks_digests=False)
@@ -148,6 +177,7 @@ def test_a_moment_has_a_zone_or_is_relative(text: str) -> None:
         ("2030-01-31T14:05", "no time zone"),
         ("2030-01-31", "no time zone"),
         ("yesterday", "not a time"),
+        ("9999-12-31T23:59-10:00", "too far"),
         ("10 ago", "not a duration"),
     ],
 )

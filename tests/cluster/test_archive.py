@@ -112,6 +112,20 @@ def test_bad_input_is_refused_before_any_change(site: Cluster, tmp_path: Path) -
     assert "is missing" in eraft("archive", "status", url).stdout
 
 
+def test_an_archiver_replaces_a_base_that_the_store_has_lost(site: Cluster, tmp_path: Path) -> None:
+    url = tmp_path / "archive"
+    extract = ("archive", "extract", url, tmp_path / "backup", "--latest")
+    archiver = Archiver(site, url)
+    archiver.wait_for()
+    archiver.stop()
+    next(url.glob("base/*")).unlink()
+    assert "`eraft archive status` shows" in refused(1, *extract)
+    archiver = Archiver(site, url)
+    wait_until(lambda: eraft("archive", "status", url).returncode == 0, "it has a new base")
+    assert archiver.log.read_text().count("gets a new base") == 1
+    ok(*extract)
+
+
 def test_the_status_tells_of_a_silent_archiver_and_a_gap_until_they_are_forgotten(
     site: Cluster,
 ) -> None:

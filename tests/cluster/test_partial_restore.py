@@ -119,9 +119,10 @@ def test_an_interrupted_restore_is_shown_and_can_be_abandoned(
         assert source.restore("--database", 3, "--replace", "--match", "queue") == 130
     assert "database 3 refuses clients until" in capsys.readouterr().err
     wait_until(lambda: source.cluster.status()["restoring"] == [3], "the status tells it")
-    assert "!! Database 3 refuses clients" in eraft("status", "--dir", directory).stdout
+    status = eraft("status", "--dir", directory)
+    assert "!! Database 3 refuses clients" in status.stdout and status.returncode == 1
     assert source.restore("--database", 3, "--replace") == 1
-    assert 'other keys ("queue")' in capsys.readouterr().err
+    assert 'other keys ("queue"): repeat that, or give --abandon\n' in capsys.readouterr().err
     assert source.restore("--database", 3, "--abandon") == 0
     assert sorted(own.keys()) == [b"other", b"user:1", b"user:2"]
     assert source.restore("--database", 3, "--abandon") == 1

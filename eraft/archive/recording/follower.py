@@ -81,9 +81,15 @@ class Follower:
         return self._recorder.tracks[self.gid]
 
     @property
+    def _base(self) -> Base | None:
+        """The last base, unless it is lost."""
+        base = self._track.base
+        return None if base == self._recorder.lost_bases.get(self.gid) else base
+
+    @property
     def wants_base(self) -> bool:
         """Whether `begin_base` is due."""
-        track, base = self._track, self._track.base
+        track, base = self._track, self._base
         if self._has_ended:
             return True
         if self.copying is not None or not self._is_caught_up:
@@ -102,7 +108,7 @@ class Follower:
     @property
     def is_complete(self) -> bool:
         """Whether the group is restorable up to the last `fetch`."""
-        return self._is_caught_up and not self._has_ended and self._track.base is not None
+        return self._is_caught_up and not self._has_ended and self._base is not None
 
     def on_disconnected(self) -> None:
         """Called when the connection has ended, and the base with it."""

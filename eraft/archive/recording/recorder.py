@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from eraft import limits
 from eraft.archive import objects
-from eraft.archive.objects import Gap, Header, Track
+from eraft.archive.objects import Base, Gap, Header, Track
 from eraft.metaserver.table import ConfigTable
 
 _REMOVAL_MS: Final = 5000
@@ -33,6 +33,8 @@ class Recorder:
         self.last = last
         self.write = write
         self.tracks = {it.gid: _emptied(it) for it in last.tracks}
+        self.lost_bases: dict[int, Base | None] = {}
+        """By group: a base of which the store has lost a piece, or a log object behind it."""
         self.version = -1
         """Of the config table."""
         self._header = replace(last, previous=sha256)

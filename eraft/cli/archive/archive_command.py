@@ -97,5 +97,5 @@ def forget(args: argparse.Namespace) -> int:
             problems.append(str(error))
     if problems:
         raise CommandFailed(f"some nodes still expect an archiver: {'; '.join(problems)}")
-    print("the nodes expect no archiver any longer")
+    print("the nodes expect no archiver until they hear from one again")
     return 0

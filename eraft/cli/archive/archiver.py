@@ -18,7 +18,7 @@ from typing import Final, TypeVar
 
 from eraft import features, limits
 from eraft.archive import objects, times
-from eraft.archive.contents import Archive, Unrestorable
+from eraft.archive.contents import Archive, Unrestorable, find_missing
 from eraft.archive.objects import Header
 from eraft.archive.recording import retention
 from eraft.archive.recording.follower import Conversation, Follower
@@ -50,6 +50,7 @@ _OTHER_S: Final = 3 * _TICK_S
 _FINISH_S: Final = 10.0
 """For the last entries, and again for the store."""
 _EXPIRE_S: Final = 600.0
+_SCRUB_S: Final = 3600.0
 _QUIET_S: Final = 5.0
 """A fault is logged once it has lasted so long, and then each minute."""
 _REPEAT_S: Final = 60.0
@@ -112,6 +113,7 @@ class Archiver:
         self._caught_up_s: dict[int, float] = {}
         """By group with a base: when its last fetch began that has left nothing behind."""
         self._recorder: Recorder
+        self._last_stored: Header
 
     def _now_ms(self) -> int:
         """Return the time by the wall clock at the start: a later step of it has no effect."""
@@ -135,6 +137,8 @@ class Archiver:
         self._recorder = Recorder(last, sha256, self._spool.put)
         self._recorder.on_table(self._table)
         self._on_stored(last)
+        self._scrub()
+        self._keep_running(self._keep_scrubbing)
         self._keep_running(self._upload)
         self._keep_running(self._supervise)
         if self._policy.keep_ms is not None:
@@ -262,6 +266,23 @@ class Archiver:
     def _on_stored(self, header: Header) -> None:
         gaps = (it for it in header.gaps if it.after_ms - it.before_ms >= _NOTED_GAP_MS)
         self._stored = header.archived_ms, max((it.after_ms for it in gaps), default=0)
+        self._last_stored = header
+
+    def _keep_scrubbing(self) -> None:
+        while True:
+            time.sleep(_SCRUB_S)
+            try:
+                self._scrub()
+            except StoreFailed as error:
+                logger.warning("cannot look for missing objects: %s", error)
+
+    def _scrub(self) -> None:
+        """Give a new base to each group whose present state the store cannot restore."""
+        header = self._last_stored
+        for gid, name in find_missing(self._store, header).items():
+            logger.warning("group %d gets a new base: %s/%s is missing", gid, self._store.url, name)
+            with self._lock:
+                self._recorder.lost_bases[gid] = header.track(gid).base
 
     def _expire(self, keep_ms: int) -> None:
         while True:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from collections.abc import Iterator
-from itertools import islice, pairwise
+from itertools import pairwise
 from typing import Any
 
 import orjson
 
 from eraft.archive import objects, times
-from eraft.archive.contents import Archive
+from eraft.archive.contents import Archive, find_missing
+from eraft.archive.objects import Damaged
 from eraft.archive.replaying import verification
 from eraft.cli.archive import opening
 from eraft.cli.arguments import CommandFailed, Commands, add_command, add_json, add_switch
@@ -51,14 +53,25 @@ def status(args: argparse.Namespace) -> int:
 
 def _report(archive: Archive) -> dict[str, Any]:
     newest, sequences, from_ms = archive.newest, archive.sequences, archive.earliest_ms()
-    holes = (it + 1 for it, after in pairwise(sequences) if after > it + 1)
+    # By name: the last moment before it.
+    missing = {
+        objects.log_name(it + 1): archive.header(it).archived_ms
+        for it, after in pairwise(sequences)
+        if after > it + 1
+    }
+    to_ms = max(newest.archived_ms, from_ms or 0)
+    for gid, name in find_missing(archive.store, newest).items():
+        base = newest.track(gid).base
+        to_ms = min(to_ms, missing.setdefault(name, max(base.time_ms - 1, 0) if base else 0))
+    if from_ms and to_ms < from_ms:
+        from_ms = None
     return {
         "cluster": newest.cluster,
         "mode": newest.mode,
         "from_ms": from_ms,
-        "to_ms": max(newest.archived_ms, from_ms) if from_ms else None,
+        "to_ms": to_ms if from_ms else None,
         "objects": len(sequences),
-        "missing": [*map(objects.log_name, holes), *_missing_pieces(archive)],
+        "missing": [{"name": name, "before_ms": it} for name, it in missing.items()],
         "gaps": [it._asdict() for it in archive.gaps if it.after_ms > (from_ms or 0)],
         "groups": [
             {
@@ -75,15 +88,6 @@ def _report(archive: Archive) -> dict[str, Any]:
     }
 
 
-def _missing_pieces(archive: Archive) -> Iterator[str]:
-    """Yield the first missing piece of each group's last base."""
-    stored = {f"{objects.BASE}/{it}" for it in archive.store.names(objects.BASE)}
-    for track in archive.newest.tracks:
-        if (base := track.base) is not None and not track.is_removed:
-            names = (objects.piece_name(track.gid, base, it) for it in range(base.pieces))
-            yield from islice((it for it in names if it not in stored), 1)
-
-
 def _lines(url: str, report: dict[str, Any]) -> Iterator[str]:
     def shown(time_ms: int | None) -> str:
         return times.shown(time_ms) if time_ms else "-"
@@ -98,8 +102,9 @@ def _lines(url: str, report: dict[str, Any]) -> Iterator[str]:
     for gap in report["gaps"]:
         span = f"from {shown(gap['before_ms'])} to {shown(gap['after_ms'])}"
         yield f"!! group {gap['gid']} has a gap {span}"
-    for name in report["missing"]:
-        yield f"!! {name} is missing: so are the moments from there to the next base"
+    for it in report["missing"]:
+        span = f"from {shown(it['before_ms']) if it['before_ms'] else 'the start'} to the next base"
+        yield f"!! {it['name']} is missing: so are the moments {span}"
     rows = [
         (
             *(str(it["gid"]), shown(it["to_ms"]), str(it["index"]), shown(it["base_ms"])),
@@ -112,15 +117,27 @@ def _lines(url: str, report: dict[str, Any]) -> Iterator[str]:
 
 
 def verify(args: argparse.Namespace) -> int:
-    with opening.opened(args.url, "verify") as archive:
-        histories = verification.check_objects(archive)
-        if archive.earliest_ms() is None:
-            raise CommandFailed("no moment is restorable: some group has no complete base")
-        if args.replay:
-            with opening.scratch_for(archive, args) as scratch:
-                for stretches in histories:
-                    verification.check_replays(scratch, stretches)
+    while True:
+        with opening.opened(args.url, "verify") as archive:
+            try:
+                verdict = _verified(archive, args)
+                break
+            except Damaged:  # retention deletes the oldest object first
+                if archive.store.read(objects.log_name(archive.sequences[0])) is not None:
+                    raise
+        print("the oldest objects have expired meanwhile: starting again", file=sys.stderr)
+    print(verdict)
+    return 0
+
+
+def _verified(archive: Archive, args: argparse.Namespace) -> str:
+    histories = verification.check_objects(archive)
+    if archive.earliest_ms() is None:
+        raise CommandFailed("no moment is restorable: some group has no complete base")
+    if args.replay:
+        with opening.scratch_for(archive, args) as scratch:
+            for stretches in histories:
+                verification.check_replays(scratch, stretches)
     logs, bases = len(archive.sequences), sum(map(len, histories))
     replayed = ", all replayed" * args.replay
-    print(f"archive OK: {counted(logs, 'log object')}, {counted(bases, 'base')}{replayed}")
-    return 0
+    return f"archive OK: {counted(logs, 'log object')}, {counted(bases, 'base')}{replayed}"

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from eraft.archive import times
+from eraft.archive.objects import Damaged, TooNew
 from eraft.archive.replaying import extraction
 from eraft.archive.replaying.extraction import Moment, Share
 from eraft.archive.replaying.machine import Scratch
@@ -33,6 +34,10 @@ Replays the archive up to a moment, and writes a backup of it to DIR, which must
 exist. `eraft backup restore` loads that backup, or one of its databases. The replay compares its
 digests with those that the cluster had, and needs about as much scratch space as the data.
 """
+_AFTER_DAMAGE: Final = (
+    "Once any damaged object is moved out of the archive, `eraft archive status` shows the moments"
+    " that are left"
+)
 _BEHIND_MS: Final = 3000
 """A group whose archive ends so much earlier than another's is named."""
 
@@ -67,7 +72,16 @@ def run(args: argparse.Namespace) -> int:
         )
     if args.history is not None and not args.before:
         raise ConfigError("--history needs --before")
-    directory = Path(args.directory)
+    try:
+        _extract(Path(args.directory), args)
+    except TooNew:
+        raise
+    except Damaged as error:
+        raise CommandFailed(f"{error}. {_AFTER_DAMAGE}") from None
+    return 0
+
+
+def _extract(directory: Path, args: argparse.Namespace) -> None:
     with (
         opening.opened(args.url, "extract") as archive,
         backup.prepared(directory),
@@ -89,7 +103,6 @@ def run(args: argparse.Namespace) -> int:
     when = f"just before {args.before}, at" if args.before else "as of"
     keys, groups = counted(manifest.keys, "key"), counted(len(parts), "group")
     print(f"{directory}: {keys} from {groups}, {when} {times.shown(moment.time_ms)}")
-    return 0
 
 
 def _replayed(scratch: Scratch, args: argparse.Namespace) -> Moment:

@@ -102,6 +102,8 @@ def run(args: argparse.Namespace) -> int:
     from_ms, to_ms = max(from_ms, first_ms), min(to_ms, archive.newest.archived_ms)
     span = f"from {times.shown(from_ms)} to {times.shown(to_ms)}"
     what = quoting.counted(count, *(("write",) if args.pushes is None else ("push", "pushes")))
+    if args.pushes is not None and is_standalone:
+        what += f" in database {args.database or 0}"
     print(f"{what}; the list is complete {span}", file=sys.stderr)
     return 0
 

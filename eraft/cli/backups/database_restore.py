@@ -51,6 +51,10 @@ class _Checkpoint:
 _CODEC: Final = schema.Codec(_Checkpoint)
 
 
+class OtherRestore(CommandFailed):
+    """The database is fenced for another backup, or for other keys."""
+
+
 class DatabaseRestore:
     """One run on the database `selection.into`, while no bucket moves."""
 
@@ -77,7 +81,7 @@ class DatabaseRestore:
             table = ConfigTable.from_dict(self._nodes.ask("STATUS", "TABLE"))
             found = _Checkpoint(backup, match, table.owner(BUCKET_OF[self.database]))
         elif (found.backup, found.match) != (backup, match):
-            raise CommandFailed(
+            raise OtherRestore(
                 f"database {self.database} has an unfinished restore of another backup or other"
                 f" keys ({shown(bytes.fromhex(found.match))}): repeat that, or give --abandon"
             )

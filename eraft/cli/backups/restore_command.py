@@ -29,7 +29,7 @@ from eraft.cli.arguments import (
 from eraft.cli.backups import archive, clock_offsets, group_copies, readers, restoring, stream
 from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.backups.command_sender import CommandSender
-from eraft.cli.backups.database_restore import DatabaseRestore
+from eraft.cli.backups.database_restore import DatabaseRestore, OtherRestore
 from eraft.cli.backups.readers import Backup
 from eraft.cli.backups.selection import Needs, Selection, Tally
 from eraft.cli.nodes import Nodes, all_nodes
@@ -262,7 +262,7 @@ def _hinting(
         with if_interrupted(hint):
             yield
     except caught as error:
-        if not applies():
+        if isinstance(error, OtherRestore) or not applies():
             raise
         kind = Damaged if isinstance(error, Damaged) else CommandFailed
         raise kind(f"{error}; {hint}") from error

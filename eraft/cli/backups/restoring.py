@@ -176,7 +176,10 @@ def _delete_own_users(operator: admin.Connection, *users: str) -> None:
 
 def _refuse_keys(keys: int) -> None:
     if keys:
-        raise _InUse(f"the cluster has {counted(keys, 'key')}: a restore needs an empty one")
+        raise _InUse(
+            f"the cluster has {counted(keys, 'key')}: a restore needs an empty one, unless"
+            " --database or --match chooses a part"
+        )
 
 
 def _await_tickets(nodes: Nodes) -> None:

@@ -79,6 +79,7 @@ def add_output(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     report = redundancy.settled(lambda: find(args, count_keys=args.count_keys))
     report |= usage_status.ask(report)
+    report["served"] = report["served"] and not report["restoring"]
     print(
         orjson.dumps(report).decode() if args.json else runnable("\n".join(describe(report)), args)
     )
