@@ -1,6 +1,6 @@
 # promtool test rules alerts_test.yml
 rule_files: [alerts.yml]
-evaluation_interval: 15s
+evaluation_interval: 1m
 tests:
   - name: a healthy cluster
     interval: 15s

@@ -205,7 +205,7 @@ def test_saved_results_are_printed_and_drawn(
 
 @pytest.mark.parametrize(
     ("text", "count", "points"),
-    [("", 20, 8), ("mixed", 20, 0), ("eraft", 0, 8), ("ycsb,tls", 5, 0), ("1:10,set", 1, 4)],
+    [("", 22, 8), ("mixed", 22, 0), ("eraft", 0, 8), ("ycsb,tls", 5, 0), ("1:10,set", 1, 4)],
 )
 def test_the_argument_only_chooses_mixed_loads(text: str, count: int, points: int) -> None:
     found = redis.chosen(text)

@@ -140,11 +140,12 @@ def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]
             with suppress(ResponseError):
                 client.get("mail")
             with suppress(OSError):  # it does not listen yet
-                return bool(server.value_of('ALERTS{alertname="EraftJobOld"}'))
+                has_rates = len(server.value_of("rate(eraft_busy_seconds_total[30s]) > 0")) == 3
+                return has_rates and bool(server.value_of('ALERTS{alertname="EraftJobOld"}'))
             return False
 
         try:
-            wait_until(has_seen_it, "Prometheus has seen the old job")
+            wait_until(has_seen_it, "Prometheus has seen the old job, and each node twice")
             yield server
         finally:
             server.end()
