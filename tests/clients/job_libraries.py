@@ -49,6 +49,11 @@ def _commands(name: str, url: str) -> tuple[list[str], list[str]]:
     return program, [*program, "--work"]
 
 
+def install(name: str) -> None:
+    """Download a library, unless it is there; raises `Missing`."""
+    _commands(name, "")
+
+
 class JobLibrary(ExitStack):
     """A context in which a library's programs run. Its directory gets the log of the workers."""
 

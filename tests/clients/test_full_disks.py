@@ -18,7 +18,7 @@ from eraft.shardkv.write_ranks import Rank
 from tests.chaos.cluster import FREE_DISK_BYTES, ChaosCluster
 from tests.chaos.privileges import real
 from tests.cli.local import wait_until
-from tests.clients.job_libraries import JobLibrary
+from tests.clients.job_libraries import JobLibrary, install
 from tests.clients.library import Missing
 
 RETRIES_S = float(os.environ.get("ERAFT_RETRIES_S", "30"))
@@ -32,6 +32,11 @@ pytestmark = [pytest.mark.downloads, real]
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[ChaosCluster]:
+    try:
+        for name in LIBRARIES:
+            install(name)  # the cluster's network reaches no registry
+    except Missing as why:
+        pytest.skip(str(why))
     with ChaosCluster(tmp_path, disk_bytes=DISK_BYTES, mode=databases.STANDALONE) as cluster:
         yield cluster
 
@@ -60,12 +65,7 @@ def test_no_job_is_lost_while_producers_are_refused(cluster: ChaosCluster, tmp_p
         urls = {
             name: f"redis://{front.client}/{it}" for name, it in zip(LIBRARIES, own, strict=False)
         }
-        try:
-            libraries = [
-                stack.enter_context(JobLibrary(it, tmp_path, urls[it])) for it in LIBRARIES
-            ]
-        except Missing as why:
-            pytest.skip(str(why))
+        libraries = [stack.enter_context(JobLibrary(it, tmp_path, urls[it])) for it in LIBRARIES]
         client = stack.enter_context(Redis.from_url(urls["sidekiq"]))
         client.config_set("redeliver", "all")  # as Sidekiq's guide says
         for library in libraries:

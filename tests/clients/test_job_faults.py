@@ -122,7 +122,8 @@ def test_only_the_library_can_recover_the_job_of_a_dead_worker(tmp_path: Path, n
 )
 def test_a_job_whose_retry_cannot_be_enqueued_is_lost_with_redis_too(tmp_path, name, fault) -> None:
     def dropped() -> bool:
-        return any(last_event(trial.report, it) in BEFORE_A_PUSH for it in trial.dropped())
+        jobs = trial.dropped() if trial.report.rounds else []  # until then, some are just running
+        return any(last_event(trial.report, it) in BEFORE_A_PUSH for it in jobs)
 
     with skipping(), started(tmp_path, Scenario(name, "redis"), 1) as trial:
         harms = repeat(lambda: trial.harm(Step(fault, True, SHORT_S), 300), 20)
