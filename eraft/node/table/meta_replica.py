@@ -70,10 +70,10 @@ class MetaReplica(Replica):
         elif isinstance(operation, Reading):
             read = partial(self._query, operation)
             self.read(AnsweredRead(self.turn, read, on_answer, rerouted=RETRY, expired=RETRY))
-        elif why := self._final_refusal(operation):
-            on_answer({"error": why, "final": True})
         elif (seen := requests.RequestLog(self.rows).find(request_id, operation)) is not None:
             on_answer(answer(seen))  # sent again, and perhaps by one that no answer reaches
+        elif why := self._final_refusal(operation):
+            on_answer({"error": why, "final": True})
         elif why := self._refusal(operation):
             on_answer({"error": why})
         else:
