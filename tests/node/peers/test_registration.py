@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from eraft.errors import ConfigError
+from eraft.metaserver.operations import Register, encode
 from tests.sim.opening import opened
 
 
@@ -34,3 +35,19 @@ def test_a_new_node_with_a_wrong_name_does_not_start() -> None:
     catalog._address = replace(catalog._address, store_id="other")
     with pytest.raises(ConfigError, match="machine: only letters"):
         catalog.check_address()
+
+
+def test_a_repeated_registration_gets_its_first_answer_after_the_removal() -> None:
+    world, answers = opened(nodes=1), []
+    address = replace(world.nodes[1].catalog._address, node_id=9, store_id="other")
+
+    def register(request_id: str) -> dict:
+        with world.acting(1) as node:
+            node.request_meta(encode(request_id, Register(address)), answers.append)
+        world.until(lambda: answers)
+        return answers.pop()
+
+    first = register("first")
+    world.meta(1, "FORGET", "9")
+    assert "ok" in first and register("first") == first
+    assert register("second")["final"]
