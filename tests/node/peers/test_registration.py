@@ -43,7 +43,7 @@ def test_a_repeated_registration_gets_its_first_answer_after_the_removal() -> No
 
     def register(request_id: str) -> dict:
         with world.acting(1) as node:
-            node.request_meta(encode(request_id, Register(address)), answers.append)
+            node.request_meta(encode(request_id, Register(address), time_ms=1), answers.append)
         world.until(lambda: answers)
         return answers.pop()
 
