@@ -71,12 +71,12 @@ class Disk:
         return (usage.f_blocks - usage.f_bfree) * usage.f_frsize
 
     def fill(self, leave_bytes: int = 0) -> None:
-        """Fill the disk with another file, except for `leave_bytes`."""
+        """Fill the disk with another file, except for `leave_bytes`. A repeat frees nothing."""
         usage = os.statvfs(self.path)
         size = usage.f_bavail * usage.f_frsize - leave_bytes
         # The node writes at the same time, so there may be less space left than that.
-        with self._filler.open("wb") as file, suppress(OSError):
-            os.posix_fallocate(file.fileno(), 0, size)
+        with self._filler.open("ab") as file, suppress(OSError):
+            os.posix_fallocate(file.fileno(), file.tell(), size)
 
     def empty(self) -> None:
         """Remove the file of `fill` durably: a power cut must not bring it back."""

@@ -52,7 +52,6 @@ def is_refused(client: Redis) -> bool:
 def fill(cluster: ChaosCluster) -> None:
     """Leave room for all but pushes. A node makes more by shortening its log."""
     for node in cluster.nodes:
-        node.disk.empty()
         node.disk.fill(BUDGET.mark_bytes(Rank.COMMAND) + 24 * BUDGET.unit_bytes)
 
 
