@@ -21,6 +21,7 @@ from eraft.storage.read_times import ReadTimes
 from eraft.storage.rocks_bounds import COMPACTION, WRITE_BUFFER_BYTES
 from eraft.storage.rocks_options import (
     BLOB_RENEWED,
+    BLOB_RENEWED_IF_DEAD,
     BLOCK_CACHE_BYTES,
     compact_options,
     database_options,
@@ -362,11 +363,17 @@ class RocksStore:
 
     def plan_compaction(self, free_bytes: int, is_urgent: bool = False) -> bool:
         """Begin a pass over all rows if one is due, and return whether it is. `compact` does it."""
-        if not self.garbage.may_be_due(is_urgent):
-            return False
         value = self._database.property_int_value
         blob_bytes = value(_PROPERTIES["blob_files_bytes"]) or 0
         dead_bytes = value("rocksdb.live-blob-file-garbage-size") or 0
+        if not self.garbage.pieces:
+            live_bytes = blob_bytes - dead_bytes
+            is_dead = dead_bytes > max(live_bytes, self._rewritten_bytes)
+            has_room = not is_urgent and free_bytes > live_bytes
+            with suppress(Exception):  # it writes a file, for which there may be no room
+                self._renew(BLOB_RENEWED_IF_DEAD if is_dead and has_room else BLOB_RENEWED)
+        if not self.garbage.may_be_due(is_urgent):
+            return False
         usage = Usage(self._database.live_files(), blob_bytes, dead_bytes, free_bytes, is_urgent)
         self.garbage.plan(usage, BLOB_RENEWED)
         return bool(self.garbage.pieces)

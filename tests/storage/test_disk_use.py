@@ -127,11 +127,12 @@ def test_endless_overwrites_take_bounded_space(tmp_path: Path, buffers: int) -> 
 
 
 @pytest.mark.system
-def test_large_values_that_are_overwritten_take_no_more(tmp_path: Path) -> None:
+@pytest.mark.parametrize("row_bytes", [rocks_options.BLOB_BYTES + 99, 2 * rocks_options.BLOB_BYTES])
+def test_large_values_that_are_overwritten_take_no_more(tmp_path: Path, row_bytes: int) -> None:
     """They lie in files that compactions leave alone, but not for ever."""
     live = 32 * BUFFER
     store = RocksStore(str(tmp_path), BUFFER)
-    rows = Overwriter(store, 1, live, 2 * rocks_options.BLOB_BYTES)
+    rows = Overwriter(store, 1, live, row_bytes)
 
     def compacted() -> bool:
         figures = store.stats()
@@ -141,6 +142,7 @@ def test_large_values_that_are_overwritten_take_no_more(tmp_path: Path) -> None:
         rows.write(live // 4)
         wait_until(compacted, "compactions have caught up")
         assert size(tmp_path) < 3 * live + FIXED
+        assert not store.plan_compaction(free_bytes=10 * live)
     assert size(tmp_path, "*.blob") > live // 2
     store.close()
 
