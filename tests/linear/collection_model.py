@@ -2,8 +2,9 @@
 
 It knows only the arguments that the simulator sends (`tests.sim.collection_commands`). A stream has
 at most one consumer group, and all its ids are `1-N`. The fields of a hash that begin with `brief`
-are set together, and expire together; other fields outlive the history. A HyperLogLog is a *sketch*
-of so few elements that it counts exactly.
+are set together, and expire together; other fields outlive the history. As in Redis, a hash whose
+last field has expired is empty until it is removed. A HyperLogLog is a *sketch* of so few elements
+that it counts exactly.
 """
 
 from __future__ import annotations
@@ -129,22 +130,31 @@ class Request(Operation):
     def outcomes(self, state: State) -> Iterator[tuple[Any, State]]:
         values = dict(state[0] or ())
         words = {word for command in self.commands for word in command}
-        mortal = sorted(key for key, value in values.items() if value.expires and key in words)
+        mortal = sorted(key for key, value in values.items() if key in words and _is_mortal(value))
         name, key, *_ = self.commands[0]
-        ranks = len(values[key].elements) if name == b"SPOP" and key in values else 1
+        ranks = max(len(values[key].elements), 1) if name == b"SPOP" and key in values else 1
         for expired in _subsets(mortal):
             left = [it for it in values.items() if it[0] not in expired]
             brief = sorted(key for key, value in left if key in words and _has_brief(value))
             for emptied, rank in product(_subsets(brief), range(ranks)):
                 keys = Keys(left, rank)
                 for hash_key in emptied:
-                    _hdel(keys, hash_key, *_BRIEF)
+                    keys.values[hash_key] = _without_brief(keys.values[hash_key])
                 replies = [keys.execute(command) for command in self.commands]
                 yield replies, (frozenset(keys.values.items()) or None, b"")
 
 
 def _has_brief(value: Value) -> bool:
     return value.type == "hash" and any(field in _BRIEF for field, _ in value.elements)
+
+
+def _without_brief(value: Value) -> Value:
+    fields = frozenset(it for it in value.elements if it[0] not in _BRIEF)
+    return value._replace(elements=fields, lasting=value.lasting - _BRIEF)
+
+
+def _is_mortal(value: Value) -> bool:
+    return value.expires or (value.type == "hash" and not _without_brief(value).elements)
 
 
 def _subsets(keys: list[bytes]) -> Iterator[tuple[bytes, ...]]:
@@ -204,7 +214,8 @@ def _remove(keys: Keys, key: bytes, kind: str, names: Iterable[bytes]) -> int:
     found = {*names} & {*elements}
     for name in found:
         (elements.remove if kind == "set" else elements.pop)(name)
-    keys.put(key, kind, elements)
+    if found:
+        keys.put(key, kind, elements)
     return len(found)
 
 

@@ -37,3 +37,12 @@ def test_only_a_key_with_a_ttl_vanishes_and_it_does_not_come_back() -> None:
     assert is_linearizable(added, expires, ("HLEN k", 1), gone)
     assert not is_linearizable(added, gone)
     assert not is_linearizable(added, expires, gone, ("HLEN k", 1))
+
+
+def test_only_a_hash_whose_last_field_has_expired_can_be_empty() -> None:
+    expired = ("HSETEX k PX 5 FIELDS 1 brief0 v", 1), ("HLEN k", 0), ("HDEL k brief0", 0)
+    there, gone = ("TYPE k", b"hash"), ("TYPE k", b"none")
+    assert is_linearizable(*expired, there, gone)
+    assert not is_linearizable(*expired, gone, there)
+    assert not is_linearizable(*expired, ("HLEN k", 1))
+    assert not is_linearizable(expired[0], ("HDEL k brief0", 1), there)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import combinations
+from math import inf
 from unittest.mock import patch
 
 from eraft import databases, limits
@@ -257,7 +258,8 @@ class Simulation:
         )
 
     def _operations(self) -> int:
-        return sum(len(history) for history in self.histories.of_key.values())
+        """Count the answered operations: any other may yet be refused, and leave its history."""
+        return sum(it.returned < inf for its in self.histories.of_key.values() for it in its)
 
     def _enough(self) -> bool:
         has_faults = self.nemesis.strikes >= STRIKES_LEAST
