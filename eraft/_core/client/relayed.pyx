@@ -65,16 +65,14 @@ cdef class Scanner:
         self._tag = tag
         self._commands = commands
 
-    def skip_cheap(
-        self, WriteBatch batch not None, Py_ssize_t max_values, Py_ssize_t unapplied_bytes=0
-    ):
+    def skip_cheap(self, WriteBatch batch not None, Py_ssize_t max_values, added_bytes=None):
         cdef Py_ssize_t values = 0, own, growth_bytes
         cdef int bucket = eraft_bucket(self._tag, <size_t>len(self._tag))
         self.growth_bytes, max_values = 0, max(max_values, 0)
         while self._read():
             own = values_of(&_call)
-            if takes_whole(&_call):
-                own *= 1 + (unapplied_bytes + self.offset) // _max_bytes
+            if added_bytes is not None and takes_whole(&_call):
+                own *= 1 + <Py_ssize_t>added_bytes(self.offset) // _max_bytes
             growth_bytes = self.growth_bytes + _measure.size * appends(&_call)
             if growth_bytes > _max_bytes or (values + own) << (growth_bytes > 0) > max_values:
                 break

@@ -3,7 +3,7 @@
 Each stops at the first command that needs Python, and so at any that is malformed.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from eraft import limits
@@ -37,20 +37,22 @@ class Scanner:
         self._tag = tag
         self._commands = commands
 
-    def skip_cheap(self, batch: WriteBatch, max_values: int, unapplied_bytes: int = 0) -> int:
+    def skip_cheap(
+        self, batch: WriteBatch, max_values: int, added_bytes: Callable[[int], int] | None = None
+    ) -> int:
         """Pass over the commands that may be logged without an estimate of their cost.
 
         They are small, append little, and neither copy nor return a value that may be large, as far
         as the group's write batch knows. Return how many values they return: at most `max_values`.
         Appends may double the size of a value, so beside them each counts twice. A whole
-        collection may get all bytes that are ahead of it: the `unapplied_bytes`, and the earlier
-        commands. So it counts once more for each small value that these amount to.
+        collection may get the `added_bytes` of the writes before its command's offset.
+        So it counts once more for each small value that these amount to.
         """
         values = self.growth_bytes = 0
         for call, end in self._calls():
             growth_bytes = self.growth_bytes + (end - self.offset) * call.appends
-            ahead = (unapplied_bytes + self.offset) // limits.CACHED_ROW_BYTES
-            own = call.values * (1 + ahead * call.whole)
+            ahead_bytes = added_bytes(self.offset) if added_bytes and call.whole else 0
+            own = call.values * (1 + ahead_bytes // limits.CACHED_ROW_BYTES)
             counted = (values + own) * (2 if growth_bytes else 1)
             if growth_bytes > limits.CACHED_ROW_BYTES or counted > max(max_values, 0):
                 break

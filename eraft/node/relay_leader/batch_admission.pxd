@@ -13,10 +13,11 @@ cdef class Admission:
     cdef readonly bint needs_write_set
     cdef readonly bytes commands
     cdef object _shard, _tag
-    cdef int64_t _left_bytes, _value_bytes, _unapplied_bytes
+    cdef int64_t _left_bytes, _value_bytes
+    cdef Py_ssize_t _read_end, _counted_end, _moves
     cdef bint _is_expensive
 
-    cdef _skip_cheap(self, scanner, max_values, Py_ssize_t offset)
+    cdef _skip_cheap(self, scanner, max_values)
 
     @cython.locals(is_full=bint, end=Py_ssize_t)
     cdef _admit(self, scanner, bytes commands)

@@ -61,4 +61,5 @@ def test_a_whole_key_also_counts_for_the_unapplied_bytes(twin, ahead):
     batch.large_rows, batch.may_be_paged = set(), lambda _: False
     commands = CHEAP + STOPS["no riding read"]
     scanner = twin.relayed.Scanner(twin.resp.CommandTable(PLAIN_COMMANDS), b"{db1}", commands)
-    assert scanner.skip_cheap(batch, 9, max(ahead * limits.CACHED_ROW_BYTES - 1, 0)) == 2 + ahead
+    added_bytes = {len(CHEAP): ahead * limits.CACHED_ROW_BYTES}
+    assert scanner.skip_cheap(batch, 9, added_bytes.get) == 2 + ahead

@@ -36,6 +36,19 @@ def test_many_workers_read_a_list_that_their_batch_has_filled(world, first_bytes
     assert sum(JOB in it.received for it in workers) == 100
 
 
+@pytest.mark.parametrize("element_bytes", [15_000, 60_000])
+@pytest.mark.parametrize("move", ["rpoplpush s l", "LMOVE s l LEFT LEFT", "BLMOVE s l LEFT LEFT 0"])
+def test_many_workers_read_a_list_that_moves_have_filled(world, move, element_bytes):
+    movers, workers = ([world.connect(1) for _ in range(it)] for it in (30, 100))
+    answer(world, movers[0], encoded(b"RPUSH", b"s", *[bytes(element_bytes)] * 30))
+    for mover in movers:
+        mover.send(move)
+    for worker in workers:
+        worker.send(popping(RANGE))
+    world.until(lambda: all(it.client.answered and it.received for it in workers))
+    assert sum(JOB in it.received for it in workers) == 100
+
+
 @pytest.mark.parametrize("is_own", [False, True])
 def test_a_transaction_whose_reply_cannot_fit_leaves_its_job(world, is_own):
     pushes, ranges, client = PUSH * 50, RANGE * 60, world.connect(1)
