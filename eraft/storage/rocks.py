@@ -411,8 +411,8 @@ class RocksStore:
     def _renew(self, blob_share: float) -> None:
         """Change a setting only if needed: that syncs a file, and holds the GIL meanwhile."""
         if blob_share != self._renewed:
+            self._renewed = blob_share  # RocksDB takes it even if it cannot write that file
             self._database.set_options({"blob_garbage_collection_age_cutoff": f"{blob_share:f}"})
-            self._renewed = blob_share
 
     def _add_filters(self) -> None:
         options = compact_options(last_level_too=True)
