@@ -115,7 +115,7 @@ def test_an_interrupted_restore_is_shown_and_can_be_abandoned(
     own, directory = source.clients[3], source.cluster.directory
     own.set("other", 1)
     with monkeypatch.context() as patch:
-        interrupt_at(patch, 9, lambda: None)
+        interrupt_at(patch, 11, lambda: None)
         assert source.restore("--database", 3, "--replace", "--match", "queue") == 130
     assert "database 3 refuses clients until" in capsys.readouterr().err
     wait_until(lambda: source.cluster.status()["restoring"] == [3], "the status tells it")
@@ -132,7 +132,7 @@ def test_a_restore_that_has_only_fenced_takes_no_other_backup_and_is_abandoned_w
     source: Source, monkeypatch, capsys
 ) -> None:
     with monkeypatch.context() as patch:
-        interrupt_at(patch, 3, lambda: None)
+        interrupt_at(patch, 5, lambda: None)
         assert source.restore("--database", 3, "--replace") == 130
     assert source.restore("--database", 4, "--into", 3, "--replace") == 1
     assert "unfinished restore of another backup" in capsys.readouterr().err
@@ -230,6 +230,25 @@ def test_a_value_that_the_cluster_would_refuse_changes_nothing(
         assert "value_size_bytes" in capsys.readouterr().err and own.keys() == [b"later"]
 
 
+@pytest.mark.parametrize("denied", ["set", "eraft.fill"])
+def test_a_user_who_may_flush_but_not_load_changes_nothing(source: Source, denied, capsys) -> None:
+    own = source.clients[3]
+
+    def change_rights(rule: str) -> None:
+        own.execute_command("ACL", "SETUSER", "default", rule)
+        for name in ("n2", "n3"):
+            with Redis.from_url(source.cluster.url(name)) as other:
+                wait_until(lambda: other.acl_list() == own.acl_list(), "all nodes know the rule")
+
+    change_rights(f"-{denied}")
+    try:
+        assert source.restore("--database", 3, "--replace") == 1
+    finally:
+        change_rights("+@all")
+    assert "NOPERM" in capsys.readouterr().err
+    source.check(3)
+
+
 def test_a_key_that_is_too_long_for_another_database_changes_nothing(
     source: Source, tmp_path: Path
 ) -> None:
@@ -247,7 +266,7 @@ def test_a_whole_restore_does_not_lock_out_an_unfinished_one(
 ) -> None:
     source.clients[3].flushall()
     with monkeypatch.context() as patch:
-        interrupt_at(patch, 3, lambda: None)
+        interrupt_at(patch, 5, lambda: None)
         assert source.restore("--database", 3) == 130
     wait_until(lambda: source.cluster.status()["restoring"] == [3], "the status tells it")
     monkeypatch.setattr(command_sender, "_RETRY_TIMEOUT_S", 2)
@@ -288,20 +307,27 @@ def let_nodes_tell(monkeypatch: pytest.MonkeyPatch, **fields: int) -> None:
     monkeypatch.setattr(status_report, "ask_all", told)
 
 
-def test_a_restore_that_has_only_waited_for_workers_is_abandoned_without_loss(
-    matching: list[str], client, monkeypatch
-) -> None:
+def give_up_on_workers(matching: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         let_nodes_tell(patch, tickets=1)
         patch.setattr(group_copies, "LEADER_S", 0.5)
         assert main(matching) == 1
+
+
+def test_a_restore_that_has_only_waited_for_workers_is_abandoned_without_loss(
+    matching: list[str], client, monkeypatch
+) -> None:
+    give_up_on_workers(matching, monkeypatch)
     assert main([*matching, "--abandon"]) == 0
     assert client.get("k") == "new"
 
 
+@pytest.mark.parametrize("is_reserved", [False, True])
 def test_a_full_disk_changes_nothing_in_cluster_mode(
-    matching: list[str], client, monkeypatch
+    matching: list[str], client, monkeypatch, is_reserved
 ) -> None:
+    if is_reserved:
+        give_up_on_workers(matching, monkeypatch)
     let_nodes_tell(monkeypatch, room_bytes=1)
     assert main(matching) == 1 and client.get("k") == "new"
 

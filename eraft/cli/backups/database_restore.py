@@ -63,7 +63,7 @@ class DatabaseRestore:
         self.database = selection.into
         self.is_fenced = False
         self._nodes = nodes
-        self._sender = sender
+        self.sender = sender
         self._selection = selection
         self._read()
 
@@ -71,6 +71,11 @@ class DatabaseRestore:
     def position(self) -> str:
         """GROUP:INDEX:NUMBER of the command that has fenced the database."""
         return f"{self._gid}:{self._position.decode()}"
+
+    def dry_run(self, commands: Iterable[bytes]) -> None:
+        """Raise CommandFailed if the user may not send these commands. None is executed."""
+        for batch in replay_request.batched(commands):
+            self._request(replay_request.NEVER, b"", batch)
 
     def begin(self, backup: str, *, replaces: bool) -> None:
         """Fence the database, or take over an unfinished run; CommandFailed if neither is right."""
@@ -172,7 +177,7 @@ class DatabaseRestore:
 
     def _request(self, expected: bytes, wanted: bytes, commands: list[bytes]) -> bytes | None:
         key = fence.KEYS[self.database]
-        reply = replay_request.send(self._sender.request, key, expected, wanted, commands)
+        reply = replay_request.send(self.sender.request, key, expected, wanted, commands)
         self._value: bytes = reply[0]
         self._keys: int = reply[1]
         self._position: bytes = reply[3]

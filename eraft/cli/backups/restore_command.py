@@ -31,6 +31,7 @@ from eraft.cli.backups.command_reader import Command, Damaged
 from eraft.cli.backups.command_sender import CommandSender
 from eraft.cli.backups.database_restore import DatabaseRestore, OtherRestore
 from eraft.cli.backups.readers import Backup
+from eraft.cli.backups.restoring import Unfit
 from eraft.cli.backups.selection import Needs, Selection, Tally
 from eraft.cli.nodes import Nodes, all_nodes
 from eraft.cli.status import status_report
@@ -212,14 +213,15 @@ def _restore_matching(
     *,
     replaces: bool,
 ) -> None:
-    def on_closed() -> None:
+    def on_closed(sender: CommandSender) -> None:
+        _check_needs(nodes, sender, needs)
         if replaces:
             time.sleep(_UNDO_MARGIN_S)
             _tell_undo("keys", f"--at {times.shown(time.time_ns() // 1_000_000)}")
             time.sleep(_UNDO_MARGIN_S)
 
     if not restoring.is_reserved(nodes):
-        _check_needs(nodes, needs)
+        _check_room(nodes, needs)  # before clients notice anything
     with _hinting(_OR_ABANDON.format(_CLUSTER), lambda: restoring.is_reserved(nodes)):
         restoring.restore_matching(nodes, selection, batches, on_closed, replaces=replaces)
 
@@ -236,7 +238,8 @@ def _restore_database(
     with _database(nodes, selection) as run:
         bucket = BUCKET_OF[run.database]
         if not run.is_fenced:
-            _check_needs(nodes, needs)
+            _check_needs(nodes, run.sender, needs)
+        run.dry_run(needs.samples.values())
         offset_ms = offsets_ms[bucket] if (offsets_ms := clock_offsets.by_bucket(nodes)) else 0
         run.begin(name, replaces=replaces)
         if replaces:
@@ -268,18 +271,15 @@ def _hinting(
         raise kind(f"{error}; {hint}") from error
 
 
-def _check_needs(nodes: Nodes, needs: Needs) -> None:
+def _check_needs(nodes: Nodes, sender: CommandSender, needs: Needs) -> None:
     """Refuse now what the cluster would refuse once the old keys are deleted."""
     if needs.key_bytes > limits.KEY_SIZE_BYTES:
-        raise CommandFailed("a key is too long for that database: give --into with one below 10")
-    with closing(
-        CommandSender(restoring.client_addresses(nodes), archive.mode_of(nodes))
-    ) as sender:
-        if needs.value_bytes > (max_bytes := sender.max_value_bytes()):
-            raise CommandFailed(
-                f"the backup has a value of {needs.value_bytes} bytes, and the cluster takes"
-                f" {max_bytes}: raise `value_size_bytes`"
-            )
+        raise Unfit("a key is too long for that database: give --into with one below 10")
+    if needs.value_bytes > (max_bytes := sender.max_value_bytes()):
+        raise Unfit(
+            f"the backup has a value of {needs.value_bytes} bytes, and the cluster takes"
+            f" {max_bytes}: raise `value_size_bytes`"
+        )
     _check_room(nodes, needs)
 
 
@@ -292,7 +292,7 @@ def _check_room(nodes: Nodes, needs: Needs) -> None:
         room_bytes, size_bytes = node.get("room_bytes"), by_node[node.get("node_id", 0)]
         if room_bytes is not None and max(room_bytes, 0) < size_bytes:
             room, needed = (status_report.size(it) for it in (max(room_bytes, 0), size_bytes))
-            raise CommandFailed(
+            raise Unfit(
                 f"node {node['node_id']} has room for {room}, and the keys need {needed}: add"
                 " disk space, or delete keys first"
             )

@@ -40,8 +40,8 @@ _KNOWN_S: Final = 5.0
 _DELETED_AT_ONCE: Final = 4096
 
 
-class _InUse(CommandFailed):
-    """The cluster has keys that the restore would replace."""
+class Unfit(CommandFailed):
+    """The cluster has keys that the restore would replace, or cannot take the new ones."""
 
 
 class _Scope(NamedTuple):
@@ -50,10 +50,10 @@ class _Scope(NamedTuple):
     user: str
     """The prefix of its users."""
     check: Callable[[], None]
-    """Raises _InUse if there are some, and they have to stay."""
+    """Raises Unfit if there are some, and they have to stay."""
     clear: Callable[[CommandSender], None]
-    on_closed: Callable[[], None] = lambda: None
-    """Called between the clients' last write and the restore's first one."""
+    on_closed: Callable[[CommandSender], None] = lambda _: None
+    """Called between the clients' last write and the restore's first one; may raise Unfit."""
 
 
 def client_addresses(nodes: Nodes) -> dict[str, str]:
@@ -78,7 +78,7 @@ def reserved(nodes: Nodes) -> AbstractContextManager[tuple[CommandSender, admin.
     def check() -> None:
         # In a reserved cluster, nobody could end the restore of that database.
         for database in usage_status.ask(status_report.gather(dict(nodes.addresses)))["restoring"]:
-            raise _InUse(f"database {database} has an unfinished restore: finish or abandon that")
+            raise Unfit(f"database {database} has an unfinished restore: finish or abandon that")
         _refuse_keys(_count_keys(nodes))
 
     def clear(sender: CommandSender) -> None:
@@ -100,7 +100,7 @@ def _matching(nodes: Nodes, selection: Selection, *, replaces: bool) -> _Scope:
     def check() -> None:
         if not replaces and (keys := sum(1 for _ in selection.deletions(nodes))):
             what = f"the cluster has {counted(keys, 'key')} under that pattern"
-            raise _InUse(f"{what}: give --replace to delete what is there")
+            raise Unfit(f"{what}: give --replace to delete what is there")
 
     def clear(sender: CommandSender) -> None:
         deletions = selection.deletions(nodes)
@@ -144,9 +144,11 @@ def _reserved(nodes: Nodes, scope: _Scope) -> Iterator[tuple[CommandSender, admi
         try:
             if not interrupted:
                 scope.check()
-                scope.on_closed()
-        except _InUse:
-            _delete_own_users(operator, checker, user)
+                with closing(CommandSender(addresses, mode, checker, password)) as sender:
+                    scope.on_closed(sender)
+        except Unfit:
+            with _awaiting_release(nodes, checker, password):
+                _delete_own_users(operator, checker, user)
             raise
         _reserve(nodes, operator, user)
         with closing(CommandSender(addresses, mode, user, password)) as sender:
@@ -176,7 +178,7 @@ def _delete_own_users(operator: admin.Connection, *users: str) -> None:
 
 def _refuse_keys(keys: int) -> None:
     if keys:
-        raise _InUse(
+        raise Unfit(
             f"the cluster has {counted(keys, 'key')}: a restore needs an empty one, unless"
             " --database or --match chooses a part"
         )
@@ -279,7 +281,7 @@ def restore_matching(
     nodes: Nodes,
     selection: Selection,
     batches: Iterable[list[Command]],
-    on_closed: Callable[[], None],
+    on_closed: Callable[[CommandSender], None],
     *,
     replaces: bool,
 ) -> None:

@@ -82,13 +82,15 @@ class Tally:
 
 @dataclass(slots=True)
 class Needs:
-    """The room and the limits that a cluster must have for a selection."""
+    """The room, the limits and the permissions that a selection takes."""
 
     bucket_bytes: Counter[int] = field(default_factory=Counter)
     key_bytes: int = 0
     """Of the longest key."""
     value_bytes: int = 0
     """Of the longest argument."""
+    samples: dict[bytes, bytes] = field(default_factory=dict)
+    """The shortest command of each name."""
 
     def add(self, commands: list[Command]) -> None:
         """Take some more commands."""
@@ -97,6 +99,7 @@ class Needs:
             self.key_bytes = max(self.key_bytes, len(key))
             for args in row_commands.split(data):
                 self.value_bytes = max(self.value_bytes, *map(len, args))
+                self.samples[args[0]] = min(self.samples.get(args[0], data), data, key=len)
 
 
 def _tag(database: int | None) -> bytes:
