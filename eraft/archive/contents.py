@@ -90,6 +90,10 @@ class Archive:
             raise Damaged(f"{self._where(sequence)} belongs to another archive than the last one")
         return found
 
+    def has_expired(self, sequence: int) -> bool:
+        """Return whether retention has deleted a log object by now. It deletes the oldest first."""
+        return any(sequence < first for first in sequences_in(self.store)[:1])
+
     def _read(self, sequence: int) -> LogObject:
         return objects.decode_log(self._fetch(objects.log_name(sequence)), sequence, self.store.url)
 
@@ -116,7 +120,7 @@ class Archive:
 
     def chunks(self, gid: int, base: Base) -> Iterator[bytes]:
         """Yield the chunks of a base."""
-        names = [objects.piece_name(gid, base, it) for it in range(base.pieces)]
+        names = objects.piece_names(gid, base)
         for number, data in enumerate(_ahead(self._fetch, names, len)):
             self.on_read(len(data), (number + 1) / len(names))
             yield from objects.decode_piece(data, names[number], self.store.url)
@@ -133,6 +137,16 @@ class Archive:
                 entries = entries_of(track, found.sections()[0][gid])
                 yield from (it for it in entries if it.entry_index > index)
                 index = track.index
+
+    def bases(self, gid: int) -> Iterator[Base]:
+        """Yield the bases of a group that have not expired, the newest first."""
+        count = len(self.sequences)
+        while count:
+            track = self.header(self.sequences[count - 1]).track(gid)
+            if track.base and track.base.sequence >= self.sequences[0]:
+                yield track.base
+            start = track.base.sequence if track.base else track.start
+            count = bisect_left(self.sequences, start, hi=count - 1)
 
     def accounts(self, time_ms: int) -> Accounts | None:
         """Return the users, functions and settings as of about a second after a moment."""
@@ -229,8 +243,13 @@ class Archive:
             f"the archive has no entry {index} of group {gid}: it has expired, or is not archived"
         )
 
-    def entries_at(self, gid: int, index: int) -> Iterator[tuple[Header, Entry]]:
-        """Yield each history's entry of an index with its object, the newest first."""
+    def entries_at(
+        self, gid: int, index: int, wanted: int | None = None
+    ) -> Iterator[tuple[Header, Entry]]:
+        """Yield each history's entry of an index with its object, the newest first.
+
+        If a history is `wanted`, the others may have lost that object.
+        """
         last: Header | None = self.newest
         while last is not None and (history := last.track(gid).history):
 
@@ -243,6 +262,8 @@ class Archive:
                 if track.history == history and track.index - track.count < index:
                     entries = entries_of(track, self.read(header.sequence).sections()[0][gid])
                     yield header, next(it for it in entries if it.entry_index == index)
+                elif wanted in (None, history) and header.sequence > self.sequences[0]:
+                    self.header(header.sequence - 1)  # if it is missing, it may have had the entry
             last = self.last_without(lambda it: is_reached(it, (history, 0)))
 
 
@@ -272,7 +293,7 @@ def find_missing(store: Store, header: Header) -> dict[int, str]:
     missing = {}
     for track in header.tracks:
         if (base := track.base) is not None and not track.is_removed:
-            names = [objects.piece_name(track.gid, base, it) for it in range(base.pieces)]
+            names = objects.piece_names(track.gid, base)
             names += map(objects.log_name, range(base.sequence, header.sequence + 1))
             if name := next((it for it in names if it not in stored), None):
                 missing[track.gid] = name

@@ -185,6 +185,11 @@ def piece_name(gid: int, base: Base, number: int) -> str:
     return f"{BASE}/{base.sequence:016}-{gid}-{base.snapshot_id:016x}-{number:08}"
 
 
+def piece_names(gid: int, base: Base) -> list[str]:
+    """Return the names of all pieces of a base."""
+    return [piece_name(gid, base, it) for it in range(base.pieces)]
+
+
 def sequence_in(name: str) -> int | None:
     """Return the sequence with which a name within a folder begins, None for foreign files."""
     digits = name.partition("-")[0]

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from eraft.archive import objects
 from eraft.archive.contents import Unrestorable
 from eraft.archive.replaying import extraction, verification
 from eraft.archive.replaying.machine import Differs
@@ -85,6 +86,12 @@ def test_a_position_that_a_recovery_has_used_again_needs_its_history() -> None:
     scratch = site.scratch()
     moments = [extraction.before(scratch, position, history) for history in (1, 2)]
     assert [keys_of(scratch, it) for it in moments] == [{"k": "lost"}, {"k": "new"}]
+    _, (older, _) = scratch.archive.entries_at(1, position.entry_index)
+    site.archiver.store.delete(objects.log_name(older.sequence))
+    with pytest.raises(objects.Damaged, match="is missing"):
+        site.before(position)
+    scratch = site.scratch()
+    assert keys_of(scratch, extraction.before(scratch, position, 2)) == {"k": "new"}
 
 
 @pytest.mark.parametrize("writes", [0, 30], ids=["shorter-log", "longer-log"])

@@ -111,6 +111,27 @@ def test_objects_that_expire_during_a_verification_are_no_damage(monkeypatch, ca
     assert main(["archive", "verify", "memory"]) == 1
 
 
+def test_a_replay_passes_over_the_bases_that_have_expired_meanwhile() -> None:
+    store = written(2000)[0]
+    scratch = Scratch(Archive(store), MemoryStore())
+    (stretches,) = verification.check_objects(scratch.archive)
+    assert retention.expire(Archive(store), 0, U63)
+    verification.check_replays(scratch, stretches)
+    store.delete(f"base/{max(store.names('base'))}")
+    with pytest.raises(Damaged, match="is missing"):
+        verification.check_replays(scratch, stretches)
+
+
+def test_the_status_names_the_missing_pieces_of_older_bases(monkeypatch, capsys) -> None:
+    store = written(2000)[0]
+    monkeypatch.setattr(opening, "open_store", lambda _: store)
+    lost = [f"base/{it}" for it in sorted(store.names("base"))[:-1]]
+    for name in lost:
+        store.delete(name)
+    assert main(["archive", "status", "memory", "--json"]) == 1
+    assert sorted(it["name"] for it in json.loads(capsys.readouterr().out)["missing"]) == lost
+
+
 def test_a_base_that_the_entries_do_not_lead_to_is_found() -> None:
     store, _ = written(3000)
     scratch = Scratch(Archive(store), MemoryStore(), checks_digests=False)

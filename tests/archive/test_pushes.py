@@ -113,3 +113,19 @@ def test_pushes_of_a_group_that_has_given_up_its_buckets_are_awaited() -> None:
         pushed(site, from_ms, to_ms)
     site.archiver.paused = set()
     assert pushed(site, from_ms, to_ms) == ["RPUSH q a"]
+
+
+def test_pushes_of_a_group_that_had_buckets_only_while_the_archiver_was_down_are_awaited() -> None:
+    site = Site(1)
+    assert site.world.meta(1, "JOIN", "2", "1", "2", "3").startswith(b"$")
+    site.world.until(lambda: site.world.ready(2) and not site.world.table.moves)
+    from_ms, site.archiver.is_running = site.mark(), False
+    site.move(0, 2)
+    site.ask("RPUSH q a")
+    site.move(0, 1)
+    to_ms, site.archiver.paused = site.archiver.now_ms(), {2}
+    site.archiver.restart()
+    with pytest.raises(Unrestorable, match="all groups only up to"):
+        pushed(site, from_ms, to_ms)
+    site.archiver.paused = set()
+    assert pushed(site, from_ms, to_ms) == ["RPUSH q a"]

@@ -97,6 +97,7 @@ def test_bad_input_is_refused_before_any_change(site: Cluster, tmp_path: Path) -
     assert "scratch directory" in refused(2, *extract, "--latest", "--scratch", tmp_path / "none")
     assert "begins at" in refused(1, "archive", "log", url, "--to", "1d ago")
     assert "later than --from" in refused(0, "archive", "log", url, "--from", "1d ago")
+    assert "archive extract" in refused(2, "backup", "restore", url, *where)
     assert not backup.exists() and not (tmp_path / "new").exists()
     archiver.stop()
     names = sorted(url.glob("*/*"))
@@ -121,7 +122,7 @@ def test_an_archiver_replaces_a_base_that_the_store_has_lost(site: Cluster, tmp_
     next(url.glob("base/*")).unlink()
     assert "`eraft archive status` shows" in refused(1, *extract)
     archiver = Archiver(site, url)
-    wait_until(lambda: eraft("archive", "status", url).returncode == 0, "it has a new base")
+    wait_until(lambda: "restorable from" in eraft("archive", "status", url).stdout, "a new base")
     assert archiver.log.read_text().count("gets a new base") == 1
     ok(*extract)
 

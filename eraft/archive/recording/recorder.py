@@ -47,6 +47,8 @@ class Recorder:
         self._has_new_users = False
         self._owners: set[int] = set()
         """The groups that have buckets, or are getting some."""
+        self._unseen_ms = 0
+        """Up to this time, any group may have had buckets by a table that was never seen."""
 
     @property
     def sequence(self) -> int:
@@ -60,9 +62,13 @@ class Recorder:
 
     @property
     def in_use(self) -> set[int]:
-        """The groups with buckets: by the config table, or as far as they are archived."""
-        tracks = (it for it in self.tracks.values() if it.history and not it.is_removed)
-        return self._owners | {it.gid for it in tracks if not it.is_empty}
+        """The groups that have buckets, or may have had some behind their archived entries."""
+        return self._owners | {
+            it.gid
+            for it in self.tracks.values()
+            if not it.is_removed
+            and ((it.history and not it.is_empty) or 0 < it.covered_ms < self._unseen_ms)
+        }
 
     @property
     def archived_ms(self) -> int:
@@ -79,6 +85,8 @@ class Recorder:
         """Called with a version of the config table."""
         if table.version <= self.version:
             return
+        if table.version > self.version + 1:
+            self._unseen_ms = table.time_ms
         self.version = table.version
         for gid in table.groups.keys() - self.tracks.keys() - {0}:
             self.tracks[gid] = Track(gid, earlier_ms=self.last.archived_ms)

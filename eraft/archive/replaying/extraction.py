@@ -98,7 +98,8 @@ def before(scratch: Scratch, position: Position, history: int | None = None) -> 
 def _find(archive: Archive, position: Position, history: int | None) -> tuple[Header, Entry]:
     """Return the entry of a position. A recovery uses indexes again, so there can be several."""
     gid, index, _ = position
-    found = {it[1].track.history: it for it in archive.entries_at(gid, index) if it[1].time_ms}
+    entries = archive.entries_at(gid, index, history)
+    found = {it[1].track.history: it for it in entries if it[1].time_ms}
     if history in found:
         return found[history]
     if not found:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from itertools import pairwise
+from itertools import zip_longest
 
 from eraft.archive import objects
 from eraft.archive.contents import Archive, Stretch
@@ -46,19 +46,27 @@ def _check_order(archive: Archive, header: Header, before: Track, track: Track) 
 
 def check_replays(scratch: Scratch, stretches: list[Stretch]) -> None:
     """Replay a history from each base to the next, and compare the two states; raises Differs."""
-    end = stretches[-1].last
-    for stretch, following in pairwise(stretches):
-        replay, based = Replay(scratch, stretch._replace(last=end)), Replay(scratch, following)
+    for stretch, following in zip_longest(stretches, stretches[1:]):
+        try:
+            _check_replay(scratch, stretch._replace(last=stretches[-1].last), following)
+        except Damaged:  # unless it has expired since `check_objects`
+            if not scratch.archive.has_expired(stretch.base.sequence):
+                raise
+
+
+def _check_replay(scratch: Scratch, stretch: Stretch, following: Stretch | None) -> None:
+    replay = Replay(scratch, stretch)
+    if following is None:
+        replay.run()
+    else:
+        based = Replay(scratch, following)
         replay.run_through(based.index)
         # The entries up to the last base may not have been fetched.
         if replay.index == based.index and _summary(replay) != _summary(based):
             raise Differs(
                 f"group {replay.gid}: the entries up to {based.index} do not lead to its base there"
             )
-        replay.discard()
         based.discard()
-    replay = Replay(scratch, stretches[-1])
-    replay.run()
     replay.discard()
 
 

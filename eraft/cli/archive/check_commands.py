@@ -22,8 +22,8 @@ from eraft.quoting import counted
 
 STATUS_TEXT = """
 Shows which moments the archive can restore, its gaps, and each group's last base. The command reads
-only a few objects. It fails if no moment is restorable, or if a log object or a part of a last
-base is missing. While the cluster is idle, the last moment is up to a minute old.
+about one object for each base. It fails if no moment is restorable, or if an object is missing.
+While the cluster is idle, the last moment is up to a minute old.
 """
 VERIFY_TEXT = """
 Reads all objects, and checks their checksums and that they follow each other. With --replay, it
@@ -59,6 +59,7 @@ def _report(archive: Archive) -> dict[str, Any]:
         for it, after in pairwise(sequences)
         if after > it + 1
     }
+    missing.update(_missing_pieces(archive))
     to_ms = max(newest.archived_ms, from_ms or 0)
     for gid, name in find_missing(archive.store, newest).items():
         base = newest.track(gid).base
@@ -86,6 +87,15 @@ def _report(archive: Archive) -> dict[str, Any]:
             if not it.is_removed
         ],
     }
+
+
+def _missing_pieces(archive: Archive) -> Iterator[tuple[str, int]]:
+    """Yield the first missing piece of each base, with the last moment before that base."""
+    stored = {f"{objects.BASE}/{it}" for it in archive.store.names(objects.BASE)}
+    for track in archive.newest.tracks:
+        for base in archive.bases(track.gid):
+            if names := [it for it in objects.piece_names(track.gid, base) if it not in stored]:
+                yield names[0], max(base.time_ms - 1, 0)
 
 
 def _lines(url: str, report: dict[str, Any]) -> Iterator[str]:
@@ -122,8 +132,8 @@ def verify(args: argparse.Namespace) -> int:
             try:
                 verdict = _verified(archive, args)
                 break
-            except Damaged:  # retention deletes the oldest object first
-                if archive.store.read(objects.log_name(archive.sequences[0])) is not None:
+            except Damaged:
+                if not archive.has_expired(archive.sequences[0]):
                     raise
         print("the oldest objects have expired meanwhile: starting again", file=sys.stderr)
     print(verdict)
