@@ -212,6 +212,20 @@ def test_a_database_that_has_moved_twice_is_not_taken_from_its_first_group() -> 
         site.at(site.mark())
 
 
+def test_the_removal_of_an_unread_group_without_buckets_ends_the_lag() -> None:
+    site = Site(1)
+    assert site.world.meta(1, "JOIN", "2", "1", "2", "3").startswith(b"$")
+    site.archiver.paused = {2}
+    site.world.until(lambda: site.world.ready(2))
+    site.archiver.restart()
+    moment_ms = site.mark()
+    assert site.archive().newest.archived_ms < moment_ms
+    assert site.world.meta(1, "LEAVE", "2").startswith(b"$")
+    site.world.until(lambda: 2 not in site.world.table.groups, 2000)
+    site.mark()
+    assert site.archive().newest.archived_ms > moment_ms
+
+
 def test_a_group_that_is_removed_before_its_last_entries_are_read_leaves_a_gap() -> None:
     site = Site()
     source, site.archiver.is_running = site.owner(0), False

@@ -111,6 +111,18 @@ def test_objects_that_expire_during_a_verification_are_no_damage(monkeypatch, ca
     assert main(["archive", "verify", "memory"]) == 1
 
 
+def test_objects_that_expire_during_a_status_are_not_missing(monkeypatch) -> None:
+    store, bases = written(2000)[0], Archive.bases
+
+    def late_bases(archive, gid):
+        retention.expire(Archive(store), 0, U63)
+        return bases(archive, gid)
+
+    monkeypatch.setattr(opening, "open_store", lambda _: store)
+    monkeypatch.setattr(Archive, "bases", late_bases)
+    assert main(["archive", "status", "memory"]) == 0
+
+
 def test_a_replay_passes_over_the_bases_that_have_expired_meanwhile() -> None:
     store = written(2000)[0]
     scratch = Scratch(Archive(store), MemoryStore())

@@ -46,11 +46,13 @@ def _check_order(archive: Archive, header: Header, before: Track, track: Track) 
 
 def check_replays(scratch: Scratch, stretches: list[Stretch]) -> None:
     """Replay a history from each base to the next, and compare the two states; raises Differs."""
+    archive = scratch.archive
     for stretch, following in zip_longest(stretches, stretches[1:]):
         try:
             _check_replay(scratch, stretch._replace(last=stretches[-1].last), following)
-        except Damaged:  # unless it has expired since `check_objects`
-            if not scratch.archive.has_expired(stretch.base.sequence):
+        except Damaged:  # an older base may have expired since `check_objects`
+            is_newest = stretch.base == archive.newest.track(stretch.gid).base
+            if is_newest or not archive.has_expired(stretch.base.sequence):
                 raise
 
 

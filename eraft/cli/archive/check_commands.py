@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import pairwise
-from typing import Any
+from typing import Any, TypeVar
 
 import orjson
 
@@ -29,6 +29,7 @@ VERIFY_TEXT = """
 Reads all objects, and checks their checksums and that they follow each other. With --replay, it
 also replays each group from one base to the next, and compares the keys and the digests.
 """
+_T = TypeVar("_T")
 
 
 def add_status(commands: Commands) -> None:
@@ -45,8 +46,7 @@ def add_verify(commands: Commands) -> None:
 
 
 def status(args: argparse.Namespace) -> int:
-    with opening.opened(args.url, "status") as archive:
-        report = _report(archive)
+    report = _beside_retention(args.url, "status", _report)
     print(orjson.dumps(report).decode() if args.json else "\n".join(_lines(args.url, report)))
     return 0 if report["from_ms"] and not report["missing"] else 1
 
@@ -64,6 +64,8 @@ def _report(archive: Archive) -> dict[str, Any]:
     for gid, name in find_missing(archive.store, newest).items():
         base = newest.track(gid).base
         to_ms = min(to_ms, missing.setdefault(name, max(base.time_ms - 1, 0) if base else 0))
+    if missing:
+        archive.read(sequences[0])  # raises Damaged if they have only expired meanwhile
     if from_ms and to_ms < from_ms:
         from_ms = None
     return {
@@ -127,17 +129,20 @@ def _lines(url: str, report: dict[str, Any]) -> Iterator[str]:
 
 
 def verify(args: argparse.Namespace) -> int:
+    print(_beside_retention(args.url, "verify", lambda it: _verified(it, args)))
+    return 0
+
+
+def _beside_retention(url: str, name: str, check: Callable[[Archive], _T]) -> _T:
+    """Return the result of a check, which starts again if objects expire under it."""
     while True:
-        with opening.opened(args.url, "verify") as archive:
+        with opening.opened(url, name) as archive:
             try:
-                verdict = _verified(archive, args)
-                break
+                return check(archive)
             except Damaged:
                 if not archive.has_expired(archive.sequences[0]):
                     raise
         print("the oldest objects have expired meanwhile: starting again", file=sys.stderr)
-    print(verdict)
-    return 0
 
 
 def _verified(archive: Archive, args: argparse.Namespace) -> str:

@@ -74,6 +74,8 @@ class DatabaseRestore:
 
     def dry_run(self, commands: Iterable[bytes]) -> None:
         """Raise CommandFailed if the user may not send these commands. None is executed."""
+        if (found := self._checkpoint()) is not None and found.loaded != _FENCED:
+            return  # no key is left to protect, and a full disk would refuse this before the flush
         for batch in replay_request.batched(commands):
             self._request(replay_request.NEVER, b"", batch)
 

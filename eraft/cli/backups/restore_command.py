@@ -220,8 +220,9 @@ def _restore_matching(
             _tell_undo("keys", f"--at {times.shown(time.time_ns() // 1_000_000)}")
             time.sleep(_UNDO_MARGIN_S)
 
-    if not restoring.is_reserved(nodes):
-        _check_room(nodes, needs)  # before clients notice anything
+    if not restoring.is_reserved(nodes):  # before clients notice anything
+        with closing(CommandSender(restoring.client_addresses(nodes))) as sender:
+            _check_needs(nodes, sender, needs)
     with _hinting(_OR_ABANDON.format(_CLUSTER), lambda: restoring.is_reserved(nodes)):
         restoring.restore_matching(nodes, selection, batches, on_closed, replaces=replaces)
 
