@@ -21,8 +21,9 @@ a separator), and if numbers are only incremented.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from heapq import heappop, heappush
@@ -259,6 +260,15 @@ def _done(number: int, low: int, mask: int) -> bool:
     return number < low or bool(mask >> (number - low) & 1)
 
 
+def _depth_first(_place: Step, _following: Step) -> int:
+    return 0
+
+
+def _frugal(place: Step, following: Step) -> int:
+    """Only an unknown operation has a cost."""
+    return following[:2] == place[:2]
+
+
 class _Search:
     """Depth-first search over (operations that took effect, state of the key).
 
@@ -348,15 +358,23 @@ class _Search:
         """Return "" if there is an order, otherwise the furthest state that was found.
 
         Behind one wrong step, a depth-first search tries all orders of the unknown operations. A
-        frugal one avoids that, but is slow if many of them have taken effect.
+        frugal one avoids that, but is slow if many of them have taken effect. A greedy one finds
+        the few of very many that explain a reply.
         """
-        for is_frugal in (False, True):
+        for cost in (_depth_first, _frugal, self._greedy):
             with suppress(Undecided):
-                return self._run(limit // _TRIAL_PARTS, is_frugal)
-        return self._run(limit, is_frugal=False)
+                return self._run(limit // _TRIAL_PARTS, cost)
+        return self._run(limit, _depth_first)
 
-    def _run(self, limit: int, is_frugal: bool) -> str:
-        """If the search `is_frugal`, states with fewer unknown operations come first."""
+    def _greedy(self, place: Step, following: Step) -> int:
+        """Prefer progress, and then recent unknown operations: most take effect soon, or never."""
+        if following[:2] != place[:2]:
+            return -len(self.unknown)
+        called = bisect_right(self.unknown, self.known[place[0]].returned, key=lambda op: op.called)
+        return 1 + called - (following[2] ^ place[2]).bit_length()
+
+    def _run(self, limit: int, cost: Callable[[Step, Step], int]) -> str:
+        """States come by the cost of their steps, and of equal ones the newest first."""
         start = (0, 0, 0, self.initial)
         heap = [(0, 0, start)]
         seen = {start}
@@ -370,8 +388,7 @@ class _Search:
             for following in self._after(*place):
                 if following not in seen:
                     seen.add(following)
-                    is_unknown = is_frugal and following[:2] == place[:2]
-                    heappush(heap, (spent + is_unknown, -len(seen), following))
+                    heappush(heap, (spent + cost(place, following), -len(seen), following))
             if len(seen) > limit:
                 raise Undecided(f"no answer after {limit} states\n{self._show(furthest)}")
         return self._show(furthest)

@@ -384,11 +384,19 @@ def test_a_write_that_shows_only_by_its_lapse_is_found_without_trying_all_other_
     assert explain(history, limit=1000) == ""
 
 
+def declared(text: str, *times: float, result: object = None) -> Operation:
+    return Operation("ANY", b"", *times, result=result, args=tuple(text.encode().split()))
+
+
+@pytest.mark.slow
+def test_two_recent_ones_of_many_unknown_writes_explain_a_reply() -> None:
+    texts = [*(f"APPEND k {it}" for it in range(60)), "SET k e", "SETBIT k 2 0", "APPEND k x"]
+    unknown = [declared(text, moment) for moment, text in enumerate(texts)]
+    assert explain([*unknown, declared("GET k", 70, 71, result=b"E")], limit=40_000) == ""
+
+
 @pytest.mark.slow
 def test_one_wrong_step_before_many_unknown_writes_is_taken_back() -> None:
-    def declared(text: str, *times: float, result: object = None) -> Operation:
-        return Operation("ANY", b"", *times, result=result, args=tuple(text.encode().split()))
-
     unknown = [declared(f"SETBIT k {bit} 1", 0) for bit in range(30)]
     history = [
         declared("SET k v", 1, 2, result=b"OK"),
