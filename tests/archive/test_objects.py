@@ -229,3 +229,9 @@ def test_retention_keeps_the_users_that_a_new_archiver_has_not_read_yet() -> Non
     site.world.tick(80)
     retention.expire(site.archive(), 0, U63)
     assert site.archive().accounts(U63) == accounts
+
+
+@pytest.mark.parametrize("url", ["s3:/bucket/a", "s3:bucket", "s3//bucket", "S3://b", "gs://b"])
+def test_a_mistyped_url_is_no_directory(url: str) -> None:
+    with pytest.raises(ConfigError, match="s3://bucket/prefix"):
+        opening.open_store(url)

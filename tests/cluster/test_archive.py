@@ -89,6 +89,7 @@ def test_bad_input_is_refused_before_any_change(site: Cluster, tmp_path: Path) -
     archiver = Archiver(site, url)
     archiver.wait_for()
     wait_until(lambda: site.status()["archive"], "the nodes know the archiver")
+    assert "\narchive: " in eraft("status", *where).stdout
     assert "another archiver is running" in refused(1, "archive", "run", tmp_path / "new", *where)
     extract = ("archive", "extract", url, backup)
     assert "no time zone" in refused(2, *extract, "--at", "2020-01-01 12:00")

@@ -15,6 +15,6 @@ def open_store(url: str) -> Store:
         except ModuleNotFoundError as error:
             raise ConfigError(f"S3 needs {error.name}: pip install 'eraft[s3]'") from error
         return S3Store(url)
-    if re.match(r"\w+://", url):
+    if re.match(r"(?i)\w+:/|s3:|s3//", url):  # a mistyped URL must not become a local directory
         raise ConfigError(f"{url}: an archive is in a directory, or at s3://bucket/prefix")
     return DirectoryStore(url)

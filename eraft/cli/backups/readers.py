@@ -21,7 +21,7 @@ def open_backup(name: str) -> Backup:
     if Path(name).is_file():
         raise Damaged(f"{name} is not a directory; to read a streamed backup, give: - < {name}")
     is_other = Path(name).is_dir() and not Path(name, archive.MANIFEST).exists()
-    if name.startswith("s3://") or (is_other and Path(name, objects.LOG).is_dir()):
+    if is_other and Path(name, objects.LOG).is_dir():
         raise Damaged(f"{name} is no backup; `eraft archive extract` makes one from an archive")
     if is_other and (kept := retention.backups(Path(name))):
         raise Damaged(f"{name} holds several backups: name one; the newest is {kept[0]}")

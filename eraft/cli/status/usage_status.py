@@ -1,4 +1,4 @@
-"""The part of `eraft status` about queues, databases and disks."""
+"""The part of `eraft status` about queues, databases, disks and the archive."""
 
 from __future__ import annotations
 
@@ -50,6 +50,7 @@ def describe(report: Status) -> list[str]:
         job_queues(usage, standalone),
         _collections(usage, standalone),
         _disks(usage),
+        [f"archive: {duration(usage['archive']['lag_s'])} behind"] if usage["archive"] else [],
     ]
     return [line for table in tables if table for line in ("", *table)]
 
