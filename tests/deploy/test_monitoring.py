@@ -141,11 +141,12 @@ def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]
                 client.get("mail")
             with suppress(OSError):  # it does not listen yet
                 has_rates = len(server.value_of("rate(eraft_busy_seconds_total[30s]) > 0")) == 3
-                return has_rates and bool(server.value_of('ALERTS{alertname="EraftJobOld"}'))
+                late = 'ALERTS{alertname="EraftJobOld"}', "eraft_database_bytes"
+                return has_rates and all(map(server.value_of, late))
             return False
 
         try:
-            wait_until(has_seen_it, "Prometheus has seen the old job, and each node twice")
+            wait_until(has_seen_it, "Prometheus has seen the old job, a size, and each node twice")
             yield server
         finally:
             server.end()

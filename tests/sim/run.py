@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import combinations
-from math import inf
 from unittest.mock import patch
 
 from eraft import databases, limits
@@ -258,8 +257,10 @@ class Simulation:
         )
 
     def _operations(self) -> int:
-        """Count the answered operations: any other may yet be refused, and leave its history."""
-        return sum(it.returned < inf for its in self.histories.of_key.values() for it in its)
+        """Count the operations, except those that may yet be refused and leave their history."""
+        pending = {id(it) for client in self.clients for _, it in client.waiting}
+        pending.update(id(client.operation) for client in self.watching_clients)
+        return sum(id(it) not in pending for its in self.histories.of_key.values() for it in its)
 
     def _enough(self) -> bool:
         has_faults = self.nemesis.strikes >= STRIKES_LEAST

@@ -30,7 +30,7 @@ class WatchingClient:
         self._rng = rng
         self._node = rng.choice(world.ids)
         self._key = self._watched = b""
-        self._operation: Operation | None = None
+        self.operation: Operation | None = None
         """The transaction, once it is sent."""
         self._next = 0
         """The number to write, while the client thinks."""
@@ -50,7 +50,7 @@ class WatchingClient:
             return
         self._key = key or self._rng.choice(self._histories.numbers)
         self._watched = key or self._rng.choice((self._key, b"{%b}never" % self._key))
-        self._operation = None
+        self.operation = None
         self._ask([b"WATCH", self._watched], [b"GET", self._key])
 
     def _ask(self, *commands: list[bytes]) -> None:
@@ -87,15 +87,15 @@ class WatchingClient:
             return
         self.busy = False
         refusals = [reply for reply in self._replies if isinstance(reply, Refusal)]
-        if self._operation is None and not refusals:
+        if self.operation is None and not refusals:
             self._watched_us = self._world.now_us
             value = self._replies[1]
             assert value is None or isinstance(value, bytes)
             self.busy, self._next = True, int(value or b"0") + 1
             thinks_us = self._rng.within((0, self._rng.choice(HESITATIONS_US)))
             self._world.later(thinks_us, 0, self.write)
-        elif self._operation is not None:
-            self._end(self._operation, self._replies[-1])
+        elif self.operation is not None:
+            self._end(self.operation, self._replies[-1])
         if refusals:
             moved = [int(found[1]) for it in refusals if (found := MOVED.match(it))]
             self._give_up(moved[0] if moved else self._rng.choice(self._world.ids))
@@ -110,8 +110,8 @@ class WatchingClient:
         if not self._next:
             return
         number, self._next = b"%d" % self._next, 0
-        self._operation = Operation("INCR", b"", self._histories.now())
-        self._histories.of_key[self._key].append(self._operation)
+        self.operation = Operation("INCR", b"", self._histories.now())
+        self._histories.of_key[self._key].append(self.operation)
         again = [[b"WATCH", self._watched]] * self._rng.randrange(2)  # the first one still counts
         write = [b"SET", self._key, number]
         if self._watched != self._key:
