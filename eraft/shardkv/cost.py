@@ -153,9 +153,10 @@ def sizes_after(args: list[bytes], size_of: SizeOf) -> Iterator[tuple[bytes, int
     if spec.key_step > 1:
         yield from zip(args[1::2], map(len, args[2::2]), strict=True)
         return
-    size_bytes = _new_bytes(spec, args, size_of)
     if spec.on_collections:  # their elements stay, or come from its other keys
-        size_bytes = max(size_bytes, *map(size_of, keys_of(spec, args)))
+        size_bytes = max(sum(map(len, args)), *map(size_of, keys_of(spec, args)))
+    else:
+        size_bytes = _new_bytes(spec, args, size_of)
     for key, use in keys_with_use(spec, args):
         if "update" in use or "insert" in use:
             yield key, size_bytes

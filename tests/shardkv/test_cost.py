@@ -168,3 +168,9 @@ def test_a_string_that_a_transaction_replaces_counts_as_paged_no_longer() -> Non
     changes = [[b"SETBIT", b"k", b"0", b"1"]] * 10
     assert estimate(*changes) < len(LARGE)
     assert estimate([b"SET", b"k", LARGE], *changes) > 10 * len(LARGE)
+
+
+def test_a_move_makes_no_element_larger() -> None:
+    """Otherwise it would need more room on a full disk than the manual says."""
+    sizes = {b"from": 5000, b"to": 4000}
+    assert dict(cost.sizes_after([b"RPOPLPUSH", b"from", b"to"], sizes.get)) == {b"to": 5000}
