@@ -173,7 +173,8 @@ def test_a_command_of_few_words_has_a_size_limit_too() -> None:
     assert reason(Lua(), few, word) == "a command or its reply has more than 33554432 bytes"
 
 
-def test_a_script_that_leaves_no_memory_does_not_harm_the_next_one() -> None:
+def test_a_script_that_leaves_no_memory_does_not_harm_the_next_one(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "SCRIPT_TIME_S", 10)  # so that slow machines fill it, too
     fill = (
         "local t, s = {}, ('x'):rep(2e4) ARGV.x = t "
         "while gcinfo() < 21400 do t[#t + 1] = s:sub(#t) end return #t"

@@ -66,9 +66,14 @@ class CommitChecks:
                     f" with term {term}, others with term {known[0]}"
                 )
         if last > group.commit:
-            group.commit = last
+            seen_commit, group.commit = group.commit, last
             if last > disk.base_index:
                 confs = self._confs_of(node_id, replica, applied)
+                if not applied:
+                    # It may have crashed as leader between this commit and the check of that turn.
+                    # Then it starts with an older configuration than the one that has counted.
+                    known_at = sorted(it for it in group.confs if it <= seen_commit)
+                    confs = (*confs, *(group.confs[it] for it in known_at[-1:]))
                 self._on_quorum(replica, last, group.committed[last][0], confs)
 
     def _first_committed(self, replica: Replica, group: History, index: int, term: int) -> None:

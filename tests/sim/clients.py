@@ -196,6 +196,11 @@ class SimulatedClient:
         self._transmit(conversation, said)
 
     @property
+    def unanswered(self) -> list[Operation]:
+        """The operations whose replies are still to come."""
+        return [it for _, it in self.waiting if it is not None]
+
+    @property
     def _connection(self) -> int:
         """The number that operations share if they take effect in their order."""
         return self.number * 100_000 + self._orders

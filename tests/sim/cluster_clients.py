@@ -68,6 +68,11 @@ class ClusterClient:
         """Whether some command has no reply yet."""
         return self._postponed > 0 or any(line.waiting for line in self._lines.values())
 
+    @property
+    def unanswered(self) -> list[Operation]:
+        """The operations whose replies are still to come."""
+        return [it for line in self._lines.values() for it in line.unanswered]
+
     def send(self, commands: list[Command]) -> None:
         """Send commands, those for one node as a pipeline."""
         for command in commands:

@@ -258,7 +258,7 @@ class Simulation:
 
     def _operations(self) -> int:
         """Count the operations, except those that may yet be refused and leave their history."""
-        pending = {id(it) for client in self.clients for _, it in client.waiting}
+        pending = {id(it) for client in self.clients for it in client.unanswered}
         pending.update(id(client.operation) for client in self.watching_clients)
         return sum(id(it) not in pending for its in self.histories.of_key.values() for it in its)
 

@@ -54,6 +54,11 @@ def test_a_long_script_reads_pages_that_reach_the_store_meanwhile() -> None:
 
 
 @pytest.mark.system
+def test_a_leader_commits_a_change_of_members_and_crashes_before_its_turn() -> None:
+    simulate(10631)
+
+
+@pytest.mark.system
 def test_workers_are_not_idle_while_a_push_is_on_its_way() -> None:
     Mode(moves=False, types=True).simulation(70159).run()
 
