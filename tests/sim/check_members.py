@@ -94,7 +94,7 @@ class MemberChecks:
         if replica.applied <= index:
             return
         self._newest[gid] = (replica.applied, conf)
-        if conf == before:
+        if conf == before or not before.members:  # a joiner may be created before the founders
             return
         left = self._left.setdefault(gid, set())
         if not left.isdisjoint(conf.members):

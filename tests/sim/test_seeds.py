@@ -59,6 +59,11 @@ def test_a_leader_commits_a_change_of_members_and_crashes_before_its_turn() -> N
 
 
 @pytest.mark.system
+def test_a_replica_joins_a_group_before_its_founders_exist() -> None:
+    simulate_moves(10178)
+
+
+@pytest.mark.system
 def test_workers_are_not_idle_while_a_push_is_on_its_way() -> None:
     Mode(moves=False, types=True).simulation(70159).run()
 
