@@ -6,6 +6,7 @@ import asyncio
 import errno
 import socket
 from itertools import pairwise
+from statistics import median
 
 import pytest
 
@@ -55,7 +56,8 @@ async def test_between_turns_only_a_few_busy_senders_are_read_from(
         for stream in streams:
             stream.writer.close()
     assert sum(again) > SENDERS
-    assert max(again) < 2 * FULL_BUFFERS
+    # A sender whose data was late is not paused, and so can add one buffer to a later turn.
+    assert median(filter(None, again)) < 2 * FULL_BUFFERS and max(again) < FULL_BUFFERS + SENDERS
 
 
 @pytest.mark.system

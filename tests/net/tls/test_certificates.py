@@ -147,10 +147,10 @@ async def test_a_node_talks_only_to_the_certificate_of_the_machine_and_cluster_t
             "late": "certificate has expired",
             "another machine": "is on machine 'm2', and comes with the certificate of 'm3'",
         }.items():
+            caplog.clear()  # before any dial, as each reason is logged once
             shown.load_cert_chain(certs / name / "it.crt", certs / name / "it.key")
             if 2 not in server.node.table.nodes:
                 await register(server, f"127.0.0.1:{number}")
-            caplog.clear()
             await until(lambda why=why: why in caplog.text)
             assert not server.node.peers[2].connected, name
 
