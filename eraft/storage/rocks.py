@@ -368,7 +368,7 @@ class RocksStore:
         dead_bytes = value("rocksdb.live-blob-file-garbage-size") or 0
         if not self.garbage.pieces:
             live_bytes = blob_bytes - dead_bytes
-            is_dead = dead_bytes > max(live_bytes, self._rewritten_bytes)
+            is_dead = dead_bytes > max(live_bytes, self._rewritten_bytes) // 2
             has_room = not is_urgent and free_bytes > live_bytes
             with suppress(Exception):  # it writes a file, for which there may be no room
                 self._renew(BLOB_RENEWED_IF_DEAD if is_dead and has_room else BLOB_RENEWED)

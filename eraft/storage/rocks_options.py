@@ -36,8 +36,8 @@ The price: an uncached read takes twice as long, as rocksdict computes a blob's 
 """
 BLOB_RENEWED = 0.1
 """The share of the blob files, the oldest ones, from which compactions remove obsolete values."""
-BLOB_RENEWED_IF_DEAD = 0.25
-"""The same while most blobs are obsolete. Otherwise overwrites exceed the bound on disk use."""
+BLOB_RENEWED_IF_DEAD = 0.33
+"""The same while a third of the blobs are obsolete, or overwrites exceed the bound on disk use."""
 
 BYTES_PER_SYNC = 256 * limits.KIB
 """New files go to the disk bit by bit. All at once, the log's next sync would wait for that."""
