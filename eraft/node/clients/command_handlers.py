@@ -45,6 +45,7 @@ from eraft.node.commands.context import Later
 from eraft.node.commands.error_texts import NO_REPLY
 from eraft.node.replica.proposals import NEVER
 from eraft.node.routing import router
+from eraft.node.scripts.script_cache import BY_TEXT
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.session.session import Port, Session
 from eraft.node.statistics.statistics import NO_COMMAND
@@ -120,7 +121,13 @@ def _hold_before_lookup(connection: Connection, args: list[bytes], since_s: floa
 
 def _compiles(connection: Connection, args: list[bytes]) -> bool:
     """Return whether queueing a command may compile a script."""
-    return connection.session.transaction is not None and args[0].upper() == b"SCRIPT"
+    is_queued = connection.session.transaction is not None
+    return is_queued and (args[0].upper() == b"SCRIPT" or _has_new_script(connection, args))
+
+
+def _has_new_script(connection: Connection, args: list[bytes]) -> bool:
+    scripts = connection.service.context.scripts
+    return len(args) > 1 and args[0].upper() in BY_TEXT and not scripts.has(args[1])
 
 
 def _look_up(connection: Connection, args: list[bytes], since_s: float) -> CommandSpec | None:
@@ -227,10 +234,10 @@ def _needs_newest_users(session: Session, spec: CommandSpec, args: list[bytes]) 
 
 def _runs_scripts_at_once(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
     """Return whether a command may compile or run a script before a group has its turn."""
-    if spec.kind is Kind.SCRIPT:
-        scripts = connection.service.context.scripts
-        is_new = spec.name in shortcuts.BRING_SCRIPTS and not scripts.has(args[1])
-        return is_new or args[2] == b"0"  # without keys, it runs to find the group
+    if spec.kind is Kind.SCRIPT:  # without keys, it runs to find the group
+        return _has_new_script(connection, args) or args[2] == b"0"
+    if spec.kind is Kind.ONCE:
+        return _has_new_script(connection, args[3:])
     transaction = connection.session.transaction
     return spec.group == "scripting" or (transaction is not None and bool(transaction.scripts))
 

@@ -18,12 +18,11 @@ from eraft.node.clients.connection import Connection
 from eraft.node.clients.standalone import relayed_commands
 from eraft.node.execution.invocation import KEYS_AT, SCRIPTS
 from eraft.node.relay.relay_frames import WRITES
+from eraft.node.scripts.script_cache import BY_TEXT
 from eraft.shardkv import pubsub
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import CommandError
 
-BRING_SCRIPTS: Final = frozenset((b"EVAL", b"EVAL_RO"))
-"""The commands that have the text of their script."""
 _CHANNEL: Final = pubsub.Scope.CHANNEL
 
 
@@ -70,7 +69,7 @@ def _run_script(connection: Connection, name: bytes, args: list[bytes]) -> bool:
         not (name in connection.allowed or _allows_only_key(connection, spec, args))
         or service.authenticator.behind
         or spec.protocol > service.router.table.protocol
-        or (name in BRING_SCRIPTS and not service.context.scripts.has(args[1]))
+        or (name in BY_TEXT and not service.context.scripts.has(args[1]))
     ):
         return False
     _count_call(connection, name, limits.REQUEST_WORK_BYTES)

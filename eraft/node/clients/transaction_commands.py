@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-
 from eraft import databases, limits
 from eraft._impl import resp
 from eraft.node.clients import flushes
 from eraft.node.clients.authorization import authorize
 from eraft.node.clients.connection import Connection
 from eraft.node.routing import router
+from eraft.node.scripts.script_cache import BY_TEXT
 from eraft.node.session.transaction import Transaction, not_allowed
 from eraft.shardkv import idempotency
 from eraft.shardkv.command_table import tags, validation
@@ -82,6 +81,8 @@ def _add(
         if isinstance(decision, (router.Moved, router.Refuse)):
             raise validation.CommandError(decision.reply)
     transaction.add(spec, args, tag, flushes.sender(connection, spec.name))
+    if tag and spec.name in BY_TEXT:  # the turn of EXEC may be too short to compile them all
+        connection.service.context.scripts.try_add(args[1])
 
 
 def _queue_server_command(
@@ -95,8 +96,7 @@ def _queue_server_command(
         if database != session.database and database in range(databases.DATABASES):
             raise validation.CommandError(TWO_DATABASES)
     if spec.name == b"SCRIPT|LOAD":  # an EVALSHA may follow
-        with suppress(validation.CommandError):
-            connection.service.context.scripts.add(args[2])
+        connection.service.context.scripts.try_add(args[2])
     if spec.name == b"MONITOR":
         transaction.add_error(_NO_MONITOR)
     else:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
@@ -13,6 +14,7 @@ from eraft.node.commands.context import Later, ServerContext
 from eraft.node.events.monitors import Monitors
 from eraft.node.session.session import Session
 from eraft.node.wrong_mode import NOT_STANDALONE
+from eraft.scripting import Script
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import error
 from eraft.shardkv.flushes import FLUSHDB, Sender
@@ -31,6 +33,8 @@ class Caller:
     session: Session
     front: int = 0
     """The node of the client, if that has relayed the command."""
+    on_found: Callable[[Script], None] | None = None
+    """Called with each script that is found by its SHA1."""
 
     def call_server(self, args: list[bytes]) -> Any:
         """Return the reply to a script's server command, which cannot change the session."""

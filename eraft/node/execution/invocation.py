@@ -9,6 +9,7 @@ from eraft._impl import resp
 from eraft.node.events.monitors import RecordedCalls
 from eraft.node.execution.caller import Caller
 from eraft.node.scripts.function_cache import CachedFunction
+from eraft.node.scripts.script_cache import BY_SHA1
 from eraft.node.shards.long_scripts import LongCalls
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.scripting import Exceeded, Lua, Stopped
@@ -45,6 +46,8 @@ class Invocation:
         self._caller, self._session, self._monitors = caller, caller.session, caller.monitors
         self._scripts = caller.context.scripts
         self._script = spec.function(self._scripts, args)
+        if caller.on_found and spec.name in BY_SHA1:
+            caller.on_found(self._script)
         self._args, self.keys = args, args[KEYS_AT : KEYS_AT + count_keys(args)]
         self._reads_only = _reads_only(caller, self._script, spec)
 

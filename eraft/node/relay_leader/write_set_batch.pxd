@@ -17,6 +17,7 @@ cdef Py_ssize_t _SERIAL_AT
 cdef class WriteSetBatch(QueuedRequest):
     cdef Request _batch
     cdef list _commands
+    cdef set _named
     cdef object _caller, _scripts
     cdef bytes _user
     cdef dict _texts, _cache

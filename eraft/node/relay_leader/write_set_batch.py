@@ -6,11 +6,11 @@ the write set is of no use behind it.
 
 from __future__ import annotations
 
-from contextlib import suppress
+from functools import partial
 from typing import Any, Final
 
 from eraft import limits
-from eraft._impl import reply_codec, resp
+from eraft._impl import frames, reply_codec, resp
 from eraft.errors import InvariantViolation
 from eraft.node.execution import reading
 from eraft.node.execution.caller import Caller
@@ -24,13 +24,14 @@ from eraft.node.relay_leader.checks import Checker
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import LoneRead, Read
+from eraft.node.scripts.script_broadcast import copy_of
 from eraft.node.session.session import Session
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.node.shards.script_queue import Outcome, QueuedRequest, Retry
 from eraft.scripting import Script
 from eraft.shardkv import batches, transactions
 from eraft.shardkv.command_table.specs import Kind
-from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted, CommandError
+from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted
 from eraft.shardkv.tickets import takes
 from eraft.shardkv.types.keyspace import TurnOver
 from eraft.shardkv.watching import Watched, has_absent_key
@@ -54,7 +55,10 @@ class WriteSetBatch(QueuedRequest):
         self._batch = batch
         self._commands = list(transactions.split(commands))
         session = Session(0, "relay:0", "relay:0", now_s, database=batch.database, standalone=True)
-        self._caller = Caller(context.server, context.monitors, session, batch.front)
+        self._named = {it[2] for it in self._commands if it[0] == _AS}
+        """For each command, the joined SHA1s of the scripts that the front has."""
+        share = partial(_share_script, batch, bytearray().join(self._named))
+        self._caller = Caller(context.server, context.monitors, session, batch.front, share)
         self._user: bytes | None = None
         """The name of the caller's user."""
         self._scripts, self._cache = context.server.scripts, context.server.scripts.cache
@@ -64,8 +68,7 @@ class WriteSetBatch(QueuedRequest):
     @property
     def lacks_scripts(self) -> bool:
         """Whether the front has to send the texts of its scripts."""
-        named = {it[2] for it in self._commands if it[0] == _AS}
-        return any(it not in self._texts for sha1s in named for it in self._uncached(sha1s))
+        return any(it not in self._texts for sha1s in self._named for it in self._uncached(sha1s))
 
     def _uncached(self, sha1s: bytes) -> list[bytes]:
         if sha1s in self._cache:  # most commands have one script
@@ -170,8 +173,7 @@ class WriteSetBatch(QueuedRequest):
         for sha1 in self._uncached(sha1s):
             if sha1 not in self._texts or (self._batch.turn.scripts_wait and not self.is_long):
                 raise Retry
-            with suppress(CommandError):  # the command then lacks its script
-                self._scripts.add(self._texts[sha1])
+            self._scripts.try_add(self._texts[sha1])
         if user != self._user:
             accounts = self._batch.context.server.authenticator.accounts
             self._user, self._caller.session.account = user, accounts.get(user)
@@ -188,6 +190,13 @@ class WriteSetBatch(QueuedRequest):
 
     def settled(self, reply: bytes) -> Read:
         return _Unlogged(self._batch, reply)
+
+
+def _share_script(batch: LoggedBatch, known: bytearray, script: Script) -> None:
+    """Send the front a script whose SHA1 is not `known` to it, for the next leader."""
+    if script.sha1 not in known and batch.front != batch.context.server.router.node_id:
+        known += script.sha1
+        batch.context.relays.channel.send(batch.front, frames.SCRIPTS, copy_of(script.source))
 
 
 def _in_batch(command: list[bytes] | None, tag: bytes, wakes_ticket: bool) -> bytes:

@@ -4,7 +4,7 @@
 
 Cluster clients load a script only at the leaders that they know, and then try EVALSHA only once.
 For them the other nodes CACHE a copy, and evict it before their own scripts. A flush has them
-UNCACHE only the copies from its node.
+UNCACHE only the copies from its node. A front that lacks a script gets a copy from the leader.
 
 The sender waits for DONE from the nodes that are up, or for KILLED from those that had a script to
 stop. A node that misses a script answers NOSCRIPT, as Redis does after a restart.
@@ -73,6 +73,11 @@ class ScriptBroadcast:
             elif self._scripts.kill():
                 answer = KILLED
         self._outbox.send_frame(node_id, _encode(answer, request_id))
+
+
+def copy_of(source: bytes) -> bytes:
+    """Return the body of a frame that has a node cache a script. Nobody waits for the answer."""
+    return _HEADER.pack(CACHE, 0) + source
 
 
 def _encode(action: int, request_id: int, source: bytes = b"") -> bytes:

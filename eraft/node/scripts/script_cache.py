@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -17,6 +17,9 @@ from eraft.node.turn import Turn
 from eraft.scripting import Library, Lua, Pace, Script, ScriptError, Stopped
 from eraft.shardkv.errors import Aborted, CommandError
 
+BY_TEXT: Final = frozenset((b"EVAL", b"EVAL_RO"))
+BY_SHA1: Final = frozenset((b"EVALSHA", b"EVALSHA_RO"))
+"""The commands that run a script, by their first argument."""
 _NO_SCRIPT: Final = resp.ReplyError(b"NOSCRIPT No matching script. Please use EVAL.")
 
 
@@ -39,8 +42,8 @@ class DryRun:
 class Scripts:
     """An LRU cache of the scripts that clients have sent to this node.
 
-    Other nodes know them only by `script_broadcast.py`. Otherwise clients send a script again, as
-    after a restart of Redis. Functions are on all nodes.
+    Other nodes know them by `script_broadcast.py`, or from the relay. Otherwise clients send a
+    script again, as after a restart of Redis. Functions are on all nodes.
     """
 
     def __init__(self, authenticator: Authenticator, turn: Turn, script_time_s: float) -> None:
@@ -110,6 +113,11 @@ class Scripts:
             self._loaded.add(script.sha1)
         self._senders.pop(script.sha1, None)
         return script
+
+    def try_add(self, source: bytes) -> None:
+        """Cache a script if it compiles. Otherwise the command that runs it gets an error."""
+        with suppress(CommandError):
+            self.add(source)
 
     def add_copy(self, source: bytes, node_id: int) -> None:
         """Cache a script that another node has loaded; raises as `add`."""

@@ -6,7 +6,6 @@ from eraft.node.relay.relay_queue cimport RelayQueue
 
 
 cdef object _KEYSPACE, _WRITE
-cdef tuple _BY_SHA1
 cdef Py_ssize_t _SHORT_KEY_BYTES
 
 

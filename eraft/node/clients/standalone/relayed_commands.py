@@ -20,6 +20,7 @@ from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES
 from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing.router import HOLD, PAUSED
+from eraft.node.scripts.script_cache import BY_SHA1, BY_TEXT
 from eraft.node.session.reply_queue import PendingReply
 from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import tags, validation
@@ -30,7 +31,6 @@ from eraft.shardkv.flushes import FLUSHALL, FLUSHDB
 _ALL_QUEUES: Final = resp.RELAYED_WRITES + KINDS
 """`Queue.writing` during FLUSHALL, for which any command waits."""
 _TOO_LARGE: Final = b"the request and its scripts exceed %d bytes" % limits.ENTRY_COMMAND_BYTES
-_BY_SHA1: Final = (b"EVALSHA", b"EVALSHA_RO")
 _KEYSPACE, _WRITE = Kind.KEYSPACE, Kind.WRITE
 _SHORT_KEY_BYTES: Final = limits.KEY_SIZE_BYTES // 2  # which passes all checks, also with a tag
 
@@ -98,8 +98,8 @@ class _Callback(PendingReply):
 def run_script(
     connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
 ) -> None:
-    """Relay a script or function. This node caches a text too, for the next leader."""
-    if spec.name not in _BY_SHA1:
+    """Relay a script or function."""
+    if spec.name not in BY_SHA1:
         Invocation(connection.caller, spec, args)
     keys = args[KEYS_AT : KEYS_AT + count_keys(args)]
     if len(keys) > 1 or (keys and len(keys[0]) >= _SHORT_KEY_BYTES):
@@ -189,13 +189,18 @@ def send_to_write_set(
     since_s: float,
     serial: int = 0,
 ) -> None:
-    """Send a command that needs a write set, and may run these scripts or take this ticket."""
+    """Send a command that needs a write set, and may run these scripts or take this ticket.
+
+    This node caches each text too, because the next leader may lack it.
+    """
     known, encoded = connection.service.context.scripts, resp.encode_command(command)
     sha1s: list[bytes] = []
     texts: list[bytes] = []
     size_bytes = len(encoded)
     for script in scripts:
-        sha1 = script[1].lower() if script[0] in _BY_SHA1 else b""
+        if script[0] in BY_TEXT and not connection.turn.scripts_wait:
+            known.try_add(script[1])
+        sha1 = script[1].lower() if script[0] in BY_SHA1 else b""
         if sha1 in known.cache and sha1 not in sha1s:
             sha1s.append(sha1)
             texts.append(known.find(sha1).source)
