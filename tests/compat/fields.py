@@ -22,6 +22,8 @@ REQUESTS = (
 )
 RARE = {"connections_refused", "messages_refused", "snapshot_chunks_refused", "writes_rejected"}
 """Counters that are there once they have counted something."""
+SAMPLED = {"metric eraft_database_clients", "GET /cluster.json .databases[].clients"}
+"""Fields that are there once a node has taken a sample while it had a client."""
 EVENTS = re.compile(r"(cmdstat|errorstat|latency_percentiles_usec)_.*")
 """Fields that are named after commands and errors."""
 
@@ -122,7 +124,13 @@ def of_cluster(directory: Path, status: str) -> set[str]:
             found.update(client_port(node["client"]))
         return "INFO db0 keys" in found
 
+    def sampled() -> bool:
+        found.update(http_port(file["nodes"][0]["http"]))
+        return found >= SAMPLED
+
     assert processes.wait_until(counted, WAIT_S), "INFO has no keys"
+    with admin.Connection(file["nodes"][0]["client"]):
+        assert processes.wait_until(sampled, WAIT_S), SAMPLED - found
     for node in file["nodes"]:
         found.update(admin_port(node["admin"]))
         found.update(http_port(node["http"]) if node.get("http") else ())

@@ -168,6 +168,7 @@ def standalone_mode(table: Callable[[], ConfigTable]) -> Iterator[Operation]:
     yield from (notify("AKE"), Join(3, (1,)), Rebalance(), Leave(1), notify(""))
     yield from map(SETTERS[b"redeliver"], Redeliver)
     yield from map(SETTERS[b"lease-reads"], (True, False))
+    yield from map(SETTERS[b"watched-queues"], ("0:nightly=7200 3:a%20b=off", ""))
 
 
 def metaservers() -> list[Entry]:

@@ -65,6 +65,9 @@ EXPIRING_HASH = "hash:expiring"
 """Its field `soon` expires at FAR_MS, and its field `kept` never."""
 POPPED, AWAITED = "tickets:popped", "tickets:awaited"
 """Lists that have a filled and a waiting ticket when the nodes end."""
+SCHEDULED = "tickets:scheduled"
+"""A sorted set whose only member is in the ticket of a script when the nodes end."""
+WATCHED_QUEUES = "0:nightly=7200"
 READS = {
     "string": "GET #",
     "hash": "HGETALL #",
@@ -207,6 +210,7 @@ def store(eraft: str, home: Path, mode: str) -> dict[str, Any]:
     run(eraft, "cluster", "start", "--dir", home, "--mode", mode, *SETTINGS)
     redis = client(home, mode)
     redis.config_set("notify-keyspace-events", NOTIFICATIONS)
+    redis.config_set("watched-queues", WATCHED_QUEUES)
     write(redis, "early")
     write_collections(client(home, mode, COLLECTIONS_DATABASE))
     for node in range(3):  # each is a front, and has its last batch in a row
@@ -228,15 +232,22 @@ def store(eraft: str, home: Path, mode: str) -> dict[str, Any]:
 
 @contextmanager
 def unfinished_work(home: Path, mode: str) -> Iterator[None]:
-    """Make a waiting ticket, garbage, and a job whose grace lasts for another half a second."""
+    """Make a waiting ticket, garbage, and two jobs whose grace lasts for another half a second."""
     redis, collections = client(home, mode), client(home, mode, COLLECTIONS_DATABASE)
-    with server_of(redis, AWAITED) as waiting, server_of(redis, POPPED) as popping:
+    redis.config_set("redeliver", "all")
+    redis.zadd(SCHEDULED, {"job": 7})
+    with (
+        server_of(redis, AWAITED) as waiting,
+        server_of(redis, POPPED) as popping,
+        server_of(client(home, mode), SCHEDULED) as scheduler,
+    ):
         blocked = waiting.connection_pool.get_connection()
         blocked.send_command("BRPOP", AWAITED, 0)
         wait_until(lambda: waiting.info("clients")["blocked_clients"], "a worker waits")
         collections.delete(*DISCARDED)
         popping.lpush(POPPED, "job")
         assert popping.brpop([POPPED]) == (POPPED.encode(), b"job")
+        assert scheduler.eval("return redis.call('ZPOPMIN', KEYS[1])", 1, SCHEDULED)[0] == b"job"
         yield
 
 

@@ -16,16 +16,25 @@ from .store import (
     NOTIFICATIONS,
     POPPED,
     READS,
+    SCHEDULED,
+    WATCHED_QUEUES,
 )
 
 pytestmark = pytest.mark.slow
 
 
+WITH_SCRIPT_TICKETS = [
+    "83fff8b4 killed",
+    "83fff8b4 stopped",
+    "83fff8b4 standalone-killed",
+    "83fff8b4 standalone-stopped",
+]
 WITH_TICKETS = [
     "a67341e8 killed",
     "a67341e8 stopped",
     "a67341e8 standalone-killed",
     "a67341e8 standalone-stopped",
+    *WITH_SCRIPT_TICKETS,
 ]
 WITH_COLLECTIONS = [
     "35ac6e2f killed",
@@ -35,6 +44,8 @@ WITH_COLLECTIONS = [
     *WITH_TICKETS,
 ]
 WITH_FUNCTIONS = ["fe358ae killed", "fe358ae stopped", *WITH_COLLECTIONS]
+SWEPT = ["a67341e8 standalone-stopped", "83fff8b4 stopped"]
+"""The clusters that swept all their garbage while they stopped."""
 ALL = [
     "b6acc8a killed",
     "b6acc8a stopped",
@@ -80,7 +91,7 @@ def test_queues_and_sweeps_go_on_across_the_end_of_the_upgrade(
     cluster: StoredCluster, request: pytest.FixtureRequest
 ) -> None:
     world = cluster.world
-    if request.node.callspec.id != "a67341e8 standalone-stopped":  # it swept all while it stopped
+    if request.node.callspec.id not in SWEPT:
         world.until(cluster.has_garbage)
     cluster.finish_upgrade()
     cluster.settle()
@@ -113,6 +124,17 @@ def test_tickets_lose_no_job_and_fields_keep_their_ttls(
     if "killed" in request.node.callspec.id:  # a node that stops cleanly confirms the job
         world.until(lambda: cluster.on_key("LRANGE # 0 -1", first + POPPED) == ["job"])
     check_replicas(cluster)
+
+
+@pytest.mark.parametrize("cluster", WITH_SCRIPT_TICKETS, indirect=True)
+def test_the_job_of_a_script_returns_and_queues_keep_their_names(
+    cluster: StoredCluster, request: pytest.FixtureRequest
+) -> None:
+    cluster.settle()
+    key = (databases.TAGS[0].decode() if cluster.world.standalone else "") + SCHEDULED
+    assert cluster.on_key("CONFIG GET watched-queues", key)[1] == WATCHED_QUEUES
+    if "killed" in request.node.callspec.id:
+        cluster.world.until(lambda: cluster.on_key("ZSCORE # job", key) == "7")
 
 
 @pytest.mark.parametrize("cluster", ["040397c killed", "040397c stopped"], indirect=True)

@@ -34,7 +34,11 @@ class Release(NamedTuple):
     """The setting of a cluster that this release has started."""
 
 
-RELEASES = (Release("35ac6e2f", "0.7.0", "never"), Release("a67341e8", "0.12.0", "blocking"))
+RELEASES = (
+    Release("35ac6e2f", "0.7.0", "never"),
+    Release("a67341e8", "0.12.0", "blocking"),
+    Release("83fff8b4", "0.18.0", "blocking"),
+)
 ROOT = Path(__file__).parents[2]
 SOURCES = ("eraft", "pyproject.toml", "setup.py", "README.md", "LICENSE")
 PREFIX = "/opt/eraft"
