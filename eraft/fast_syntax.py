@@ -86,6 +86,8 @@ class FastSyntax(NamedTuple):
     them; one of a table only if it returns what it copies."""
     whole: bool = False
     """Whether a write may take all elements of its keys. It is cheap only if they have no pages."""
+    bounded: bool | Callable[[list[bytes]], bool] = False
+    """Its row in `eraft.shardkv.command_table.bounded`."""
 
 
 Inspector: TypeAlias = Callable[..., FastSyntax | None]

@@ -34,7 +34,6 @@ PART_WORK_BYTES = 8 * KIB  # of reading and answering a command of a transaction
 FAST_CALLS_BYTES = 1 * MIB  # of work by compiled handlers between two looks at a script's limits
 WRITE_SET_BYTES = 256 * MIB  # of changed rows, beyond which no further command is executed
 TRANSACTION_WORK_BYTES = 72 * MIB  # cost of a transaction or script in one turn: copies, or an LCS
-TRANSACTION_VALUES = 64  # in its reply; with more, the leader learns their size on a write set
 WATCHED_KEYS = 16 * 1024  # of a connection: EXEC looks at all of them in one turn
 WATCHED_BYTES = 4 * MIB  # of their names
 ABSENT_KEYS = 64 * 1024  # of watched keys that do not exist, for which a replica notes deletions
@@ -50,7 +49,6 @@ ENCODED_AT_ONCE_BYTES = 256 * KIB  # of the reply to a long read: takes up to 10
 REPLY_SLICE_BYTES = 1 * MIB  # of the reply to a long read, that is relayed or sent in a turn
 RESERVED_REPLY_BYTES = 4 * MIB  # for the unanswered writes of a connection; further ones wait
 READS_BEFORE_WRITE = 64  # in a pipeline, that share its entry; more ask for a read index
-ENTRY_REPLY_BYTES = 256 * MIB  # of values in the replies to an entry
 INLINE_SIZE_BYTES = 64 * KIB
 CLIENT_CONNECTIONS = 12_000
 CLIENT_OUTPUT_BYTES = 2 * REPLY_SIZE_BYTES  # unread by a client, or CLIENT_MEMORY_BYTES if more
@@ -109,13 +107,19 @@ LONG_READS = 4  # at a time in a group; each has a thread and a snapshot of the 
 TRIAL_SLICES = 32  # for a read that finds all runners busy: none of moderate length waits
 SORTED_AT_ONCE = 4 * 1024  # elements: takes 3 ms
 
+# Weights of replies, by `reply_codec.weight`. Logs depend on them: never change them
+WRITE_REPLY_BYTES = ELEMENTS_REPLY_BYTES + MIB // 2  # of one write; a heavier one is refused
+BATCH_REPLY_BYTES = 1 * MIB  # of a relayed batch, behind which its next command does not begin
+ENTRY_REPLY_BYTES = 256 * MIB  # of an entry's large replies, behind which it returns no more values
+LARGE_REPLY_BYTES = 16 * KIB  # only heavier ones count for an entry
+
 # The relay
 RELAY_BATCH_BYTES = ENTRY_TARGET_BYTES  # of the commands in a batch, and one more
 RELAY_COMMAND_BYTES = RELAY_BATCH_BYTES // 4096  # that a fast-path command counts besides its size
 RELAY_CHECKED_ARGS = 2 * 1024  # of a batch, that the leader checks in Python: takes 10 ms
 RELAY_COUNTED_MESSAGES = 8  # of a transaction; with more, the leader counts their receivers
 RELAY_INSPECTIONS = 1024  # of a batch: they take the leader 10 ms
-RELAY_RESERVED_BYTES = 16 * MIB  # that the replies to a batch may be expected to have
+RELAY_RESERVED_BYTES = 16 * MIB  # of estimated replies, up to which a leader logs a batch
 RELAY_REPLIES_BYTES = ENTRY_COMMAND_BYTES - MIB  # of a batch's replies and writes
 RELAY_BUSY_S = 0.3  # after which a leader tells that it is still at work on a batch
 RELAY_SILENT_S = 1.0  # without any answer, after which a batch is sent again
@@ -526,6 +530,9 @@ assert VALUE_SIZE_BYTES <= LARGEST_VALUE_BYTES < TOKEN_REPLIES_BYTES <= REPLY_SI
 assert TRANSACTION_BYTES + FAST_CALLS_BYTES < ENTRY_COMMAND_BYTES, "the writes of a script"
 assert RELAY_RESERVED_BYTES < REPLY_SIZE_BYTES < RELAY_REPLIES_BYTES - RELAY_BATCH_BYTES
 assert ELEMENTS_REPLY_BYTES <= REPLY_SIZE_BYTES <= ENTRY_REPLY_BYTES // 8
+assert WRITE_REPLY_BYTES + BATCH_REPLY_BYTES < RELAY_REPLIES_BYTES, "a batch's replies fit a frame"
+assert CACHED_ROW_BYTES <= LARGE_REPLY_BYTES, "followers make no replies of cached rows"
+assert CHEAP_WRITE_BYTES < STREAM_ENTRY_BYTES, "XADD meets no limit in a bounded transaction"
 assert ENTRY_SIZE_BYTES < UNCOMMITTED_BYTES and PEER_FRAME_BYTES < PEER_OUTPUT_BYTES
 assert 2 * STREAM_ENTRY_FIELDS < COMMAND_ARGS and STREAM_ENTRY_BYTES < COMMAND_SIZE_BYTES, "restore"
 assert 2 * CONSUMER_NAME_BYTES + 32 <= ITEM_NAME_BYTES, "a group, a consumer and an id are one name"

@@ -10,6 +10,9 @@ A database has one row for each node, with the start, number and replies of its 
 batch is executed, the same one gets these replies again, and a lower one is late and has no effect.
 The digest does not cover the replies, or no release could correct the text of an error.
 
+A batch without `replies` stops once its own weigh limits.BATCH_REPLY_BYTES, so they always fit a
+frame. Its row has the shorter list, and the node sends the other commands again.
+
     _BATCH_ROW name row     copy a row from the group that had the bucket before
 """
 
@@ -71,7 +74,10 @@ def put(rows: ReplicaRows, name: bytes, row: bytes) -> None:
 
 
 def encode_replies(replies: list[Any]) -> bytes:
-    """Return the replies to a batch, with an error in place of those that do not fit a frame."""
+    """Return the encoded replies to a batch.
+
+    Only a batch that an older leader has logged can exceed a frame. It loses its largest replies.
+    """
     encoded = reply_codec.encode(replies)
     if len(encoded) <= limits.RELAY_REPLIES_BYTES:
         return encoded

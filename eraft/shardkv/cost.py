@@ -2,7 +2,7 @@
 
 A short command can copy a value of limits.VALUE_SIZE_BYTES, or add numbers of thousands of digits.
 So the leader estimates the cost of a write before it goes into an entry, which every replica has to
-apply.
+apply. An estimate only paces the work: no effect and no reply depends on it.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -69,14 +69,6 @@ def count_values(args: list[bytes]) -> int:
     if spec.kind is Kind.READ:
         return len(keys_of(spec, args))
     return 0 if has_short_reply(spec, args) else 1
-
-
-def count_ranges(args: list[bytes]) -> int:
-    """Return how many ranges of elements the reply to a write or a transaction can have."""
-    if args[0] in INTERNAL:
-        return sum(count_ranges(part) for part in parts(args) if part[0] not in WITHOUT_ROWS)
-    spec = ALL_COMMANDS[args[0]]
-    return len(keys_of(spec, args)) if spec.elements and spec.elements(args) > 1 else 0
 
 
 def sizes_of_all(args: list[bytes], size_of: SizeOf) -> Iterable[tuple[bytes, int]]:
@@ -183,11 +175,7 @@ def _new_bytes(spec: CommandSpec, args: list[bytes], size_of: SizeOf) -> int:
 
 
 def _reach(spec: CommandSpec, args: list[bytes]) -> int:
-    """Return how large a value becomes at least, as far as a reply could have it.
-
-    A command that reaches too far is refused. It is expensive all the same, so that its transaction
-    is executed on a write set first, and refused as a whole.
-    """
+    """Return how large a value becomes at least, as far as a reply could have it."""
     if spec.reaches is None:
         return 0
     return min(spec.reaches(*spec.syntax.read(args)[0]), limits.REPLY_SIZE_BYTES)

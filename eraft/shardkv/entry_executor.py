@@ -1,15 +1,20 @@
-"""The loop over the commands of an entry: compiled handlers, declared functions, and tickets."""
+"""The loop over the commands of an entry: compiled handlers, declared functions, and tickets.
+
+The loop also bounds replies, without dropping that of any write. It weighs them, alike on all
+replicas, and once their room is used the next command does not begin. A relayed batch then ends,
+and its front sends the rest again. An entry refuses the further writes that return values.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from dataclasses import dataclass
 from functools import partial
 from types import GeneratorType
 from typing import Any
 
-from eraft import limits
-from eraft._impl import apply, resp
+from eraft import features, limits
+from eraft._impl import apply, reply_codec, resp
 from eraft._impl import row_codec as codec
 from eraft._shared import ticket_index
 from eraft.shardkv import batches, fence, pubsub
@@ -26,6 +31,7 @@ from eraft.storage.replica_rows import ReplicaRows
 _BUCKET_HIGH = layout.PREFIX_BYTES
 _BUCKET_LOW = layout.PREFIX_BYTES + 1
 UNKNOWN = resp.ReplyError(b"ERR unknown command in the log")
+NO_ROOM = resp.ReplyError(b"TRYAGAIN The command was not executed, other replies are too large")
 
 _KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
     **{name: (it, ALL_COMMANDS[name].first_key) for name, it in (READS | WRITES).items()},
@@ -54,7 +60,7 @@ class Entry:
 
     __slots__ = (
         *("begun", "cached_bytes", "index", "is_serving", "left_bytes", "offset", "payload"),
-        *("served", "steps", "tag", "tickets", "too_large"),
+        *("name", "room_bytes", "served", "steps", "tag", "tickets", "too_large", "weighed"),
     )
 
     def __init__(self, index: int, payload: bytes, served: bytearray, offset: int) -> None:
@@ -63,11 +69,15 @@ class Entry:
         self.served = served
         """1 for each bucket whose commands are executed."""
         self.offset = offset
-        self.left_bytes = limits.ENTRY_REPLY_BYTES
-        """Space left for values in replies. Admission keeps them far below it, by the sizes that
-        the values have then. This protects the node's memory if they grow meanwhile."""
+        self.name = b""
+        """That of the last command that Python has begun."""
+        self.room_bytes = self.left_bytes = limits.ENTRY_REPLY_BYTES
+        """The room that is left for `weighed` replies, and this replica's own count of values."""
+        self.weighed: Container[bytes] | None = ()
+        """The commands whose large replies take room; None in a batch, where each reply does."""
         self.too_large: bytes = batches.REPLY_LOST
-        """The reply in place of a value for which there is no space."""
+        """Within a command, the reply in place of a value beyond `left_bytes`. Only the writes of
+        scripts, whose replies nobody reads, and the requests of older leaders get so far."""
         self.cached_bytes = limits.TOKEN_REPLIES_BYTES
         """Space left for values in replies that are kept with their tokens. Only entries of release
         fe358ae keep such replies from here, and all replicas have to make the same rows of them."""
@@ -117,7 +127,7 @@ class EntryExecutor:
 
     def _new_entry(self, index: int, payload: bytes) -> Entry:
         entry = Entry(index, payload, self._open, apply.COMMANDS_OFFSET)
-        entry.tickets = self.tickets.index
+        entry.tickets, entry.weighed = self.tickets.index, WRITES
         return entry
 
     def apply(
@@ -219,9 +229,14 @@ class EntryExecutor:
     def _execute_next(self, replies: list[Any] | None) -> bool:
         """Execute the next command by its declared function; False if that takes another turn."""
         entry, self._answers = self._entry, replies is not None
+        is_full = entry.room_bytes <= 0 and self.rows.protocol >= features.WEIGHED_REPLIES
+        if is_full and entry.weighed is None:
+            entry.offset = len(entry.payload)
+            return True
         args, entry.offset = apply.read_command(entry.payload, entry.offset)
+        entry.name = args[0]
         try:
-            reply = self._execute(args)
+            reply = NO_ROOM if is_full and _returns_values(args) else self._execute(args)
         except Exception:
             self.failed_at.append(entry.offset)
             raise
@@ -256,12 +271,18 @@ class EntryExecutor:
 
     def _add_reply(self, reply: Any, replies: list[Any] | None) -> None:
         elements_bytes, self._data.replied_bytes = self._data.replied_bytes, 0
+        entry = self._entry
+        if entry.weighed is None or entry.name in entry.weighed:
+            size_bytes = reply_codec.weight(reply)
+            if entry.weighed is None or size_bytes > limits.LARGE_REPLY_BYTES:
+                entry.room_bytes -= size_bytes
         if replies is not None:
-            entry = self._entry
             if type(reply) is bytes or elements_bytes:
                 entry.left_bytes -= len(reply) if type(reply) is bytes else elements_bytes
-                if entry.left_bytes < 0:
+                if entry.left_bytes < 0 and entry.weighed is not WRITES:
                     reply = entry.too_large
+                elif entry.left_bytes < 0 and entry.name in READS:  # followers skip riding reads
+                    reply = NO_ROOM
             replies.append(reply)
         self.rows.add_work(limits.COMMAND_WORK_BYTES)
 
@@ -323,6 +344,15 @@ class EntryExecutor:
             raise
         data.tag = outer_tag
         return replies[0]
+
+
+def _returns_values(args: list[bytes]) -> bool:
+    """Return whether a command is a write whose reply can be large. Logs depend on it."""
+    if args[0] not in WRITES:
+        return False
+    spec = ALL_COMMANDS[args[0]]
+    returns_string = spec.group == "string" and "access" in spec.key_uses[0]
+    return spec.elements is not None or (returns_string and spec.copies_value(args))
 
 
 def execute_in_turns(

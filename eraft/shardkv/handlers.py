@@ -4,10 +4,11 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, TypeAlias
 
-from eraft._impl import cursor_view, resp, tree
+from eraft import features, limits
+from eraft._impl import cursor_view, reply_codec, resp, tree
 from eraft.shardkv import commands, internal_errors
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
-from eraft.shardkv.errors import CommandError, error
+from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, error
 from eraft.shardkv.types import string_pieces
 from eraft.shardkv.types.budget import Budget
 from eraft.shardkv.types.keyspace import Data, Reply, View
@@ -30,6 +31,8 @@ def _execute(spec: CommandSpec, view: View, args: list[bytes], *_: Any) -> Reply
     try:
         values, options = spec.syntax.read(args, view.prefix)
         reply: Reply = spec.function(view, *values, **options)
+        if spec.elements is not None and spec.kind is Kind.WRITE and _is_too_heavy(view, reply):
+            return REPLY_TOO_LARGE  # collections change only when their command has succeeded
         succeeded = type(reply) is not resp.ReplyError
         return reply
     except CommandError as refusal:
@@ -42,6 +45,11 @@ def _execute(spec: CommandSpec, view: View, args: list[bytes], *_: Any) -> Reply
         return internal_errors.report(spec.name, bug)
     finally:
         view.end_command(succeeded)
+
+
+def _is_too_heavy(view: View, reply: Reply) -> bool:
+    is_weighed = view.protocol >= features.WEIGHED_REPLIES
+    return is_weighed and reply_codec.weight(reply) > limits.WRITE_REPLY_BYTES
 
 
 def _of_kind(kind: Kind) -> dict[bytes, Callable[..., Reply]]:

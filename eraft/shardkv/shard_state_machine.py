@@ -7,7 +7,7 @@ from functools import partial
 from math import inf
 from typing import Any
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import hashing, reply_codec, resp
 from eraft._impl import row_codec as codec
 from eraft._shared import pending_replies
@@ -26,6 +26,7 @@ from eraft.shardkv.commands import hash_expiry
 from eraft.shardkv.entry_executor import UNKNOWN, Entry, EntryExecutor, NotOwned, execute_in_turns
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, parse_int
 from eraft.shardkv.fiber import Steps, YieldTurn, in_slices
+from eraft.shardkv.handlers import WRITES
 from eraft.shardkv.moves import bucket_transfer
 from eraft.shardkv.moves.bucket_transfer import Import, Moves
 from eraft.shardkv.moves.sweeping import Sweeper
@@ -212,10 +213,14 @@ class ShardStateMachine(EntryExecutor):
         if changed(self._data, args[2], self.ownership.epoch_of(bucket)):
             return resp.NO_ARRAY
         inner, replies = entry.enter(args[3])
-        inner.left_bytes, inner.too_large = entry.left_bytes, entry.too_large
+        if entry.weighed is not WRITES:  # other clients' values must not take the room of its reply
+            inner.left_bytes, inner.too_large = entry.left_bytes, entry.too_large
         if replies is None and self._answers:
             replies = []
-        entry.left_bytes = yield from self._execute_within(inner, replies)
+        budget = self._data.budget
+        budget.is_waived = self.rows.protocol >= features.WEIGHED_REPLIES
+        left_bytes = yield from self._execute_within(inner, replies)
+        entry.left_bytes, budget.is_waived = min(entry.left_bytes, left_bytes), False
         return replies
 
     def _once(self, args: list[bytes]) -> Steps:
@@ -231,7 +236,9 @@ class ShardStateMachine(EntryExecutor):
         replies: list[Any] = []
         inner = Entry(entry.index, command, entry.served, 0)
         inner.left_bytes, inner.too_large = entry.cached_bytes, REPLY_TOO_LARGE
-        entry.cached_bytes = yield from self._execute_within(inner, replies)
+        left_bytes = yield from self._execute_within(inner, replies)
+        if self.rows.protocol < features.WEIGHED_REPLIES:
+            entry.cached_bytes = left_bytes
         reply = reply_codec.decode(given) if given else replies[0]
         kept = given or reply_codec.encode(reply)
         if len(kept) > limits.TOKEN_REPLIES_BYTES:
@@ -331,6 +338,9 @@ class ShardStateMachine(EntryExecutor):
         if known is not None:
             return known
         self._data.tag, inner.tickets = tag, self.tickets.index
+        if not given:
+            inner.weighed = None
+            inner.room_bytes = limits.BATCH_REPLY_BYTES - reply_codec.weight(replies)
         yield from self._execute_within(inner, None if given else replies)
         self._data.tag = b""
         kept = given or batches.encode_replies(replies)

@@ -43,6 +43,7 @@ cdef struct FastCommand:
     bint returns
     bint open
     bint whole
+    PyObject *bounded
     # Whether one of its kinds is `v`.
     bint has_value
     int values
@@ -66,6 +67,7 @@ cdef bint may_be_logged(const Call *call) noexcept
 cdef bint takes_whole(const Call *call) noexcept
 cdef int values_of(const Call *call) noexcept
 cdef bint appends(const Call *call) noexcept
+cdef bint is_bounded(const Call *call, Measure measure, const unsigned char *data) except -1
 cdef bint is_large(WriteBatch batch, bytes key, bint whole) except -1
 cdef bint may_be_large(
     const Call *call, WriteBatch batch, int bucket, Measure measure, const unsigned char *data

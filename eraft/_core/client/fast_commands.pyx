@@ -183,6 +183,15 @@ cdef bint appends(const Call *call) noexcept:
     return call.copies and not call.command.returns and call.command.has_value
 
 
+cdef bint is_bounded(const Call *call, Measure measure, const unsigned char *data) except -1:
+    rule = <object>call.command.bounded
+    if rule is False or call.copies != call.command.copies:
+        return False
+    return rule is True or rule(
+        [(data + measure.offsets[i])[:measure.sizes[i]] for i in range(measure.args)]
+    )
+
+
 cdef bint is_large(WriteBatch batch, bytes key, bint whole) except -1:
     """Return whether an element at a row key may be large, or the `whole` value."""
     if batch.large_rows is None or key in batch.large_rows:
@@ -233,6 +242,8 @@ cdef int _describe(command, FastCommand *fast) except -1:
     fast.returns = command.returns
     fast.open = command.open
     fast.whole = command.whole
+    bounded = command.bounded
+    fast.bounded = <PyObject *>bounded
     fast.has_value = b"v" in kinds
     fast.values = command.values
     fast.rights = rights_of(command)

@@ -38,7 +38,7 @@ cdef class Multi:
     cdef int write(self, WriteBatch batch) except -1
 
     cdef bint _add(
-        self, CommandTable table, const unsigned char *data, Py_ssize_t size
+        self, CommandTable table, const unsigned char *data, Py_ssize_t size, bint only_bounded
     ) except -1
     cdef bint _publish(self, const unsigned char *data, log_message) except -1
     cdef bint _transaction(

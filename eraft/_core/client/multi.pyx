@@ -1,20 +1,22 @@
 """Transactions and idempotent requests on the fast path: the log has each as one command.
 
 That is a whole transaction from MULTI to EXEC, as most clients send it, or a command with an
-idempotency token. The parser admits a transaction of fast-path writes, which may also have reads of
-the kinds that ride, and a token with a fast-path write that returns no value. In standalone mode it
-admits only transactions, whose keys get the tag of their database. These may also publish.
+idempotency token. In cluster mode the parser admits a transaction of bounded fast-path commands
+with a write among them, and a token with a fast-path write that returns no value. In standalone
+mode it admits only transactions, whose keys get the tag of their database. These may also publish,
+and need not be bounded: their leader looks at that.
 `eraft.shardkv.transactions` and `idempotency` say what the log has.
 """
 
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.string cimport memcpy
 
 from eraft._core.wire.checksum_h cimport (
     eraft_bucket, eraft_checksum_init, eraft_crc32,
 )
 from eraft._core.client.fast_commands cimport (
-    READ, WRITE, Call, CommandTable, appends, is_large, is_named, takes_whole, values_of,
+    READ, WRITE, Call, CommandTable, appends, is_bounded, is_large, is_named, takes_whole,
+    values_of,
 )
 from eraft._core.client.write_batch cimport WriteBatch, row_key
 from eraft._core.client.request_scanner cimport ARRAY, FAST_ARGS, Measure
@@ -31,7 +33,6 @@ eraft_checksum_init()
 
 cdef Py_ssize_t _max_bytes = limits.CACHED_ROW_BYTES
 cdef Py_ssize_t _max_token_bytes = limits.TOKEN_BYTES
-cdef Py_ssize_t _max_values = limits.TRANSACTION_VALUES
 
 
 cdef int append_tagged(
@@ -104,11 +105,12 @@ cdef class Multi:
         cdef Measure measure = self._measure
         cdef Py_ssize_t pos = 0
         self.names.append(b"MULTI")
-        while self._add(table, data + pos, size - pos) or self._publish(data + pos, log_message):
-            pos += measure.size
-        if not self._writes or self.values > _max_values or measure.args != 1 or not is_named(
-            measure, data + pos, b"EXEC"
+        while (
+            self._add(table, data + pos, size - pos, only_bounded=not self._tag)
+            or self._publish(data + pos, log_message)
         ):
+            pos += measure.size
+        if not self._writes or measure.args != 1 or not is_named(measure, data + pos, b"EXEC"):
             return False
         measure.size += pos
         self.name = b"EXEC"
@@ -131,9 +133,7 @@ cdef class Multi:
         command = b"*%d\r\n" % (measure.args - TOKEN_ARGS)
         command += PyBytes_FromStringAndSize(<const char *>data + start, measure.size - start)
         if (
-            not self._add(
-                table, <const unsigned char *>PyBytes_AS_STRING(command), PyBytes_GET_SIZE(command)
-            )
+            not self._add(table, command, len(command), only_bounded=False)
             or not self._writes or self.values
             or not table.covers(key, key_size, READ | WRITE)
             or self.bucket != eraft_bucket(key, <size_t>key_size)
@@ -152,7 +152,7 @@ cdef class Multi:
         return True
 
     cdef bint _add(
-        self, CommandTable table, const unsigned char *data, Py_ssize_t size
+        self, CommandTable table, const unsigned char *data, Py_ssize_t size, bint only_bounded
     ) except -1:
         """Add the next command; return whether it is in the table, and has the same bucket."""
         cdef Measure measure = self._measure
@@ -164,6 +164,8 @@ cdef class Multi:
             measure.error = None
             return False
         if measure.args > FAST_ARGS or not table.find(measure, data, &call):
+            return False
+        if only_bounded and not is_bounded(&call, measure, data):
             return False
         if self._tag:
             bucket = 0 if table.allows(&call, measure, data) else -1

@@ -6,7 +6,7 @@ from libc.stdint cimport int64_t, uint64_t
 from libc.string cimport memcmp
 
 from eraft._core.client.fast_commands cimport (
-    Call, CommandTable, FastCommand, appends, inspect, may_be_large, takes_whole, values_of,
+    Call, CommandTable, FastCommand, inspect, is_bounded, may_be_large, values_of,
 )
 from eraft._core.client.fast_reads cimport count_replies, encode as encode_rows
 from eraft._shared.pending_replies cimport Counts
@@ -51,7 +51,6 @@ cdef object _syntax
 @cython.final
 cdef class Scanner:
     cdef public Py_ssize_t offset, count
-    cdef readonly Py_ssize_t growth_bytes
     cdef Py_ssize_t _inspections
     cdef CommandTable _table
     cdef bytes _tag, _commands
@@ -65,21 +64,18 @@ cdef class Scanner:
         self._tag = tag
         self._commands = commands
 
-    def skip_cheap(self, WriteBatch batch not None, Py_ssize_t max_values, added_bytes=None):
-        cdef Py_ssize_t values = 0, own, growth_bytes
+    def skip_cheap(self, WriteBatch batch not None, Py_ssize_t max_values, bint only_bounded=False):
+        cdef Py_ssize_t values = 0, own
         cdef int bucket = eraft_bucket(self._tag, <size_t>len(self._tag))
-        self.growth_bytes, max_values = 0, max(max_values, 0)
         while self._read():
             own = values_of(&_call)
-            if added_bytes is not None and takes_whole(&_call):
-                own *= 1 + <Py_ssize_t>added_bytes(self.offset) // _max_bytes
-            growth_bytes = self.growth_bytes + _measure.size * appends(&_call)
-            if growth_bytes > _max_bytes or (values + own) << (growth_bytes > 0) > max_values:
+            if values + own > max(max_values, 0):
+                break
+            if only_bounded and not is_bounded(&_call, _measure, _start):
                 break
             if (_call.copies or own) and may_be_large(&_call, batch, bucket, _measure, _start):
                 break
             values += own
-            self.growth_bytes = growth_bytes
             self.offset += _measure.size
             self.count += 1
         return values

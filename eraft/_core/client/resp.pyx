@@ -500,7 +500,7 @@ cdef class Parser:
         else:
             self._reserve(batch, command.values)
             if command.appends:
-                self._may_append(batch, batch.size_bytes - size_bytes)
+                self._may_append(batch.size_bytes - size_bytes)
         self._count_calls()
         for name in command.names:
             calls = self._calls_of(name)
@@ -567,7 +567,7 @@ cdef class Parser:
         measure.copy(data, call.command.name.data, batch.room(measure.size))
         self._reserve(batch, values)
         if appends(call):
-            self._may_append(batch, measure.size)
+            self._may_append(measure.size)
         if measure.size > _large_bytes and batch.large_rows is not None:
             for i in range(call.keys):
                 batch.large_rows.add(row_key(
@@ -583,10 +583,9 @@ cdef class Parser:
         self.reserved_bytes += values * _large_bytes
         batch._charged_bytes += values * _reply_charge_bytes
 
-    cdef void _may_append(self, CBatch batch, Py_ssize_t size_bytes) noexcept:
+    cdef void _may_append(self, Py_ssize_t size_bytes) noexcept:
         """Note a write that may append to a value, which each of the later replies may have."""
         self.reserved_bytes += size_bytes * _reserved_replies
-        batch.growth_bytes += size_bytes
 
     cdef bint _waits(self, Py_ssize_t k, CBatch batch) noexcept:
         """Return whether a write has to wait, and note for what."""
@@ -607,10 +606,7 @@ cdef class Parser:
             and self.reserved_bytes < _max_reserved_bytes
             and batch.bucket_states is not None and bucket < len(batch.bucket_states)
             and batch.bucket_states[bucket] == OWNED
-            and not (values_of(call) and (
-                batch.growth_bytes - batch.applied_growth_bytes > _large_bytes
-                or may_be_large(call, batch, bucket, measure, data)
-            ))
+            and not (values_of(call) and may_be_large(call, batch, bucket, measure, data))
         )
 
     cdef bint _joins_write(

@@ -1,14 +1,11 @@
 """The write batch that the parser appends fast-path writes to."""
 
-from libc.stdint cimport int64_t
-
 
 cdef class WriteBatch:
     cdef readonly bytes prefix
     cdef public set large_rows
     cdef public object may_be_paged
     cdef public bytearray bucket_states
-    cdef public int64_t growth_bytes, applied_growth_bytes
     cdef readonly Py_ssize_t count
     cdef readonly Py_ssize_t size_bytes
     cdef readonly list waiters

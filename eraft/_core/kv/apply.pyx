@@ -10,7 +10,9 @@ from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk
 from eraft._core.kv.ticket_handlers cimport serve
+from eraft._core.wire.reply_codec cimport weight
 
+from eraft import limits
 from eraft._core.kv import collection_handlers  # no-cython-lint: registers them
 from eraft._core.kv import request_handlers  # no-cython-lint: registers them
 from eraft._core.kv import stream_handlers  # no-cython-lint: registers them
@@ -29,19 +31,21 @@ cdef packed struct Header:
     uint64_t term
 
 COMMANDS_OFFSET = TIMESTAMP_BYTES
+cdef Py_ssize_t _large_bytes = limits.LARGE_REPLY_BYTES
 
 
 cdef const unsigned char *_apply(
     const unsigned char *pos, const unsigned char *end, Key key, list replies,
-    Py_ssize_t work_bytes,
+    Py_ssize_t work_bytes, weighed,
 ) except NULL:
     cdef const unsigned char *next_pos
     cdef const Command *command
     cdef Bulk[MAX_ARGS] args
     cdef int count = 0
+    cdef Py_ssize_t size_bytes
     cdef object reply
     try:
-        while pos < end and key.work_bytes < work_bytes:
+        while pos < end and key.work_bytes < work_bytes and key.room_bytes > 0:
             next_pos = read_args(pos, end, args, &count)
             command = find_command(args, count) if next_pos != NULL else NULL
             if command == NULL:
@@ -53,6 +57,11 @@ cdef const unsigned char *_apply(
             reply = command.function(key, args, count)
             if replies is not None:
                 replies.append(reply)
+            size_bytes = weight(reply)
+            if weighed is None or (
+                size_bytes > _large_bytes and args[0].data[:args[0].size] in weighed
+            ):
+                key.room_bytes -= size_bytes
             pos = next_pos
             if key.signalled and not serve(key):
                 break
@@ -71,19 +80,19 @@ def apply_fast_path(rows, entry, uint64_t clock_ms, list replies, Py_ssize_t wor
     cdef Key key = Key(rows, entry.served)
     key.begin(entry.index, clock_ms)
     key.answers = replies is not None
-    key.reply_bytes = entry.left_bytes
+    key.reply_bytes, key.room_bytes = entry.left_bytes, entry.room_bytes
     key.begun, key.tag, key.tickets = entry.begun, entry.tag, entry.tickets
     PyObject_GetBuffer(entry.payload, &view, PyBUF_SIMPLE)
     try:
         if not 0 <= offset <= view.len:
             raise ValueError(f"offset {offset} is outside the payload of {view.len} bytes")
         start = <const unsigned char *>view.buf
-        stop = _apply(start + offset, start + view.len, key, replies, work_bytes)
+        stop = _apply(start + offset, start + view.len, key, replies, work_bytes, entry.weighed)
     finally:
         PyBuffer_Release(&view)
     key.save()
     entry.offset = stop - start
-    entry.left_bytes = key.reply_bytes
+    entry.left_bytes, entry.room_bytes = key.reply_bytes, key.room_bytes
     entry.begun = key.begun
     return key.earliest_ms
 
@@ -114,11 +123,11 @@ def apply_entries(
         memcpy(&ts_ms, payload, TIMESTAMP_BYTES)
         clock_ms = max(clock_ms, ts_ms)
         key.begin(index, clock_ms)
-        done_bytes = key.work_bytes
+        done_bytes, key.room_bytes = key.work_bytes, entry.room_bytes
         try:
             stop = _apply(
                 payload + TIMESTAMP_BYTES, payload + header.size, key, replies,
-                done_bytes + work_bytes,
+                done_bytes + work_bytes, entry.weighed,
             )
         except BaseException:
             entry.index = index  # the operator has to know which entry of the run it is
@@ -127,7 +136,7 @@ def apply_entries(
             entry.index = index
             entry.payload = PyBytes_FromStringAndSize(<const char *>payload, header.size)
             entry.offset = stop - payload
-            entry.left_bytes = key.reply_bytes
+            entry.left_bytes, entry.room_bytes = key.reply_bytes, key.room_bytes
             entry.begun = key.begun
             break
         work_bytes -= key.work_bytes - done_bytes + <Py_ssize_t>header.size

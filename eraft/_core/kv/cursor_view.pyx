@@ -14,6 +14,7 @@ from eraft._core.kv.key_cursor cimport FIELD_EXPIRY, HASH, PAGED_STRING, PIECES,
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian
 from eraft._core.kv.row_codec_h cimport eraft_row_version
 from eraft._core.kv.tree cimport Pages, Tree
+from eraft._core.wire.reply_codec cimport weight
 
 from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
@@ -396,6 +397,8 @@ cdef object run_declared(Key key, const Bulk *args, int count):
     if type(reply) is bytes:
         view.reply_bytes = room_bytes - PyBytes_GET_SIZE(reply)
     if type(reply) is ReplyError or view.reply_bytes < 0:
+        raise SlowPath
+    if command.writes and weight(reply) > limits.WRITE_REPLY_BYTES:
         raise SlowPath
     view._save()
     if key.answers:

@@ -36,6 +36,8 @@ cdef class Key:
     cdef bint answers
     # Space left for values in replies.
     cdef Py_ssize_t reply_bytes
+    # See `eraft._pure.kv.apply.Entry`.
+    cdef Py_ssize_t room_bytes
     # Whether a row was read from the store, which counts work of its own.
     cdef bint fetched
     # Whether a command has written a key on which tickets wait. They are served next.

@@ -7,7 +7,7 @@ from libc.string cimport memcpy
 
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 from eraft._core.wire.reply cimport encode
-from eraft._core.wire.reply_codec cimport encode as encode_kept
+from eraft._core.wire.reply_codec cimport encode as encode_kept, weight
 from eraft._core.kv.handler_table cimport (
     MAX_ARGS, Command, find_command, read_args, read_integer, register,
 )
@@ -141,7 +141,8 @@ register(b"_ONCE", 6, 6, _once)
 cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
     """Execute the commands in an argument, and return their replies if somebody wants them.
 
-    Python goes on behind the last command that was executed here.
+    Python goes on behind the last command that was executed here. It also decides on the rest of a
+    batch whose replies have used their room.
     """
     cdef Bulk[MAX_ARGS] inner
     cdef int inner_count = 0
@@ -150,13 +151,14 @@ cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
     cdef const unsigned char *next_pos
     cdef const Command *found
     cdef list replies = None
-    cdef Py_ssize_t offset
+    cdef Py_ssize_t offset, room_bytes
     cdef object reply
     if key.begun is not None:
         offset, replies, key.begun = key.begun
         pos += offset
     if replies is None and key.answers:
         replies = []
+    room_bytes = <Py_ssize_t>limits.BATCH_REPLY_BYTES - weight(replies) if is_batch else 1
     try:
         while pos < end:
             next_pos = read_args(pos, end, inner, &inner_count)
@@ -166,7 +168,7 @@ cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
                 or (is_batch and found.function == _exec)
             ):
                 raise SlowPath
-            if key.work_bytes > key.turn_bytes:
+            if key.work_bytes > key.turn_bytes or room_bytes <= 0:
                 raise SlowPath
             if found.keyed:
                 key.move(&inner[1])
@@ -175,6 +177,7 @@ cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
             reply = found.function(key, inner, inner_count)
             if replies is not None:
                 replies.append(reply)
+                room_bytes -= weight(reply) if is_batch else 0
             pos = next_pos
             if is_batch and key.signalled and not serve(key):
                 raise SlowPath

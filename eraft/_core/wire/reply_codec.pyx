@@ -1,7 +1,7 @@
 """Compiled twin of `eraft._pure.wire.reply_codec`, which has the documentation."""
 
 cimport cython
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport int64_t
 from libc.string cimport memcmp
 
@@ -16,8 +16,11 @@ from eraft.errors import ProtocolError
 
 cdef enum:
     MAX_DEPTH = 500
+    HEADER_BYTES = 8
+    OTHER_BYTES = 32
+    ERROR_BYTES = 256
 
-cdef object _ok = OK
+cdef object _ok = OK, _error = ReplyError
 cdef object _no_array = NO_ARRAY
 cdef dict _marks = {Set: b"~", Pairs: b"&", NamedPairs: b"@"}
 cdef dict _lines = {
@@ -50,6 +53,17 @@ cpdef bytes encode(reply):
     else:
         mark, parts = _marks.get(type(reply), b"*"), [encode(item) for item in reply]
     return b"%b%d\r\n%b" % (mark, len(reply), b"".join(parts))
+
+
+cpdef Py_ssize_t weight(reply) except -1:
+    cdef Py_ssize_t size_bytes = HEADER_BYTES
+    if isinstance(reply, bytes):
+        return ERROR_BYTES if type(reply) is _error else size_bytes + PyBytes_GET_SIZE(reply)
+    if not isinstance(reply, (list, tuple, dict)):
+        return OTHER_BYTES
+    for item in reply:
+        size_bytes += weight(item) + (weight(reply[item]) if isinstance(reply, dict) else 0)
+    return size_bytes
 
 
 @cython.final

@@ -91,6 +91,11 @@ class Call(NamedTuple):
         """Whether it may make a value larger, by as much as its own size."""
         return self.copies and not self.command.returns and b"v" in self.command.kinds
 
+    def is_bounded(self, args: list[bytes]) -> bool:
+        """Return whether it may be in a transaction that is logged as it is."""
+        rule = self.copies == self.command.copies and self.command.bounded
+        return rule if isinstance(rule, bool) else rule(args)
+
     def tagged(self, tag: bytes, args: Sequence[bytes]) -> list[bytes]:
         """Return the command with its canonical name, and with a tag before each of its keys."""
         name, kinds, repeats = self.command.name, self.command.kinds, self.command.repeats

@@ -1,9 +1,10 @@
 """Transactions and idempotent requests on the fast path: the log has each as one command.
 
 That is a whole transaction from MULTI to EXEC, as most clients send it, or a command with an
-idempotency token. The parser admits a transaction of fast-path writes, which may also have reads of
-the kinds that ride, and a token with a fast-path write that returns no value. In standalone mode it
-admits only transactions, whose keys get the tag of their database. These may also publish.
+idempotency token. In cluster mode the parser admits a transaction of bounded fast-path commands
+with a write among them, and a token with a fast-path write that returns no value. In standalone
+mode it admits only transactions, whose keys get the tag of their database. These may also publish,
+and need not be bounded: their leader looks at that.
 `eraft.shardkv.transactions` and `idempotency` say what the log has.
 """
 
@@ -102,7 +103,7 @@ def _transaction(
     args, end = next(sent, _NO_COMMAND)
     while True:
         logged = None
-        if call := table.find(args):
+        if (call := table.find(args)) and (tag or call.is_bounded(args)):
             calls.append(call)
             logged = call.tagged(tag, args)
         elif log_message and len(args) == _PUBLISH_ARGS and args[0].upper() == b"PUBLISH":
@@ -119,8 +120,6 @@ def _transaction(
     if bucket < 0 or args[0].upper() != b"EXEC" or len(args) > 1:
         return None
     if all(call.shape for call in calls):  # without a write it is not logged
-        return None
-    if sum(call.values for call in calls) > limits.TRANSACTION_VALUES:
         return None
     return Multi(
         [b"MULTI", *names, b"EXEC"],

@@ -3,7 +3,7 @@
 Each stops at the first command that needs Python, and so at any that is malformed.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 
 from eraft import limits
@@ -30,36 +30,25 @@ class Scanner:
         """Where the next command begins."""
         self.count = 0
         """How many commands it has passed over."""
-        self.growth_bytes = 0
-        """The size of the appends that the last call of `skip_cheap` has passed over."""
         self._inspections = inspections
         self._table = table
         self._tag = tag
         self._commands = commands
 
-    def skip_cheap(
-        self, batch: WriteBatch, max_values: int, added_bytes: Callable[[int], int] | None = None
-    ) -> int:
+    def skip_cheap(self, batch: WriteBatch, max_values: int, only_bounded: bool = False) -> int:
         """Pass over the commands that may be logged without an estimate of their cost.
 
-        They are small, append little, and neither copy nor return a value that may be large, as far
-        as the group's write batch knows. Return how many values they return: at most `max_values`.
-        Appends may double the size of a value, so beside them each counts twice. A whole
-        collection may get the `added_bytes` of the writes before its command's offset.
-        So it counts once more for each small value that these amount to.
+        They are small, and neither copy nor return a value that may be large, as far as the group's
+        write batch knows. Return how many values they return: at most `max_values`.
         """
-        values = self.growth_bytes = 0
-        for call, end in self._calls():
-            growth_bytes = self.growth_bytes + (end - self.offset) * call.appends
-            ahead_bytes = added_bytes(self.offset) if added_bytes and call.whole else 0
-            own = call.values * (1 + ahead_bytes // limits.CACHED_ROW_BYTES)
-            counted = (values + own) * (2 if growth_bytes else 1)
-            if growth_bytes > limits.CACHED_ROW_BYTES or counted > max(max_values, 0):
+        values = 0
+        for call, args, end in self._calls():
+            if values + call.values > max(max_values, 0) or may_be_large(batch, call):
                 break
-            if may_be_large(batch, call):
+            if only_bounded and not call.is_bounded(args):
                 break
-            values += own
-            self.offset, self.growth_bytes = end, growth_bytes
+            values += call.values
+            self.offset = end
             self.count += 1
         return values
 
@@ -79,7 +68,7 @@ class Scanner:
         """
         return 0
 
-    def _calls(self) -> Iterator[tuple[Call, int]]:
+    def _calls(self) -> Iterator[tuple[Call, list[bytes], int]]:
         """Yield the command at `offset` with its end, as long as it is a small fast-path one."""
         with suppress(InvariantViolation):
             while self.offset < len(self._commands):
@@ -93,7 +82,7 @@ class Scanner:
                     or not all(key.startswith(self._tag) for key in call.keys)
                 ):
                     return
-                yield call, end
+                yield call, args, end
 
     def _inspect(self, args: list[bytes]) -> Call | None:
         inspector = self._table.inspectors.get(args[0].partition(b"|")[0])

@@ -510,7 +510,6 @@ class Parser(RequestReader):
             # It may append to a value, which each of the later replies may have.
             replies = limits.RESERVED_REPLY_BYTES // limits.CACHED_ROW_BYTES
             self.reserved_bytes += len(encoded) * replies
-            batch.growth_bytes += len(encoded)
         self._names(k).append(name)
         self._writing = k
         return True
@@ -531,7 +530,6 @@ class Parser(RequestReader):
 
     def _may_ride(self, k: int, batch: WriteBatch, bucket: int, call: Call) -> bool:
         """Return whether this is a read whose order and reply allow it to ride."""
-        may_grow = batch.growth_bytes - batch.applied_growth_bytes > limits.CACHED_ROW_BYTES
         return (
             call.shape in MISSING_KEY_REPLIES
             and self.replies is not None
@@ -541,7 +539,6 @@ class Parser(RequestReader):
             and batch.bucket_states is not None
             and batch.bucket_states[bucket] == _OWNED
             and not may_be_large(batch, call)
-            and not (call.values and may_grow)
         )
 
     def _joins_write(self, k: int, following: _Following) -> bool:

@@ -38,10 +38,6 @@ class WriteBatch:
         """Tells by a row key whether a value has pages, or may get them from another key."""
         self.bucket_states: bytearray | None = None
         """The state of each bucket in the group, None while they are not known."""
-        self.growth_bytes = 0
-        """The size of all admitted writes that may append to a value, of any connection."""
-        self.applied_growth_bytes = 0
-        """The part of it that is applied, and so shows in `large_rows`."""
         self._limit_bytes = limit_bytes
         self._charged_bytes = 0
         self.waiters: list[Waiter] = []

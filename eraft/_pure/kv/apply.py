@@ -24,11 +24,13 @@ knows no such commands. Their arguments are described where they are executed:
 
 import re
 import struct
+from collections.abc import Container
 from typing import Final, Protocol, TypeAlias
 
 from eraft._pure.kv.key_index import KeyIndex
 from eraft._pure.kv.row_codec import data_key, encode_row
 from eraft._pure.wire.reply import OK, Reply
+from eraft._pure.wire.reply_codec import weight
 from eraft._shared.ticket_index import TicketIndex
 from eraft.errors import InvariantViolation
 from eraft.types import EntryKind
@@ -96,6 +98,10 @@ class Entry(Protocol):
     """Where the next command is in the payload."""
     left_bytes: int
     """Space left for values in replies."""
+    room_bytes: int
+    """The weight that replies may still have. Once it is used, Python decides on each command."""
+    weighed: Container[bytes] | None
+    """The commands whose large replies take that room; None if each reply does."""
     tag: bytes
     """Within a batch, that of its database. Replies name keys without it."""
     tickets: TicketIndex | None
@@ -127,7 +133,7 @@ def apply_fast_path(
         return 0
     payload, offset, served = entry.payload, entry.offset, entry.served
     header = encode_row(entry.index, 0, b"")
-    while work_bytes > 0 and (match := _SET.match(payload, offset)):
+    while work_bytes > 0 and entry.room_bytes > 0 and (match := _SET.match(payload, offset)):
         start = match.end()
         end = start + int(match[1])
         match = _NEXT.match(payload, end)
@@ -147,6 +153,8 @@ def apply_fast_path(
             rows.changed.append(row_key)
         if replies is not None:
             replies.append(OK)
+        if entry.weighed is None:
+            entry.room_bytes -= weight(OK)
         work_bytes -= end - start
         offset = end + 2
     entry.offset = offset

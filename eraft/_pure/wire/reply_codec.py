@@ -10,8 +10,9 @@ from typing import Final
 from eraft._pure.wire import reply as resp
 from eraft.errors import ProtocolError
 
-__all__ = ["decode", "encode"]
+__all__ = ["decode", "encode", "weight"]
 
+_HEADER_BYTES, _OTHER_BYTES, _ERROR_BYTES = 8, 32, 256
 _NO_ARRAY: Final = b"*-1\r\n"
 _LINES: Final[Mapping[bytes, Callable[[bytes], resp.Reply]]] = {
     b"+": resp.Simple,
@@ -43,6 +44,21 @@ def encode(reply: resp.Reply) -> bytes:
         items = [encode(item) for pair in reply.items() for item in pair]
         return b"%%%d\r\n%b" % (len(reply), b"".join(items))
     return resp.encode([reply], 0, 1, 3)
+
+
+def weight(reply: object) -> int:
+    """Return the room that a reply takes, in bytes. Logs depend on it, so it must never change.
+
+    It is within a thousandth of the encoded size, or above it. That size itself would not do:
+    releases may correct the text of an error, or the format of a score.
+    """
+    if isinstance(reply, bytes):
+        return _ERROR_BYTES if type(reply) is resp.ReplyError else _HEADER_BYTES + len(reply)
+    if isinstance(reply, dict):
+        reply = [*reply, *reply.values()]
+    if isinstance(reply, (list, tuple)):
+        return _HEADER_BYTES + sum(map(weight, reply))
+    return _OTHER_BYTES
 
 
 def decode(kept: bytes) -> resp.Reply:

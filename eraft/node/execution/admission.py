@@ -1,4 +1,7 @@
-"""Admission of writes: the estimate that decides their path into the log, and their booking.
+"""Admission of writes: their path into the log, and the estimate that paces them.
+
+The arguments alone decide whether a request is safe without a write set. Estimates come from rows
+that unapplied writes may still change, so they decide only how many writes share an entry.
 
 The parser and the relay's scanner admit the most frequent writes without an estimate. Those are
 all cheap by `classify`. Each transport has its own queues.
@@ -13,9 +16,10 @@ from eraft import limits
 from eraft.node.replica.proposals import Waiter
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import idempotency, replay
-from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, spec_of
+from eraft.shardkv.command_table.bounded import is_bounded
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL
 from eraft.shardkv.cost import count_values
-from eraft.shardkv.transactions import EXEC, WITHOUT_ROWS, parts
+from eraft.shardkv.transactions import EXEC, WITHOUT_ROWS, parts, split
 from eraft.shardkv.watching import has_absent_key
 
 
@@ -56,7 +60,7 @@ _SMALL_TRANSACTION: Final = Estimate(_CHEAP, copies=True)
 def classify(shard: ShardReplica, args: list[bytes], is_small: bool = False) -> Estimate:
     """Return the estimate for an admitted command, `_EXEC` or `_ONCE`.
 
-    A transaction `is_small` if the parser or the scanner has found all of its commands cheap.
+    A transaction `is_small` if the parser or the scanner has found its commands cheap and bounded.
     """
     name = args[0]
     if name == EXEC and has_absent_key(args[2]):  # only the leader knows if it has been deleted
@@ -68,10 +72,12 @@ def classify(shard: ShardReplica, args: list[bytes], is_small: bool = False) -> 
     is_compound = name in INTERNAL
     if name in WITHOUT_ROWS or not (is_compound or name in ALL_COMMANDS):
         return _NO_COST
+    if is_compound and _may_meet_limit(args):
+        return Estimate(_WRITE_SET)
     cost_bytes, values = shard.expensive.estimate_cost(args), count_values(args)
     path = _EXPENSIVE if cost_bytes > limits.CHEAP_WRITE_BYTES else _CHEAP
-    if is_compound and _may_meet_limit(args, path, values):
-        path = _WRITE_SET
+    if path is _EXPENSIVE and is_compound and not _is_lone_command(args):
+        path = _WRITE_SET  # which limits the memory for its copies
     return Estimate(path, cost_bytes, values, is_compound or ALL_COMMANDS[name].copies_value(args))
 
 
@@ -80,35 +86,27 @@ def add_to_batch(
 ) -> None:
     """Put a write into the next entry, full or not, and book it."""
     shard.add(args, waiter, max(estimate.cost_bytes, estimate.reply_bytes))
-    book(shard, args, estimate, limits.CHEAP_WRITE_BYTES)
+    book(shard, args, estimate)
 
 
-def book(shard: ShardReplica, args: list[bytes], estimate: Estimate, slack_bytes: int) -> None:
-    """Let later estimates know the values that a write makes, before the rows have them.
-
-    The transport leaves room for values that grow by `slack_bytes`, so it needs no sizes of those.
-    """
+def book(shard: ShardReplica, args: list[bytes], estimate: Estimate) -> None:
+    """Let later estimates know the values that a write makes, before the rows have them."""
     if estimate.cost_bytes:
         shard.expensive.note_filled_keys(args)
-    if estimate.cost_bytes > slack_bytes:
+    if estimate.path is not _CHEAP:
         shard.expensive.note_sizes(args)
-    if estimate.copies:
-        shard.batch.growth_bytes += sum(map(len, args))
 
 
-def _may_meet_limit(request: list[bytes], path: WritePath, values: int) -> bool:
-    """Return whether an `_EXEC` or `_ONCE` could meet a limit half-way, where no log can undo it.
+def _is_lone_command(request: list[bytes]) -> bool:
+    """Return whether a request is a token with one command, which a limit refuses as a whole."""
+    return request[0] == idempotency.ONCE and next(split(request[-1]))[0] != EXEC
 
-    Cheap writes under way can still enlarge its values, so its cost alone does not tell.
-    """
-    commands = list(parts(request))
-    if request[0] == idempotency.ONCE:  # cached replies have a limit that a whole entry shares
-        if values or any(it[0] in (b"ECHO", b"PING") for it in commands):
-            return True
-        if len(commands) == 1:
-            return False
-    return (
-        path is _EXPENSIVE
-        or values > limits.TRANSACTION_VALUES
-        or any(it[0] not in WITHOUT_ROWS and spec_of(it).work is not None for it in commands)
-    )
+
+def _may_meet_limit(request: list[bytes]) -> bool:
+    """Return whether an `_EXEC` or `_ONCE` could meet a limit behind a part of its effect."""
+    if request[0] == idempotency.ONCE and (  # cached replies have a limit of their own
+        count_values(request) or any(it[0] in (b"ECHO", b"PING") for it in parts(request))
+    ):
+        return True
+    is_safe = all(it[0] in WITHOUT_ROWS or is_bounded(it) for it in parts(request))
+    return not (is_safe or _is_lone_command(request))

@@ -3,7 +3,7 @@ from libc.stdint cimport int64_t
 
 
 cdef bytes _AS, _AS_START
-cdef Py_ssize_t _AS_ARGS
+cdef Py_ssize_t _AS_ARGS, _VALUE_BYTES
 
 
 @cython.final
@@ -13,11 +13,10 @@ cdef class Admission:
     cdef readonly bint needs_write_set
     cdef readonly bytes commands
     cdef object _shard, _tag
-    cdef int64_t _left_bytes, _value_bytes
-    cdef Py_ssize_t _read_end, _counted_end, _moves
-    cdef bint _is_expensive
+    cdef int64_t _left_bytes, _reply_bytes
+    cdef bint _is_expensive, _is_weighed
 
-    cdef _skip_cheap(self, scanner, max_values)
+    cdef _skip_cheap(self, scanner)
 
     @cython.locals(is_full=bint, end=Py_ssize_t)
     cdef _admit(self, scanner, bytes commands)

@@ -1,20 +1,21 @@
 """Admission of a batch of writes: how many of its commands the next entry takes, and in which way.
 
 The front knows no sizes of values, so the leader estimates costs and replies, as it does for the
-clients of a cluster.
+clients of a cluster. That only paces the batch: replicas stop it by the replies that it really has.
+Before features.WEIGHED_REPLIES they do not, so a batch that returns values runs on a write set.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import relayed
 from eraft.node.execution.admission import WritePath, book, classify
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader import checks
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import cost, flushes, transactions
+from eraft.shardkv import flushes, transactions
 from eraft.shardkv.command_table.specs import Kind, spec_of
 
 _KINDS: Final = (Kind.READ, Kind.WRITE)
@@ -22,7 +23,7 @@ _AS: Final = relay_frames.AS
 _AS_ARGS: Final = 4
 _AS_START: Final = b"*%d\r\n$%d\r\n%b\r\n" % (_AS_ARGS, len(_AS), _AS)
 _EXEC_ARGS: Final = 4
-_UNCOUNTED: Final = -1
+_VALUE_BYTES: Final = limits.CACHED_ROW_BYTES
 
 
 class Admission:
@@ -36,40 +37,20 @@ class Admission:
         self._shard = shard
         self._tag = tag
         self._left_bytes = limits.RELAY_RESERVED_BYTES
-        self._value_bytes = limits.CACHED_ROW_BYTES
-        """How large a small value can be behind the commands so far."""
-        self._read_end = 0
-        """The offset behind the last command that the scanner has left to Python."""
-        self._moves, self._counted_end = _UNCOUNTED, 0
-        """The number of unapplied moves between lists, up to this offset."""
+        self._reply_bytes = 0
+        """The estimated size of the large values that the commands so far return."""
+        self._is_weighed = shard.rows.protocol >= features.WEIGHED_REPLIES
         self._is_expensive = False
         scanner = relayed.Scanner(checks.batch_commands(), tag, commands, limits.RELAY_INSPECTIONS)
-        self._skip_cheap(scanner, self._left_bytes // self._value_bytes)
+        self._skip_cheap(scanner)
         end = scanner.offset if scanner.offset == len(commands) else self._admit(scanner, commands)
         self.count += scanner.count
         self.commands = commands[:end]
 
-    def _skip_cheap(self, scanner: relayed.Scanner, max_values: int) -> None:
-        values = scanner.skip_cheap(self._shard.batch, max_values, self._added_bytes)
-        self._value_bytes += scanner.growth_bytes
-        self._left_bytes -= values * self._value_bytes
-
-    def _added_bytes(self, offset: int) -> int:
-        """Return how much the unapplied writes before an offset may add to a collection.
-
-        No row shows that yet. A push adds at most its own size, and a move one element. Within a
-        transaction, all of its commands count.
-        """
-        shard, end = self._shard, max(offset, self._read_end)
-        if self._moves == _UNCOUNTED:  # few batches need it
-            unapplied = range(shard.applied + 1, shard.entries.last_index + 1)
-            payloads = [*map(shard.entries.payload, unapplied), shard.batch.commands]
-            self._moves = sum(map(_count_moves, payloads))
-        self._moves += _count_moves(self.commands[self._counted_end : end])
-        self._counted_end = end
-        large_bytes = max(shard.expensive.sizes.values(), default=0) if self._moves else 0
-        moved_bytes = self._moves * max(limits.CACHED_ROW_BYTES, large_bytes)
-        return shard.proposals.pending_bytes + shard.batch.size_bytes + end + moved_bytes
+    def _skip_cheap(self, scanner: relayed.Scanner) -> None:
+        takes_values = self._is_weighed or self.needs_write_set
+        max_values = self._left_bytes // _VALUE_BYTES if takes_values else 0
+        self._left_bytes -= scanner.skip_cheap(self._shard.batch, max_values) * _VALUE_BYTES
 
     def _admit(self, scanner: relayed.Scanner, commands: bytes) -> int:
         """Go on from a command that is not cheap; return where the admitted ones end."""
@@ -79,12 +60,11 @@ class Admission:
             if is_full:
                 break
             args = checks.read_next(scanner, commands)
-            self._read_end = scanner.offset
             if not self._add(args, checker, end):
                 break
             self.count += 1
             if not commands.startswith(_AS_START, scanner.offset):  # scripts come in crowds
-                self._skip_cheap(scanner, self._left_bytes // self._value_bytes)
+                self._skip_cheap(scanner)
         return end
 
     def _add(self, args: list[bytes], checker: checks.Checker, offset: int) -> bool:
@@ -94,50 +74,41 @@ class Admission:
         if args[0] == _AS or args == [b"FLUSHDB"]:
             return self._use_write_set()  # it may be long, so it is checked then
         if args[0] == flushes.FLUSHDB and flushes.sender_of(args):
-            # On no write set, the log keeps its sender, and its place among the other commands.
-            self._is_expensive = not self.needs_write_set
+            # On no write set, the log keeps its sender. It begins a batch, so it is never logged
+            # behind the command at which replicas stop: an archive would be cut too early.
+            self._is_expensive = not offset
             return self._is_expensive
         is_cheap = self._is_cheap_transaction(args)
         if is_cheap and not args[2]:
             return True
         checker.check(args)
-        path, cost_bytes, values, copies = estimate = classify(self._shard, args, is_cheap)
-        if path is WritePath.WRITE_SET:
+        path, cost_bytes, values, _ = estimate = classify(self._shard, args, is_cheap)
+        if path is WritePath.WRITE_SET or (values and not self._is_weighed):
             return self._use_write_set()
-        if not cost_bytes:
-            return True
-        ranges = cost.count_ranges(args) if values else 0
-        pushed_bytes = ranges * self._added_bytes(offset) if ranges else 0
-        if pushed_bytes > self._left_bytes and (offset or args[0] == transactions.EXEC):
-            return not offset and self._use_write_set()  # which shows the size of the reply
         is_expensive = path is WritePath.EXPENSIVE
         is_too_much = self.cost_bytes + cost_bytes > limits.EXPENSIVE_WRITE_BYTES
-        if (is_too_much and offset) or (is_expensive and self.needs_write_set):
+        # Replicas will probably stop before it, and a large write would be logged in vain.
+        is_in_vain = not values and self._reply_bytes >= limits.BATCH_REPLY_BYTES
+        if (is_too_much and offset) or is_in_vain or (is_expensive and self.needs_write_set):
             return False
         self._is_expensive = self._is_expensive or is_expensive
         self.cost_bytes += cost_bytes
-        self._left_bytes -= cost_bytes + pushed_bytes + values * self._value_bytes
-        if spec_of(args).kind is Kind.WRITE:
-            book(self._shard, args, estimate, limits.CACHED_ROW_BYTES)  # replies must fit a frame
-            if copies and cost_bytes <= limits.CACHED_ROW_BYTES:
-                self._value_bytes += sum(map(len, args))
+        self._reply_bytes += cost_bytes if values else 0
+        self._left_bytes -= cost_bytes + values * _VALUE_BYTES
+        if cost_bytes and spec_of(args).kind is Kind.WRITE:
+            book(self._shard, args, estimate)
         return True
 
     def _is_cheap_transaction(self, args: list[bytes]) -> bool:
-        """Return whether it needs no estimate, and no check but that of its watched keys."""
+        """Return whether it is bounded, and needs no estimate and no check but of watched keys."""
         is_transaction = args[0] == transactions.EXEC and len(args) == _EXEC_ARGS
         if not (is_transaction and args[1].startswith(self._tag)):
             return False
         scanner = relayed.Scanner(checks.batch_commands(), self._tag, args[3])
-        self._skip_cheap(scanner, limits.TRANSACTION_VALUES)
+        scanner.skip_cheap(self._shard.batch, len(args[3]), only_bounded=True)
         return scanner.offset == len(args[3])
 
     def _use_write_set(self) -> bool:
         """Let the batch run on a write set, unless an expensive write would run twice for that."""
         self.needs_write_set = not self._is_expensive
         return self.needs_write_set
-
-
-def _count_moves(commands: bytes) -> int:
-    """Return at least the number of moves between lists, also blocking ones and nested ones."""
-    return commands.count(b"LMOVE\r\n") + commands.count(b"RPOPLPUSH\r\n")

@@ -29,7 +29,7 @@ _SMALL_VALUES.large_rows = set()
 @cache
 def batch_commands() -> resp.CommandTable:
     """Return the fast-path commands and messages, which only batches of writes have."""
-    messages = (FastSyntax(name, b"kvvi") for name in pubsub.LOGGED)
+    messages = (FastSyntax(name, b"kvvi", bounded=True) for name in pubsub.LOGGED)
     return resp.CommandTable((*fast_path_commands(), *messages), inspectors=inspectors())
 
 

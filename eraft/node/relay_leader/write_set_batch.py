@@ -63,7 +63,6 @@ class WriteSetBatch(QueuedRequest):
         """The name of the caller's user."""
         self._scripts, self._cache = context.server.scripts, context.server.scripts.cache
         self._texts = {Script.sha1_of(text): text for text in texts}
-        self.slack_bytes = limits.CACHED_ROW_BYTES  # the replies to a batch have to fit a frame
 
     @property
     def lacks_scripts(self) -> bool:

@@ -10,6 +10,7 @@ from eraft._impl import apply, hashing, resp
 from eraft.node.auth.authenticator import Account
 from eraft.shardkv import idempotency, pubsub, scan, transactions
 from eraft.shardkv.command_table import tags, validation
+from eraft.shardkv.command_table.bounded import BOUNDED
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, error, is_limit_error
 from eraft.shardkv.idempotency import Token
@@ -62,7 +63,7 @@ class Transaction:
         self.scripts: list[list[bytes]] = []
         """The name and the first argument of each command that runs a script."""
         self.cheap = True
-        """Whether all queued commands only write their own arguments."""
+        """Whether all queued commands are bounded, and only write their own arguments."""
         self._writes = self._scans = self._has_token = False
         self._messages = 0
         self._key: bytes | None = None
@@ -78,25 +79,24 @@ class Transaction:
     @property
     def needs_write_set(self) -> bool:
         """Whether only the leader can execute it, or it is too large to be estimated in a turn."""
-        return self._messages > 0 or self._is_unbounded
+        return self._messages > 0 or self._may_be_long
 
     @property
     def has_few_messages(self) -> bool:
         """Whether only a few messages keep it from being logged as it is; see `with_receivers`."""
-        return 0 < self._messages <= limits.RELAY_COUNTED_MESSAGES and not self._is_unbounded
+        return 0 < self._messages <= limits.RELAY_COUNTED_MESSAGES and not self._may_be_long
 
     @property
-    def _is_unbounded(self) -> bool:
+    def _may_be_long(self) -> bool:
         return bool(self.scripts) or self._scans or len(self.commands) > limits.CHEAP_WRITE_BYTES
 
     def on_queued(self, names: list[bytes], bucket: int) -> None:
         """Called when the parser has appended fast-path commands with these names."""
         self._buckets.add(bucket)
         for name in names:
-            if ALL_COMMANDS[name].kind is Kind.WRITE:
-                self._writes = True
-            else:
-                self.cheap = False
+            is_write = ALL_COMMANDS[name].kind is Kind.WRITE
+            self._writes |= is_write
+            self.cheap &= is_write and BOUNDED.get(name) is True
 
     def add(
         self, spec: CommandSpec, args: list[bytes], tag: bytes = b"", sender: Sequence[bytes] = ()

@@ -16,7 +16,6 @@ cdef class Proposing:
     cdef public double commit_s
     cdef public int64_t proposed, outdated_index, _removals
     cdef public bint next_is_outdated
-    cdef object _growths
     cdef bint _expensive_first
     cdef double _linger_until_s, _unhurried_until_s
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
 from typing import Any
 
 from eraft import features, limits
@@ -41,8 +40,6 @@ class Proposing:
         """Whether the next entry may have commands for buckets that this group has given away."""
         self.outdated_index = 0
         """The index of the last entry that may have such commands."""
-        self._growths: deque[tuple[int, resp.WriteBatch, int]] = deque()
-        """Unapplied entries that may make values grow: index, batch, and its `growth_bytes`."""
         self._linger_until_s = self._unhurried_until_s = 0.0
         self._removals = 0
         """How many expired keys may still be removed before the next tick."""
@@ -145,8 +142,6 @@ class Proposing:
         if len(waiters) != 1 or waiters[0] is not self.maintenance:  # maintenance delays no client
             self._linger_until_s = now_s + limits.BATCH_LINGER_S
         index = replica.propose(payload, waiters)
-        if batch.growth_bytes > batch.applied_growth_bytes:
-            self._growths.append((index, batch, batch.growth_bytes))
         if replica.reads.behind_writes:
             replica.reads.on_proposed(index)
         if self.next_is_outdated:
@@ -254,9 +249,6 @@ class Proposing:
 
     def on_applied(self) -> None:
         """Called when entries are applied: the next keys can be removed."""
-        while self._growths and self._growths[0][0] <= self.replica.applied:
-            _, batch, growth_bytes = self._growths.popleft()
-            batch.applied_growth_bytes = growth_bytes
         if self.expensive.sizes:
             self.expensive.on_applied()
         machine = self.replica.state_machine

@@ -18,10 +18,9 @@ cdef class Outcome:
 cdef class QueuedRequest:
     cdef readonly object client, bucket
     cdef readonly double deadline_s
-    cdef public object slack_bytes, timed
+    cdef public object timed
     cdef public int64_t used_bytes, earlier_writes, earlier_work_bytes
     cdef public bint is_long
-    cdef bint dry_run_done
 
     cpdef Outcome execute(self, ScriptCalls calls, data)
     cpdef logged(self, bytes reply)
@@ -59,5 +58,3 @@ cdef class ScriptQueue:
         self, QueuedRequest script, ScriptCalls calls, Outcome outcome, data, WriteBatch batch,
         index,
     ) except -1
-
-    cdef bint _overtakes_replies(self, QueuedRequest script, data, index) except -1

@@ -78,10 +78,6 @@ class QueuedRequest:
         """How many writes these have made, and their `ScriptCalls.work_bytes`."""
         self.is_long = False
         """Whether it has proved too much for a turn."""
-        self.dry_run_done = False
-        """Whether it has run once only to show how large it makes values."""
-        self.slack_bytes = limits.CHEAP_WRITE_BYTES
-        """By how much it may enlarge a value that admitted commands return."""
         self.timed: Timed | None = None
         """Its request once that has run, unless a front has relayed it."""
 
@@ -236,9 +232,6 @@ class ScriptQueue:
             and command
             and not (is_dropped and command[0] == idempotency.ONCE)
         ):
-            if self._overtakes_replies(script, data, index):
-                self.run_again(script, data)
-                return False
             for row_key in data.large:
                 self._expensive.expect(row_key, data.size_of(row_key), index)
         if command is not None:
@@ -258,21 +251,6 @@ class ScriptQueue:
             shard.read(read)
         client.on_script_run()
         return not (is_dropped and writes)
-
-    def _overtakes_replies(self, script: QueuedRequest, data: WriteSet, index: int) -> bool:
-        """Return whether a script has to run again for the next entry, behind the present batch.
-
-        It would make a value much larger than admission has expected for the replies in the write
-        batch. From now on admission expects that size.
-        """
-        if script.dry_run_done or not self._shard.batch.count:
-            return False
-        for row_key in data.large:
-            size_bytes = data.size_of(row_key)
-            if size_bytes > self._expensive.size_of_row(row_key) + script.slack_bytes:
-                self._expensive.expect(row_key, size_bytes, index + 1)
-                script.dry_run_done = True
-        return script.dry_run_done
 
     def on_answered(self) -> None:
         """Called when the entry with the writes of the `timed` requests is applied."""

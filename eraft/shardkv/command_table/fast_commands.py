@@ -10,6 +10,7 @@ from functools import cache
 
 from eraft._impl import resp
 from eraft.fast_syntax import FastOption, FastSyntax
+from eraft.shardkv.command_table.bounded import BOUNDED
 from eraft.shardkv.command_table.grammar import Option
 from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, in_order
@@ -70,6 +71,7 @@ def _syntax(spec: CommandSpec) -> FastSyntax:
         syntax.open
         and (spec.kind is Kind.READ or spec.elements is None)
         and spec.key_patterns is None,
+        bounded=BOUNDED.get(spec.name, False),
     )
 
 

@@ -11,7 +11,7 @@ from itertools import takewhile
 from typing import Final, Self
 
 from eraft import features, limits
-from eraft._impl import resp, row_codec
+from eraft._impl import reply_codec, resp, row_codec
 from eraft.shardkv.command_table.arguments import new_form
 from eraft.shardkv.commands.stream_groups import open_group
 from eraft.shardkv.commands.stream_ids import entry_reply, to_id
@@ -55,15 +55,15 @@ _PAGES_PER_DELIVERY: Final = 3
 class Room:
     """The room for entries in a reply that may end early."""
 
-    __slots__ = ("_left_bytes", "left_entries")
+    __slots__ = ("_left_bytes", "entry_bytes", "left_entries")
 
     def __init__(self, max_entries: int = INT64_MAX) -> None:
-        self.left_entries = max_entries
+        self.left_entries, self.entry_bytes = max_entries, _ENTRY_FRAMING_BYTES
         self._left_bytes = limits.ELEMENTS_REPLY_BYTES
 
     def take(self, strings: list[bytes]) -> bool:
         """Count the fields of an entry, or a key; return whether all so far have fitted."""
-        framing_bytes = _ENTRY_FRAMING_BYTES + len(strings) * _STRING_FRAMING_BYTES
+        framing_bytes = self.entry_bytes + len(strings) * _STRING_FRAMING_BYTES
         self._left_bytes -= framing_bytes + sum(map(len, strings))
         self.left_entries -= 1
         return not self.exceeded
@@ -231,6 +231,8 @@ def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
     writes_pending = not read.acknowledges or read.min_idle_ms is not None
     if data.budget.is_logged and writes_pending:  # or a full disk would never drain
         room = Room(data.budget.room_pages // _PAGES_PER_DELIVERY)
+    if read.min_idle_ms is not None and data.protocol >= features.WEIGHED_REPLIES:
+        room.entry_bytes += 2 * reply_codec.weight(0)  # its idle time and its deliveries
     assert read.group is not None, "`parse` demands one"
     are_distinct = len({*keys}) == len(keys)
     for key, behind in zip(keys, read.positions(data), strict=True):

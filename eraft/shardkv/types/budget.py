@@ -33,12 +33,15 @@ _RESERVED_PARTS: Final = 16
 class Budget:
     """The room in memory for the commands of one entry, or for one read."""
 
-    __slots__ = ("_charged", "_rows", "taken_bytes")
+    __slots__ = ("_charged", "_rows", "is_waived", "taken_bytes")
 
     def __init__(self, rows: ReplicaRows) -> None:
         self._rows = rows
         self.taken_bytes = 0
         """By earlier commands of the entry, or by the other reads that are under way."""
+        self.is_waived = False
+        """Whether a logged transaction is under way, which a refusal would halve. It has either met
+        the budget on a write set, or its commands are bounded and so change few pages."""
         self._charged: set[bytes] = set()
 
     @classmethod

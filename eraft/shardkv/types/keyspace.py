@@ -241,7 +241,8 @@ class View:
     def check_pages(self) -> None:
         """Raise CommandError if the present command has changed more pages than have room."""
         budget = self.budget
-        if budget.is_logged and self.roots.pages.count * limits.PAGE_BYTES > budget.room_bytes:
+        is_checked = budget.is_logged and not budget.is_waived
+        if is_checked and self.roots.pages.count * limits.PAGE_BYTES > budget.room_bytes:
             budget.refuse()
 
     def _roots_of(self, row_key: bytes) -> Roots:

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any, Final
 
 from eraft import limits
-from eraft._impl import apply, hashing, resp
+from eraft._impl import apply, hashing, reply_codec, resp
 from eraft.node.clients import script_tickets
 from eraft.node.clients.cluster import keyless_scripts
 from eraft.node.clients.cluster.deposed_requests import Deposed
@@ -26,9 +26,11 @@ from eraft.shardkv import fence
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.tickets import takes
+from eraft.shardkv.transactions import EXEC
 from eraft.shardkv.write_set import WriteSet
 
 _TAKE: Final = takes.TAKE
+_LARGE_BYTES: Final = limits.LARGE_REPLY_BYTES
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
@@ -126,8 +128,12 @@ class ClientScript(QueuedRequest):
             self.owner = takes.Owner.decode(command[1])
             return outcome
         self.owner = None
-        if command and calls.writes.count == 1 and self.request.once is None and not calls.origin:
-            outcome.command = apply.read_command(command[-1], 0)[0]  # one write needs no `_EXEC`
+        # A script's one write needs no `_EXEC`, unless its reply could use up the entry's room.
+        # Replicas would then refuse the write of a later script, whose reply is already made.
+        request = self.request
+        is_lone = calls.writes.count == 1 and request.once is None and request.args[0] != EXEC
+        if command and is_lone and reply_codec.weight(calls.write_reply) <= _LARGE_BYTES:
+            outcome.command = apply.read_command(command[-1], 0)[0]
         return outcome
 
     def encode(self, reply: Any, command: list[bytes] | None) -> bytes:

@@ -1,0 +1,50 @@
+"""Bounded commands: their arguments alone prove a short reply, and that they meet no limit.
+
+No replica can undo a part of a transaction. So the log gets a transaction as it is only if all of
+its commands are bounded, and the leader executes any other on a write set first. The proof never
+looks at rows, because writes that are not applied yet may change those in any way.
+
+A command that is missing here is only slower in transactions. One that is wrongly here can halve a
+transaction. So these are left out: commands that return values or elements, that store the result
+of a computation, that enlarge a string, or that remove any number of elements one by one.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from eraft.fast_syntax import FAST_ARGS
+from eraft.shardkv.command_table.specs import ALL_COMMANDS
+
+_ALWAYS: Final = b"""
+    DEL UNLINK EXISTS TOUCH TYPE RENAME RENAMENX
+    EXPIRE EXPIREAT PEXPIRE PEXPIREAT PERSIST TTL PTTL EXPIRETIME PEXPIRETIME
+    SET SETEX PSETEX SETNX MSET MSETNX INCR INCRBY DECR DECRBY STRLEN GETBIT PFADD
+    HSET HMSET HSETNX HSETEX HDEL HINCRBY HINCRBYFLOAT HEXISTS HLEN HSTRLEN
+    HEXPIRE HEXPIREAT HPEXPIRE HPEXPIREAT HPERSIST
+    LPUSH RPUSH LPUSHX RPUSHX LINSERT LSET LTRIM LLEN
+    SADD SREM SMOVE SISMEMBER SCARD
+    ZADD ZINCRBY ZREM ZSCORE ZRANK ZREVRANK ZCOUNT ZCARD GEOADD
+    XACK XDEL XLEN
+"""
+_VISITING_POLICIES: Final = frozenset((b"DELREF", b"ACKED"))
+
+
+def _trims_at_once(args: list[bytes]) -> bool:
+    return _VISITING_POLICIES.isdisjoint(map(bytes.upper, args))
+
+
+BOUNDED: Final[Mapping[bytes, bool | Callable[[list[bytes]], bool]]] = {
+    **dict.fromkeys(_ALWAYS.split(), True),
+    b"LREM": lambda args: 0 < abs(int(args[2])) <= FAST_ARGS,
+    b"XADD": _trims_at_once,
+    b"XTRIM": _trims_at_once,
+}
+"""By name: True, or the condition on the arguments. The fast path uses the same table."""
+
+
+def is_bounded(args: list[bytes]) -> bool:
+    """Return whether an admitted command is bounded. No command is with an option such as GET."""
+    rule, spec = BOUNDED.get(args[0], False), ALL_COMMANDS[args[0]]
+    if len(args) > FAST_ARGS or (spec.copies is not True and spec.copies_value(args)):
+        return False
+    return rule if isinstance(rule, bool) else rule(args)
