@@ -204,7 +204,8 @@ HOLD_NO_LEADER_S = 1.5
 HOLD_LONGEST_S = 3.75  # with slow elections
 ANSWER_DEADLINE_S = 2.5
 PATIENCE_S = 60  # max of `patience_s`, which postpones these times and the dismissal of clients
-TOKEN_PATIENCE_S = 50.0  # of a connection that sends idempotency tokens
+TOKEN_PATIENCE_S = 40.0  # of a connection that sends idempotency tokens
+FREEZE_S = 10.0  # that a node may stand still, before it distrusts the tokens of its connections
 OVERLOAD_S = 20.0  # for which no deadline passes while a leader waits for a slow majority
 LEAD_STALE_S = 3.0
 CUT_OFF_LEADER_S = 15.0  # without any leader, after which even a node with a majority is cut off
@@ -547,7 +548,7 @@ assert HEARTBEAT_TICKS < ELECTION_TICKS < HOLD_NO_LEADER_S / TICK_S / 2, "holds 
 assert 2 * HEARTBEAT_TICKS * TICK_S < LEASE_S < LEASE_PROMISE_S < ELECTION_TICKS * TICK_S
 assert 0 < ANSWER_DEADLINE_S - HOLD_NO_LEADER_S < 5 - HOLD_LONGEST_S, "clients wait for 5 s"
 assert PATIENCE_S + 2 * HOLD_LONGEST_S < EVENT_RING_S < EVICT_LASTING_S, "patient nodes catch up"
-assert TOKEN_PATIENCE_S + 2 * HOLD_LONGEST_S < 0.98 * TOKEN_MS / 2000, "repeats have the other half"
+assert TOKEN_PATIENCE_S + 2 * HOLD_LONGEST_S + FREEZE_S < 0.49 * TOKEN_MS / 1000, "half for repeats"
 assert STOP_TRANSFER_S + HOLD_LONGEST_S + STOP_UNREAD_S < STOP_S < 10, "Docker waits for 10 s"
 assert LEADS_INTERVAL_S + LINK_COMPARED_S < LOST_LEADER_S, "a transfer comes before the dismissal"
 assert LINK_SILENT_S + LOST_LEADER_S + CUT_OFF_TICKS * TICK_S < 5, "a broken link takes at most 5 s"

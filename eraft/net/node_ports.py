@@ -100,10 +100,15 @@ class NodePorts:
                 accept = self.clients.accept_tls if is_tls else self.clients.accept
                 self.accepts[port.value] = partial(accept, port=port)
 
+    def on_thaw(self) -> None:
+        """Distrust all connections, also those that the node does not know yet."""
+        self.receivers.abort_all()
+        for client in self._traffic.clients:
+            client.is_stale = True
+
     def close(self) -> None:
         """End all connections that were accepted."""
-        for receiver in (*self.receivers.known.values(), *self.receivers.unknown):
-            receiver.abort()
+        self.receivers.abort_all()
         for acceptor in self._acceptors.values():
             acceptor.close()
         self._traffic.end_all()

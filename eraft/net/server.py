@@ -32,6 +32,7 @@ from eraft.net.ticker import Ticker
 from eraft.node.assembly import assemble
 from eraft.node.node import Node
 from eraft.node.options import CLIENT_PORTS, REGISTERED_PORTS, SENTINEL_PORTS, NodeOptions
+from eraft.node.thawing import thaw
 from eraft.storage.directory import DataDirectory, open_directory
 from eraft.storage.state_machine import StateMachineFactory
 from eraft.types import PROTOCOL, NodeAddress
@@ -106,7 +107,8 @@ class Server:
         self.listeners.start(self.ports.accepts, of_clients=False)
         if admits_clients:
             self.admit_clients()
-        ticker.start()
+        ticker.start(self.ports.receivers)
+        shell.on_thaw = self._on_thaw
         if self._state_machine is None:
             self._own_process()
         self._directory.write_pid()  # a signal removes it from now on
@@ -202,6 +204,13 @@ class Server:
         """Stop at once, without writing the rows that are only in memory: the log has them."""
         if not self.shell.ended.done():
             self.shell.ended.set_result(False)
+
+    def _on_thaw(self, frozen_s: float) -> None:
+        logger.warning("this node has stood still for %.0f s, or its clock has jumped", frozen_s)
+        self.listeners.accept_waiting()
+        self.ports.on_thaw()
+        thaw(self.node)
+        self.shell.schedule()
 
     def _on_shut_out(self, why: str) -> None:
         logger.error("stopping: the metaserver refuses this node for good: %s", why)

@@ -15,7 +15,7 @@ cdef list _joined(list frames)
 
 
 cdef class Shell:
-    cdef public object node, traffic, links, disk_work, ended, stop
+    cdef public object node, traffic, links, disk_work, ended, stop, on_thaw
     cdef public LogWriter log_writer
     cdef readonly dict wires
     cdef public bint _scheduled
@@ -23,9 +23,11 @@ cdef class Shell:
     cdef Journal _journal
     cdef Outbox _outbox
     cdef object _loop, _clients, _clock, _written, _descriptor, _linger_timer
-    cdef double _linger_until_s
+    cdef double _linger_until_s, _freeze_s
 
+    @cython.locals(last_ms=cython.longlong, last_s=double, passed_s=double)
     cpdef set_time(self)
+
     cpdef on_requests(self)
 
     @cython.locals(drains=bint)

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import os
 import time
-from collections.abc import Sized
+from collections.abc import Callable, Sized
 from math import inf
 from typing import Final, Protocol
 
@@ -99,6 +99,9 @@ class Shell:
         self._linger_timer: asyncio.TimerHandle | None = None
         self.stop: Stop | None = None
         """Set once the node has been told to stop."""
+        self.on_thaw: Callable[[float], None] | None = None
+        """Called with the duration of a freeze, once the node runs."""
+        self._freeze_s = limits.FREEZE_S
 
     def leave(self) -> None:
         """Hand over what the node leads, answer, and end; when called again, end at once."""
@@ -124,8 +127,13 @@ class Shell:
     def set_time(self) -> None:
         """Tell the node the time, before it is told anything else."""
         turn = self._node_turn
+        last_ms, last_s = turn.wall_ms, turn.now_s
         turn.wall_ms = time.time_ns() // 1_000_000
         turn.now_s = time.monotonic() + self._clock.slept_s
+        # The monotonic clock of a paused virtual machine may have stood still as well.
+        passed_s = max(turn.now_s - last_s, (turn.wall_ms - last_ms) / 1000)
+        if passed_s >= self._freeze_s and self.on_thaw is not None and not self.ended.done():
+            self.on_thaw(passed_s)
 
     def take_requests(self) -> None:
         """Take what clients have sent."""

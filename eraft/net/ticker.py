@@ -10,6 +10,7 @@ from eraft.net.clients.connections import Traffic
 from eraft.net.clock import Clock
 from eraft.net.disk_work import DiskWork
 from eraft.net.node_connection import guarded
+from eraft.net.peers.peer_receiver import PeerReceivers
 from eraft.net.ports.listeners import Listeners
 from eraft.net.process import process_usage
 from eraft.net.shell import Shell
@@ -42,8 +43,9 @@ class Ticker:
         self._loop = asyncio.get_running_loop()
         self._tick_at = self._measured_s = 0.0
 
-    def start(self) -> None:
+    def start(self, receivers: PeerReceivers) -> None:
         """Let the node tick from now on."""
+        self._receivers = receivers
         self._shell.node.ticking.hurries = True
         self._measure()
         self._tick_at = self._loop.time()
@@ -74,6 +76,7 @@ class Ticker:
             shell.schedule()
         if now_s >= self._measured_s + MEASURE_INTERVAL_S:
             self._measure()
+            self._receivers.abort_silent()
             self._traffic.count_memory()
             self._traffic.end_stalled(node.service.memory, now_s)
         for connection in list(self._traffic.paused):

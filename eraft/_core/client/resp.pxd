@@ -26,7 +26,7 @@ cdef enum:
 
 cdef class Parser:
     cdef public bint fast
-    cdef public bint admits_multi
+    cdef public bint admits_multi, admits_tokens
     cdef public bint discards
     cdef readonly int stopped
     cdef public CTable table
@@ -110,7 +110,7 @@ cdef class Parser:
         const unsigned char *data,
     ) except -1
     cdef void _reserve(self, CBatch batch, Py_ssize_t values) noexcept
-    cdef void _may_append(self, CBatch batch, Py_ssize_t size_bytes) noexcept
+    cdef void _may_append(self, Py_ssize_t size_bytes) noexcept
     cdef bint _waits(self, Py_ssize_t k, CBatch batch) noexcept
     cdef bint _may_ride(
         self, const Call *call, Py_ssize_t k, CBatch batch, int bucket, Measure measure,

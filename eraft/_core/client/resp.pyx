@@ -128,7 +128,7 @@ cdef class Parser:
             raise ValueError(f"admit has {len(admit)} bytes, not one for each of {BUCKETS} buckets")
         if inline_limit_bytes < LINE_LIMIT_MIN_BYTES:
             raise ValueError(f"a line of {inline_limit_bytes} bytes holds no command")
-        self.fast = True
+        self.fast = self.admits_tokens = True
         self.stopped = _NEED_DATA
         self.table = table
         self.redirects = {}
@@ -477,6 +477,8 @@ cdef class Parser:
         cdef Calls calls
         cdef CBatch batch
         cdef Py_ssize_t k, size_bytes
+        if measure.args > 1 and not self.admits_tokens:
+            return GENERAL
         log_message = self.log_message if self.tag else None
         size = command.read(self.table, self.tag, measure, data, size, log_message)
         if size == 0:

@@ -168,6 +168,8 @@ class Parser(RequestReader):
         self.admits_multi = False
         """Whether transactions and commands with a token are admitted, as far as the table allows:
         the cluster has them, and the client watches no keys."""
+        self.admits_tokens = True
+        """False if only transactions are."""
         self.queue: WriteBatch | None = None
         """The connection's transaction, which takes fast-path commands instead of `batches`."""
         self.tag = b""
@@ -435,8 +437,8 @@ class Parser(RequestReader):
 
         Return None if it has to wait or take the slow path.
         """
-        found = None
-        if self.fast and self.queue is None and not self._is_inline:
+        found, is_allowed = None, self.admits_tokens or len(self._args) == 1
+        if is_allowed and self.fast and self.queue is None and not self._is_inline:
             args, log_message = self._args, self.log_message if self.tag else None
             found = multi.read(self.table, self.tag, args, data, pos, self._limits, log_message)
         if found is None:

@@ -299,6 +299,8 @@ class ClientConnection(RespConnection):
         self._reset_deadline: asyncio.TimerHandle | None = None
         """Set while the connection executes its last commands without a socket."""
         self._port = port
+        self.is_stale = False
+        """For its session, if a freeze comes before that begins."""
 
     @property
     def progress(self) -> tuple[int, ...]:
@@ -383,7 +385,7 @@ class ClientConnection(RespConnection):
             addr, laddr, self.on_output, self.on_close, encrypted=self._encrypted, port=self._port
         )
         client.hung_up = self.transport.is_closing
-        client.has_eof = self.has_eof
+        client.has_eof, client.session.is_stale = self.has_eof, self.is_stale
         client.session.socket = cast(ClientSocket, self.transport)
         return client
 

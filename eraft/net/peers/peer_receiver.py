@@ -56,6 +56,19 @@ class PeerReceivers:
         """Return the protocol of a new connection, which has `records` with TLS."""
         return PeerReceiver(self._shell, self, records)
 
+    def abort_all(self) -> None:
+        """End all connections, with the frames that wait in them."""
+        for receiver in (*self.known.values(), *self.unknown):
+            receiver.abort()
+
+    def abort_silent(self) -> None:
+        """End the connections of frozen nodes: one may send a batch before it sees the clock."""
+        node = self._shell.node
+        for (node_id, _), receiver in list(self.known.items()):
+            heard_s = max(node.peers[node_id].heard_s, receiver.opened_s)
+            if node.turn.now_s - heard_s >= limits.FREEZE_S:
+                receiver.abort()
+
 
 class PeerReceiver(NodeConnection, asyncio.Protocol):
     """An accepted connection: frames of one other node.
@@ -86,7 +99,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         self._unfinished_bytes = 0
         """How much has come of an incomplete frame, or more."""
         self._host = "?"
-        self.opened_ms = 0
+        self.opened_ms, self.opened_s = 0, 0.0
         self._transport: asyncio.Transport
         self._deadline: asyncio.TimerHandle
 
@@ -157,6 +170,8 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         if self._hello is not None and len(arrived) <= PEER_REQUESTS:
             while arrived and arrived[0][0] in FOR_CLIENTS:
                 self.shell.set_time()
+                if self._transport.is_closing():  # the time has shown a freeze
+                    return
                 self._receivers.inbound.take(self._hello.node_id, *arrived[0])
                 arrived = fast_path.take(arrived[1:])
         if arrived:
@@ -224,7 +239,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         found = handshake.check(body, node.identity, node.table)
         check_certificate(self._records and self._records.tls.getpeercert(), found, node)
         self._hello = found
-        self.opened_ms = node.turn.wall_ms
+        self.opened_ms, self.opened_s = node.turn.wall_ms, node.turn.now_s
         self._deadline.cancel()
         self._forget = node.handshakes.keep(found, self._hang_up)
         self._lasts_at = asyncio.get_running_loop().time() + PEER_LASTS_S

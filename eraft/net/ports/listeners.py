@@ -6,6 +6,7 @@ import asyncio
 import logging
 import socket
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 
 from eraft import limits, schema
 from eraft.errors import ConfigError, ProtocolError
@@ -40,6 +41,8 @@ class Listeners:
         self._bound: dict[str, list[socket.socket]] = {}
         """The sockets of each port, one for each address."""
         self._accepts: Mapping[str, Accept] = {}
+        self._resumed: dict[str, Accept] = {}
+        """By port that has ever listened."""
         self._refusing = False
         self.advertised: dict[str, str] = dict.fromkeys(PORTS, "")
         """The address to advertise for each port, "" for a port that the node does not have."""
@@ -160,6 +163,7 @@ class Listeners:
 
     def resume(self, name: str, accept: Accept) -> None:
         """Listen at one port, if the node has it; ConfigError if it is taken by now."""
+        self._resumed[name] = accept
         of_clients = name in CLIENT_PORTS
         max_count = limits.CLIENTS_ACCEPTED_AT_ONCE if of_clients else limits.ACCEPTED_AT_ONCE
         for listener in self._bound.get(name, ()):
@@ -189,6 +193,13 @@ class Listeners:
             return
         for name in CLIENT_PORTS:
             self.pause(name)
+
+    def accept_waiting(self) -> None:
+        """Accept all connections that the kernel has made so far."""
+        for name, accept in self._resumed.items():
+            for listener in self._bound.get(name, ()):
+                with suppress(OSError):  # the port is paused, or the next attempt reports it
+                    accept_some(listener, accept, _BACKLOG)
 
     def _watch(self, listener: socket.socket, accept: Accept, max_count: int) -> None:
         if listener.fileno() >= 0 and listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):

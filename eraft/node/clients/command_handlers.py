@@ -53,6 +53,7 @@ from eraft.node.wrong_mode import NOT_STANDALONE
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import error, is_limit_error
+from eraft.shardkv.idempotency import ONCE
 from eraft.shardkv.tickets.returns import PLAIN_POPS
 from eraft.shardkv.waits import BLOCKING_COMMANDS
 
@@ -161,8 +162,10 @@ def _look_up(connection: Connection, args: list[bytes], since_s: float) -> Comma
 def _admit(connection: Connection, spec: CommandSpec, args: list[bytes]) -> None:
     """Queue an authorized command in the transaction, or execute it."""
     session, turn, before_bytes = connection.session, connection.turn, connection.replies.size_bytes
-    if session.patience_s and spec.kind is Kind.ONCE:
+    if spec.kind is Kind.ONCE and not session.sends_tokens:
+        session.sends_tokens = True
         session.patience_s = min(session.patience_s, limits.TOKEN_PATIENCE_S)
+        connection.sync_session()
     if session.transaction is not None:
         if spec.name not in transactions.EXECUTED:
             transaction_commands.queue(connection, session.transaction, spec, args)
@@ -205,7 +208,9 @@ def _reroute(connection: Connection, pending: PendingReply, commands: list[list[
 
 def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Call the handler of an authorized command, unless it has to wait for users or for Lua."""
-    if connection.service.authenticator.behind and _needs_newest_users(
+    if connection.session.is_stale and _has_token(connection.session, spec):
+        connection.close("its token may have expired while this node stood still")
+    elif connection.service.authenticator.behind and _needs_newest_users(
         connection.session, spec, args
     ):
         if connection.is_late(since_s):  # as an error of admission, it also ends a transaction
@@ -220,6 +225,12 @@ def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since
         handlers = _STANDALONE if connection.session.standalone else _CLUSTER
         handler = handlers.get(spec.name) or handlers[spec.kind]
         handler(connection, spec, args, since_s)
+
+
+def _has_token(session: Session, spec: CommandSpec) -> bool:
+    if session.transaction is not None and spec.name == b"EXEC":
+        return session.transaction.has_token
+    return spec.kind is Kind.ONCE or spec.name == ONCE
 
 
 def _needs_newest_users(session: Session, spec: CommandSpec, args: list[bytes]) -> bool:

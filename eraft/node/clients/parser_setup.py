@@ -34,6 +34,7 @@ def follow_session(parser: resp.Parser, session: Session, service: Service) -> N
     parser.fast = session.allows_fast_path and router.table.opened and not needs_dispatch
     parser.queue = None if session.transaction is None else session.transaction.batch
     parser.admits_multi = router.logs_transactions and not session.watching
+    parser.admits_tokens = session.sends_tokens and not session.is_stale
     session.standalone = router.standalone and not session.stored
     if session.standalone:
         queue = service.relays.queue

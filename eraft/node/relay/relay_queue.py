@@ -32,7 +32,7 @@ from eraft.node.relay.relay_frames import LONG_READS, WRITES, Answer, AttemptId
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.patience import postponed
-from eraft.node.session.reply_queue import PendingReply
+from eraft.node.session.reply_queue import PendingReply, session_of
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
 
@@ -163,6 +163,13 @@ class RelayQueue:
         self._dropped.add(waiter)
         if self._flight is not None and waiter in self._flight.waiters:
             self._flight.is_emptied = True
+
+    def withdraw_tokens(self) -> None:
+        """Withdraw the writes of all connections that send idempotency tokens."""
+        waiters: list[Any] = [*self.batch.waiters, *[run.waiter for run in self._backlog]]
+        for waiter in waiters + (self._flight.waiters if self._flight else []):
+            if self._kind == WRITES and (session := session_of(waiter)) and session.sends_tokens:
+                self.withdraw(waiter)
 
     def adopt(self, runs: list[Run], waited_s: float = 0.0) -> None:
         """Take over all unanswered commands of a connection, which a fault may have delayed."""

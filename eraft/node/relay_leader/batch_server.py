@@ -39,6 +39,12 @@ class BatchServer:
             else:
                 request.tick()
 
+    def return_writes(self) -> None:
+        """Let the fronts decide whether they still want their unanswered batches of writes."""
+        for request in list(self._requests.values()):
+            if request.kind == WRITES:
+                request.answer(Answer.AGAIN)
+
     def _on_frame(self, front: int, body: bytes) -> None:
         self._serve(front, *relay_frames.decode_request(body))
 

@@ -107,6 +107,9 @@ class Session(base_classes.SessionBase):
     socket: ClientSocket = NO_SOCKET
     has_popped: bool = False
     """Whether it has been sent an element that had a ticket."""
+    sends_tokens: bool = False
+    is_stale: bool = False
+    """Whether it is older than a freeze of this node; see `eraft.node.thawing`."""
 
     def __post_init__(self) -> None:
         base_classes.SessionBase.__init__(self, self.created_s)

@@ -64,7 +64,7 @@ class Transaction:
         """The name and the first argument of each command that runs a script."""
         self.cheap = True
         """Whether all queued commands are bounded, and only write their own arguments."""
-        self._writes = self._scans = self._has_token = False
+        self._writes = self._scans = self.has_token = False
         self._messages = 0
         self._key: bytes | None = None
         """The first key that `add` has seen."""
@@ -116,7 +116,7 @@ class Transaction:
             raise CommandError(_NOT_FIRST)
         if spec.kind is Kind.ONCE:
             idempotency.check_length(args[2])
-            self._has_token = True
+            self.has_token = True
             self.origin = 0  # another connection has to be able to repeat the same commands
         if spec.kind is Kind.PUBLISH:
             pubsub.check_message(spec, args)
@@ -144,7 +144,7 @@ class Transaction:
             args = [spec.name, *args[1:]]
         if tag and args[0] != transactions.ERROR:
             args = tags.add(spec, args, tag)
-            args += () if self._has_token else sender
+            args += () if self.has_token else sender
         self.batch.add(args)
 
     def add_error(self, reply: resp.ReplyError) -> None:
@@ -160,7 +160,7 @@ class Transaction:
 
         Of a FLUSHALL these are the databases of other groups.
         """
-        if self._has_token and ("write" in spec.flags or "admin" in spec.flags):
+        if self.has_token and ("write" in spec.flags or "admin" in spec.flags):
             raise CommandError(error(_NO_TOKEN % spec.name))
         position = self.batch.count
         if spec.name == b"FLUSHALL":
