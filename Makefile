@@ -10,7 +10,7 @@ SANITIZED := build/sanitized
 SOURCES := $(shell find eraft -name '*.pyx' -o -name '*.pxd' -o -name '*.h')
 SOURCES += $(wildcard $(SOURCES:.pxd=.py)) setup.py
 
-.PHONY: help build demo check test test-ci test-system test-timed test-clients test-containers release-check generate sim soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-redis bench-peers bench-memory bench-move bench-scale lint format docs dist clean
+.PHONY: help build demo check test test-ci test-system test-timed test-clients test-containers release-check generate sim swarm soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-redis bench-peers bench-memory bench-move bench-scale lint format docs dist clean
 
 help:
 	@echo "make build        make .venv with eraft, its compiled modules and the development tools"
@@ -25,6 +25,7 @@ help:
 	@echo "make release-check run the checks that CI leaves out; long, needs root (STEPS='clients lowest', RESUME=1)"
 	@echo "make chaos        test real processes under real faults, and measure; long, needs root (ARGS='run --seconds 60')"
 	@echo "make sim          simulate SEEDS=1000 clusters with random faults, on all cores (FIRST=1)"
+	@echo "make swarm        simulate crowds of clients against small limits, for SEEDS=100 (FIRST=1)"
 	@echo "make soak         simulate new seeds for MINUTES=60, and keep those that fail"
 	@echo "make mutations    check that the simulator finds planted bugs; long (ARGS=--list shows them)"
 	@echo "make spec         check the protocols of moves, the relay and tickets with SPIN; minutes (ARGS=--quick)"
@@ -110,6 +111,11 @@ sim: build
 	for kind in "" --moves --types "--types --moves"; do \
 		$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 44) / 45)) --standalone $$kind $(ARGS) || exit 1; \
 	done
+	$(PY) -m tests.sim.swarm --seed $(FIRST) --seeds $$((($(SEEDS) + 10) / 11)) $(ARGS)
+
+swarm: SEEDS = 100
+swarm: build
+	$(PY) -m tests.sim.swarm --seed $(FIRST) --seeds $(SEEDS) $(ARGS)
 
 MINUTES ?= 60
 SOAK = $(PY) -m tests.sim --seed $$(date +%s)000 --keep soak-failed.txt
