@@ -9,7 +9,11 @@ from io import BytesIO
 from itertools import count
 from unittest.mock import patch
 
+from eraft import limits
+from eraft._impl import resp
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.shardkv.handlers import READS
+from eraft.shardkv.types.keyspace import View
 from eraft.types import PROTOCOL
 from tests.shardkv.commands.frames import Frame
 from tests.sim import world as simulated
@@ -17,7 +21,7 @@ from tests.sim.check_state import Violation
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation
 from tests.sim.opening import disks_of_opened, reopened
-from tests.sim.swarm.crowds import TAG, Crowd, Request
+from tests.sim.swarm.crowds import TAG, Call, Crowd, Request
 
 REPLICAS = 3
 PATIENCE_US = 60_000_000
@@ -97,9 +101,9 @@ class Cluster:
         running, leader = sorted(self.world.nodes), self.world.leader(self.gid)
         return running[((running.index(leader) if leader else 0) + distance) % len(running)]
 
-    def send(self, crowd: Crowd) -> list[Request]:
-        """Let a crowd send its requests, and return them."""
-        node_id, first = self.node_at(crowd.node * self.world.standalone), len(self.requests)
+    def send(self, crowd: Crowd) -> None:
+        """Let a crowd send its requests."""
+        node_id = self.node_at(crowd.node if self.world.standalone else 0)
         output: dict[Client, list[bytes]] = {}
         for number in range(crowd.requests):
             client = self._pipeline(node_id) if crowd.is_pipeline else self._connect(node_id)
@@ -111,7 +115,15 @@ class Cluster:
             self.world.later(0, node_id, client.conversation.send, b"".join(pieces))
             if crowd.hangs_up:
                 self.world.later(self.setup.latency_us // 2, 0, client.conversation.hang_up)
-        return self.requests[first:]
+
+    def read_rows(self, call: Call) -> Frame:
+        """Answer a read of one key from the leader's rows, however many elements it has."""
+        name, key, *rest = call.text.encode().split()
+        leader = self.replicas[self.node_at(0)]
+        with patch.object(limits, "ELEMENTS_REPLY_BYTES", limits.COUNT_LIMIT):
+            view = View(leader.rows, leader.clock_ms, leader.clock_ms)
+            reply = READS[name](view, [name, self.world.stored(key), *rest])
+        return Frame.read(BytesIO(resp.encode([reply], 0, 1, 2)))
 
     def await_replies(self) -> None:
         """Let time pass until each open connection has all of its replies."""

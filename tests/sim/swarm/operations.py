@@ -46,6 +46,10 @@ class Operation(NamedTuple):
         """Whether it may work on all elements of a key."""
         return bool(_RANGES.search(self.text))
 
+    def logged(self) -> "Operation":
+        """Return a read in one transaction with a write, so that its reply follows an effect."""
+        return _writes(f"{self.text}; INCR {{q}}tally") if self.effect is Effect.READS else self
+
 
 class KeyType(NamedTuple):
     """The operations on a pair of keys."""
@@ -71,8 +75,6 @@ def _takes(text: str) -> Operation:
     return Operation(text, Effect.TAKES)
 
 
-TALLY = _writes("INCR {q}tally")
-"""Takes the reads beside it into the log, and leaves their keys alone."""
 LARGE_SORTED_POP = _takes("BZMPOP timeout 1 key MIN COUNT count")
 """Before protocol 6 it can lose its reply, and no newer node may change that."""
 _RENAME = _writes("RENAMENX key other")

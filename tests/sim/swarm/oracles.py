@@ -53,13 +53,15 @@ def check_errors(requests: list[Request], has_failed: bool) -> None:
 
 
 def check_elements(
-    requests: list[Request], final_reads: list[Request], redeliver: str, has_failed: bool
+    requests: list[Request], stored: list[Frame], redeliver: str, has_failed: bool
 ) -> None:
     """Check that each acknowledged element was taken once or is still stored, and no other one."""
     by_outcome = {it: [each for each in requests if outcome_of(each) is it] for it in Outcome}
     executed, unknown = by_outcome[Outcome.EXECUTED], by_outcome[Outcome.UNKNOWN]
     possible = {element for it in executed + unknown for element in it.elements}
-    found = Counter(element for it in final_reads for element in _elements(it.reply))
+    found = Counter(element for it in stored for element in _elements(it))
+    if invented := found.keys() - possible:
+        raise Violation(f"no element invented: {min(invented)!r:.20} is stored")
     for request in executed:
         if invented := set(_elements(request.reply)) - possible:
             raise Violation(f"no element invented: {request} returns {min(invented)!r:.20}")

@@ -16,7 +16,6 @@ from tests.sim.swarm.faults import FAULTS, Fault
 from tests.sim.swarm.operations import (
     LARGE_SORTED_POP,
     REFERENCES,
-    TALLY,
     TYPES,
     KeyType,
     Operation,
@@ -25,12 +24,12 @@ from tests.sim.swarm.small_limits import boundaries
 
 FORMS = (*Form, Form.BARE, Form.MULTI)
 CROWDS = (8, 30, 60)
-TINY_BYTES = (40, 160)
-STOCK_ELEMENTS = 3000
+TINY_BYTES = (40, 100)
+STOCK_ELEMENTS = 2400
 CROWD_COMMANDS = 120
-CROWD_ELEMENTS = 25_000
+CROWD_ELEMENTS = 20_000
 CROWD_INPUT_BYTES = 2 * limits.REPLY_SIZE_BYTES
-CROWD_OUTPUT_BYTES = 2 * limits.ENTRY_REPLY_BYTES
+CROWD_OUTPUT_BYTES = 6 * limits.ENTRY_REPLY_BYTES
 """These bound the work of a crowd, so that worlds are cheap."""
 
 
@@ -53,7 +52,7 @@ def draw_plan(rng: PortableRandom, is_outdated: bool) -> Plan:
     usable = [it for it in TYPES if it is not REFERENCES or setup.mode == "standalone"]
     types = tuple(dict.fromkeys(rng.sample(usable, rng.choice((1, 1, 1, 2)))))
     workload = _Workload(rng, types, setup)
-    stock = [workload.stock(it) for it in types if rng.random() < 0.8]
+    stock = [workload.stock(it) for it in types if rng.random() < 0.75]
     steps: list[Crowd | Fault] = [
         it for _ in range(rng.choice((1, 1, 1, 3))) for it in workload.wave()
     ]
@@ -93,7 +92,7 @@ class _Workload:
         self._nodes = rng.sample((0, 0, 1, 2, 3), rng.randint(1, 2))
         self._is_reversed = False
         """Whether data has last gone to the second key. Most calls follow it."""
-        self._elements = self._stored_bytes = 1
+        self._elements = self._stored_bytes = 0
         """How much the crowds so far may have added."""
 
     def node(self) -> int:
@@ -101,7 +100,7 @@ class _Workload:
 
     def pause_us(self) -> int:
         """Return the time until the next step, which mostly finds this one under way."""
-        return self._rng.randint(0, self._latency_us * self._rng.choice((0, 0, 0, 2, 4)))
+        return self._rng.randint(0, self._latency_us * self._rng.choice((0, 0, 0, 0, 2, 4)))
 
     def stock(self, kind: KeyType) -> Crowd:
         """Return a producer that fills a key to about some limit, before anything else happens."""
@@ -120,19 +119,19 @@ class _Workload:
         rng, crowds = self._rng, []
         kind = rng.choice(self._types)
         blocking = [it for it in self._fetches(kind) if it.blocks]
-        if blocking and rng.random() < 0.3:
+        if blocking and rng.random() < 0.4:
             workers = self._crowd([self._call(kind, rng.choice(blocking))], Form.BARE, CROWDS)
             pause_us = rng.randint(0, 3 * self._latency_us)
-            crowds.append(replace(workers, hangs_up=rng.random() < 0.6, pause_us=pause_us))
-        if not crowds or rng.random() < 0.5:
-            change = self._call(kind, rng.choice((kind.add, *kind.changes)))
-            crowds.append(self._crowd([change], rng.choice(FORMS), (1, 1, 8, 30)))
+            crowds.append(replace(workers, hangs_up=rng.random() < 0.5, pause_us=pause_us))
+        if not (crowds and self._elements) or rng.random() < 0.3:
+            changes = kind.changes if self._elements else ()
+            change = self._call(kind, rng.choice((kind.add, *changes)))
+            crowds.append(self._crowd([change], rng.choice(FORMS), (1, 8, 30)))
             self._is_reversed = change.is_reversed != change.operation.fills_other
         calls = [self._call(kind, rng.choice((rng.choice(self._fetches(kind)), kind.read_all)))]
-        for _ in range(rng.choice((0, 1, 1, 2))):
+        for _ in range(rng.choice((0, 0, 0, 1, 2))):
             other = rng.choice(self._types)
             operation = rng.choice((other.add, *other.changes, *self._fetches(other)))
-            operation = rng.choice((operation, TALLY))
             calls.insert(rng.randint(0, len(calls)), self._call(other, operation))
         fetchers = self._crowd(calls, rng.choice(FORMS), CROWDS)
         return [*crowds, replace(fetchers, pause_us=None) if rng.random() < 0.7 else fetchers]
@@ -141,19 +140,21 @@ class _Workload:
         return [it for it in kind.fetches if it is not self._left_out]
 
     def _call(self, kind: KeyType, operation: Operation) -> Call:
+        if self._rng.random() < 0.7:
+            operation = operation.logged()
         return Call(kind.name, operation, self._is_reversed != (self._rng.random() < 0.1))
 
     def _crowd(self, calls: list[Call], form: Form, sizes: tuple[int, ...]) -> Crowd:
         rng = self._rng
         waits = form is Form.BARE and any(it.operation.blocks for it in calls)
-        repeats = (1,) if waits else (1, 1, 1, 1, 6, 30)
+        repeats = (1,) if waits else (1, 1, 1, 1, 1, 1, 6, 30)
         crowd = Crowd(
             tuple(it for it in calls for _ in range(rng.choice(repeats))),
             form,
             requests=rng.choice(sizes),
             size_bytes=self._element_bytes(),
             width=rng.choice((1, 1, 4)),
-            count=rng.choice((2, 30, self._elements, self._elements)),
+            count=rng.choice((2, 30, *[self._elements] * 4)),
             node=self.node(),
             is_pipeline=not waits and rng.random() < 0.5,
             pause_us=self.pause_us(),

@@ -13,12 +13,13 @@ from pathlib import Path
 from eraft import limits
 from tests.sim.portable_random import PortableRandom
 
-SCALES = ((64, 1), (128, 1), (128, 1), (32, 4), (32, 4), (32, 8))
+SCALES = ((128, 1), (256, 1), (256, 1), (32, 2), (32, 4))
 """All large sizes of the data path are divided by the first number, and the ceilings of values and
 replies by the second one too. Then fewer commands of one batch reach those."""
 LARGE_BYTES = 64 * limits.KIB
-ROW_BYTES = (limits.PAGE_BYTES + 1, limits.PAGE_BYTES * 3 // 2)
-"""For the sizes that tell small values from large ones. Scaled, they would be less than a page."""
+ROW_BYTES = (limits.PAGE_BYTES * 9 // 8, limits.PAGE_BYTES * 3 // 2)
+"""For the sizes that tell small values from large ones. The root of a tree, which is a page
+with a header, has to remain small."""
 OFF_THE_PATH = re.compile(
     "DISK|TABLE|ADMIN|CACHE_|SEGMENT|RETENTION|SCRIPT|NODE_|GATHERED|BUDGET|USER|LIBRARIES|MACHINE"
     "|RDB|ARCHIVE|JOB|TLS|DISCARDED|OWN_PAGES|GARBAGE|LINGER|CLIENT_MEMORY|LOG_TAIL|META_|CONF_"

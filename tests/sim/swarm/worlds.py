@@ -9,20 +9,20 @@ from tests.sim.check_state import Violation
 from tests.sim.check_tickets import stored_tickets
 from tests.sim.swarm import oracles
 from tests.sim.swarm.cluster import Cluster
-from tests.sim.swarm.crowds import Call, Crowd, Request
+from tests.sim.swarm.crowds import Call, Crowd
 from tests.sim.swarm.faults import Fault
-from tests.sim.swarm.operations import STREAMS, STRINGS, Effect, KeyType, Operation
+from tests.sim.swarm.operations import STREAMS, Effect, KeyType, Operation
 from tests.sim.swarm.plans import Plan
 
 _CREATE_GROUP = Operation("XGROUP CREATE key WORKERS 0 MKSTREAM", Effect.WRITES)
-ATTEMPTS = 10
 
 
 def run_world(plan: Plan) -> Cluster:
     """Return the cluster after a plan. Violation if a rule is broken."""
     cluster = Cluster(plan.setup)
     if STREAMS in plan.types:
-        _on_both_keys(cluster, STREAMS, _CREATE_GROUP)
+        cluster.send(Crowd(_on_both_keys(STREAMS, _CREATE_GROUP)))
+        cluster.await_replies()
     _take_steps(cluster, plan)
     has_failed = any(isinstance(it, Fault) and it.is_failure for it in plan.steps)
     oracles.check_errors(cluster.requests, has_failed)
@@ -34,10 +34,10 @@ def run_world(plan: Plan) -> Cluster:
     if not cluster.reaches(lambda: _is_at_rest(cluster)):
         raise Violation("progress: a move, a ticket or a replica is stuck")
     oracles.check_replicas(cluster.replicas)
-    with_elements = [it for it in plan.types if it is not STRINGS]
-    reads = [it for kind in with_elements for it in _on_both_keys(cluster, kind, kind.read_all)]
+    reads = [it for kind in plan.types for it in _on_both_keys(kind, kind.read_all)]
+    stored = [cluster.read_rows(it) for it in reads]
     redeliver = cluster.world.nodes[1].service.context.redeliver
-    oracles.check_elements(cluster.requests, reads, redeliver, has_failed)
+    oracles.check_elements(cluster.requests, stored, redeliver, has_failed)
     return cluster
 
 
@@ -68,16 +68,8 @@ def _is_at_rest(cluster: Cluster) -> bool:
     return is_applied and not any(stored_tickets(leader))
 
 
-def _on_both_keys(cluster: Cluster, kind: KeyType, operation: Operation) -> list[Request]:
-    """Execute an operation on each key of a type. A late election may refuse some attempts."""
-    calls = tuple(Call(kind.name, operation, is_reversed) for is_reversed in (False, True))
-    for _ in range(ATTEMPTS):
-        requests = cluster.send(Crowd(calls))
-        cluster.await_replies()
-        if all(oracles.outcome_of(it) is oracles.Outcome.EXECUTED for it in requests):
-            return requests
-        cluster.world.tick(4)
-    raise Violation(f"progress: {requests[0]} gets {[it.reply for it in requests]!r:.200}")
+def _on_both_keys(kind: KeyType, operation: Operation) -> tuple[Call, ...]:
+    return tuple(Call(kind.name, operation, is_reversed) for is_reversed in (False, True))
 
 
 def minimized(plan: Plan) -> Plan:
