@@ -82,13 +82,18 @@ class Acceptor:
         with suppress(OSError):
             host = sock.getpeername()[0]
         try:
-            async with asyncio.timeout(limits.TLS_HANDSHAKE_S):
+            async with asyncio.timeout(limits.TLS_HANDSHAKE_S) as deadline:
                 if self._context is not None:
                     first = await _first_bytes(sock)
                     context = self._context() if first[:1] == TLS else None
                     if context is None and (self._refuse or not first):
                         await _answer_and_close(sock, self._refuse(first) if self._refuse else b"")
                         return
+                if context is None:
+                    # If uvloop is cancelled from here on, it closes the transport of a protocol
+                    # that may have a request already, and never tells that protocol.
+                    deadline.reschedule(None)
+                    self._handshakes.pop(asyncio.current_task(), None)  # type: ignore[arg-type]
                 loop = asyncio.get_running_loop()
                 connect = partial(loop.connect_accepted_socket, sock=sock)
                 if context is None or self._encrypting is None:

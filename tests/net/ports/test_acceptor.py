@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
+import time
 
 import pytest
 
@@ -36,3 +37,31 @@ async def test_above_the_limit_a_silent_connection_ends_the_oldest(
     assert [await loop.sock_recv(client, 1) for client in clients[2:]] == [b""] * 3
     for client in clients:
         client.close()
+
+
+async def test_a_stalled_loop_closes_no_transport_behind_the_back_of_its_protocol(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(limits, "TLS_HANDSHAKE_S", 0.01)
+    loop = asyncio.get_running_loop()
+
+    class Stalling(asyncio.Protocol):
+        def connection_made(self, transport):
+            self.transport = transport
+            time.sleep(2 * limits.TLS_HANDSHAKE_S)
+
+        def data_received(self, data):
+            self.transport.write(data)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        client = socket.create_connection(listener.getsockname())
+        accepted, _ = listener.accept()
+    protocol = Stalling()
+    with client:
+        client.setblocking(False)
+        Acceptor("admin", lambda: protocol, RefusalLog()).accept(accepted)
+        for _ in range(5):
+            client.send(b"?")
+            assert await loop.sock_recv(client, 1) == b"?"
+            protocol.transport.resume_reading()
+        protocol.transport.close()
