@@ -63,10 +63,10 @@ class PeerReceivers:
 
     def abort_silent(self) -> None:
         """End the connections of frozen nodes: one may send a batch before it sees the clock."""
-        node = self._shell.node
+        since_s = self._shell.node.turn.now_s - limits.FREEZE_S
+        heard = {node_id for (node_id, _), it in self.known.items() if it.heard_s > since_s}
         for (node_id, _), receiver in list(self.known.items()):
-            heard_s = max(node.peers[node_id].heard_s, receiver.opened_s)
-            if node.turn.now_s - heard_s >= limits.FREEZE_S:
+            if node_id not in heard:
                 receiver.abort()
 
 
@@ -99,7 +99,8 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         self._unfinished_bytes = 0
         """How much has come of an incomplete frame, or more."""
         self._host = "?"
-        self.opened_ms, self.opened_s = 0, 0.0
+        self._turn = shell.node.turn
+        self.opened_ms, self.heard_s = 0, 0.0
         self._transport: asyncio.Transport
         self._deadline: asyncio.TimerHandle
 
@@ -144,7 +145,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
             super().close_on_error(error)
 
     def data_received(self, data: bytes) -> None:
-        records = self._records
+        records, self.heard_s = self._records, self._turn.now_s
         try:
             if records is not None:
                 data = plaintext(records, data)
@@ -239,7 +240,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         found = handshake.check(body, node.identity, node.table)
         check_certificate(self._records and self._records.tls.getpeercert(), found, node)
         self._hello = found
-        self.opened_ms, self.opened_s = node.turn.wall_ms, node.turn.now_s
+        self.opened_ms = node.turn.wall_ms
         self._deadline.cancel()
         self._forget = node.handshakes.keep(found, self._hang_up)
         self._lasts_at = asyncio.get_running_loop().time() + PEER_LASTS_S

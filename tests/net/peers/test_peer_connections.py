@@ -157,3 +157,25 @@ async def test_a_connection_that_times_out_logs_no_traceback(node: Node, caplog)
             context = {"message": "Fatal error on transport", "exception": error}
             asyncio.get_running_loop().call_exception_handler(context)
     assert [type(it.exc_info[1]) for it in caplog.records if it.exc_info] == [ValueError]
+
+
+@pytest.mark.parametrize("frozen", ["this node", "the other node"])
+async def test_a_freeze_ends_the_connections_in_which_old_batches_may_wait(options, frozen) -> None:
+    async with serving(options) as server:
+        stream, receivers = await Stream.to(options.peer), server.ports.receivers
+        stream.writer.write(GREETING)
+        await until(lambda: receivers.known)
+        (receiver,) = receivers.known.values()
+        heard_s = receiver.heard_s = receiver.heard_s - 1
+        stream.writer.write(ANNOUNCEMENT[:1])  # on a slow link, a frame may take any time
+        await until(lambda: receiver.heard_s > heard_s)
+        receivers.abort_silent()
+        assert not receiver._transport.is_closing()
+        if frozen == "this node":
+            server.node.turn.now_s -= limits.FREEZE_S
+            server.shell.set_time()
+            assert receiver._transport.is_closing()
+        else:
+            receiver.heard_s -= limits.FREEZE_S
+        await stream.rest()
+        stream.writer.close()
