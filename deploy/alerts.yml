@@ -65,6 +65,17 @@ groups:
           description: The log of the node has the traceback, under `internal error`.
           runbook: docs/runbooks/internal-errors.md
 
+      - alert: EraftScriptStopped
+        expr: |
+          max by (cluster, exported_cluster, db, key, reason) (
+            eraft_script_stops * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: 'scripts on key "{{ $labels.key }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} keep failing'
+          description: "They have no effect, so delayed jobs may never start: {{ $labels.reason }}."
+          runbook: docs/runbooks/script-stopped.md
+
       - alert: EraftPushesRefused
         expr: |
           sum by (cluster, exported_cluster, role) (

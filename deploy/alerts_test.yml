@@ -58,6 +58,8 @@ tests:
       - {series: 'eraft_internal_errors_total{job="eraft", instance="a"}', values: 0x40 1x40}
       - {series: 'eraft_disk_refused_rank{job="eraft", instance="a"}', values: 2x80}
       - {series: 'eraft_queues_stuck{job="eraft", instance="a", db="0"}', values: 1x80}
+      - {series: 'eraft_script_stops{job="eraft", instance="a", db="0", key="k", reason="r"}', values: 3x80}
+      - {series: 'eraft_script_stops{job="eraft", instance="b", db="0", key="k", reason="r"}', values: 3x80}
       - {series: 'eraft_queues_omitted{job="eraft", instance="a"}', values: 1x80}
       - {series: 'eraft_returned_elements_total{job="eraft", instance="a"}', values: 0x40 1x40}
       - {series: 'eraft_peers{job="eraft", instance="a"}', values: 2x80}
@@ -74,6 +76,7 @@ tests:
           - {labels: '{alertname="EraftNodeAiling"}', value: 1}
           - {labels: '{alertname="EraftInternalErrors"}', value: 1}
           - {labels: '{alertname="EraftUnnamedQueueStuck"}', value: 1}
+          - {labels: '{alertname="EraftScriptStopped"}', value: 1}
           - {labels: '{alertname="EraftQueuesOmitted"}', value: 1}
           - {labels: '{alertname="EraftJobsReturned"}', value: 1}
           - {labels: '{alertname="EraftDiskShort"}', value: 1}

@@ -1,4 +1,4 @@
-"""The problems of queues, disks, restores and the archive, from the usage that STATUS USAGE has."""
+"""The problems of queues, scripts, disks, restores and the archive, from STATUS USAGE."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def headline(usage: Json, standalone: bool) -> str:
         return f"{_REFUSED}: the disks are nearly full"
     neglected = _neglected(usage)
     if not neglected:
-        return ""
+        return "Scripts keep failing" if usage["stopped_scripts"] else ""
     first, others = neglected[0], len(neglected) - 1
     title = _title(first, standalone)
     if others:
@@ -49,6 +49,12 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
         what = counted(others, "more queue needs", "more queues need", grouped=True)
         age_s = max(_problem_of(it, "")[1] for it in neglected[_NAMED:])
         yield Problem(Level.RISK, f"{what} attention.", "", "List them", "eraft queues"), age_s
+    for stopped in usage["stopped_scripts"][:_NAMED]:
+        name, where = stopped["name"], f" in db{stopped['database']}" * standalone
+        key = "a key that you may not read" if name is None else f'key "{name}"'
+        what = f"Scripts or transactions on {key}{where} keep failing."
+        todo = "Let them do less at a time: see docs/runbooks/script-stopped.md."
+        yield Problem(Level.RISK, what, sentence(stopped["reason"]), todo), 0
     for disk in usage["disks"]:
         if disk["full_in_s"] is not None and 0 < disk["full_in_s"] < limits.DISK_FILLS_S:
             left = duration(disk["full_in_s"])

@@ -84,6 +84,15 @@ class Database(NamedTuple):
     """An estimate for keys and values; None as for `keys`, and until there is one."""
 
 
+class StoppedScript(NamedTuple):
+    """A key whose scripts or transactions a leader keeps stopping."""
+
+    database: DatabaseNumber
+    name: Name
+    reason: Name
+    stops: int
+
+
 class Disk(NamedTuple):
     """The disk of a node."""
 

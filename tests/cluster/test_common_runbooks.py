@@ -9,7 +9,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from redis import Redis, ResponseError
 
+from eraft import limits
 from tests.cli.local import WAIT_S, wait_until
 from tests.cluster.nodes import FLAGS, Cluster
 from tests.docs.pages import blocks
@@ -98,3 +100,31 @@ def test_a_backup_is_made_and_verified(cluster: Cluster) -> None:
     create, verify = examples("backup-old.md")
     assert not lacking(cluster, create)
     assert not lacking(cluster, verify)
+
+
+MOVE_ALL_DUE = """
+local due = redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', ARGV[1])
+redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', ARGV[1])
+for _, job in ipairs(due) do redis.call('RPUSH', KEYS[2], job) redis.call('RPUSH', KEYS[3], 1) end
+return due
+"""
+
+
+@pytest.mark.system
+@pytest.mark.skipif(shutil.which("redis-cli") is None, reason="redis-cli is not installed")
+def test_due_jobs_beyond_the_limit_of_a_script_are_named_and_drained(cluster: Cluster) -> None:
+    (named,), (drain,) = examples("script-stopped.md"), blocks("runbooks/script-stopped.md")
+    keys = due, queue, notify = [f"queues:default{it}" for it in (":delayed", "", ":notify")]
+    jobs = [b"%010000d" % it for it in range(4000)]
+    with Redis.from_url(cluster.url(), socket_timeout=WAIT_S) as client:
+        client.zadd(due, {"not due": 2**40})
+        for start in range(0, len(jobs), 100):
+            client.zadd(due, {it: int(it[-9:]) for it in jobs[start : start + 100]})
+        for _ in range(limits.STOPS_REPORTED):
+            with pytest.raises(ResponseError, match="nothing was executed"):
+                client.eval(MOVE_ALL_DUE, 3, *keys, len(jobs))
+        wait_until(lambda: not lacking(cluster, named), "the status names the key")
+        assert run(cluster, drain).split()[-1] == "0"
+        is_in_order = client.lrange(queue, 0, -1) == jobs
+        assert (is_in_order, client.llen(notify), client.zcard(due)) == (True, len(jobs), 1)
+        assert client.eval(MOVE_ALL_DUE, 3, *keys, len(jobs)) == []

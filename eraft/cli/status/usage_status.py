@@ -21,6 +21,7 @@ NONE: Final[Status] = {
     "databases": [],
     "disks": [],
     "restoring": [],
+    "stopped_scripts": [],
     "archive": None,
 }
 """The usage of a cluster whose nodes tell none."""

@@ -23,6 +23,7 @@ from eraft.node.routing.router import Router
 from eraft.node.routing.sentinel_master import SentinelMaster
 from eraft.node.scripts.script_broadcast import ScriptBroadcast
 from eraft.node.scripts.script_cache import Scripts
+from eraft.node.scripts.stopped_scripts import StoppedScripts
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.pause import Pause
 from eraft.node.session.reply_queue import ClientMemory
@@ -127,6 +128,7 @@ class ServerContext:
         """Replies by command, cached until this turn ends: they are the same for all clients."""
         self.patience_s = options.patience_s
         self.scripts = Scripts(self.authenticator, self.turn, options.script_time_s)
+        self.stopped_scripts = StoppedScripts(self.turn)
         self.settings = Settings(options, client_address, self.turn)
         self.persistence = Persistence()
         self.pause = Pause(self.turn)

@@ -7,7 +7,7 @@ from typing import Any, Final
 from eraft import features, limits
 from eraft._impl import apply, reply_codec
 from eraft.node.execution.caller import Caller
-from eraft.node.execution.invocation import SCRIPTS, Invocation
+from eraft.node.execution.invocation import KEYS_AT, SCRIPTS, Invocation, count_keys
 from eraft.node.execution.transaction_calls import TOO_MUCH_WORK, AdmittedCalls, run_transaction
 from eraft.node.session.slow_commands import note_slow
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
@@ -110,6 +110,10 @@ class WriteSetRequest:
         except Aborted as end:  # it uses its token: a late copy must have no effect either
             if script.used_bytes or (type(end) is TooLong and not script.is_long):
                 raise
+            is_script = self.invocation is not None and self.invocation.take(self.args)
+            has_keys = is_script and count_keys(self.args)
+            key = self.args[KEYS_AT] if has_keys else calls.key.removeprefix(calls.tag)
+            self.caller.context.stopped_scripts.note(self.caller.session.database, key, end.reason)
             command, is_dropped = self._command(b"", calls.key, end.reply), True
             encoded = script.encode(end.reply, command)
         except CommandError as unknown:  # nothing has run, so its token stays new

@@ -146,7 +146,12 @@ def families(node: Node, watch: Watch) -> Iterator[_Family]:
 def _of_user(node: Node, watch: Watch, reader: Permissions | None) -> Iterator[_Family]:
     """Yield the metrics that name keys, as far as a user may read these."""
     yield from _keys(watch, reader)
-    yield from _job_queues(watch.usage_for(reader))
+    usage = watch.usage_for(reader)
+    yield from _job_queues(usage)
+    stopped = usage["stopped_scripts"]
+    stops = {(it["database"], it["name"] or "", it["reason"]): it["stops"] for it in stopped}
+    text = "Recent stops of scripts and transactions on a key, if they repeat."
+    yield _Family("script_stops", text, stops, "db, key, reason")
 
 
 def _shared(node: Node, watch: Watch) -> Iterator[_Family]:

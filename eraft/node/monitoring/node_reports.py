@@ -12,7 +12,7 @@ from eraft import __version__, limits, schema
 from eraft.databases import BY_BUCKET, DATABASES
 from eraft.diagnosis.faults import Fault, read_codes, write_codes
 from eraft.diagnosis.job_records import Jobs
-from eraft.diagnosis.usage_records import Usage
+from eraft.diagnosis.usage_records import StoppedScript, Usage
 from eraft.errors import ProtocolError
 from eraft.node.monitoring import health
 from eraft.node.node import Node
@@ -106,6 +106,10 @@ class Report(NamedTuple):
     """The share of the time in which its event loop has run, or waited for a core."""
     restoring: Annotated[tuple[int, ...], array(whole(0, DATABASES - 1), DATABASES)] = ()
     """The databases led there that a restore has fenced."""
+    stopped_scripts: Annotated[
+        tuple[StoppedScript, ...],
+        array(schema.Codec(StoppedScript).read_array, limits.STOPPED_KEYS),
+    ] = ()
 
 
 _REPORT = schema.Codec(Report)
@@ -147,6 +151,7 @@ def of_node(
         __version__,
         busy_percent,
         restoring(node),
+        context.stopped_scripts.repeated(),
     )
 
 

@@ -7,12 +7,12 @@ from typing import Any
 
 from eraft import limits
 from eraft.diagnosis.job_records import Jobs
-from eraft.diagnosis.usage_records import Queue, Usage, encode_name
+from eraft.diagnosis.usage_records import Queue, StoppedScript, Usage, encode_name
 from eraft.node.monitoring.queues import view as queue_view
 from eraft.shardkv.permissions import Permissions
 
 
-def name_for(queue: Queue, reader: Permissions | None) -> str | None:
+def name_for(queue: Queue | StoppedScript, reader: Permissions | None) -> str | None:
     """Return the name of a key as text, None if the user may not read it.
 
     A `reader` of None is a member of the cluster, who may read all.
@@ -47,6 +47,14 @@ def of_cluster(
         "databases": _databases(usages.values()),
         "disks": [{"node_id": node, **it.disk._asdict()} for node, it in sorted(usages.items())],
     }
+
+
+def of_stopped(found: Iterable[StoppedScript], reader: Permissions | None) -> list[dict[str, Any]]:
+    """Return the JSON of the keys whose scripts keep failing. A former leader tells them too."""
+    return [
+        {**it._asdict(), "name": name_for(it, reader), "reason": text_of(it.reason)}
+        for it in {it[:2]: it for it in found}.values()
+    ]
 
 
 def _key(queue: Queue, reader: Permissions | None, *, has_jobs: bool) -> dict[str, Any]:
