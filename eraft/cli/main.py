@@ -21,12 +21,14 @@ to raise on all replicas or on none."""
 _VERSION: Final = "--version"
 
 TEXT = """
-eraft is a sharded key-value store with Redis's protocol and etcd's guarantees.
+eraft is the Redis that never loses a job: a sharded, replicated, linearizable
+key-value store in Python and Cython. Clients see one Redis, or a Redis Cluster.
 
 Replace redis-server:        eraft dev, or eraft redis-server
 Migrate from Redis:          eraft check-redis, then eraft import
 Try a cluster locally:       eraft cluster start --dir DIR
                              redis-cli -c -p PORT
+Run benchmarks:              eraft bench; with --compare, against pure Python
 Deploy a cluster:            eraft up, on each machine
 Set up each node yourself:   eraft init, eraft serve, eraft meta join, eraft meta open
 Check a cluster:             eraft status, eraft queues

@@ -12,7 +12,7 @@ from redis import Redis
 
 from eraft.cli.local_cluster.free_ports import choose_base_port
 from tests.cli.local import WAIT_S, Local, wait_until
-from tests.docs.pages import DOCS, blocks, script
+from tests.docs.pages import DOCS, ROOT, blocks, script
 from tests.shardkv.commands.redis_server import SERVER, redis_server
 
 pytestmark = [
@@ -72,6 +72,11 @@ def test_the_quickstart_keeps_a_job_through_a_crash(terminal):
     with Redis.from_url(terminal.url(page, "redis")) as client:
         assert client.llen("jobs") == 0
     assert "stopped 3 nodes" in terminal.do(stop)
+
+
+def test_the_session_of_the_readme_pops_its_job(terminal):
+    (session,) = blocks(ROOT / "README.md", "console")
+    assert terminal.do(session).splitlines()[-1] == "first"
 
 
 def test_the_data_moves_to_eraft_and_back(terminal, tmp_path):
