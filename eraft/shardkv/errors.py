@@ -55,7 +55,8 @@ class Aborted(CommandError):
     """The end of a script or transaction for a reason that only eraft has: it has no effect."""
 
     def __init__(self, reason: bytes) -> None:
-        super().__init__(error(reason.removeprefix(b"ERR ") + b"; nothing was executed"))
+        self.reason = reason.removeprefix(b"ERR ")
+        super().__init__(error(self.reason + b"; nothing was executed"))
 
 
 def not_yet(what: bytes) -> resp.ReplyError:

@@ -22,6 +22,7 @@ from eraft.shardkv import (
     transactions,
 )
 from eraft.shardkv.changed_keys import EVERYTHING, note_change
+from eraft.shardkv.command_table.bounded import REPLY_PER_BYTE
 from eraft.shardkv.commands import hash_expiry
 from eraft.shardkv.entry_executor import UNKNOWN, Entry, EntryExecutor, NotOwned, execute_in_turns
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, parse_int
@@ -213,8 +214,9 @@ class ShardStateMachine(EntryExecutor):
         if changed(self._data, args[2], self.ownership.epoch_of(bucket)):
             return resp.NO_ARRAY
         inner, replies = entry.enter(args[3])
-        if entry.weighed is not WRITES:  # other clients' values must not take the room of its reply
-            inner.left_bytes, inner.too_large = entry.left_bytes, entry.too_large
+        inner.left_bytes, inner.too_large = entry.left_bytes, entry.too_large
+        if entry.weighed is WRITES:  # other clients' values must not take the room of its reply
+            inner.left_bytes = max(inner.left_bytes, REPLY_PER_BYTE * len(args[3]))
         if replies is None and self._answers:
             replies = []
         budget = self._data.budget

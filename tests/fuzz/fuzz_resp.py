@@ -46,7 +46,7 @@ class _Connection:
         result, parser = action(self, argument), self._parser
         if parser.tag:  # only the reads of cluster mode are counted as riding or pending
             parser.replies.riding = 0
-        batches = [(it.size_bytes, it.growth_bytes, it.full, it.large_rows) for it in self._batches]
+        batches = [(it.size_bytes, it.full, it.large_rows) for it in self._batches]
         sizes = parser.buffered_bytes, parser.reserved_bytes
         return result, parser.stopped, sizes, parser.last_fast_command, batches
 

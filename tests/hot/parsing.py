@@ -25,9 +25,10 @@ PLAIN_COMMANDS = (
             FastOption(b"GET", 3, copies=True),
         ),
         returns=True,
+        bounded=True,
     ),
     FastSyntax(b"SETEX", b"ktv"),
-    FastSyntax(b"INCR", b"k"),
+    FastSyntax(b"INCR", b"k", bounded=lambda args: args[0].upper() == b"INCR"),
     FastSyntax(b"INCRBY", b"ki"),
     FastSyntax(b"DEL", b"k", repeats=1),
     FastSyntax(b"SETNX", b"kv"),
@@ -37,7 +38,7 @@ PLAIN_COMMANDS = (
     FastSyntax(b"STRLEN", b"k", form=ReplyShape.LENGTH),
     FastSyntax(b"GETRANGE", b"kii", form=ReplyShape.RANGE),
     FastSyntax(b"MGET", b"k", repeats=1, form=ReplyShape.VALUES),
-    FastSyntax(b"EXISTS", b"k", repeats=1, form=ReplyShape.EXISTS),
+    FastSyntax(b"EXISTS", b"k", repeats=1, form=ReplyShape.EXISTS, bounded=True),
 )
 
 

@@ -222,6 +222,7 @@ def test_the_reply_to_mget_is_bounded(group: Group) -> None:
 
 @pytest.mark.slow
 def test_the_replies_to_the_writes_of_an_entry_are_bounded(group: Group) -> None:
+    group.configure()
     count = limits.ENTRY_REPLY_BYTES // limits.VALUE_SIZE_BYTES
     group.execute("SET", "k", bytes(limits.VALUE_SIZE_BYTES))
     replies = group.entry(*[[b"GETEX", b"k"]] * (count + 1))

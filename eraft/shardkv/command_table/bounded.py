@@ -15,6 +15,9 @@ from typing import Final
 from eraft.fast_syntax import FAST_ARGS
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 
+REPLY_PER_BYTE: Final = 128
+"""No reply is larger for each byte of its command. That of HINCRBYFLOAT can have 4,933 digits."""
+
 _ALWAYS: Final = b"""
     DEL UNLINK EXISTS TOUCH TYPE RENAME RENAMENX
     EXPIRE EXPIREAT PEXPIRE PEXPIREAT PERSIST TTL PTTL EXPIRETIME PEXPIRETIME

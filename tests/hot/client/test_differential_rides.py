@@ -27,6 +27,7 @@ REQUESTS = [
     *("MULTI,GET #,SET # v,EXEC", "MULTI,APPEND # v,EXISTS #,SET # v GET,EXEC", "MULTI,GET #,EXEC"),
     *("MULTI,SET # v,PUBLISH # m,EXEC", "MULTI,publish # m,SET # v,EXEC", "MULTI,PUBLISH # m,EXEC"),
     *("MULTI,GET #,PUBLISH # m,EXEC", "MULTI,SET # v,PUBLISH #,EXEC", "BLPOP # 0"),
+    *("MULTI,SET # v,EXISTS #,EXEC", "MULTI,SET # v GET,EXEC"),
 ]
 
 
@@ -107,10 +108,3 @@ def test_random_pipelines_of_standalone_mode() -> None:
 def test_the_search_for_a_write_is_limited(twin: Any, excess: int, kind: int) -> None:
     data = GET * (limits.READS_BEFORE_WRITE + excess) + SET
     assert [item[0] for item in connected(twin).parser.feed_and_parse(data, False)] == [kind]
-
-
-@pytest.mark.parametrize("twin", TWINS, ids=["compiled", "pure"])
-@pytest.mark.parametrize(("excess", "kind"), [(0, pure.WRITES), (1, pure.COMMAND)])
-def test_the_values_of_a_transaction_are_limited(twin: Any, excess: int, kind: int) -> None:
-    data = command(b"MULTI") + SET + GET * (limits.TRANSACTION_VALUES + excess) + command(b"EXEC")
-    assert connected(twin).parser.feed_and_parse(data, False)[-1][0] == kind

@@ -34,6 +34,12 @@ def test_a_transaction(connection: Connection) -> None:
     assert calls == {b"SET": 3, b"MULTI": 1, b"INCR": 1, b"EXEC": 1}
 
 
+def test_a_parser_that_admits_no_tokens_still_admits_transactions(connection: Connection) -> None:
+    connection.parser.admits_tokens = False
+    items = connection.parse(MULTI + SET + EXEC + command(b"ERAFT.ONCE", b"a", b"t", b"INCR", b"a"))
+    assert [it[0] for it in items] == ["ANSWERED", "WRITES", "COMMAND"]
+
+
 def test_a_token(connection: Connection) -> None:
     data = command(b"eraft.once", b"a", b"token", b"incr", b"{a}2")
     assert connection.parse(data) == [("WRITES", 2, 1)]
@@ -116,6 +122,8 @@ def test_it_waits_as_other_writes(connection: Connection) -> None:
 
 
 def test_a_large_value_is_copied_by_no_plain_transaction(twin: Any, connection: Connection) -> None:
+    bounded = [it._replace(bounded=True) for it in PLAIN_COMMANDS]
+    connection.parser.table = twin.resp.CommandTable(bounded, wrappers=NAMES)
     appends = command(b"APPEND", b"{a}1", b"x") + command(b"APPEND", b"a", b"x")
     batch = connection.batches[2]
     batch.large_rows = {twin.row_codec.data_key(PREFIXES[1], b"a")}

@@ -31,35 +31,9 @@ def test_only_cheap_commands_are_passed_over(twin, name):
     assert scan(twin, CHEAP + STOPS[name], 9) == (1, 2, len(CHEAP))
 
 
-def test_appends_are_passed_over_until_a_small_value_could_double(twin):
-    append = command(b"APPEND", b"{db1}k", bytes(limits.CACHED_ROW_BYTES // 3))
-    batch = twin.resp.WriteBatch(PREFIXES[1], 1)
-    batch.large_rows = set()
-    scanner = twin.relayed.Scanner(twin.resp.CommandTable(PLAIN_COMMANDS), b"{db1}", 3 * append)
-    for count, grown in ((2, 2), (3, 1)):
-        scanner.skip_cheap(batch, 0)
-        assert (scanner.count, scanner.growth_bytes) == (count, grown * len(append))
-
-
-def test_beside_an_append_each_value_counts_twice(twin):
-    append = command(b"APPEND", b"{db1}k", b"v")
-    assert scan(twin, append + 5 * CHEAP, 4)[:2] == (2, 6)
-    assert scan(twin, 3 * CHEAP + append, 4)[:2] == (3, 6)
-
-
 def test_the_values_are_limited(twin):
     assert scan(twin, 5 * CHEAP, 2)[:2] == (2, 5)
 
 
 def test_writes_without_values_are_passed_over_when_the_room_is_overdrawn(twin):
     assert scan(twin, CHEAP, -1)[:2] == (0, 1)
-
-
-@pytest.mark.parametrize("ahead", [0, 1, 5])
-def test_a_whole_key_also_counts_for_the_unapplied_bytes(twin, ahead):
-    batch = twin.resp.WriteBatch(PREFIXES[1], 1)
-    batch.large_rows, batch.may_be_paged = set(), lambda _: False
-    commands = CHEAP + STOPS["no riding read"]
-    scanner = twin.relayed.Scanner(twin.resp.CommandTable(PLAIN_COMMANDS), b"{db1}", commands)
-    added_bytes = {len(CHEAP): ahead * limits.CACHED_ROW_BYTES}
-    assert scanner.skip_cheap(batch, 9, added_bytes.get) == 2 + ahead

@@ -26,6 +26,8 @@ class Entry:
     index: int = 5
     offset: int = 8
     left_bytes: int = limits.REPLY_SIZE_BYTES
+    room_bytes: int = limits.ENTRY_REPLY_BYTES
+    weighed: tuple = ()
     begun: Any = None
     tag: bytes = b""
     tickets: Any = None

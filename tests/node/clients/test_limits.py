@@ -92,7 +92,7 @@ GETEX = encoded(b"GETEX", b"a")
 def test_what_the_writes_of_one_entry_answer_is_bounded(
     world: World, client: Conversation, write: bytes
 ) -> None:
-    """No leader admits these for a value that is large already. The error does not say ERR."""
+    """A client's write is refused. The `_EXEC` is a script's, whose replies nobody reads."""
     client.ask(encoded(b"SET", b"a", bytes(limits.VALUE_SIZE_BYTES)))
     replica = world.nodes[world.leader(1)].replicas[1]
     state_machine = replica.state_machine
@@ -103,7 +103,7 @@ def test_what_the_writes_of_one_entry_answer_is_bounded(
     sizes = [len(value) for value in values if isinstance(value, bytes)]
     assert len(sizes) == 40
     assert sum(sizes) < limits.ENTRY_REPLY_BYTES + limits.VALUE_SIZE_BYTES
-    assert values[-1].startswith(b"EXECUTED ")
+    assert values[-1].startswith(b"TRYAGAIN " if write == GETEX else b"EXECUTED ")
 
 
 @pytest.mark.system

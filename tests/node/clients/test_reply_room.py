@@ -79,7 +79,7 @@ def test_a_value_may_grow_in_the_same_pipeline(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("count", [limits.TRANSACTION_VALUES, 300, 3000])
+@pytest.mark.parametrize("count", [64, 300, 3000])
 def test_the_values_of_transactions_may_grow_in_the_same_pipeline(
     world: World, client: Conversation, count: int
 ) -> None:
@@ -122,17 +122,17 @@ def test_the_replies_of_a_client_that_is_never_evicted_are_bounded(
     assert client.closed == "its replies exceed the output buffer limit"
 
 
-def test_a_script_does_not_enlarge_the_replies_to_admitted_writes(
+def test_admitted_writes_get_the_value_that_a_script_has_enlarged(
     world: World, client: Conversation
 ) -> None:
     grow = b"redis.call('set', 'k', ('x'):rep(900000)) return redis.call('incr', '{k}n')"
     other = world.connect(1)
     other.ask(encoded(b"SCRIPT", b"LOAD", grow), "SET k v")
     with one_entry(world):
-        client.send(encoded(b"GETEX", b"k") * 100)
+        client.send(encoded(b"GETEX", b"k") * 10)
         other.send(encoded(b"EVAL", grow, b"1", b"k"))
     assert other.ask("STRLEN k", "GET {k}n") == b":900000\r\n$1\r\n1\r\n"
-    assert client.received[:999] == b"$1\r\nv\r\n" * 100
+    assert client.received.count(b"$900000\r\n") == 10
 
 
 def test_an_expensive_write_gets_its_turn_among_large_transactions(

@@ -171,7 +171,7 @@ def test_a_riding_read_leaves_an_expired_row_as_it_is(world: World, client: Conv
     assert len({node.replicas[1].rows.digest for node in world.nodes.values()}) == 1
 
 
-@pytest.mark.parametrize("request_", ["GET k", "MULTI, GET k, DEL {k}j, EXEC"])
+@pytest.mark.parametrize("request_", ["GET k", "GETEX k"])
 def test_replies_are_bounded_at_admission(alone: World, request_: str) -> None:
     room = limits.RESERVED_REPLY_BYTES // limits.CACHED_ROW_BYTES
     client = alone.connect(1)
@@ -212,23 +212,22 @@ def test_a_value_may_grow_before_its_riding_read(world: World, client: Conversat
 
 @pytest.mark.parametrize(
     "append",
-    ["APPEND k {}", "MULTI, APPEND k {}, EXEC", "ERAFT.ONCE k {0:.9} APPEND k {0}", "slow"],
+    ["APPEND k {}", "ERAFT.ONCE k {0:.9} APPEND k {0}", "slow"],
 )
-def test_no_read_rides_behind_the_appends_of_another_client(alone: World, append: str) -> None:
+def test_a_riding_read_gets_all_that_another_client_has_appended(alone: World, append: str) -> None:
     appender, reader, log = alone.connect(1), alone.connect(1), Log(alone)
     if append == "slow":
         appender.client.parser.table, append = resp.CommandTable(()), "APPEND k {}"
     alone.stalled.add(1)
     for number in range(20):
-        appender.ask(pipeline(append.format(f"{number:<09}" + "x" * 991)))
+        appender.ask(pipeline(append.format(f"{number:09}" + "x" * 991)))
     reader.ask(pipeline("GET k, DEL k"))
     alone.stalled.clear()
     alone.until(lambda: reader.client.answered and appender.client.answered)
-    assert reader.received.endswith(b":1\r\n")
-    assert log.count("GET") == 0
-    reader.received = b""
-    assert reader.ask(pipeline("GET k, DEL k")) == NULL + b":0\r\n"
-    assert log.count("GET") == 1, "they ride again once the appends are applied"
+    head, value, deleted = reader.received.split()
+    left = reader.ask("STRLEN k")
+    assert (head, deleted, log.count("GET")) == (b"$%d" % len(value), b":1", 1)
+    assert len(value) + int(left[1:]) == 20_000
 
 
 def test_no_read_rides_while_memory_is_scarce(world: World, client: Conversation) -> None:
@@ -240,10 +239,10 @@ def test_no_read_rides_while_memory_is_scarce(world: World, client: Conversation
 
 def test_a_transaction_with_a_read_is_answered_at_once(world: World, client: Conversation) -> None:
     world.stalled.update(world.ids)
-    assert client.ask(pipeline("MULTI, GET k, SET k 1, GET k, EXEC")) == b""
+    assert client.ask(pipeline("MULTI, EXISTS k, SET k 1, EXISTS k, EXEC")) == b""
     world.stalled.clear()
     world.settle()
-    assert client.received == OK + b"+QUEUED\r\n" * 3 + b"*3\r\n" + NULL + OK + ONE
+    assert client.received == OK + b"+QUEUED\r\n" * 3 + b"*3\r\n:0\r\n+OK\r\n:1\r\n"
     assert world.nodes[world.leader(1)].service.statistics.fast_path_calls[b"EXEC"].admitted == 1
 
 

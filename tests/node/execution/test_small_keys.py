@@ -12,7 +12,7 @@ WHOLE = [
     ["COPY {k}l {k}m"],
     ["LPOP {k}l 10"],
     ["SORT {k}l ALPHA STORE {k}m"],
-    ["MULTI", "SET {k}s v", "LRANGE {k}l 0 -1", "EXEC"],
+    ["MULTI", "SET {k}s v", "TYPE {k}l", "EXEC"],
 ]
 
 

@@ -74,22 +74,15 @@ def test_a_long_script_runs_once_between_other_commands(ask):
     assert ask("INCR n", f'EVAL "{script}" 0', "INCR n") == replies(1, None, 3002)
 
 
-def test_reads_behind_an_append_reserve_room_for_what_it_adds(world, ask):
-    ask("SET k v")
-    added_bytes = limits.CACHED_ROW_BYTES // 2
-    append = encoded(b"APPEND", b"{db0}k", bytes(added_bytes))
-    estimated = encoded(b"INCRBYFLOAT", b"{db0}n", b"1")
-    reads = encoded(b"GET", b"{db0}k") * (limits.RELAY_RESERVED_BYTES // limits.CACHED_ROW_BYTES)
-    count = Admission(shard_of(world), b"{db0}", append + estimated + reads).count
-    assert (count - 3) * (limits.CACHED_ROW_BYTES + added_bytes) <= limits.RELAY_RESERVED_BYTES
+def test_no_large_write_is_logged_behind_replies_that_will_stop_its_batch(world, ask):
+    ask(encoded(b"SET", b"k", bytes(limits.BATCH_REPLY_BYTES)))
+    read, write = encoded(b"GET", b"{db0}k"), encoded(b"SET", b"{db0}j", bytes(100_000))
+    assert Admission(shard_of(world), b"{db0}", write + read + read + write).count == 3
 
 
-def test_reads_behind_a_cheap_write_of_a_large_value_reserve_room_for_it(world):
-    value_bytes = 2 * limits.CACHED_ROW_BYTES
-    write = encoded(b"SETRANGE", b"{db0}k", b"%d" % value_bytes, b"v")
-    fitting = limits.RELAY_RESERVED_BYTES // value_bytes
-    reads = encoded(b"GET", b"{db0}k") * 2 * fitting
-    assert 1 < Admission(shard_of(world), b"{db0}", write + reads).count <= 1 + fitting
+def test_a_flush_begins_its_batch(world):
+    flush, write = encoded(b"FLUSHDB", b"FLUSHDB", b"u", b"", b""), encoded(b"DEL", b"{db0}k")
+    assert Admission(shard_of(world), b"{db0}", flush + write + flush).count == 2
 
 
 def test_only_the_replies_that_do_not_fit_are_lost(monkeypatch):

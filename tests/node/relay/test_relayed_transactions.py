@@ -76,8 +76,8 @@ def test_python_goes_on_where_compiled_code_stops_within_it(ask, before):
     [
         (b"EXPIRE {db0}small 5", False),
         (b"EXPIRE {db0}large 5", True),
-        (b"APPEND {db0}small x", False),
-        (b"APPEND {db0}large x", True),
+        (b"PFADD {db0}small x", False),
+        (b"PFADD {db0}large x", True),
     ],
 )
 def test_the_leader_estimates_only_copies_that_may_be_large(world, ask, command, is_estimated):

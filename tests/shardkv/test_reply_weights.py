@@ -1,0 +1,123 @@
+"""Replicas weigh replies alike, and begin no command once the room is used."""
+
+from random import Random
+
+import pytest
+
+from eraft import features, limits
+from eraft._impl import apply, reply_codec, resp
+from eraft.shardkv.entry_executor import NO_ROOM
+from eraft.shardkv.errors import REPLY_TOO_LARGE
+from eraft.shardkv.types.budget import EXCEEDED
+from tests.compat.record_batches import TAG, batch, encoded
+from tests.compat.recorded import admitted, once, transaction
+from tests.shardkv.group import Group, encode
+
+NOW, BEFORE = features.WEIGHED_REPLIES, features.WEIGHED_REPLIES - 1
+LARGE = b"x" * limits.LARGE_REPLY_BYTES
+
+
+def group_of(protocol=NOW):
+    group = Group()
+    group.configure(protocol=protocol)
+    group.entry(batch(1, 1, 1, b""))  # a node's first batch has no compiled handler
+    return group
+
+
+def follow(group, *commands):
+    """Apply an entry as a follower does."""
+    group.index += 1
+    group.state_machine.apply(group.rows, group.index, 1, encode(group.wall_ms, *commands), None)
+
+
+@pytest.mark.parametrize("is_interpreted", [False, True])
+def test_a_batch_stops_behind_the_reply_that_uses_its_room(monkeypatch, is_interpreted):
+    lines = "SET #s v", "GET #s", "RPUSH #l abc", "LPOP #l 2", "INCR #s", "INCRBYFLOAT #f 1"
+    parts = [*map(encoded, lines)]
+    parts += [resp.encode_command([b"_EXEC", TAG, b"", it + parts[0]]) for it in parts[::2]]
+    if is_interpreted:
+        monkeypatch.setattr(apply, "apply_fast_path", lambda *_: 0)
+    for seed in range(60):
+        rng, group, follower, older = Random(seed), group_of(), group_of(), group_of(BEFORE)
+        commands = rng.choices(parts, k=9)
+        whole = batch(1, 1, 2, b"".join(commands))
+        monkeypatch.setattr(limits, "BATCH_REPLY_BYTES", 50)
+        replies, count = reply_codec.decode(older.entry(whole)[0]), rng.randint(1, 8)
+        assert len(replies) == 9
+        limits.BATCH_REPLY_BYTES = reply_codec.weight(replies[:count]) + seed % 2
+        count += seed % 2
+        assert group.entry(whole, whole) == [reply_codec.encode(replies[:count])] * 2
+        follow(follower, whole)
+        shorter = group_of()
+        shorter.entry(batch(1, 1, 2, b"".join(commands[:count])))
+        assert group.rows.digest == follower.rows.digest == shorter.rows.digest
+
+
+@pytest.mark.parametrize("write", ["INCR #n", "INCRBYFLOAT #n 1"])
+def test_the_writes_of_a_script_are_never_cut(monkeypatch, write):
+    group = group_of()
+    monkeypatch.setattr(limits, "BATCH_REPLY_BYTES", 50)
+    group.entry(batch(1, 1, 2, encoded(write) * 20, b"*1\r\n:1\r\n"))
+    assert group.execute("GET", TAG + b"n") == b"20"
+
+
+@pytest.mark.parametrize("protocol", [BEFORE, NOW])
+@pytest.mark.parametrize("take", ["LPOP l", "LPOP l 1", "GETEX s", "SET s v NX GET"])
+def test_a_full_entry_refuses_values_and_executes_the_rest(monkeypatch, protocol, take):
+    monkeypatch.setattr(limits, "ENTRY_REPLY_BYTES", 2 * len(LARGE))
+    leader, follower = group_of(protocol), group_of(protocol)
+    fill = [b"RPUSH", b"l", *[LARGE] * 9], [b"SET", b"s", LARGE], [b"HSET", b"h", b"f", LARGE]
+    reads = admitted("HGET h f | GET s | HGET h f")
+    rest = [*admitted("SET n 1 | RPUSH l x"), transaction("HINCRBYFLOAT h n 1 | XADD h 1 a b")]
+    entry = [*reads, *admitted(take) * 3, *rest]
+    leader.entry(*fill), follower.entry(*fill)
+    for _ in range(2):
+        replies = leader.entry(*entry)
+        follow(follower, *entry)
+        assert replies[:3] == [LARGE, LARGE, NO_ROOM]
+        assert replies[3] == replies[4] and replies[3] in (LARGE, [LARGE])
+        assert replies[5] == (NO_ROOM if protocol == NOW else replies[3])
+        assert replies[6] == resp.OK and replies[7] > 0 and replies[8][0].isdigit()
+        assert leader.rows.digest == follower.rows.digest
+
+
+def test_small_values_take_no_room_of_an_entry(monkeypatch):
+    monkeypatch.setattr(limits, "ENTRY_REPLY_BYTES", 100)
+    group, value = group_of(), LARGE[8:]
+    group.execute("RPUSH", "l", *[value] * 3)
+    assert group.entry(*admitted("LPOP l") * 3) == [value] * 3
+
+
+@pytest.mark.parametrize("pop", ["ZPOPMIN z 20", "BZMPOP 0 1 z MIN COUNT 20"])
+@pytest.mark.parametrize("protocol", [BEFORE, NOW])
+def test_a_pop_whose_reply_is_too_heavy_takes_nothing(monkeypatch, pop, protocol):
+    monkeypatch.setattr(limits, "WRITE_REPLY_BYTES", 900)
+    group = group_of(protocol)
+    group.execute("ZADD", "z", *range(40))
+    assert (group.execute(*pop.split()) is REPLY_TOO_LARGE) == (protocol == NOW)
+    assert group.execute("ZCARD", "z") == 20 * (protocol == NOW)
+
+
+@pytest.mark.parametrize("option", ["", "CLAIM 0"])
+def test_a_consumer_gets_fewer_entries_and_no_error(monkeypatch, option):
+    monkeypatch.setattr(limits, "ELEMENTS_REPLY_BYTES", 5000)
+    monkeypatch.setattr(limits, "WRITE_REPLY_BYTES", 5100)
+    group = group_of()
+    group.entry(*admitted("XGROUP CREATE s g 0 MKSTREAM" + " | XADD s * f v" * 100))
+    ((_, entries),) = group.execute(*f"XREADGROUP GROUP g c {option} STREAMS s >".split())
+    assert 20 < len(entries) < 100
+
+
+def test_the_values_of_one_token_take_no_room_of_the_next(monkeypatch):
+    monkeypatch.setattr(limits, "TOKEN_REPLIES_BYTES", 100)
+    group = group_of()
+    group.execute("RPUSH", "l", LARGE)
+    script = once("a", transaction("LPOP l"), b":1\r\n")
+    assert group.entry(script, once("b", transaction("XADD s 1 f v"))) == [1, [b"1-0"]]
+
+
+def test_the_memory_budget_halves_no_logged_transaction(monkeypatch):
+    monkeypatch.setattr(limits, "SMALL_CHANGE_PAGES", 1)
+    group, push = Group(), "RPUSH l" + f" {'x' * 500}" * 100
+    group.configure(budget_bytes=1)
+    assert group.entry(transaction(f"DEL l | {push}"), *admitted(push)) == [[0, 100], EXCEEDED]
