@@ -77,12 +77,12 @@ class EventSource:
         ring = shard.ring
         if shard.rows.events:  # an entry may be applied ahead of its turn
             ring.collect(shard.applied, self._turn.now_s)
-        if request.after < ring.base_index:
-            self._send(node_id, encode_events(request, GAP, b""))
-        else:
+        if request.after >= ring.base_index:
             boundaries = self._router.table.protocol >= features.BARRIERS
             upto, events = ring.read(request.after, shard.applied, boundaries)
             self._send(node_id, encode_events(request, upto, events))
+        elif shard.leading:  # the leader may still have the events that a follower lacks
+            self._send(node_id, encode_events(request, GAP, b""))
 
 
 class _IndexRead(LoneRead):

@@ -61,6 +61,24 @@ def test_a_message_is_delivered_only_once_it_is_committed(command: str) -> None:
     world.until(lambda: messages(client) == [b"1"])
 
 
+def test_a_follower_that_lacks_messages_closes_no_subscriber() -> None:
+    """A deposed leader keeps its open requests, even while a snapshot replaces its replica."""
+    world = cluster()
+    client, leader = subscribed(world, FRONT), leader_of(world)
+    follower = next(it for it in world.table.groups[gid_of(world)].node_ids if it != leader)
+    requests = intercept(world, FRONT, frames.FOLLOW)
+    publish(world, 1, 2)
+    for change in ("REMOVE", "ADD"):
+        world.meta(1, "REPLICAS", str(gid_of(world)), change, str(follower))
+        world.until(lambda: not world.table.groups[gid_of(world)].changing)
+    for _, body in list(requests):
+        deliver(world, FRONT, frames.FOLLOW, follower, body)
+    world.tick(10)
+    release(world, FRONT)
+    world.until(lambda: client.closed or messages(client) == [b"1", b"2"])
+    assert not client.closed
+
+
 def test_an_answer_that_comes_twice_is_handed_out_once() -> None:
     world = cluster()
     client, leader = subscribed(world, FRONT), leader_of(world)
