@@ -26,6 +26,7 @@ FORMS = (*Form, Form.BARE, Form.MULTI)
 CROWDS = (8, 30, 60)
 TINY_BYTES = (40, 100)
 STOCK_ELEMENTS = 2400
+STOCK_REQUESTS = 8
 CROWD_COMMANDS = 120
 CROWD_ELEMENTS = 20_000
 CROWD_INPUT_BYTES = 2 * limits.REPLY_SIZE_BYTES
@@ -53,9 +54,9 @@ def draw_plan(rng: PortableRandom, is_outdated: bool) -> Plan:
     types = tuple(dict.fromkeys(rng.sample(usable, rng.choice((1, 1, 1, 2)))))
     workload = _Workload(rng, types, setup)
     stock = [workload.stock(it) for it in types if rng.random() < 0.75]
-    steps: list[Crowd | Fault] = [
-        it for _ in range(rng.choice((1, 1, 1, 3))) for it in workload.wave()
-    ]
+    waves = range(rng.choice((0, 0, 1, 1, 1, 3)))
+    steps: list[Crowd | Fault] = [it for _ in waves for it in workload.wave()]
+    steps = steps or [workload.workers()]
     faults = rng.sample(FAULTS[setup.nodes], rng.choice((0, 0, 1, 2)))
     if is_outdated and rng.random() < 0.5:
         faults.append("upgrade")
@@ -110,8 +111,10 @@ class _Workload:
         total_bytes = min(rng.randint(limit_bytes // 2, 2 * limit_bytes), CROWD_INPUT_BYTES)
         elements = min(total_bytes // size_bytes + 1, STOCK_ELEMENTS)
         calls = (Call(kind.name, kind.add, is_reversed=False),)
-        requests = min(elements, 8 if calls[0].adds_several else 40)
+        requests = min(elements, STOCK_REQUESTS)
         width = -(-elements // requests)
+        if not calls[0].adds_several:
+            size_bytes, width = size_bytes * width, 1
         return self._counted(Crowd(calls, Form.BARE, requests, size_bytes, width, pause_us=None))
 
     def wave(self) -> list[Crowd]:
@@ -124,17 +127,30 @@ class _Workload:
             pause_us = rng.randint(0, 3 * self._latency_us)
             crowds.append(replace(workers, hangs_up=rng.random() < 0.5, pause_us=pause_us))
         if not (crowds and self._elements) or rng.random() < 0.3:
-            changes = kind.changes if self._elements else ()
-            change = self._call(kind, rng.choice((kind.add, *changes)))
-            crowds.append(self._crowd([change], rng.choice(FORMS), (1, 8, 30)))
-            self._is_reversed = change.is_reversed != change.operation.fills_other
-        calls = [self._call(kind, rng.choice((rng.choice(self._fetches(kind)), kind.read_all)))]
+            crowds.append(self._crowd([self._change(kind)], rng.choice(FORMS), (1, 8, 30)))
+        calls = [self._fetch(kind)]
         for _ in range(rng.choice((0, 0, 0, 1, 2))):
             other = rng.choice(self._types)
             operation = rng.choice((other.add, *other.changes, *self._fetches(other)))
             calls.insert(rng.randint(0, len(calls)), self._call(other, operation))
         fetchers = self._crowd(calls, rng.choice(FORMS), CROWDS)
         return [*crowds, replace(fetchers, pause_us=None) if rng.random() < 0.7 else fetchers]
+
+    def workers(self) -> Crowd:
+        """Return a crowd in which each client changes a key, and then fetches from it."""
+        kind = self._rng.choice(self._types)
+        calls = [self._change(kind), self._fetch(kind)]
+        return self._crowd(calls, self._rng.choice(FORMS), CROWDS)
+
+    def _change(self, kind: KeyType) -> Call:
+        changes = kind.changes if self._elements else ()
+        call = self._call(kind, self._rng.choice((kind.add, *changes)))
+        self._is_reversed = call.is_reversed != call.operation.fills_other
+        return call
+
+    def _fetch(self, kind: KeyType) -> Call:
+        rng = self._rng
+        return self._call(kind, rng.choice((rng.choice(self._fetches(kind)), kind.read_all)))
 
     def _fetches(self, kind: KeyType) -> list[Operation]:
         return [it for it in kind.fetches if it is not self._left_out]
