@@ -13,6 +13,9 @@ begin manual make docs
 begin simulation make sim SEEDS=21
 step "make test" make test
 step "make test-ci" make test-ci
+# `make test-system` has the blocking pops, and the other kinds of changes.
+step "restless cluster" make test \
+    ARGS="--restless=leaders --ignore=tests/node/tickets --times=build/test-times/restless.tsv"
 step "real faults" make chaos ARGS="run --seconds 45"
 step demo make demo
 step "the rest of the linters" finish lint

@@ -17,7 +17,12 @@ from eraft.cli.local_cluster.free_ports import PORTS_VARIABLE, port_range
 from tests import forking, guard
 from tests.sim.internal_errors import raise_internal_errors
 
-pytest_plugins = ["tests.client_sockets", "tests.selection", "tests.times"]
+pytest_plugins = [
+    "tests.client_sockets",
+    "tests.selection",
+    "tests.sim.restless.plugin",
+    "tests.times",
+]
 
 LONGEST = ("cluster", "clients", "sim", "fuzz", "deploy")
 """These directories come first, so that no worker is left alone with one at the end."""

@@ -17,4 +17,5 @@ def lose_events(world: World, node_id: int, gid: int) -> Callable[[], None]:
             handler(sender, body)
 
     handlers[frames.EVENTS] = take
+    world.has_lost_frames = True
     return losing.clear

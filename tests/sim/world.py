@@ -95,6 +95,8 @@ class World(Timeline):
         """Called with each node that sends bytes to a client, and these."""
         self.standalone = False
         """Whether the cluster is opened in standalone mode."""
+        self.has_lost_frames = False
+        """Whether a test has ever made a node lose frames of some kind."""
         self.setting_revisions = 0
         """How many revisions of the accounts may come from CONFIG SET."""
         self.trace_lines: list[str] | None = None

@@ -122,6 +122,7 @@ def test_the_flags_survive_a_restart_of_all_nodes_and_old_entries_notify_nobody(
 def lose_events_of(world: World, node_id: int) -> None:
     """Let no other node get events from this one."""
     world.nodes[node_id].events._source._send = lambda *_: None
+    world.has_lost_frames = True
 
 
 def test_the_next_leader_has_the_notifications_that_the_last_one_has_not_sent() -> None:

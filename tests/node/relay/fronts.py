@@ -57,6 +57,7 @@ def intercept(world: World, node_id: int, kind: int) -> list[tuple[int, bytes]]:
             send(to, sent, body)
 
     channel.send = keep
+    world.has_lost_frames = True
     return kept
 
 

@@ -1,14 +1,32 @@
 """State that no log has, as a connection sees it once another node serves its database."""
 
+from dataclasses import replace
 from functools import partial
 
 import pytest
 
 from eraft import limits
+from eraft._impl import frames
 from eraft.node.relay_leader import write_set_batch
 from eraft.scripting import Script
+from tests.node.clients.long_values import MEMBERS, fill
 from tests.node.clients.steering import transfer
-from tests.node.relay.fronts import FRONT, OK, answer, gid_of, leader_of, move, replies
+from tests.node.events.subscribers import messages, subscribed
+from tests.node.relay.fronts import (
+    FRONT,
+    OK,
+    answer,
+    gid_of,
+    intercept,
+    leader_of,
+    move,
+    release,
+    replies,
+)
+from tests.node.tickets.workers import NULL, until_returned, worker
+from tests.shardkv.types.trees import make_tiny
+from tests.sim.commands import parse
+from tests.sim.conversation import encoded
 
 pytestmark = pytest.mark.slow
 
@@ -16,6 +34,7 @@ TEXT = "return redis.call('ECHO', 'job')"
 SHA1 = Script.sha1_of(TEXT.encode()).decode()
 EVAL, EVALSHA, LOAD = f'EVAL "{TEXT}" 1 k', f"EVALSHA {SHA1} 1 k", f'SCRIPT LOAD "{TEXT}"'
 JOB = replies(b"job")
+LONG_EVAL = "EVAL \"for i = 1, 6e7 do end return redis.call('INCR', 'n')\" 0"
 SENT_TEXTS = {
     "alone": [EVAL],
     "transaction": ["MULTI", EVAL, "EXEC"],
@@ -125,3 +144,150 @@ def test_a_front_caches_more_scripts_than_a_turn_can_compile(world, monkeypatch,
         assert len(cache) <= before + 1
     assert answer(world, client).endswith(replies(*range(5)))
     assert len(cache) == 5
+
+
+@pytest.mark.parametrize("before", ["SET k 1", "DEL k"])
+def test_a_watch_misses_no_change(ask, change, before):
+    ask(before, "WATCH k", "SET k 2", before)
+    change()
+    assert ask("MULTI", "INCR n", "EXEC", "GET n").endswith(NULL + replies(None))
+
+
+@pytest.mark.parametrize("before", ["SET k 1", "DEL k"])
+def test_a_watch_survives_a_failover_and_gives_a_safe_null_after_a_move(ask, change, before):
+    ask(before, "WATCH k")
+    change()
+    expected = replies([1], b"1") if change.func is crash_leader else NULL + replies(None)
+    assert ask("MULTI", "INCR n", "EXEC", "GET n").endswith(expected)
+
+
+def test_the_session_its_queue_its_tokens_and_functions_survive(world, change):
+    client = world.connect(FRONT)
+    ask = partial(answer, world, client)
+    library = b"#!lua name=jobs\nredis.register_function('seven', function() return 7 end)"
+    ask(encoded(b"FUNCTION", b"LOAD", library), "ACL SETUSER app on >secret ~* +@all")
+    ask("HELLO 3 AUTH app secret SETNAME worker", "ERAFT.ONCE n token INCR n")
+    client.ask("MULTI", "INCR n")
+    change()
+    assert ask("FCALL seven 0", "EXEC", "ERAFT.ONCE n token INCR n").endswith(replies([2, 7], 1))
+    assert ask("ACL WHOAMI", "CLIENT GETNAME", "GET k") == replies(b"app", b"worker") + b"_\r\n"
+
+
+@pytest.mark.parametrize("scan", ["SCAN", "SSCAN m1000"])
+def test_a_cursor_goes_on(ask, change, monkeypatch, scan):
+    make_tiny(monkeypatch)
+    names = [b"m" + it for it in MEMBERS]
+    ask(encoded(b"SADD", names[0], *names), encoded(b"MSET", *sorted(names[1:] * 2)))
+    cursor, first = parse(ask(f"{scan} 0 COUNT 50"), 0)[0]
+    change()
+    end, rest = parse(ask(f"{scan} {cursor.decode()} COUNT 1000"), 0)[0]
+    assert first
+    assert (end, sorted(first + rest)) == (b"0", names)
+
+
+@pytest.mark.parametrize(
+    ("command", "reply"),
+    [("LRANGE {k}list 0 -1", MEMBERS), (LONG_EVAL, 1)],
+    ids=["read", "script"],
+)
+def test_a_long_command_is_answered_once(world, change, monkeypatch, command, reply):
+    client, leader = world.connect(FRONT), world.nodes[leader_of(world)]
+    fill(client, monkeypatch)
+    answer(world, client)
+    world.conditions.turn_us = (5000, 5000)
+    client.send(command)
+    while not (leader.turn.jobs or client.received):
+        world.run_one()
+    assert not client.received
+    change()
+    assert answer(world, client) == replies(reply)
+
+
+@pytest.mark.ci
+def test_a_reply_whose_pieces_have_begun_is_whole(world, ask, change):
+    jobs = [bytes([number]) * limits.MIB for number in range(20)]
+    ask(encoded(b"RPUSH", b"q", *jobs))
+    client, asked = world.connect(FRONT), intercept(world, FRONT, frames.NEXT_PIECE)
+    assert not client.ask("LRANGE q 0 -1")
+    assert asked
+    change()
+    release(world, FRONT)
+    assert answer(world, client) == replies(jobs)
+
+
+def test_a_blocked_worker_gets_its_job(world, ask, change):
+    client = worker(world)
+    change()
+    ask("RPUSH q job")
+    assert answer(world, client, "LLEN q") == replies([b"q", b"job"], 0)
+
+
+def test_the_job_of_a_dead_front_returns(world, ask, change):
+    ask("RPUSH q job")
+    assert worker(world).received.endswith(JOB)
+    world.crash(FRONT)
+    change()
+    until_returned(world)
+    assert answer(world, world.connect(leader_of(world)), "LPOP q") == JOB
+
+
+def test_a_subscriber_gets_each_message_once(world, ask, change):
+    client = subscribed(world, FRONT)
+    ask("PUBLISH news 1")
+    change()
+    assert ask("PUBLISH news 2") == replies(1)
+    world.until(lambda: messages(client) == [b"1", b"2"])
+
+
+def test_a_cache_is_emptied_and_tracking_goes_on(world, ask, change):
+    client = world.connect(FRONT)
+    answer(world, client, "HELLO 3", "CLIENT TRACKING ON", "GET k")
+    change()
+    world.tick()
+    assert b"invalidate\r\n_\r\n" in answer(world, client, "GET k")
+    ask("SET k 1")
+    assert client.received.endswith(replies(b"invalidate", [b"k"]))
+
+
+def test_a_monitor_sees_the_scripts_of_the_next_leader(world, ask, change):
+    monitor = world.connect(FRONT)
+    monitor.ask("MONITOR")
+    change()
+    ask("EVAL \"redis.call('INCR', 'n')\" 0")
+    world.until(lambda: b'lua] "INCR" "n"' in monitor.received)
+
+
+def test_a_pause_stays_with_its_node(world, ask, change):
+    ask("CLIENT PAUSE 60000 WRITE")
+    client = world.connect(FRONT)
+    client.ask("INCR n")
+    change()
+    assert answer(world, world.connect(leader_of(world)), "INCR n") == replies(1)
+    ask("CLIENT UNPAUSE")
+    assert answer(world, client) == replies(2)
+
+
+@pytest.mark.ci
+def test_the_limits_of_time_and_memory_are_those_of_the_leader(world, ask, change):
+    leader, commands = world.nodes[leader_of(world)], (LONG_EVAL, "SORT l STORE l")
+    leader.options = replace(leader.options, script_time_s=0, command_memory_bytes=1000)
+    ask("RPUSH l" + " 1" * 10)
+    world.tick()
+    refusals = ask(*commands)
+    assert b"script_time_s" in refusals
+    assert b"command_memory_bytes" in refusals
+    change()
+    world.tick()  # the new leader logs its limit
+    assert ask(*commands) == replies(1, 10)
+
+
+def test_the_slowlog_and_the_acl_log_stay_with_their_nodes(world, ask, change):
+    def denials():
+        return answer(world, world.connect(leader_of(world)), "ACL LOG")
+
+    ask("CONFIG SET slowlog-log-slower-than 0", "ACL SETUSER app on nopass +@all", "AUTH app x")
+    ask("EVAL \"redis.call('GET', 'secret')\" 0")
+    assert b"secret" in denials()
+    change()
+    assert denials() == replies([])
+    assert b"secret" in ask("SLOWLOG GET")
