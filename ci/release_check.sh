@@ -8,7 +8,7 @@ results=build/release-check
 # Go's own installer puts it here. Without it, the tests of go-redis are skipped.
 PATH=$PATH:/usr/local/go/bin
 
-steps=(system timed pure seeds clients servers lowest newest containers moves drain spec mutations sanitize fuzz)
+steps=(system timed pure seeds clients restless servers lowest newest containers moves drain spec mutations sanitize fuzz)
 
 check_system() { make test-system; }
 
@@ -27,6 +27,8 @@ check_pure() {
 check_seeds() { make sim SEEDS=180; }
 
 check_clients() { make test-clients; }
+
+check_restless() { .venv/bin/python -m tests.clients.suites; }
 
 check_servers() {
     ci/newer_servers.sh "$work/servers"
