@@ -53,7 +53,7 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
         name, where = stopped["name"], f" in db{stopped['database']}" * standalone
         key = "a key that you may not read" if name is None else f'key "{name}"'
         what = f"Scripts or transactions on {key}{where} keep failing."
-        todo = "Let them do less at a time: see docs/runbooks/script-stopped.md."
+        todo = "Their work is not done: see docs/runbooks/script-stopped.md."
         yield Problem(Level.RISK, what, sentence(stopped["reason"]), todo), 0
     for disk in usage["disks"]:
         if disk["full_in_s"] is not None and 0 < disk["full_in_s"] < limits.DISK_FILLS_S:

@@ -99,41 +99,19 @@ def _estimate_transaction(
 ) -> tuple[int, dict[bytes, int]]:
     """Return what a transaction costs, and the largest sizes of its values afterwards.
 
-    Its commands copy what those before them have made. Of elements only an upper bound is known. So
-    they can make it expensive, and a write set then shows what they take, but never have it
-    refused.
+    Its commands copy what those before them have made.
     """
     sizes: dict[bytes, int] = {}
-    counts: dict[bytes, int] = {}
-    replaced: set[bytes] = set()
 
     def size_now(key: bytes) -> int:
         return sizes[key] if key in sizes else size_of(key)
 
-    def count_now(key: bytes) -> int:
-        return counts[key] if key in counts else count_of(key)
-
-    def is_paged_now(key: bytes) -> bool:
-        return key not in replaced and is_paged(key)
-
-    work_bytes = elements_bytes = 0
+    cost_bytes = 0
     for part in parts(args):
-        if part[0] in WITHOUT_ROWS:
-            continue
-        spec = ALL_COMMANDS[part[0]]
-        if spec.on_collections:
-            elements_bytes += estimate(part, size_now, count_now)
-        else:
-            work_bytes += estimate(part, size_now, count_now, is_paged_now)
-        if work_bytes > limits.TRANSACTION_WORK_BYTES:
-            break
-        if spec.kind is Kind.WRITE:
+        if part[0] not in WITHOUT_ROWS and cost_bytes <= limits.TRANSACTION_WORK_BYTES:
+            cost_bytes += estimate(part, size_now, count_of, is_paged)
             sizes.update(sizes_after(part, size_now))
-            replaced.update(replaced_keys(part))
-            for key, sources in filled_keys(part):
-                count = min(sum(map(count_now, sources)), limits.COUNT_LIMIT)
-                counts[key] = max(count_now(key), count)
-    return max(work_bytes, min(elements_bytes, limits.EXPENSIVE_WRITE_BYTES)), sizes
+    return cost_bytes, sizes
 
 
 def sizes_after(args: list[bytes], size_of: SizeOf) -> Iterator[tuple[bytes, int]]:

@@ -236,7 +236,7 @@ class EntryExecutor:
         args, entry.offset = apply.read_command(entry.payload, entry.offset)
         entry.name = args[0]
         try:
-            reply = NO_ROOM if is_full and _returns_values(args) else self._execute(args)
+            reply = NO_ROOM if is_full and returns_values(args) else self._execute(args)
         except Exception:
             self.failed_at.append(entry.offset)
             raise
@@ -346,7 +346,7 @@ class EntryExecutor:
         return replies[0]
 
 
-def _returns_values(args: list[bytes]) -> bool:
+def returns_values(args: list[bytes]) -> bool:
     """Return whether a command is a write whose reply can be large. Logs depend on it."""
     if args[0] not in WRITES:
         return False

@@ -54,6 +54,7 @@ REQUESTS: dict[Rank, list[list[str | bytes]]] = {
     Rank.EXCHANGE: [
         [script("RPOPLPUSH {q}jobs {q}active", "XADD {q}events * event active")],  # BullMQ
         transaction("HSET {q}job status done", "XADD {q}results * a b", "ZREM {q}index a"),  # RQ
+        transaction("HGET {q}job status", "DEL {q}expired-lock", "RPUSH {q}done a"),
     ],
     Rank.DRAIN: [
         ["RPOP {q}jobs"],

@@ -5,9 +5,8 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft._impl import resp
 from eraft._shared import pending_replies
-from eraft.shardkv import cost, transactions
+from eraft.shardkv import cost
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.shardkv.handlers import READS, WRITES
@@ -157,17 +156,6 @@ class _ForgetfulStore(MemoryStore):
             self.known.add(key)
             self.copied_bytes += len(LARGE)
         return bytes(17), len(LARGE)
-
-
-def test_a_string_that_a_transaction_replaces_counts_as_paged_no_longer() -> None:
-    def estimate(*commands: list[bytes]) -> int:
-        encoded = resp.encode(list(commands), 0, len(commands), 2)
-        request = transactions.command(transactions.EXEC, b"k", encoded, None)
-        return cost.estimate(request, lambda _: len(LARGE), is_paged=lambda _: True)
-
-    changes = [[b"SETBIT", b"k", b"0", b"1"]] * 10
-    assert estimate(*changes) < len(LARGE)
-    assert estimate([b"SET", b"k", LARGE], *changes) > 10 * len(LARGE)
 
 
 def test_a_move_makes_no_element_larger() -> None:

@@ -42,19 +42,15 @@ class Estimate(NamedTuple):
     """The work for each replica; 0 if that is just the size of the command."""
     values: int = 0
     """How many values the reply can have."""
-    copies: bool = False
-    """Whether the write may copy an old value, and make it larger."""
 
     @property
     def reply_bytes(self) -> int:
         """The room that the reply needs. Small values may grow until the write is applied."""
-        cost_bytes = self.cost_bytes if self.values or self.copies else 0
-        return cost_bytes + self.values * limits.CACHED_ROW_BYTES
+        return self.cost_bytes + self.values * limits.CACHED_ROW_BYTES if self.values else 0
 
 
 _CHEAP, _EXPENSIVE, _WRITE_SET = WritePath
 _NO_COST: Final = Estimate(_CHEAP)
-_SMALL_TRANSACTION: Final = Estimate(_CHEAP, copies=True)
 
 
 def classify(shard: ShardReplica, args: list[bytes], is_small: bool = False) -> Estimate:
@@ -65,9 +61,7 @@ def classify(shard: ShardReplica, args: list[bytes], is_small: bool = False) -> 
     name = args[0]
     if name == EXEC and has_absent_key(args[2]):  # only the leader knows if it has been deleted
         return Estimate(_WRITE_SET)
-    if is_small:
-        return _SMALL_TRANSACTION
-    if name == replay.REPLAY:  # its reply is short, and an import sends one at a time
+    if is_small or name == replay.REPLAY:  # an import sends one at a time, and its reply is short
         return _NO_COST
     is_compound = name in INTERNAL
     if name in WITHOUT_ROWS or not (is_compound or name in ALL_COMMANDS):
@@ -78,7 +72,7 @@ def classify(shard: ShardReplica, args: list[bytes], is_small: bool = False) -> 
     path = _EXPENSIVE if cost_bytes > limits.CHEAP_WRITE_BYTES else _CHEAP
     if path is _EXPENSIVE and is_compound and not _is_lone_command(args):
         path = _WRITE_SET  # which limits the memory for its copies
-    return Estimate(path, cost_bytes, values, is_compound or ALL_COMMANDS[name].copies_value(args))
+    return Estimate(path, cost_bytes, values)
 
 
 def add_to_batch(

@@ -16,9 +16,6 @@ from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted
 from eraft.shardkv.transactions import KEYLESS, ORIGIN, split
 
-TOO_MUCH_WORK = (
-    b"the transaction copies too much at once (%d bytes)" % limits.TRANSACTION_WORK_BYTES
-)
 _TOO_LONG = b"the scripts of the transaction take too long together (%g ms)"
 _WORK_PER_COST = 4
 """A write set counts each copy of a value, as from the store and into a row; an estimate one."""

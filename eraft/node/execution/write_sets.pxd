@@ -11,7 +11,7 @@ cdef bytes _ONCE
 
 @cython.final
 cdef class WriteSetRequest:
-    cdef public object caller, once, cost_bytes, ticket
+    cdef public object caller, once, ticket
     cdef public list args
     cdef public Invocation invocation
     cdef Turn _turn

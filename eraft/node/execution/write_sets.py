@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from eraft import features, limits
+from eraft import limits
 from eraft._impl import apply, reply_codec
 from eraft.node.execution.caller import Caller
-from eraft.node.execution.invocation import KEYS_AT, SCRIPTS, Invocation, count_keys
-from eraft.node.execution.transaction_calls import TOO_MUCH_WORK, AdmittedCalls, run_transaction
+from eraft.node.execution.invocation import SCRIPTS, Invocation
+from eraft.node.execution.transaction_calls import AdmittedCalls, run_transaction
 from eraft.node.session.slow_commands import note_slow
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.node.shards.script_queue import Outcome, QueuedRequest, Retry
@@ -32,8 +32,6 @@ class WriteSetRequest:
         self.caller = caller
         self.invocation: Invocation | None = None
         """Its script, or that of an earlier request, once that is looked up."""
-        self.cost_bytes = 0
-        """The estimate for a transaction, if there is one."""
         self._turn, self._router = caller.context.turn, caller.context.router
         self._is_timed = not caller.front  # a front times the commands of its clients by itself
         self._began_s = self._turn.now_s
@@ -70,11 +68,6 @@ class WriteSetRequest:
         if self.invocation is not None and self.invocation.take(args):
             return self.invocation.run(calls)
         if args[0] == EXEC:
-            if (
-                calls.protocol < features.LONG_SCRIPTS
-                and self.cost_bytes > limits.TRANSACTION_WORK_BYTES
-            ):
-                raise Aborted(TOO_MUCH_WORK)
             return run_transaction(caller, args[3], args[2], calls)
         if args[0] in SCRIPTS:
             self.invocation = Invocation(caller, SCRIPTS[args[0]], args)
@@ -110,20 +103,33 @@ class WriteSetRequest:
         except Aborted as end:  # it uses its token: a late copy must have no effect either
             if script.used_bytes or (type(end) is TooLong and not script.is_long):
                 raise
-            is_script = self.invocation is not None and self.invocation.take(self.args)
-            has_keys = is_script and count_keys(self.args)
-            key = self.args[KEYS_AT] if has_keys else calls.key.removeprefix(calls.tag)
-            self.caller.context.stopped_scripts.note(self.caller.session.database, key, end.reason)
+            self._note_stop(calls, end.reason)
             command, is_dropped = self._command(b"", calls.key, end.reply), True
             encoded = script.encode(end.reply, command)
         except CommandError as unknown:  # nothing has run, so its token stays new
             return Outcome(script.encode(unknown.reply, None))
-        if command and shard.refusal is not None and (refusal := shard.refusal_of(command)):
+        if command and shard.refusal is not None and (refusal := self._refusal(shard, command)):
             return Outcome(script.encode(refusal, None), drops_writes=True)  # its token stays new
         outcome = Outcome(encoded, command, is_dropped)
         if self.ticket is not None and once is None and calls.writes.count == 1 and not is_dropped:
             return self._with_ticket(shard, calls, reply, outcome)
         return outcome
+
+    def _note_stop(self, calls: ScriptCalls, reason: bytes) -> None:
+        args, key = self.args, calls.key.removeprefix(calls.tag)
+        if args[0] == EXEC:  # compiled handlers leave no key
+            key = key or args[1].removeprefix(calls.tag)
+        elif self.invocation is None or not self.invocation.take(args):
+            return
+        elif self.invocation.keys:
+            key = self.invocation.keys[0]
+        self.caller.context.stopped_scripts.note(self.caller.session.database, key, reason)
+
+    def _refusal(self, shard: ShardReplica, command: list[bytes]) -> bytes | None:
+        """Rank a transaction as it was sent: its writes lack a worker's DEL of an absent key."""
+        args = self.args
+        is_known = args[0] == EXEC and all(it[0] not in SCRIPTS for it in transactions.parts(args))
+        return shard.refusal_of(args if is_known else command)
 
     def _with_ticket(
         self, shard: ShardReplica, calls: ScriptCalls, reply: Any, outcome: Outcome

@@ -17,6 +17,8 @@ from eraft.node.relay_leader import checks
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import flushes, transactions
 from eraft.shardkv.command_table.specs import Kind, spec_of
+from eraft.shardkv.entry_executor import returns_values
+from eraft.shardkv.handlers import WRITES
 
 _KINDS: Final = (Kind.READ, Kind.WRITE)
 _AS: Final = relay_frames.AS
@@ -82,8 +84,9 @@ class Admission:
         if is_cheap and not args[2]:
             return True
         checker.check(args)
-        path, cost_bytes, values, _ = estimate = classify(self._shard, args, is_cheap)
-        if path is WritePath.WRITE_SET or (values and not self._is_weighed):
+        path, cost_bytes, values = estimate = classify(self._shard, args, is_cheap)
+        is_unsafe = not self._is_weighed and (returns_values(args) if args[0] in WRITES else values)
+        if path is WritePath.WRITE_SET or is_unsafe:
             return self._use_write_set()
         is_expensive = path is WritePath.EXPENSIVE
         is_too_much = self.cost_bytes + cost_bytes > limits.EXPENSIVE_WRITE_BYTES

@@ -15,7 +15,6 @@ from eraft.errors import InvariantViolation
 from eraft.node.execution import reading
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.invocation import KEYS_AT, SCRIPTS
-from eraft.node.execution.transaction_calls import TOO_MUCH_WORK
 from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import SHA1_CHARS, Answer
@@ -41,6 +40,7 @@ _AS, _EXEC, _TAKE = relay_frames.AS, transactions.EXEC, takes.TAKE
 _SERIAL_AT: Final = relay_frames.SERIAL_AT
 _KINDS: Final = (Kind.READ, Kind.WRITE, Kind.SCRIPT, Kind.KEYSPACE, Kind.PUBLISH)
 _PREFETCHED_BYTES: Final = 64 * limits.KIB  # of a batch: the rest may come again with the next one
+_TOO_MUCH: Final = b"the transaction copies too much at once (%d bytes)"
 _TOO_LARGE: Final = (
     b"the writes and the reply exceed %d bytes together" % limits.RELAY_REPLIES_BYTES
 )
@@ -181,7 +181,7 @@ class WriteSetBatch(QueuedRequest):
             if args[0] not in SCRIPTS or len(args) < KEYS_AT:  # its calls are checked one by one
                 Checker(data.tag, _KINDS, data.work).check(args)
         except TurnOver:
-            raise TooLong(TOO_MUCH_WORK) from None
+            raise TooLong(_TOO_MUCH % limits.TRANSACTION_WORK_BYTES) from None
         return args
 
     def logged(self, reply: bytes) -> Waiter:

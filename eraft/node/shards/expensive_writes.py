@@ -162,10 +162,8 @@ class ExpensiveWrites:
             client.on_write_taken()
 
     def _size_of(self, key: bytes) -> int:
-        return self.size_of_row(codec.data_key(self._shard.batch.prefix, key))
-
-    def size_of_row(self, row_key: bytes) -> int:
         """Return how large a value may be for a write that is admitted now."""
+        row_key = codec.data_key(self._shard.batch.prefix, key)
         size_bytes = self.sizes.get(row_key)
         return self._extent_of(row_key).size_bytes if size_bytes is None else size_bytes
 

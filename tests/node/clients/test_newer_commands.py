@@ -83,5 +83,5 @@ def test_a_transaction_of_several_turns_waits_for_version_3(
     monkeypatch.setattr(limits, "TRANSACTION_WORK_BYTES", limits.MIB)
     client = opened(nodes=1).connect(1)
     client.ask("SETRANGE k 299999 x")
-    assert b"copies too much" in client.ask("MULTI", *["APPEND k x"] * 4, "EXEC")
+    assert b"copies too much" in client.ask("MULTI", *["APPEND k x"] * 8, "EXEC")
     assert client.ask("STRLEN k") == b":300000\r\n"

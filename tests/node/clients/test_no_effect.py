@@ -129,6 +129,7 @@ def test_the_next_script_does_not_see_the_dropped_writes(
     ],
     ids=lambda it: str(it[-1])[:24],
 )
+@pytest.mark.usefixtures("estimates")
 def test_a_transaction_at_a_limit_has_no_effect(client: Conversation, commands: list) -> None:
     first = commands[:1] if len(commands) > 1 else []
     reply = client.ask("MULTI", *first, "SET {k}a new", *commands[len(first) :], "EXEC")
@@ -161,6 +162,7 @@ def test_a_transaction_has_no_effect_if_compiling_its_script_meets_a_limit(
     assert client.ask("GET {k}a") == UNCHANGED
 
 
+@pytest.mark.usefixtures("estimates")
 def test_a_transaction_is_not_judged_by_values_that_are_about_to_grow(
     world: World, client: Conversation
 ) -> None:

@@ -132,6 +132,7 @@ def test_a_pop_that_never_left_ends(world, ask):
     assert client.received
 
 
+@pytest.mark.usefixtures("estimates")
 def test_a_script_that_enlarges_a_value_costs_no_other_front_its_replies(world, ask):
     leader = leader_of(world)
     other = next(it for it in world.others(leader) if it != FRONT)
@@ -211,6 +212,7 @@ def test_a_read_of_a_due_key_delays_no_other_read_during_a_long_script(mode):
 
 
 @pytest.mark.system
+@pytest.mark.usefixtures("estimates")
 def test_pops_behind_a_script_lose_no_element(world, ask):
     element = bytes(limits.MIB)
     for _ in range(40):

@@ -6,7 +6,7 @@ from tests.node.relay.fronts import answer
 from tests.sim.conversation import encoded
 from tests.sim.opening import opened
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("estimates")]
 
 PUSH = encoded(b"RPUSH", b"l", bytes(15_000))
 RANGE = encoded(b"LRANGE", b"l", b"0", b"-1")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from eraft import features
 from eraft._impl import hashing
 from eraft.node.clients import replay_requests
 from eraft.node.clients.cluster import script_commands
@@ -84,8 +83,6 @@ def _write(
     path, reply_bytes = estimate.path, estimate.reply_bytes
     if path is WritePath.WRITE_SET:
         request = WriteSetRequest(connection.caller, logged)
-        if connection.service.router.protocol < features.LONG_SCRIPTS:
-            request.cost_bytes = shard.expensive.estimate_cost(logged)
         script_commands.submit(connection, request, spec, args, hashing.bucket_of(args[1]), since_s)
     elif refusal := shard.refusal_of(logged):
         connection.reply(refusal)
