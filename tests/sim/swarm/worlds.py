@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from eraft._shared.ticket_index import State
 from tests.sim.check_state import Violation
 from tests.sim.check_tickets import stored_tickets
 from tests.sim.swarm import oracles
@@ -65,7 +66,8 @@ def _is_at_rest(cluster: Cluster) -> bool:
     leader = replicas[world.leader(cluster.gid)]
     last_index = leader.raft.log.last_index
     is_applied = all(it.applied == last_index and not it.rows.partial for it in replicas.values())
-    return is_applied and not any(stored_tickets(leader))
+    # A lasting ticket keeps only the reply to a BLMOVE, for minutes. Its element never returns.
+    return is_applied and all(it.state is State.LASTING for it in stored_tickets(leader))
 
 
 def _on_both_keys(kind: KeyType, operation: Operation) -> tuple[Call, ...]:
