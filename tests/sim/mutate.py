@@ -57,6 +57,8 @@ class Mutation:
     """The kind of seeds that can find it."""
     test: str = ""
     """The test that finds it without a search, as FILE::NAME."""
+    swarm: bool = False
+    """Whether the seeds are those of `tests.sim.swarm`, which draw their own mode."""
 
     def broken(self, root: Path) -> dict[str, str]:
         """Return the changed files by path. ValueError if an old text is not there exactly once."""
@@ -99,8 +101,8 @@ def mutations() -> dict[str, Mutation]:
             for edit in form["edits"]
         )
         mode = Mode(*(form.get(name, False) for name in Mode._fields))
-        test = form.get("test", "")
-        found[path.stem] = Mutation(path.stem, form["what"], form["source"], edits, mode, test)
+        finders = form.get("test", ""), form.get("swarm", False)
+        found[path.stem] = Mutation(path.stem, form["what"], form["source"], edits, mode, *finders)
     return found
 
 
@@ -141,7 +143,8 @@ def fails_its_test(mutation: Mutation) -> bool:
 def hunt(mutation: Mutation, first: int, limit: int) -> Found | None:
     """Run up to `limit` seeds on a broken copy of the tree. Return the first failure, if any."""
     arguments = ["--seed", str(first), "--seeds", str(limit), *mutation.mode.flags]
-    done = run_broken(mutation, "tests.sim", "--hunt", *arguments)
+    module = "tests.sim.swarm" if mutation.swarm else "tests.sim"
+    done = run_broken(mutation, module, "--hunt", *arguments)
     if done.returncode not in (0, 1) or not done.stdout:
         raise RuntimeError(f"mutation {mutation.name}: {done.stderr}")
     answer: dict[str, Any] | None = json.loads(done.stdout.splitlines()[-1])
@@ -166,7 +169,8 @@ def described(mutation: Mutation, found: Found | None) -> str:
     """Return two lines: what the bug is, then the rule that it breaks and what has found it."""
     finders = [mutation.test] if mutation.test else []
     if found:
-        finders.append(f'"{found.check}" in seed {found.seed}')
+        kind = "swarm seed" if mutation.swarm else "seed"
+        finders.append(f'"{found.check}" in {kind} {found.seed}')
     result = f"found by {' and by '.join(finders)}" if finders else "no seed has found it"
     return f"{mutation.name}: {mutation.what}\n    breaks {mutation.source}; {result}"
 

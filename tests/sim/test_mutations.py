@@ -26,6 +26,7 @@ def test_the_list_says_what_a_bug_breaks_and_what_finds_it() -> None:
     assert lines[0] == "half_quorum: Half of the votes win."
     assert lines[1] == ('    breaks Raft paper, figure 2; found by "majority of votes" in seed 7')
     assert described(bug, None).endswith("; no seed has found it")
+    assert described(replace(bug, swarm=True), Found(7, 7, "x")).endswith(" in swarm seed 7")
     tested = replace(bug, test="a.py::test_b")
     assert described(tested, None).endswith("; found by a.py::test_b")
     assert described(tested, Found(7, 7, "votes")).endswith('::test_b and by "votes" in seed 7')
