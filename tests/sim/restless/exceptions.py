@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from unittest.mock import patch
 
+from tests.sim.restless import changes
 from tests.sim.world import World
 
 
@@ -30,9 +31,17 @@ def caches_kept(world: World) -> Iterator[None]:
 
 
 def report_progress(world: World) -> None:
-    """Let leaders report their progress at the next tick, as in the time that a restart takes."""
+    """Let leaders report their progress, as they do in the time that a restart takes."""
     for node in world.nodes.values():
         node.events._source._progress_s = 0.0
+    changes.tick(world)
+
+
+def await_flags(world: World, command: str | bytes) -> None:
+    """Let a command that was just sent take full effect, if it sets the flags of notifications."""
+    if isinstance(command, str) and "SET notify-keyspace-events" in command:
+        world.settle()
+        report_progress(world)
 
 
 _ACL_LOG = ("lua.md", "The leader's ACL LOG records denials")
@@ -43,6 +52,7 @@ EXCEPTIONS = {
         "pubsub.md",
         "Messages are also missing if the new leader has only just started",
     ),
+    await_flags: ("notifications.md", "The leader changes just after the flags have changed."),
     "test_the_leader_logs_the_call_of_a_script": _ACL_LOG,
     "test_the_entry_of_a_script_names_its_client_or_the_relay": _ACL_LOG,
     "test_a_worker_waits_through_a_short_restore": (

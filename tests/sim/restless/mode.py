@@ -63,6 +63,7 @@ class Restless:
         for command in commands:
             self._while_busy(self._change, world, client)
             send(client, command)
+            exceptions.await_flags(world, command)
 
     def _change(self, world: World, client: Conversation) -> None:
         database = client.client.session.database
@@ -96,7 +97,6 @@ class Restless:
             changes.elect(world, it, self._rng.choice(others or [old]))
         if restarts:
             exceptions.report_progress(world)
-            changes.tick(world)
             changes.restart(world, old)
         self.counts[RESTARTS if restarts else LEADERS] += 1
         if world in self._pinned:

@@ -76,7 +76,14 @@ def test_each_name_in_the_lists_stands_for_one_test_or_file():
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("kind", KINDS)
-def test_all_tests_pass_on_a_restless_cluster(kind):
-    options = ["-q", f"--restless={kind}", "--suite=main", "--suite=ci"]
-    subprocess.run([sys.executable, "-m", "pytest", *options], cwd=ROOT, check=True)
+@pytest.mark.parametrize(
+    "options",
+    [
+        "--restless=leaders --suite=main tests/node/tickets",
+        "--restless=leaders --suite=ci --ignore=tests/node/tickets",
+        "--restless=restarts --suite=main --ignore=tests/node/tickets",
+        "--restless=moves --suite=main --ignore=tests/node/tickets",
+    ],
+)
+def test_the_runs_that_take_too_long_for_ci_pass(options):
+    subprocess.run([sys.executable, "-m", "pytest", "-q", *options.split()], cwd=ROOT, check=True)
