@@ -20,6 +20,7 @@ PATTERNS = (
 FILES = {path for it in PATTERNS for path in NODE_TESTS.glob(it)}
 MECHANISMS = {
     # They count entries, calls or reads of the disk.
+    "test_bounded_transactions.py",
     "test_prefetch.py",
     "test_script_loop.py",
     "test_small_keys.py",
