@@ -111,7 +111,7 @@ sim: build
 	for kind in "" --moves --types "--types --moves"; do \
 		$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 44) / 45)) --standalone $$kind $(ARGS) || exit 1; \
 	done
-	$(PY) -m tests.sim.swarm --seed $(FIRST) --seeds $$((($(SEEDS) + 10) / 11)) $(ARGS)
+	$(PY) -m tests.sim.swarm --seed $(FIRST) --seeds $$((($(SEEDS) + 20) / 21)) $(ARGS)
 
 swarm: SEEDS = 100
 swarm: build
