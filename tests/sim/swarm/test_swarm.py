@@ -61,4 +61,4 @@ def test_only_a_failure_excuses_these_histories(replies, stored):
 def test_a_world_has_the_same_traffic_without_the_worlds_before_it():
     together, alone = run_seed(1, range(4)), run_seed(1, range(3, 4))
     assert alone.digests == {3: together.digests[3]}
-    assert together.counts["executed"] > together.counts["refused"]
+    assert len(set(together.digests.values())) == 4
