@@ -49,7 +49,7 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
         what = counted(others, "more queue needs", "more queues need", grouped=True)
         age_s = max(_problem_of(it, "")[1] for it in neglected[_NAMED:])
         yield Problem(Level.RISK, f"{what} attention.", "", "List them", "eraft queues"), age_s
-    for stopped in usage["stopped_scripts"][:_NAMED]:
+    for stopped in usage["stopped_scripts"]:
         name, where = stopped["name"], f" in db{stopped['database']}" * standalone
         key = "a key that you may not read" if name is None else f'key "{name}"'
         what = f"Scripts or transactions on {key}{where} keep failing."

@@ -147,7 +147,7 @@ class Watch:
     def usage_for(self, reader: Permissions | None) -> dict[str, Any]:
         """Return the JSON of the queues, databases and disks, as a user or a member may see it."""
         node, reports = self._node, self._present()[0].values()
-        stopped = sorted(it for report in reports for it in report.stopped_scripts)
+        stopped = (it for report in reports for it in report.stopped_scripts)
         return view.of_cluster(self.usages(), self.jobs(), reader, node.turn.wall_ms) | {
             "restoring": sorted({it for report in reports for it in report.restoring}),
             "stopped_scripts": view.of_stopped(stopped, reader),

@@ -34,6 +34,19 @@ def test_repeated_stops_name_the_key_and_the_limit(monkeypatch, mode, sent, key)
     assert sample.labels == {"db": str(database), "key": key, "reason": REASON}
 
 
+@pytest.mark.slow
+def test_each_readable_key_is_named_and_the_others_count_as_one(monkeypatch):
+    site = Site("standalone")
+    site.do("ACL SETUSER u on nopass +@all ~e", *(f"RPUSH {it} {jobs(20)}" for it in "abcde"))
+    monkeypatch.setattr(limits, "ELEMENTS_REPLY_BYTES", 100)
+    for key in "a" + "abcde" * limits.STOPS_REPORTED:
+        answer(site.world, site.client, f"EVAL \"redis.call('LRANGE', KEYS[1], 0, -1)\" 1 {key}")
+    site.tick(SAMPLE)
+    assert sum("keep failing" in it["what"] for it in site.page()["problems"]) == 5
+    stops = {it["name"]: it["stops"] for it in site.page(b"u")["stopped_scripts"]}
+    assert stops == {None: limits.STOPS_REPORTED + 1, "e": limits.STOPS_REPORTED}
+
+
 def test_a_repeated_stop_outlasts_many_single_ones_and_ends_by_time():
     turn = Turn(0, 0.0)
     stopped = StoppedScripts(turn)

@@ -50,11 +50,11 @@ def of_cluster(
 
 
 def of_stopped(found: Iterable[StoppedScript], reader: Permissions | None) -> list[dict[str, Any]]:
-    """Return the JSON of the keys whose scripts keep failing. A former leader tells them too."""
-    return [
-        {**it._asdict(), "name": name_for(it, reader), "reason": text_of(it.reason)}
-        for it in {it[:2]: it for it in found}.values()
-    ]
+    """Return the JSON of the keys whose scripts keep failing. Hidden ones count as one key."""
+    # A former leader tells them too, so the highest count stands.
+    ranked = sorted(found, key=lambda it: it.stops)
+    stops = {(it.database, name_for(it, reader), text_of(it.reason)): it.stops for it in ranked}
+    return [dict(zip(StoppedScript._fields, (*it, stops[it]), strict=True)) for it in stops]
 
 
 def _key(queue: Queue, reader: Permissions | None, *, has_jobs: bool) -> dict[str, Any]:
