@@ -6,7 +6,7 @@ from eraft import limits
 from eraft._impl import frames
 from eraft.node.thawing import thaw
 from tests.node.clients.pipelines import pipeline
-from tests.node.execution.places import BARE_FRONT, only_in
+from tests.node.execution.places import BARE_FRONT, CLUSTER, only_in
 from tests.node.relay.fronts import answer, intercept, release
 from tests.sim.conversation import encoded
 
@@ -51,6 +51,17 @@ def test_a_queued_request_is_not_executed(place, world, client, sent):
     assert place.query(place.node_id, "INCR k") == 1
 
 
+@only_in(CLUSTER)
+def test_a_token_among_other_expensive_writes_is_not_executed(place, world, client):
+    other = place.connect()
+    with world.acting(place.node_id) as node:
+        other.client.receive(encoded(b"SETRANGE", b"n", b"%d" % limits.CHEAP_WRITE_BYTES, b"x"))
+        client.client.receive(REQUESTS["expensive"])
+        thaw(node)
+    assert answer(world, client).startswith(b"-TRYAGAIN")
+    assert place.query(place.node_id, "EXISTS k") == 0
+
+
 def test_other_clients_notice_nothing(place, world):
     client = place.connect()
     with world.acting(place.node_id) as node:
@@ -71,6 +82,23 @@ def test_a_batch_is_repeated_without_its_tokens(place, world, client):
         thaw(node)
     assert answer(world, other, "EXISTS k") == b":2\r\n:0\r\n"
     assert client.received.startswith(b"-TRYAGAIN")
+
+
+@only_in(BARE_FRONT)
+def test_the_rest_of_a_stopped_batch_loses_its_tokens(place, world, client, monkeypatch):
+    monkeypatch.setattr(limits, "BATCH_REPLY_BYTES", 9)  # for one reply
+    other, leader = place.connect(), world.leader(1)
+    kept = intercept(world, leader, frames.RELAYED)
+    with world.acting(place.node_id):
+        other.client.receive(pipeline("INCR n"))
+        client.client.receive(REQUESTS["fast path"])
+    world.until(lambda: bool(kept))
+    release(world, leader)
+    with world.acting(place.node_id) as node:
+        world.inbounds[place.node_id].take(leader, frames.RELAYED, kept[0][1])
+        thaw(node)
+    assert answer(world, client).startswith(b"-TRYAGAIN")
+    assert answer(world, other, "EXISTS k") == b":2\r\n:0\r\n"
 
 
 @only_in(BARE_FRONT)

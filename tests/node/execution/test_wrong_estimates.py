@@ -67,6 +67,11 @@ def test_a_pop_behind_a_failed_set_gets_its_job(world, client):
     assert answer(world, client, sent).count(JOB) == 17
 
 
+def test_reads_between_writes_get_their_values(world, client):
+    answer(world, client, encoded(b"SET", b"k", JOB))
+    assert answer(world, client, pipeline("INCR n", *["GET k"] * 15, "INCR n")).count(JOB) == 15
+
+
 @pytest.mark.parametrize("mode", ["cluster"])
 @pytest.mark.parametrize(
     "pop",

@@ -49,6 +49,7 @@ SENT_TEXTS = {
 }
 CALLS = {
     "alone": [EVALSHA],
+    "read-only": [EVALSHA.replace("EVALSHA", "EVALSHA_RO")],
     "transaction": ["MULTI", EVALSHA, "EXEC"],
     "token": [f"ERAFT.ONCE k token {EVALSHA}"],
 }
