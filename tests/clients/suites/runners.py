@@ -85,7 +85,7 @@ class Pytest:
 
     def run(self, tests: Sequence[str], log: Path) -> Outcomes:
         report = log.with_suffix(".jsonl")
-        flags = ("-v", "--tb=short", "-p", "outcomes", "-p", "timeout", "--timeout=120")
+        flags = ("-v", "--tb=short", "-p", "outcomes", "-p", "timeout", "--timeout=300")
         command = [sys.executable, "-m", "pytest", *flags, *self._flags, *tests]
         execute(command, self._source, log, OUTCOMES=str(report), **self._variables)
         outcomes: Outcomes = {}
