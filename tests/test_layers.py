@@ -24,7 +24,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("net",),
     ("node.admin",),
     ("node.monitoring",),
-    ("node.inbound",),
+    ("node.inbound", "node.thawing"),
     ("node.assembly",),
     ("node.replica_events",),
     ("node.node",),

@@ -5,6 +5,7 @@ Start reading at `node.py`. From top to bottom; imports point downwards only:
 admin/             the admin port, for operators
 monitoring/        status, metrics, health and the console's data
 inbound.py         dispatch of frames from other nodes
+thawing.py         what a node gives up after it has stood still
 assembly.py        makes the parts of a node, and connects them
 replica_events.py  the reactions of a node to the events of its replicas
 node.py            the events of the shell, and the two halves of a turn
