@@ -277,8 +277,8 @@ def test_a_skipped_command_is_skipped_again(is_told: bool, monkeypatch) -> None:
 
 def test_a_skipped_transaction_does_not_shift_a_cut_in_its_entry() -> None:
     site = Site(1)
-    site.ask("RPUSH q a", "MULTI", "SET skipped 1", "EXEC", "FLUSHDB")
-    _, skipped, flush = (it.position for it in site.writes())
-    assert skipped.entry_index == flush.entry_index
+    site.ask("RPUSH q a", "MULTI", "SET skipped 1", "EXEC", "DEL q")
+    _, skipped, deletion = (it.position for it in site.writes())
+    assert skipped.entry_index == deletion.entry_index
     scratch = site.scratch(skips=[skipped])
-    assert keys_of(scratch, extraction.before(scratch, flush)) == {"q": "a"}
+    assert keys_of(scratch, extraction.before(scratch, deletion)) == {"q": "a"}

@@ -61,11 +61,11 @@ def test_a_moment_has_the_users_of_its_time() -> None:
     assert [site.archive().accounts(it) for it in moments] == versions
 
 
-def test_a_cut_before_a_flush_keeps_the_pushes_of_its_entry() -> None:
+def test_a_cut_before_a_flush_keeps_the_pushes_of_its_pipeline() -> None:
     site = Site()
     site.ask("CLIENT SETNAME deploy", "RPUSH q a", "FLUSHDB ASYNC", "RPUSH q late")
     push, flush, late = site.writes()
-    assert push.position[:2] == flush.position[:2] == late.position[:2]
+    assert push.position[:2] < flush.position[:2] == late.position[:2]
     assert flush.sender == (b"FLUSHDB", b"default", b"10.0.0.9:9", b"deploy")
     assert (flush.database, flush.node) == (0, 1)
     assert site.before(flush.position) == {"q": "a"}

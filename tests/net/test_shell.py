@@ -382,7 +382,8 @@ def test_a_receiver_leaves_to_the_slow_path_what_does_not_take_the_fast_path() -
         def close_on_error(self, error: Exception) -> None:
             told.append(type(error))
 
-    receiver = Receiver(SimpleNamespace(flush=lambda: told.append("flush")), None, None)
+    node = SimpleNamespace(turn=SimpleNamespace(now_s=0.0))
+    receiver = Receiver(SimpleNamespace(node=node, flush=lambda: told.append("flush")), None, None)
     receiver.data_received(b"hello")
     receiver._fast_path = SimpleNamespace(take=lambda arrived: arrived[1:])
     two = [frames.encode_frame(frames.LEADS, body) for body in (b"a", b"b")]
