@@ -61,6 +61,14 @@ def test_a_moment_has_the_users_of_its_time() -> None:
     assert [site.archive().accounts(it) for it in moments] == versions
 
 
+def test_a_cut_before_a_deletion_keeps_the_pushes_of_its_entry() -> None:
+    site = Site()
+    site.ask("RPUSH q a", "DEL q", "RPUSH q late")
+    push, deletion, late = site.writes()
+    assert push.position[:2] == deletion.position[:2] == late.position[:2]
+    assert site.before(deletion.position) == {"q": "a"}
+
+
 def test_a_cut_before_a_flush_keeps_the_pushes_of_its_pipeline() -> None:
     site = Site()
     site.ask("CLIENT SETNAME deploy", "RPUSH q a", "FLUSHDB ASYNC", "RPUSH q late")
