@@ -2,11 +2,12 @@
 
 import pytest
 
+from eraft import limits
 from eraft._impl import resp
 from eraft.archive import objects
 from eraft.archive.contents import Unrestorable
 from eraft.archive.objects import Damaged, Gap
-from eraft.archive.replaying import pushes
+from eraft.archive.replaying import commands, pushes
 from eraft.node.shards.shard_base import NoReply
 from eraft.shardkv import batches
 from tests.archive.site import Site
@@ -39,6 +40,17 @@ def test_only_pushes_that_have_taken_effect_are_found() -> None:
     to_ms = site.mark()
     site.ask("LPUSH q late")
     wanted = ["LPUSH q taken", "RPUSH q a b", "RPUSH q c", "LPUSH q scripted", "LPUSH q once"]
+    assert pushed(site, from_ms, to_ms) == wanted
+
+
+def test_a_push_behind_the_end_of_its_batch_is_found_once(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "BATCH_REPLY_BYTES", 50)
+    site = Site()
+    from_ms = site.mark()
+    site.ask(*(wanted := [f"LPUSH q {it}" for it in range(5)]))
+    to_ms = site.mark()
+    logged = [*commands.writes(site.scratch().archive, commands.Filter(from_ms, to_ms))]
+    assert len(logged) > len(wanted), "the front has sent some again"
     assert pushed(site, from_ms, to_ms) == wanted
 
 
