@@ -108,7 +108,7 @@ TRIAL_SLICES = 32  # for a read that finds all runners busy: none of moderate le
 SORTED_AT_ONCE = 4 * 1024  # elements: takes 3 ms
 
 # Weights of replies, by `reply_codec.weight`. Logs depend on them: never change them
-WRITE_REPLY_BYTES = ELEMENTS_REPLY_BYTES + MIB // 2  # of one write; a heavier one is refused
+WRITE_REPLY_BYTES = ELEMENTS_REPLY_BYTES + MIB // 2  # of one write, unless it is less when encoded
 BATCH_REPLY_BYTES = 1 * MIB  # of a relayed batch, behind which its next command does not begin
 ENTRY_REPLY_BYTES = 256 * MIB  # of an entry's large replies, behind which it returns no more values
 LARGE_REPLY_BYTES = 16 * KIB  # only heavier ones count for an entry

@@ -31,7 +31,7 @@ def _execute(spec: CommandSpec, view: View, args: list[bytes], *_: Any) -> Reply
     try:
         values, options = spec.syntax.read(args, view.prefix)
         reply: Reply = spec.function(view, *values, **options)
-        if spec.elements is not None and spec.kind is Kind.WRITE and _is_too_heavy(view, reply):
+        if spec.elements is not None and spec.kind is Kind.WRITE and _is_too_large(view, reply):
             return REPLY_TOO_LARGE  # collections change only when their command has succeeded
         succeeded = type(reply) is not resp.ReplyError
         return reply
@@ -47,9 +47,11 @@ def _execute(spec: CommandSpec, view: View, args: list[bytes], *_: Any) -> Reply
         view.end_command(succeeded)
 
 
-def _is_too_heavy(view: View, reply: Reply) -> bool:
+def _is_too_large(view: View, reply: Reply) -> bool:
+    """Return whether a reply is refused. A heavy one may fit, as weights overstate most scores."""
     is_weighed = view.protocol >= features.WEIGHED_REPLIES
-    return is_weighed and reply_codec.weight(reply) > limits.WRITE_REPLY_BYTES
+    is_heavy = is_weighed and reply_codec.weight(reply) > limits.WRITE_REPLY_BYTES
+    return is_heavy and len(reply_codec.encode(reply)) > limits.WRITE_REPLY_BYTES
 
 
 def _of_kind(kind: Kind) -> dict[bytes, Callable[..., Reply]]:

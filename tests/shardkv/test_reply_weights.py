@@ -90,12 +90,23 @@ def test_small_values_take_no_room_of_an_entry(monkeypatch):
 
 @pytest.mark.parametrize("pop", ["ZPOPMIN z 20", "BZMPOP 0 1 z MIN COUNT 20"])
 @pytest.mark.parametrize("protocol", [BEFORE, NOW])
-def test_a_pop_whose_reply_is_too_heavy_takes_nothing(monkeypatch, pop, protocol):
-    monkeypatch.setattr(limits, "WRITE_REPLY_BYTES", 900)
+def test_a_pop_whose_reply_is_too_large_takes_nothing(monkeypatch, pop, protocol):
+    monkeypatch.setattr(limits, "WRITE_REPLY_BYTES", 300)
     group = group_of(protocol)
     group.execute("ZADD", "z", *range(40))
     assert (group.execute(*pop.split()) is REPLY_TOO_LARGE) == (protocol == NOW)
     assert group.execute("ZCARD", "z") == 20 * (protocol == NOW)
+
+
+@pytest.mark.parametrize(("score", "size_bytes"), [("7", 19), ("0.1", 37), ("1e17", 23)])
+def test_a_pop_is_refused_by_the_real_size_of_its_scores(monkeypatch, score, size_bytes):
+    """Replicas have to agree on these sizes: another format of scores needs another protocol."""
+    group = group_of()
+    group.execute("ZADD", "z", score, "m")
+    monkeypatch.setattr(limits, "WRITE_REPLY_BYTES", size_bytes - 1)
+    assert group.execute("ZPOPMIN", "z", 2) is REPLY_TOO_LARGE
+    limits.WRITE_REPLY_BYTES += 1
+    assert [*map(tuple, group.execute("ZPOPMIN", "z", 2))] == [(b"m", float(score))]
 
 
 @pytest.mark.parametrize("option", ["", "CLAIM 0"])
