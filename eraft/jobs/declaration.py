@@ -103,6 +103,10 @@ class Library:
     """Parts of the keys on which its clients block, and which are no job queues."""
     shares_keys: ClassVar[bool] = False
     """Whether each prefix has a `QueueId` without a name."""
+    schedule_starts: ClassVar[tuple[bytes, ...]] = ()
+    schedule_ends: ClassVar[tuple[bytes, ...]] = ()
+    """Starts or ends of the keys from which a script takes due jobs, which then exist only in the
+    memory of its client."""
 
     def find(self, read: Reader, key: bytes) -> Iterable[QueueId]:
         """Return the queues that a key reveals. Most keys that are offered are no library's."""
@@ -124,6 +128,15 @@ class Library:
         """Return a job; `body` is the reply to the command of `Source.body`, if there is one."""
         return Job(b"", b"", element)
 
+    def is_job(self, element: bytes) -> bool:
+        """Return whether an element is a whole job, with an id that no other job has."""
+        return False
+
+    def enqueues(self, writes: list[Command]) -> bool:
+        """Return whether a request does nothing but add jobs that have ids. Keys may have a tag."""
+        jobs = [added_by(it) for it in writes]
+        return bool(jobs) and all(it and all(map(self.is_job, it)) for it in jobs)
+
     def rank(self, writes: list[Command]) -> Rank | None:
         """Return the rank of a request by who has sent it, None to rank it by its commands.
 
@@ -131,6 +144,13 @@ class Library:
         is a hint and no permission.
         """
         return None
+
+
+def added_by(write: Command) -> list[bytes]:
+    """Return the elements of a push or of a ZADD without options, and none for other commands."""
+    if write[0] in (b"LPUSH", b"RPUSH"):
+        return write[2:]
+    return write[3::2] if write[0] == b"ZADD" else []
 
 
 def parsed(payload: bytes) -> Any:

@@ -22,6 +22,8 @@ _KINDS: Final = (Celery, RQ, Asynq, Sidekiq, BullMQ, Dramatiq, Huey, Arq, Stream
 LIBRARIES: Final[dict[str, Library]] = {it.name: it() for it in _KINDS}
 """By name. The first one that knows a key or a request decides."""
 PATTERNS: Final[tuple[KeyPattern, ...]] = tuple(it for kind in _KINDS for it in kind.patterns)
+SCHEDULE_STARTS: Final = tuple(it for kind in _KINDS for it in kind.schedule_starts)
+SCHEDULE_ENDS: Final = tuple(it for kind in _KINDS for it in kind.schedule_ends)
 _INTERNAL: Final = tuple(it for kind in _KINDS for it in kind.internal)
 
 
@@ -51,6 +53,20 @@ def layout_of(queue: QueueId) -> Layout:
 def is_internal(key: bytes) -> bool:
     """Return whether a library blocks on a key that is no job queue."""
     return any(it in key for it in _INTERNAL)
+
+
+def are_scheduled(key: bytes, elements: list[bytes]) -> bool:
+    """Return whether a key is the schedule of a library, and all elements are its jobs."""
+    return any(
+        or_unknown(all, map(it.is_job, elements))
+        for it in LIBRARIES.values()
+        if key.startswith(it.schedule_starts) or key.endswith(it.schedule_ends)
+    )
+
+
+def enqueues(writes: list[Command]) -> bool:
+    """Return whether a request only adds jobs of a library, so that an equal one is a repeat."""
+    return any(or_unknown(it.enqueues, writes) for it in LIBRARIES.values())
 
 
 def rank_of(writes: list[Command]) -> Rank | None:

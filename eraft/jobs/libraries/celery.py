@@ -19,7 +19,11 @@ _SEPARATORS: Final = (b"\x06\x16", b":")
 _CONTROL: Final = (b"celery.pidbox", b"celeryev")
 """The exchanges of remote control, of its replies and of events."""
 _NOTES: Final = (b"unacked", b"unacked_index", b"unacked_mutex")
-_BODY: Final = b'{"body": "'
+MESSAGE_START: Final = b'{"body": "'
+_TAG_START: Final = b'"delivery_tag": "'
+_TAG_BYTES: Final = 36  # of a UUID
+_NOTE_START: Final = b"\r\n[" + MESSAGE_START
+"""In RESP, of the value that `unacked` has for a tag: a list that begins with the message."""
 
 
 class Celery(Library):
@@ -59,13 +63,16 @@ class Celery(Library):
         shown = arguments if values is None else text(values[:2])  # the third part is the canvas
         return Job(text(headers["id"]), text(headers["task"]), shown)
 
+    def is_job(self, element: bytes) -> bool:
+        return element.startswith(MESSAGE_START) and bool(_split(element)[0]["id"])
+
     def rank(self, writes: list[Command]) -> Rank | None:
         if all(it[1].endswith(_NOTES) or b"_kombu." in it[1] for it in writes):
             return Rank.EXCHANGE  # a worker notes a popped job, or declares the queue of a retry
         name, key, message, *_ = writes[0]
         if _CONTROL[0] in key:
             return Rank.EXCHANGE  # a worker that does not answer a ping may be restarted
-        if name != b"LPUSH" or not message.startswith(_BODY):
+        if name != b"LPUSH" or not message.startswith(MESSAGE_START):
             return None
         headers = _split(message)[0]
         if headers.get("retries"):
@@ -73,9 +80,26 @@ class Celery(Library):
         return Rank.COMMAND if headers.get("parent_id") else None
 
 
+def delivery_tag(key: bytes, message: bytes) -> bytes:
+    """Return the tag by which a worker notes a popped message in `unacked`; empty without one."""
+    start = message.rfind(_TAG_START) + len(_TAG_START)
+    is_noted = start >= len(_TAG_START) and not key.endswith(_CONTROL)
+    return message[start : start + _TAG_BYTES] if is_noted else b""
+
+
+def noted_tags(commands: bytes) -> list[bytes]:
+    """Return the tags that commands in RESP note. Parsing all commands would cost far more."""
+    tags, value = [], 0
+    while (value := commands.find(_NOTE_START, value + 1)) >= 0:
+        end = commands.rfind(b"\r\n$", 0, value)
+        tags.append(commands[end - _TAG_BYTES : end])
+    return tags
+
+
 def _split(message: bytes) -> tuple[Any, bytes]:
     """Return the headers of a message and its body, which may be too large to parse."""
-    start = message.index(_BODY, 0, len(_BODY) + 1) + len(_BODY)  # `unacked` has it in a list
+    size = len(MESSAGE_START)
+    start = message.index(MESSAGE_START, 0, size + 1) + size  # `unacked` has it in a list
     end = message.index(b'"', start)
     rest = parsed(message[:start] + message[end:])
     return (rest[0] if isinstance(rest, list) else rest)["headers"], message[start:end]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zlib
 from typing import Final
 
 from eraft.jobs.declaration import KeyPattern, Layout, Library, QueueId
@@ -11,6 +12,11 @@ from eraft.shardkv.write_ranks import Rank
 
 _QUEUE, _SCHEDULE = b"huey.redis.", b"huey.schedule."
 _TYPES: Final = ("list", "zset")
+_MARKS: Final = (b"huey.registry", b'{"__huey__": "message"')
+"""Near the start of a job, as pickle and as JSON."""
+_START_BYTES: Final = 64
+_COMPRESSED: Final = (b"\x1f\x8b", b"x")
+_GZIP_OR_ZLIB: Final = 32 + zlib.MAX_WBITS
 
 
 class Huey(Library):
@@ -18,6 +24,7 @@ class Huey(Library):
 
     name = "huey"
     patterns = tuple(KeyPattern(it, b"huey.", anywhere=True) for it in _TYPES)
+    schedule_starts = (_SCHEDULE,)
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
         if not key.startswith((_QUEUE, _SCHEDULE)):
@@ -30,6 +37,11 @@ class Huey(Library):
         name, kind = queue.name or b"", InSortedSet if queue.variant else InList
         sources = kind(State.WAITING, _QUEUE + name), InSortedSet(State.SCHEDULED, _SCHEDULE + name)
         return Layout(name, sources)
+
+    def is_job(self, element: bytes) -> bool:
+        if element.startswith(_COMPRESSED):
+            element = zlib.decompressobj(_GZIP_OR_ZLIB).decompress(element, _START_BYTES)
+        return any(it in element[:_START_BYTES] for it in _MARKS)
 
     def rank(self, writes: list[Command]) -> Rank | None:
         """Only a worker writes to the schedule, after it has popped a job that is not due."""

@@ -5,13 +5,15 @@ from __future__ import annotations
 import re
 from calendar import timegm
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Final
 
 from eraft import limits
-from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, named
+from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, added_by, named
 from eraft.jobs.reader import Command, Reader, members
 from eraft.jobs.sources import InList, InSortedSet, State
 from eraft.shardkv.write_ranks import Rank
+
+_ENQUEUING: Final = (b"SADD", b"HSET", b"EXPIRE", b"PERSIST", b"LPUSH", b"RPUSH")
 
 
 class RQ(Library):
@@ -62,6 +64,13 @@ class RQ(Library):
     def summary(self, element: bytes, body: Any) -> Job:
         description = body[0]  # the arguments themselves are pickled and compressed
         return Job(element.partition(b":")[0], description.partition(b"(")[0], description)
+
+    def enqueues(self, writes: list[Command]) -> bool:
+        """A producer's transaction stores each job in a hash, and pushes its id."""
+        stored = {it[1].partition(b"rq:job:")[2] for it in writes if it[0] == b"HSET"}
+        pushed = {job_id for it in writes for job_id in added_by(it)}
+        is_own = all(it[0] in _ENQUEUING and b"rq:" in it[1] for it in writes)
+        return is_own and bool(pushed) and pushed == stored
 
     def rank(self, writes: list[Command]) -> Rank | None:
         """A producer's transaction that schedules a job has no push."""

@@ -34,6 +34,7 @@ class Sidekiq(Library):
     name = "sidekiq"
     patterns = (KeyPattern("set", b"queues"), KeyPattern("list", b"queue:", anywhere=True))
     shares_keys = True
+    schedule_ends = (b"schedule", b"retry")
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
         prefix, is_queue, name = key.partition(b"queue:")
@@ -80,9 +81,18 @@ class Sidekiq(Library):
         shown = b" ".join(text(job[it]) for it in ("args", "error_message") if it in job)
         return Job(text(job["jid"]), text(job.get("wrapped") or job["class"]), shown)
 
+    def is_job(self, element: bytes) -> bool:
+        if len(element) > limits.JOB_PARSED_BYTES:
+            return element.startswith(b"{") and b'"jid":"' in element and b'"class":"' in element
+        job = parsed(element)
+        return bool(job["jid"] and job["class"])
+
+    def enqueues(self, writes: list[Command]) -> bool:
+        return super().enqueues([it for it in writes if not _registers_queue(it)])
+
     def rank(self, writes: list[Command]) -> Rank | None:
         name, key, *_, payload = writes[-1]
-        if name == b"SADD" and key.endswith(b"queues"):
+        if _registers_queue(writes[-1]):
             return Rank.EXCHANGE  # it comes before each push, and adds nothing
         if name not in (b"LPUSH", b"RPUSH", b"ZADD") or b'"jid"' not in payload:
             return None
@@ -97,6 +107,10 @@ class Sidekiq(Library):
             _ms(number_in(payload, it)) for it in ("created_at", "enqueued_at")
         )
         return Rank.TRANSACTION if pushed_ms - created_ms >= _DELAYED_MS else None
+
+
+def _registers_queue(write: Command) -> bool:
+    return write[0] == b"SADD" and write[1].endswith(b"queues")
 
 
 def _key(queue: QueueId) -> bytes:
