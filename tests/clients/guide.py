@@ -19,8 +19,8 @@ from pathlib import Path
 
 from eraft.cli.lifecycle.processes import wait_until
 from tests.clients.application import end_group
-from tests.clients.library import ANSWER_S, build_node, install_jars, install_packages, require
-from tests.docs.pages import DOCS, blocks_in
+from tests.clients.library import ANSWER_S, build_node, install_jars, install_packages
+from tests.docs.pages import DOCS, ROOT, blocks_in
 
 GUIDES = DOCS / "guides"
 PRODUCTION = "\n## Connect in production\n"
@@ -28,8 +28,8 @@ RECOVERY_S = 120.0
 PASSWORD = "a/secret@with:signs"
 
 _BALANCER = re.compile(r"(?s)\n## Connect through a load balancer\n.*?(?=\n## )")
-_FILE_NAME = re.compile(r"(?:#|//|--) (\w+\.\w+)\n")
-_ADDRESS = re.compile(r"(127\.0\.0\.1|eraft(?:-\d)?)(:|\", |\", port: )[67]379")
+_FILE_NAME = re.compile(r"(?:<\?php\s+)?(?:#|//|--) ([\w/]*\.\w+)\n")
+_ADDRESS = re.compile(r"(127\.0\.0\.1|eraft(?:-\d)?)(:|['\"], (?:port: |.port. => )?)[67]379")
 _SCRIPTS = {"python": "", "celery": "-m celery", "rq": "-m rq.cli", "pytest": "-m pytest"}
 """The arguments of this Python that stand for the scripts of an activated environment."""
 
@@ -52,6 +52,7 @@ def with_addresses(text: str, addresses: Mapping[str, str]) -> str:
 def write_files(text: str, directory: Path) -> None:
     for block in blocks_in(text, r"\w+"):
         if name := _FILE_NAME.match(block):
+            (directory / name[1]).parent.mkdir(parents=True, exist_ok=True)
             (directory / name[1]).write_text(block)
 
 
@@ -65,19 +66,29 @@ def shell(script: str) -> list[str]:
     return ["bash", "-e", "-c", "\n".join([*functions, script]), sys.executable]
 
 
-def install(name: str, directory: Path) -> dict[str, str]:
-    """Install the packages of a guide, or raise `Missing`. Return the variables that it needs."""
-    paths = [str(GUIDES.parents[1])]
-    if name in ("celery", "rq", "django"):
-        paths.append(install_packages())
-    elif name == "sidekiq":
-        require("sidekiq")
-    elif name == "bullmq":
-        _, program = build_node("node_applications")
-        (directory / "node_modules").symlink_to(Path(program).with_name("node_modules"))
-    elif name == "java":
-        (directory / "lib").symlink_to(install_jars("java_clients"))
-    return {"PYTHONPATH": os.pathsep.join(paths), "REDIS_PASSWORD": PASSWORD}
+def install_python(_: Path) -> dict[str, str]:
+    return {"PYTHONPATH": os.pathsep.join([str(ROOT), install_packages()])}
+
+
+def install_node(directory: Path) -> dict[str, str]:
+    _, program = build_node("bull_producers")
+    (directory / "node_modules").symlink_to(Path(program).with_name("node_modules"))
+    return {}
+
+
+def install_java(directory: Path) -> dict[str, str]:
+    (directory / "lib").symlink_to(install_jars("java_clients"))
+    return {}
+
+
+def environment(variables: Mapping[str, str]) -> dict[str, str]:
+    return {**os.environ, "PYTHONPATH": str(ROOT), "REDIS_PASSWORD": PASSWORD, **variables}
+
+
+def patience_s(text: str) -> int:
+    """Return the patience that a guide tells its reader to give to the nodes."""
+    found = re.search(r"patience_s = (\d+)", text)
+    return int(found[1]) if found else 0
 
 
 def rule_of_app() -> list[str]:
@@ -96,7 +107,7 @@ class Guide(ExitStack):
         super().__init__()
         self._directory, self._log = directory, directory / "workers.log"
         self._sent = directory / "sender.log"
-        self._variables = {**os.environ, **variables}
+        self._variables = environment(variables)
         text = with_addresses(text, {host: f"127.0.0.1:{it}" for host, it in ports.items()})
         write_files(text, directory)
         lines = blocks_in(text, "console")[-1].splitlines()

@@ -13,10 +13,11 @@ import redis
 from eraft.cli.certificates import ca
 from eraft.cli.local_cluster import cluster_file
 from eraft.types import split_address
+from tests.chaos.jobs.libraries import GUIDED
 from tests.chaos.namespaces import Network, run
 from tests.chaos.privileges import real
 from tests.cli.local import wait_until
-from tests.clients.guide import PRODUCTION, Guide, install, read, rule_of_app
+from tests.clients.guide import PRODUCTION, Guide, install_java, install_python, read, rule_of_app
 from tests.clients.library import Missing
 from tests.cluster.nodes import Cluster, running
 
@@ -24,10 +25,9 @@ pytestmark = pytest.mark.ci
 
 
 ADMIN_PASSWORD = "not for applications"
-DOWNLOADING = [
-    pytest.param(name, marks=pytest.mark.downloads)
-    for name in ("celery", "rq", "sidekiq", "bullmq", "django", "java")
-]
+INSTALLERS = {name: it.install for name, it in GUIDED.items()}
+INSTALLERS |= {"django": install_python, "java": install_java}
+DOWNLOADING = [pytest.param(name, marks=pytest.mark.downloads) for name in INSTALLERS]
 
 PYTHON_SENDER = """python -uc '
 import runpy, time, traceback
@@ -94,7 +94,7 @@ table ip guides {
 
 def installed(name: str, directory: Path) -> dict[str, str]:
     try:
-        return install(name, directory)
+        return INSTALLERS[name](directory) if name in INSTALLERS else {}
     except Missing as why:
         pytest.skip(str(why))
 

@@ -13,12 +13,13 @@ import pytest
 from eraft import limits
 from tests.chaos.cluster import BALANCER
 from tests.chaos.jobs.application import WORKERS
+from tests.chaos.jobs.libraries import GUIDED
 from tests.chaos.jobs.report import Report, Scenario
 from tests.chaos.jobs.run import Step, Trial, run, started
 from tests.chaos.privileges import real
 from tests.clients.library import Missing
 
-BUSY = {"celery": 5 * (os.cpu_count() or 1), "rq": 1, "huey": 2, "sidekiq": 11, "bullmq": 1}
+BUSY = {"celery": 5 * (os.cpu_count() or 1), "rq": 1, "sidekiq": 11, "bullmq": 1}
 """How many jobs a worker holds at a time. Celery prefetches four for each of its processes. huey
 shares two connections with its scheduler, and each can have a job in its grace."""
 SHORT_S, LONG_S = 2.0, limits.EVICT_FILLED_S + 2
@@ -37,7 +38,7 @@ PLAN = [
 OUTAGES = [Step("cut_off", True, 6.0), Step("lose_majority", True, LONG_S)]
 """The first is long enough for errors, and too short for the other nodes to return jobs."""
 PLANNED = ("move", "rolling_restart")
-GUIDED = ("celery", "sidekiq", "rq", "bullmq")
+RECIPES = [(name, route) for name, it in GUIDED.items() for route in it.routes]
 REFUSING = ("cut_off", "lose_majority")
 """The faults in which a command fails although the guide's settings repeat it."""
 BEFORE_A_PUSH = ("failed as planned", "ran the first task of its chain")
@@ -80,6 +81,12 @@ def check_losses(report: Report) -> None:
 
 def last_event(report: Report, job: str) -> str:
     return max(report.journal.events[job], key=lambda it: (it.text != "acknowledged", it.at_s)).text
+
+
+@pytest.mark.parametrize(("name", "route"), RECIPES)
+def test_a_guide_keeps_all_jobs_without_its_master_or_a_majority(tmp_path, name, route) -> None:
+    plan = [Step("kill", True, SHORT_S), Step("lose_majority", True, 20.0)]
+    assert not tried(tmp_path, Scenario(name, route), plan).lost
 
 
 @pytest.mark.parametrize("name", BUSY)

@@ -21,7 +21,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple, Self
 
-from tests.chaos.jobs.libraries import Library
+from tests.chaos.jobs.library import Library
 from tests.clients import guide
 from tests.clients.application import end_group
 
@@ -81,13 +81,13 @@ class Application(ExitStack):
         text = guide.with_addresses(text.replace(*library.edit), hosts)
         shutil.copytree(PROGRAMS, directory, dirs_exist_ok=True)
         (directory / "failed").mkdir()
+        variables = library.install(directory)
         guide.write_files(text, directory)
         (self._worker,) = guide.workers(text)
         self._library, self._directory = library, directory
         self._producer_prefix, self._worker_prefix = prefixes
         self._variables = {
-            **os.environ,
-            **guide.install(library.guide, directory),
+            **guide.environment(variables),
             "KINDS": ",".join(library.kinds),
             "SSL_CERT_FILE": "ca.crt",  # Python would parse all public CAs for each connection
         }
@@ -98,7 +98,7 @@ class Application(ExitStack):
         self.ordered = 0
         """How many acknowledged jobs the producer was asked for."""
         self.exits: list[int] = []
-        """The status of each worker that has exited."""
+        """The status of each worker that has exited without being killed."""
 
     def __enter__(self) -> Self:
         words = [*self._producer_prefix, *guide.shell(self._library.producer)]
@@ -136,12 +136,13 @@ class Application(ExitStack):
             worker = self._running[name] = self._start(words, name, subprocess.DEVNULL)
             while not self._ending.wait(RESTART_S):
                 if end := os.waitid(os.P_PID, worker.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):
-                    self.exits.append(end.si_status)
+                    if (end.si_code, end.si_status) != (os.CLD_KILLED, signal.SIGKILL):
+                        self.exits.append(end.si_status)
                     break
             end_group(worker)
 
-    def kill_workers(self) -> None:
-        for worker in self._running.values():
+    def kill_workers(self, count: int | None = None) -> None:
+        for worker in [*self._running.values()][:count]:
             if worker.returncode is None:
                 os.killpg(worker.pid, signal.SIGKILL)
 

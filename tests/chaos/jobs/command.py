@@ -21,7 +21,7 @@ def add_arguments(parser: argparse.ArgumentParser, seed: int) -> None:
     add = parser.add_argument
     add("--library", nargs="+", choices=list(LIBRARIES), default=guided)
     add("--route", nargs="+", choices=ROUTES, default=ROUTES[:2], help="`redis` is a real Redis")
-    add("--patience", nargs="+", type=int, default=[0], help="`patience_s`, or 0 for the default")
+    add("--patience", nargs="+", type=int, default=[None], help="default: as the guide says")
     add("--jobs", type=int, default=10_000, help="of each run (default %(default)s)")
     add("--count", type=int, default=20, help="faults of each run (default %(default)s)")
     add("--fault", nargs="+", choices=outages, default=outages)

@@ -8,14 +8,15 @@ from typing import NamedTuple
 from tests.chaos.jobs.application import Journal
 
 HEAD = """\
-| Library | Route | Patience | Jobs | Faults | Lost | Late | Twice | Errors seen | Worker exits |
-|-|-|-|-|-|-|-|-|-|-|"""
+| Library | Route | Patience | Jobs | Faults | Kills | Lost | Late | Twice | Errors | Exits |
+|-|-|-|-|-|-|-|-|-|-|-|"""
 
 
 class Scenario(NamedTuple):
     library: str
     route: str
-    patience_s: int = 0
+    patience_s: int | None = None
+    """By default, that of the guide."""
 
 
 class Round(NamedTuple):
@@ -41,6 +42,7 @@ class Report:
     without_result: dict[str, object] = field(default_factory=dict)
     """The stored result of each job that has run, but lacks the right one."""
     stuck: str = ""
+    kills: int = 0
     errors: int = 0
     exits: int = 0
 
@@ -65,9 +67,8 @@ class Report:
 
     def row(self) -> str:
         library, route, patience_s = self.scenario
-        sizes = map(
-            len, (self.journal.acknowledged, self.rounds, self.lost, self.late, self.twice())
-        )
+        outcomes = map(len, (self.lost, self.late, self.twice()))
+        sizes = (len(self.journal.acknowledged), len(self.rounds), self.kills, *outcomes)
         cells = (library, route, f"{patience_s} s" if patience_s else "no", *sizes)
         return "| " + " | ".join(map(str, (*cells, self.errors, self.exits))) + " |"
 

@@ -19,7 +19,8 @@ from typing import NamedTuple
 
 from tests.chaos.cluster import CLIENTS
 from tests.chaos.jobs.application import Application
-from tests.chaos.jobs.libraries import LIBRARIES, Library, jobs_in
+from tests.chaos.jobs.libraries import LIBRARIES
+from tests.chaos.jobs.library import Library, jobs_in
 from tests.chaos.jobs.report import Report, Round, Scenario
 from tests.chaos.jobs.servers import Nodes, OneRedis
 from tests.cli.local import WAIT_S
@@ -29,21 +30,23 @@ ROUTES = ("sentinels", "balancer", "redis")
 LENGTHS_S = (0.5, 30.0)
 OWN_SHARE = 0.75
 """Of the faults, which hit the application's busiest node."""
+KILL_SHARE = 0.5
+"""Of the faults, during which a worker is killed too."""
+KILL_WITHIN_S = 2.0
+"""From the beginning of a fault. Later, the worker might have finished the batch."""
 QUIET_S = 3.0
 """Without an event, after which the next batch begins although jobs are missing."""
 LAST_QUIET_S = 40.0
 """The same before the verdict: a worker may hold a job until the guides' longest timeout ends."""
 POLL_S = 0.5
 ATTEMPTS = 10
-_TIMEOUT = re.compile(
-    r'(?:socket_timeout"?(?:: | = |=)|network_timeout: )(5)\b|socketTimeout: (\d+)'
-)
 
 
 class Step(NamedTuple):
     fault: str
     is_own: bool
     length_s: float
+    kills_worker: bool = False
 
 
 class Stuck(Exception):
@@ -55,17 +58,10 @@ def draw(seed: int, count: int, names: Sequence[str], lengths_s: Sequence[float]
     rng = Random(seed)
     order = rng.sample(names, len(names))
     lengths = [math.exp(rng.uniform(*map(math.log, lengths_s))) for _ in range(count)]
-    return [Step(order[n % len(order)], rng.random() < OWN_SHARE, lengths[n]) for n in range(count)]
-
-
-def with_patience(text: str, patience_s: int) -> str:
-    """Lengthen a guide's timeouts for commands as the manual says: 5 s become patience + 10 s."""
-
-    def longer(found: re.Match[str]) -> str:
-        old, unit = (found[1], 1) if found[1] else (found[2], 1000)
-        return found[0].removesuffix(old) + str(int(old) + (patience_s + 5) * unit)
-
-    return _TIMEOUT.sub(longer, text) if patience_s else text
+    return [
+        Step(order[n % len(order)], rng.random() < OWN_SHARE, length_s, rng.random() < KILL_SHARE)
+        for n, length_s in enumerate(lengths)
+    ]
 
 
 def run(directory: Path, scenario: Scenario, plan: Sequence[Step], jobs: int, seed: int) -> Report:
@@ -82,13 +78,15 @@ def started(
     directory: Path, scenario: Scenario, seed: int, producer_host: str = CLIENTS
 ) -> Iterator[Trial]:
     """Run the servers and the application. `Missing` if a tool is missing."""
-    library, route, patience_s = LIBRARIES[scenario.library], scenario.route, scenario.patience_s
-    text = with_patience(guide.read(library.guide, route != "sentinels"), patience_s)
+    library, route = LIBRARIES[scenario.library], scenario.route
+    text = guide.read(library.guide, route != "sentinels")
+    if scenario.patience_s is None:
+        scenario = scenario._replace(patience_s=guide.patience_s(text))
     home = directory / "application"
     servers = (
         OneRedis(directory)
         if route == "redis"
-        else Nodes(directory, route == "balancer", patience_s)
+        else Nodes(directory, route == "balancer", scenario.patience_s)
     )
     with servers:
         with servers.connect() as client:
@@ -163,11 +161,19 @@ class Trial:
         self._wait(is_under_way, "the batch is under way")
         left, began_s = jobs - len(self._done_since(first)), time.time()
         name = f"{step.fault} at {harm.victim}, for {step.length_s:.1f} s"
-        print(f"{name}, with {left} of {jobs} jobs left", flush=True)
+        kills_worker = step.kills_worker and self._library.recovered
+        name += ", and a worker is killed" if kills_worker else ""
+        print(
+            f"{self.report.scenario.library}: {name}, with {left} of {jobs} jobs left", flush=True
+        )
         batch = slice(first, first + jobs)
         self.report.rounds.append(Round(name, step.fault, harm.hits_clients, began_s, batch))
         with harm.context:
-            time.sleep(step.length_s)
+            time.sleep(before_s := self._rng.uniform(0, min(step.length_s, KILL_WITHIN_S)))
+            if kills_worker:
+                self._app.kill_workers(1)
+                self.report.kills += 1
+            time.sleep(step.length_s - before_s)
         self._servers.wait_recovered()
         self._settle(QUIET_S)
 

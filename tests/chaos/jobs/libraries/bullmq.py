@@ -1,0 +1,16 @@
+"""BullMQ in the runs of job libraries."""
+
+from tests.chaos.jobs.library import Library
+from tests.clients.guide import install_node
+
+LIBRARY = Library(
+    guide="bullmq",
+    install=install_node,
+    edit=("job.data.x + job.data.y", 'require("./bullmq_jobs").work(job.id)'),
+    producer="node bullmq_jobs.js",
+    kinds=("plain", "scheduled", "retried"),
+    errors=r"^\w*Error\b",
+    waiting=("bull:sums:wait", "bull:sums:delayed"),
+    recovered=("bull:sums:active",),
+    failed=("bull:sums:failed",),
+)

@@ -1,0 +1,33 @@
+"""Celery in the runs of job libraries."""
+
+import json
+from collections.abc import Sequence
+
+from redis import Redis
+
+from tests.chaos.jobs.library import Library, backdate
+from tests.clients.guide import install_python
+
+
+def _pass_visibility_timeout(client: Redis) -> None:
+    backdate(client, "unacked_index")
+    client.delete("unacked_mutex")
+
+
+def _results(client: Redis, jobs: Sequence[str]) -> list[object]:
+    stored = client.mget([f"celery-task-meta-{it}" for it in jobs])
+    return [it and json.loads(it)["result"] for it in stored]
+
+
+LIBRARY = Library(
+    guide="celery",
+    install=install_python,
+    edit=("--app tasks worker", "--app tasks worker --include celery_jobs"),
+    producer="python celery_jobs.py",
+    kinds=("plain", "chained", "retried"),
+    errors=r": (ERROR|CRITICAL)/|Connection to broker lost",
+    waiting=("celery",),
+    recovered=("unacked",),
+    pass_time=_pass_visibility_timeout,
+    results=_results,
+)
