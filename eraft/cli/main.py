@@ -52,6 +52,7 @@ MODULES: Final = {
     "cluster": "local_cluster.cluster_command",
     "status": "status.status_command",
     "queues": "queues_command",
+    "sidekiq-fetch": "sidekiq_fetch",
     "meta": "table.meta_operations",
     "upgrade": "upgrade",
     "backup": "backups.backup_command",

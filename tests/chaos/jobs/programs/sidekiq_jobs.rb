@@ -1,7 +1,6 @@
 # Plain, scheduled and retried jobs beside the guide's, and their producer; see ../application.py.
 require_relative "jobs"
 
-Redis.silence_deprecations = true # Debian's redis-rb is newer than its Sidekiq
 KINDS = ENV.fetch("KINDS").split(",")
 
 def note(job, event) = File.write("journal", format("%.3f %s %s\n", Time.now, job, event), mode: "a")
@@ -9,13 +8,12 @@ def note(job, event) = File.write("journal", format("%.3f %s %s\n", Time.now, jo
 def kind_of(job) = KINDS[job.delete_prefix("job-").to_i % KINDS.size]
 
 module Receipts
-  {brpop: "popped", evalsha: "taken by the scheduler"}.each do |command, event|
-    define_method(command) do |*args, **options|
-      super(*args, **options).tap { |reply| reply.to_s.match(/job-\d+/) { |job| note(job, event) } }
-    end
+  def call(command, _config)
+    event = command.include?(Eraft::Scheduler::CLAIM) ? "taken by the scheduler" : ("popped" if command.first == "BLMOVE")
+    super.tap { |reply| reply.to_s.match(/job-\d+/) { |job| note(job, event) } if event }
   end
 end
-Redis.prepend(Receipts)
+RedisClient.register(Receipts)
 
 class Work
   include Sidekiq::Job
