@@ -19,6 +19,12 @@ module Eraft
   MAX_CRASHES = 3 # until a job goes to the dead set
   WAIT_S = 1 # on one empty queue
 
+  # Removes a member of a sorted set, unless its score has changed or the optional second key exists.
+  REMOVE = <<~LUA
+    if tonumber(redis.call("ZSCORE", KEYS[1], ARGV[1])) ~= tonumber(ARGV[2]) then return end
+    if not KEYS[2] or redis.call("EXISTS", KEYS[2]) == 0 then redis.call("ZREM", KEYS[1], ARGV[1]) end
+  LUA
+
   # The error of a job that has reached MAX_CRASHES.
   class PoisonJob < StandardError; end
 
@@ -144,10 +150,6 @@ module Eraft
     include Sidekiq::Component
 
     REGISTRY = "eraft:working" # all working lists, scored by the time of their last registration
-    UNREGISTER = <<~LUA
-      local is_unchanged = tonumber(redis.call("ZSCORE", KEYS[1], KEYS[2])) == tonumber(ARGV[1])
-      if is_unchanged and redis.call("EXISTS", KEYS[2]) == 0 then redis.call("ZREM", KEYS[1], KEYS[2]) end
-    LUA
     LOCK = Mutex.new
 
     # Capsules may have a queue in common, so they share one instance.
@@ -207,7 +209,7 @@ module Eraft
         next if misses <= GRACE_CHECKS
 
         jobs_in(list).each { |job| Work.new(list, job, heartbeat_of(list)).recover }
-        redis { |conn| conn.call("EVAL", UNREGISTER, 2, REGISTRY, list, score) }
+        redis { |conn| conn.call("EVAL", REMOVE, 2, REGISTRY, list, list, score) }
       end
     end
 
@@ -243,25 +245,26 @@ module Eraft
       local job = redis.call("ZRANGE", KEYS[1], "-inf", ARGV[1], "BYSCORE", "LIMIT", 0, 1)[1]
       if not job then return end
       redis.call("ZREM", KEYS[1], job)
-      redis.call("ZADD", KEYS[1], ARGV[1] + ARGV[2], job)
+      redis.call("ZADD", KEYS[1], ARGV[2], job)
       return job
     LUA
 
     def enqueue_jobs(sets = Sidekiq::Scheduled::SETS)
-      sets.each do |set|
-        while !@done && (job = redis { |conn| conn.call("EVAL", CLAIM, 1, set, Time.now.to_f, GRACE_CHECKS * CHECK_S) })
-          enqueue(set, job)
-        end
-      end
+      sets.each { |set| loop { break if @done || !enqueue_next(set) } }
     end
 
     private
 
-    def enqueue(set, job)
+    # Return the job that was due, if any.
+    def enqueue_next(set)
+      until_s = Time.now.to_f + GRACE_CHECKS * CHECK_S
+      job = redis { |conn| conn.call("EVAL", CLAIM, 1, set, Time.now.to_f, until_s) } or return
       @client.push(Sidekiq.load_json(job))
-      redis { |conn| conn.call("ZREM", set, job) }
+      redis { |conn| conn.call("EVAL", REMOVE, 1, set, job, until_s) } # It may have scheduled itself again.
+      job
     rescue => error
-      handle_exception(error, {context: "The job stays in #{set}"})
+      handle_exception(error, {context: "Due jobs stay in #{set}"})
+      job unless error.is_a?(RedisClient::Error)
     end
   end
 end

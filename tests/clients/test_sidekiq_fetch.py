@@ -1,0 +1,371 @@
+"""The fetch class in real Sidekiq workers, which log in as the manual's user.
+
+The workers check twenty times as often as usual, and tests delete the heartbeats that would expire.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from urllib.parse import quote
+
+import pytest
+from redis import Redis, ResponseError
+
+from eraft import databases, limits
+from eraft.node.disk.disk_budget import DiskBudget
+from eraft.node.options import NodeOptions
+from eraft.shardkv.write_ranks import Rank
+from tests.chaos.cluster import FREE_DISK_BYTES, ChaosCluster
+from tests.chaos.privileges import real
+from tests.cli.local import WAIT_S, wait_until
+from tests.clients import sidekiq
+from tests.clients.application import end_group
+from tests.clients.guide import PASSWORD, rule_of_app
+from tests.clients.library import HERE, Missing
+
+REGISTRY = "eraft:working"
+CHECKS = 8
+"""More checks than any recovery takes."""
+
+pytestmark = pytest.mark.downloads
+on_redis = pytest.mark.parametrize("app", ["8-redis"], indirect=True)
+
+
+def payload(job: str, queue: str = "default") -> str:
+    fields = {"class": "Work", "args": [job], "jid": job, "queue": queue, "retry": True}
+    return json.dumps({**fields, "created_at": time.time() - 60})
+
+
+class App(ExitStack):
+    """A context with workers, and with an administrator's client."""
+
+    def __init__(self, directory: Path, address: str, major: int) -> None:
+        super().__init__()
+        try:
+            self._variables = os.environ | sidekiq.install(directory, major)
+        except Missing as why:
+            pytest.skip(str(why))
+        self._variables["URL"] = f"redis://app:{quote(PASSWORD, '')}@{address}"
+        self.directory = directory
+        self.client = Redis.from_url(f"redis://{address}", decode_responses=True)
+        self.enter_context(self.client).execute_command(*rule_of_app())
+        program = (HERE / "job_programs/sidekiq_faults.rb").read_text()
+        (directory / "worker.rb").write_text(program)
+        self.touch("journal", "log")
+        self.callback(lambda: print(self.log()))
+
+    def touch(self, *names: str) -> None:
+        for name in names:
+            (self.directory / name).touch()
+
+    def log(self) -> str:
+        return (self.directory / "log").read_text(errors="replace")
+
+    def start(self, flags: str = "", **variables: str) -> subprocess.Popen[bytes]:
+        with (self.directory / "log").open("a") as log:
+            worker = subprocess.Popen(
+                ["sidekiq", "--require", "./worker.rb", *flags.split()],
+                cwd=self.directory,
+                env=self._variables | variables,
+                stdout=log,
+                stderr=log,
+                process_group=0,
+            )
+        self.callback(end_group, worker)
+        return worker
+
+    def push(self, *jobs: str, queue: str = "default") -> None:
+        self.client.lpush(f"queue:{queue}", *(payload(it, queue) for it in jobs))
+
+    def events(self, event: str) -> list[str]:
+        lines = map(str.split, (self.directory / "journal").read_text().splitlines())
+        return [it[0] for it in lines if it[1:] == [event]]
+
+    def await_events(self, event: str, count: int) -> list[str]:
+        wait_until(lambda: len(self.events(event)) >= count, f"{count} times {event}")
+        return self.events(event)
+
+    def await_checks(self, worker: subprocess.Popen[bytes], count: int = CHECKS) -> None:
+        goal = self.events("checks").count(str(worker.pid)) + count
+        wait_until(lambda: self.events("checks").count(str(worker.pid)) >= goal, "it checks")
+
+    def await_end(self, *jobs: str) -> None:
+        """Wait until exactly these jobs have run, and none is left."""
+        self.await_events("done", len(jobs))
+        wait_until(lambda: not self.keys_of_jobs(), "no job is left")
+        assert sorted(self.events("done")) == sorted(jobs)
+
+    def keys_of_jobs(self) -> list[str]:
+        starts = ("queue:", f"{REGISTRY}|", "schedule", "retry", "dead")
+        return [it for it in self.client.scan_iter(count=1000) if it.startswith(starts)]
+
+    def heartbeats(self, worker: subprocess.Popen[bytes]) -> list[str]:
+        return [it for it in self.client.smembers("processes") if f":{worker.pid}:" in it]
+
+    def expire(self, worker: subprocess.Popen[bytes]) -> None:
+        for heartbeat in self.heartbeats(worker):
+            self.client.delete(heartbeat)
+
+    def kill(self, worker: subprocess.Popen[bytes]) -> None:
+        end_group(worker)
+        self.expire(worker)
+
+    def start_stalled(self, flags: str = "", **variables: str) -> subprocess.Popen[bytes]:
+        """Return a worker that has a heartbeat, and runs the job `a` until `resume`."""
+        self.touch("stall")
+        self.push("a")
+        worker = self.start(flags, **variables)
+        wait_until(lambda: self.heartbeats(worker) and "a" in self.events("began"), "it works")
+        return worker
+
+    def resume(self) -> None:
+        (self.directory / "stall").unlink()
+
+    @contextmanager
+    def refusing(self, command: str) -> Iterator[None]:
+        self.client.execute_command("ACL SETUSER app", f"-{command}")
+        yield
+        self.client.execute_command("ACL SETUSER app", f"+{command}")
+
+    def fail_without_retry(self) -> None:
+        self.touch("fail")
+        with self.refusing("zadd"):
+            self.resume()
+            wait_until(lambda: "Internal exception" in self.log(), "the retry is refused")
+
+
+@pytest.fixture(params=["8-eraft", "7-eraft", "8-redis"])
+def app(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[App]:
+    major, server = request.param.split("-")
+    url = request.getfixturevalue(f"{server}_url")
+    with App(tmp_path, url.removeprefix("redis://"), int(major)) as app:
+        yield app
+
+
+def test_strict_queues_run_in_order(app: App) -> None:
+    app.push("c", "d", queue="low")
+    app.push("a", "b", queue="high")
+    app.start("-c 1 -q high -q low")
+    assert app.await_events("done", 4) == [*"abcd"]
+    app.push("e", queue="low")
+    app.await_end(*"abcde")
+
+
+def test_weighted_queues_share_a_worker(app: App) -> None:
+    for queue in "ab":
+        app.push(*[queue] * 150, queue=queue)
+    app.start("-c 1 -q a,5 -q b,1")
+    assert 0 < app.await_events("done", 150)[:150].count("b") < 60
+
+
+def test_the_jobs_of_a_killed_worker_return_to_their_queues(app: App) -> None:
+    app.push("b", "c", queue="mail|eu:1")
+    victim = app.start_stalled("-q default -q mail|eu:1")
+    app.await_events("began", 3)
+    app.push("d", queue="other")
+    app.kill(victim)
+    app.push("later")
+    app.resume()
+    app.start("-q other")
+    app.await_events("done", 1)
+    wait_until(lambda: app.client.zcard(REGISTRY) == 1, "the dead worker's lists are forgotten")
+    app.start("-c 1 -q default -q mail|eu:1")
+    assert app.await_events("done", 5) == ["d", "a", "later", "b", "c"]
+
+
+def test_a_long_job_stays_with_its_capsule_even_without_a_heartbeat(app: App) -> None:
+    app.push("b", queue="other")
+    worker = app.start_stalled(CAPSULE="default other")
+    with app.refusing("hset"):
+        app.expire(worker)
+        app.await_checks(worker)
+    app.resume()
+    app.await_end("a", "b")
+    assert len(app.events("began")) == 2
+
+
+def test_a_frozen_worker_keeps_its_job_until_enough_checks_miss_its_heartbeat(app: App) -> None:
+    frozen = app.start_stalled()
+    other = app.start()
+    app.await_checks(other, 1)
+    frozen.send_signal(signal.SIGSTOP)
+    app.client.persist(*app.heartbeats(frozen))
+    app.await_checks(other)
+    with app.refusing("zadd"):
+        app.expire(frozen)
+        app.await_checks(other)
+        assert app.events("began") == ["a"]
+        before = len(app.events("checks"))
+    app.await_events("began", 2)
+    assert len(app.events("checks")) >= before + 3
+    frozen.send_signal(signal.SIGCONT)
+    app.resume()
+    app.await_end("a", "a")
+
+
+def test_a_job_returns_if_the_reply_to_its_fetch_is_lost(app: App) -> None:
+    app.touch("lose-reply")
+    app.push("a")
+    app.start()
+    app.await_end("a")
+    assert not (app.directory / "lose-reply").exists()
+
+
+def test_a_job_returns_if_its_retry_cannot_be_stored(app: App) -> None:
+    app.start_stalled()
+    app.fail_without_retry()
+    app.await_end("a")
+
+
+def test_a_job_whose_retry_is_stored_waits_for_it(app: App) -> None:
+    app.touch("fail")
+    app.push("a")
+    worker = app.start()
+    (retry,) = wait_until(lambda: app.client.zrange("retry", 0, -1), "the retry is stored")
+    app.client.zadd("retry", {retry: "inf"})
+    app.await_checks(worker, 3)
+    assert app.events("began") == ["a"]
+    app.client.zadd("retry", {retry: 1})
+    app.await_end("a")
+
+
+def test_a_job_runs_once_although_its_acknowledgement_fails(app: App) -> None:
+    worker = app.start_stalled()
+    with app.refusing("lrem"):
+        app.resume()
+        app.await_checks(worker, 4)
+    app.await_end("a")
+
+
+def test_the_third_crash_sends_a_job_to_the_dead_set(app: App) -> None:
+    app.push("poison")
+    app.start("-q other")
+    for _ in range(3):
+        worker = app.start()
+        assert worker.wait(WAIT_S) == -signal.SIGKILL
+        app.expire(worker)
+    assert app.await_events("died", 1) == ["poison"]
+    (job,) = map(json.loads, app.client.zrange("dead", 0, -1))
+    assert (job["error_class"], job.get("crashes")) == ("Eraft::PoisonJob", None)
+    assert app.keys_of_jobs() == ["dead"]
+
+
+def test_malformed_jobs_end_in_the_dead_set(app: App) -> None:
+    app.client.lpush("queue:default", "{", "[1]")
+    app.client.lpush(f"{REGISTRY}|gone|default", payload("a"), b"\xff", "null")
+    app.client.zadd(REGISTRY, {f"{REGISTRY}|gone|default": 1})
+    app.start()
+    assert app.await_events("done", 1) == ["a"]
+    wait_until(lambda: app.client.zcard("dead") == 4, "all others are dead")
+
+
+@pytest.mark.parametrize("was_recovered", [False, True])
+def test_a_shutdown_leaves_one_copy_of_an_unfinished_job(app: App, was_recovered: bool) -> None:
+    worker = app.start_stalled("-c 1 --timeout 1")
+    (key,) = app.keys_of_jobs()
+    jobs = app.client.lrange(key, 0, -1)
+    if was_recovered:
+        app.client.lmove(key, "queue:default")
+    worker.terminate()
+    assert worker.wait(WAIT_S) == 0
+    assert app.keys_of_jobs() == ["queue:default"]
+    assert app.client.lrange("queue:default", 0, -1) == jobs
+
+
+def test_a_job_that_a_shutdown_cannot_requeue_is_recovered(app: App) -> None:
+    worker = app.start_stalled("--timeout 1")
+    with app.refusing("rpush"):
+        worker.terminate()
+        assert worker.wait(WAIT_S) == 0
+    app.expire(worker)
+    app.resume()
+    app.start()
+    app.await_end("a")
+
+
+def test_a_due_job_survives_the_crash_of_its_scheduler(app: App) -> None:
+    app.touch("crash-at-push")
+    app.client.zadd("schedule", {payload("a"): 1})
+    assert app.start().wait(WAIT_S) == -signal.SIGKILL
+    app.start()
+    app.await_end("a")
+
+
+def test_a_job_that_is_scheduled_again_during_its_push_runs_again(app: App) -> None:
+    app.touch("schedule-again")
+    app.client.zadd("schedule", {payload("a"): 1})
+    app.start()
+    app.await_end("a", "a")
+
+
+def test_a_due_job_that_cannot_be_pushed_stays_and_blocks_no_other(app: App) -> None:
+    app.client.zadd("schedule", {payload("unpushable"): 1, "{": 2, payload("a"): 3})
+    app.start()
+    assert app.await_events("done", 1) == ["a"]
+    wait_until(lambda: app.client.zcard("schedule") == 2, "the others stay")
+
+
+@on_redis
+def test_stock_sidekiq_loses_the_job_of_a_killed_worker(app: App) -> None:
+    app.kill(app.start_stalled(STOCK="1"))
+    app.await_end()
+
+
+@on_redis
+def test_stock_sidekiq_loses_a_job_whose_retry_cannot_be_stored(app: App) -> None:
+    app.start_stalled(STOCK="1")
+    app.fail_without_retry()
+    app.await_end()
+
+
+@on_redis
+def test_stock_sidekiq_loses_a_due_job_when_its_scheduler_crashes(app: App) -> None:
+    app.touch("crash-at-push")
+    app.client.zadd("schedule", {payload("a"): 1})
+    assert app.start(STOCK="1").wait(WAIT_S) == -signal.SIGKILL
+    app.await_end()
+
+
+@real
+def test_workers_start_recover_and_drain_on_nearly_full_disks(tmp_path: Path) -> None:
+    disk_bytes = 1024 * limits.MIB
+    budget = DiskBudget.of(NodeOptions("", free_disk_bytes=FREE_DISK_BYTES), disk_bytes)
+
+    def refuses(rank: Rank, probe: str) -> bool:
+        for node in cluster.nodes:
+            node.disk.fill(budget.mark_bytes(rank) - 12 * budget.unit_bytes)
+        try:
+            app.client.eval(probe, 1, "probe")
+        except ResponseError as error:
+            return "MISCONF" in str(error)
+        return False
+
+    with (
+        ChaosCluster(tmp_path, disk_bytes=disk_bytes, mode=databases.STANDALONE) as cluster,
+        App(tmp_path, cluster.nodes[0].client, 8) as app,
+    ):
+        app.kill(app.start_stalled())
+        app.resume()
+        app.client.zadd("schedule", {payload("due"): 1})
+        app.push("last", queue="other")
+        add = "redis.call('INCR', KEYS[1])"
+        wait_until(lambda: refuses(Rank.TRANSACTION, add), "only exchanges are accepted")
+        app.touch("fail")
+        worker = app.start()
+        (retry,) = wait_until(lambda: app.client.zrange("retry", 0, -1), "the retry is stored")
+        app.client.zadd("retry", {retry: 1}, xx=True)
+        assert app.await_events("done", 1) == ["a"]
+        wait_until(lambda: len(app.keys_of_jobs()) == 2, "the job is acknowledged")
+        app.kill(worker)
+        exchange = f"{add} redis.call('DEL', KEYS[1])"
+        wait_until(lambda: refuses(Rank.EXCHANGE, exchange), "only removals are accepted")
+        app.start("-q default -q other")
+        assert app.await_events("done", 2) == ["a", "last"]
+        assert app.client.zcard("schedule") == 1
