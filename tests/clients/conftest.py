@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 from tests.clients.library import Missing, install_packages
 from tests.cluster.nodes import Cluster
+from tests.shardkv.commands.redis_server import SERVER, redis_server
 
 
 @pytest.fixture(scope="package")
@@ -35,3 +37,12 @@ def packages(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.syspath_prepend(install_packages())
     except Missing as why:
         pytest.skip(str(why))
+
+
+@pytest.fixture
+def redis_url(tmp_path: Path) -> Iterator[str]:
+    """The URL of a new redis-server."""
+    if not SERVER:
+        pytest.skip("redis-server is not installed")
+    with redis_server(tmp_path, cluster=False) as connection:
+        yield f"redis://127.0.0.1:{connection.port}"

@@ -1,23 +1,25 @@
 """Sidekiq in the runs of job libraries."""
 
-from pathlib import Path
+from redis import Redis
 
 from tests.chaos.jobs.library import Library
-from tests.clients.library import require
+from tests.clients import sidekiq
 
 
-def _install(_: Path) -> dict[str, str]:
-    require("sidekiq")
-    return {}
+def _expire_heartbeats(client: Redis) -> None:
+    for process in client.smembers("processes"):
+        client.delete(process)
 
 
 LIBRARY = Library(
     guide="sidekiq",
-    install=_install,
+    install=sidekiq.install,
     edit=("--require ./jobs.rb", "--require ./sidekiq_jobs.rb"),
     producer="ruby sidekiq_jobs.rb",
     kinds=("plain", "scheduled", "retried"),
-    errors=r"WARN: Redis::",
+    errors=r"RedisClient::\w+Error",
     waiting=("queue:default", "schedule", "retry"),
+    recovered=("eraft:working|*",),
     failed=("dead",),
+    pass_time=_expire_heartbeats,
 )
