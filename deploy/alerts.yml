@@ -123,6 +123,35 @@ groups:
           description: Its workers have ended, or are busy with long jobs.
           runbook: docs/runbooks/queue-stuck.md
 
+      - alert: EraftJobsAbandoned
+        expr: |
+          max by (cluster, exported_cluster, db, queue, library) (
+            (
+              eraft_queue_abandoned_seconds > 300 and eraft_queue_max_age_seconds
+              unless eraft_queue_named{library="stream"} == 0
+            ) * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: 'dead workers have held jobs of queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} for {{ $value | humanizeDuration }}'
+          description: Only a live worker recovers them. Start the queue's workers.
+          runbook: docs/runbooks/queue-stuck.md
+
+      - alert: EraftJobsAbandoned
+        # A consumer that is busy with a long job is as silent as a dead one.
+        expr: |
+          max by (cluster, exported_cluster, db, queue, library) (
+            (
+              eraft_queue_abandoned_seconds > 300 and eraft_queue_max_age_seconds
+              and eraft_queue_named{library="stream"} == 0
+            ) * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: 'silent consumers have held entries of queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} for {{ $value | humanizeDuration }}'
+          description: They have ended, or are busy with long jobs. XAUTOCLAIM takes their entries over.
+          runbook: docs/runbooks/queue-stuck.md
+
       - alert: EraftJobOld
         expr: |
           max by (cluster, exported_cluster, db, queue, library) (
@@ -171,7 +200,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "cluster {{ $labels.cluster }} has more queues with jobs than it can watch"
-          description: The others raise no alerts. Name those that matter with `eraft queues watch`.
+          description: The others raise no alerts. Name those that matter with `eraft queues watch`, and shorten keys of over 256 bytes.
           runbook: docs/runbooks/job-old.md
 
       - alert: EraftUnnamedQueueStuck

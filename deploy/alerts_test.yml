@@ -133,6 +133,33 @@ tests:
           - {labels: '{alertname="EraftDiskFillsUp", severity="warning"}', value: 1}
       - {expr: 'ALERTS{alertname="EraftQueueStuck"}', eval_time: 5m, exp_samples: []}
 
+  - name: jobs that dead workers hold
+    interval: 15s
+    input_series:
+      - {series: 'eraft_build_info{job="eraft", instance="a", cluster="shop:1"}', values: 1x80}
+      - {series: 'eraft_queue_abandoned_seconds{job="eraft", instance="a", db="0", queue="video", library="bullmq"}', values: 0+15x80}
+      - {series: 'eraft_queue_named{job="eraft", instance="a", db="0", queue="video", library="bullmq"}', values: 0x80}
+      - {series: 'eraft_queue_max_age_seconds{job="eraft", instance="a", db="0", queue="video", library="bullmq"}', values: 600x80}
+      - {series: 'eraft_queue_abandoned_seconds{job="eraft", instance="a", db="0", queue="recovered", library="rq"}', values: 0+15x18 0x62}
+      - {series: 'eraft_queue_named{job="eraft", instance="a", db="0", queue="recovered", library="rq"}', values: 0x80}
+      - {series: 'eraft_queue_max_age_seconds{job="eraft", instance="a", db="0", queue="recovered", library="rq"}', values: 600x80}
+      - {series: 'eraft_queue_abandoned_seconds{job="eraft", instance="a", db="0", queue="off", library="rq"}', values: 0+15x80}
+      - {series: 'eraft_queue_named{job="eraft", instance="a", db="0", queue="off", library="rq"}', values: 1x80}
+      - {series: 'eraft_queue_abandoned_seconds{job="eraft", instance="a", db="0", queue="s/g", library="stream"}', values: 0+15x80}
+      - {series: 'eraft_queue_named{job="eraft", instance="a", db="0", queue="s/g", library="stream"}', values: 0x80}
+      - {series: 'eraft_queue_max_age_seconds{job="eraft", instance="a", db="0", queue="s/g", library="stream"}', values: 600x80}
+      - {series: 'eraft_queue_abandoned_seconds{job="eraft", instance="a", db="0", queue="s/named", library="stream"}', values: 0+15x80}
+      - {series: 'eraft_queue_named{job="eraft", instance="a", db="0", queue="s/named", library="stream"}', values: 1x80}
+      - {series: 'eraft_queue_max_age_seconds{job="eraft", instance="a", db="0", queue="s/named", library="stream"}', values: 600x80}
+    promql_expr_test:
+      - expr: 'count by (alertname, queue, severity) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="EraftJobsAbandoned", queue="video", severity="critical"}', value: 1}
+          - {labels: '{alertname="EraftJobsAbandoned", queue="s/g", severity="warning"}', value: 1}
+          - {labels: '{alertname="EraftJobsAbandoned", queue="s/named", severity="critical"}', value: 1}
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+
   - name: failures that are many, or few, or a small share; and refused pushes
     interval: 15s
     input_series:

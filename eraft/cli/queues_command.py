@@ -27,9 +27,9 @@ from eraft.jobs.sources import State
 
 TEXT = """
 Lists the job queues, one row for each queue as its library means it. eraft finds the queues
-of Celery, RQ, Sidekiq, BullMQ, Asynq, dramatiq, huey and arq, the consumer groups of streams,
-and each key on which a pop blocks. A dash means that a figure is unknown. The row "*" has the
-figures that a library keeps only for all of its queues together.
+of Celery, RQ, Sidekiq, BullMQ, Bull, Laravel, Asynq, dramatiq, huey and arq, the consumer groups
+of streams, and each key on which a pop blocks. A dash means that a figure is unknown. The row "*"
+has the figures that a library keeps for all of its queues together.
 """
 EXAMPLES = """
   eraft queues --node 10.0.0.1:26379

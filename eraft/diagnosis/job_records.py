@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Final, NamedTuple
+from itertools import zip_longest
+from typing import Annotated, Any, Final, NamedTuple
 
 from eraft import limits, schema
 from eraft.diagnosis.usage_records import DatabaseNumber, Name, Number, read_name
@@ -51,6 +52,13 @@ class Cohort(NamedTuple):
     age_s: int
 
 
+class Abandoned(NamedTuple):
+    """The jobs that dead workers have held for limits.QUEUE_STUCK_S or more. None is unknown."""
+
+    jobs: Number = None
+    age_s: Number = None
+
+
 class JobQueue(NamedTuple):
     """A queue as its library means it, or the keys that several queues share."""
 
@@ -70,12 +78,13 @@ class JobQueue(NamedTuple):
     figures: Annotated[Figures, schema.Codec(Figures).read_array]
     cohorts: Annotated[tuple[Cohort, ...], array(schema.Codec(Cohort).read_array, COHORTS)] = ()
     """The history of the waiting jobs, for replicas that have just started."""
+    abandoned: Annotated[Abandoned, schema.Codec(Abandoned).read_array] = Abandoned()
 
     @property
     def stuck_s(self) -> int | None:
-        """For how long it has been unattended, None if that is not long."""
-        unattended_s = self.figures.unattended_s or 0
-        return unattended_s if self.max_age_s and unattended_s >= limits.QUEUE_STUCK_S else None
+        """For how long jobs have been unattended or abandoned, None if that is not long."""
+        stuck_s = max(self.figures.unattended_s or 0, self.abandoned.age_s or 0)
+        return stuck_s if self.max_age_s and stuck_s >= limits.QUEUE_STUCK_S else None
 
     @property
     def is_old(self) -> bool:
@@ -96,4 +105,22 @@ class Jobs(NamedTuple):
     """The reason for which one of these groups refuses pushes, "" if all take them."""
 
 
-JOBS: Final = schema.Codec(Jobs)
+_JOBS: Final = schema.Codec(Jobs)
+
+
+def write_jobs(jobs: Jobs) -> dict[str, Any]:
+    """Return the fields of a report. Released nodes refuse longer arrays, but skip a new field."""
+    released = [it[:-1] for it in jobs.queues]
+    return {"jobs": [released, *jobs[1:]], "abandoned": [it.abandoned for it in jobs.queues]}
+
+
+def read_jobs(report: dict[str, Any], where: str) -> Jobs:
+    """Return the queues in a report of this release or an earlier one; ProtocolError."""
+    queues, *rest = schema.sequence(report.get("jobs"), where, len(Jobs._fields)) or [None]
+    parts = (
+        schema.sequence(it, where, limits.QUEUES_REPORTED)
+        for it in (queues, report.get("abandoned", []))
+    )
+    pairs = zip_longest(*parts, fillvalue=[*Abandoned()])
+    queues = [[*schema.sequence(it, where, len(JobQueue._fields)), last] for it, last in pairs]
+    return _JOBS.read_array([queues, *rest], where)

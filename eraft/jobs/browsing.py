@@ -6,19 +6,20 @@ decompressed.
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
 
 from eraft import limits, quoting
 from eraft.errors import ProtocolError
-from eraft.jobs.declaration import Job, Library
+from eraft.jobs.declaration import Job, Library, unescaped
 from eraft.jobs.reader import or_unknown
 from eraft.jobs.sources import Reads, Source
 
 _CURSOR: Final = re.compile(rb"(\d{1,2}):(\d{0,20}(?:-\d{1,20})?)")
 _NAME_BYTES: Final = 200
+_JSON_DEPTH: Final = 3
+"""A string in JSON may be JSON again, so its escapes are decoded up to so many times."""
 BY_ID: Final = "by id"
 """Stands for the state of a job that was looked up, and not found in a source."""
 
@@ -53,7 +54,7 @@ def step(
     """Read the next page of jobs, or of those that contain a text."""
     index, position = start or (0, b"")
     jobs = (yield from _look_up(library, sources[0], wanted)) if wanted and not start else []
-    searched, read_bytes, spellings = 0, 0, _spellings(wanted)
+    searched = read_bytes = 0
     count = 1  # the sizes of the jobs are not known yet
     while index < len(sources) and not _is_full(len(jobs), searched, read_bytes):
         source = sources[index]
@@ -65,10 +66,8 @@ def step(
         for element, body in zip(elements, bodies, strict=True):
             raw = _raw(element, body)
             read_bytes, largest_bytes = read_bytes + len(raw), max(largest_bytes, len(raw))
-            job = _summary(library, element, body)
-            found = next((it for it in spellings if it in job.text or it in raw), None)
-            if found is not None:
-                jobs.append(_shown(job, source.state, source.key, len(raw), found))
+            if job := _search(_summary(library, element, body), raw, wanted):
+                jobs.append(_shown(job, source.state, source.key, len(raw), wanted))
         searched += len(elements)
         index, position = (index + 1, b"") if following is None else (index, following)
         if elements:
@@ -107,11 +106,16 @@ def _summary(library: Library, element: bytes, body: Any) -> Job:
     return or_unknown(library.summary, element, body) or Job(b"", b"", _raw(element, body))
 
 
-def _spellings(wanted: bytes) -> list[bytes]:
-    """Return a text as it is, and with the escapes of JSON: for quotes, and for all but ASCII."""
-    text = wanted.decode(errors="replace")
-    in_json = (json.dumps(text, ensure_ascii=it)[1:-1].encode() for it in (False, True))
-    return [*dict.fromkeys((wanted, *in_json))]
+def _search(job: Job, raw: bytes, wanted: bytes) -> Job | None:
+    """Return a job if it contains a text. A long job is decoded, so that its cut can show that."""
+    for part in dict.fromkeys((job.text, job.body, raw)):
+        text = part
+        for _ in range(_JSON_DEPTH):
+            text = text if wanted in text else unescaped(text)
+        if wanted in text:
+            is_cut = part is job.text and len(part) > limits.JOB_SHOWN_BYTES
+            return job._replace(text=text) if is_cut else job
+    return None
 
 
 def _shown(job: Job, state: str, key: bytes, size_bytes: int, wanted: bytes) -> dict[str, Any]:

@@ -13,13 +13,14 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar, Final, NamedTuple
 
 from eraft import limits
-from eraft.jobs.reader import Command, Reader
+from eraft.jobs.reader import Command, Held, Reader
 from eraft.jobs.sources import Source, State
 from eraft.shardkv.write_ranks import Rank
 
 MAX_COUNT: Final = 2**53
 """The highest count that any reader of JSON takes."""
 _NUMBER: Final = re.compile(rb"[\d.]{0,30}")
+_NO_ESCAPE: Final = re.compile(r"\\(?![/bfnrt]|u[0-9a-fA-F]{4})")
 
 
 class KeyPattern(NamedTuple):
@@ -79,6 +80,10 @@ class Signs:
     """The library's own counter of failed attempts."""
     are_all_idle: bool = False
     """Whether each worker blocks on some queue, where `is_alive` cannot tell the queues apart."""
+    abandoned: Held | None = None
+    """The jobs in progress whose worker has lost its lock, its lease or its heartbeat."""
+    held: Held | None = None
+    """All jobs in progress, where nothing tells which worker has them."""
 
     def __post_init__(self) -> None:
         numbers = self.workers, self.processed, self.failures, *self.counts.values()
@@ -92,6 +97,8 @@ class Job(NamedTuple):
     id: bytes
     name: bytes
     text: bytes
+    body: bytes = b""
+    """The content of its base64, which is searched too."""
 
 
 class Library:
@@ -101,6 +108,8 @@ class Library:
     patterns: ClassVar[tuple[KeyPattern, ...]] = ()
     internal: ClassVar[tuple[bytes, ...]] = ()
     """Parts of the keys on which its clients block, and which are no job queues."""
+    relative: ClassVar[str] = ""
+    """Another library with the same keys, which can take a queue over."""
     shares_keys: ClassVar[bool] = False
     """Whether each prefix has a `QueueId` without a name."""
     schedule_starts: ClassVar[tuple[bytes, ...]] = ()
@@ -159,6 +168,16 @@ def parsed(payload: bytes) -> Any:
         raise ValueError("the payload is too large to parse")
     # orjson would refuse NaN and lone surrogates, which Python's libraries write.
     return json.loads(payload)
+
+
+def unescaped(payload: bytes) -> bytes:
+    """Return a payload with JSON's escapes decoded. The JSON may be cut, or amid other bytes."""
+    if b"\\" not in payload:
+        return payload
+    # The whole payload becomes one string of JSON, so that no loop runs in the interpreter.
+    string = payload.decode(errors="backslashreplace").replace(r"\\", r"\u005c").replace(r"\"", '"')
+    string = r"\u005c".join(_NO_ESCAPE.split(string)).replace('"', r"\"")
+    return text(json.loads(f'"{string}"', strict=False))
 
 
 def number_in(payload: bytes, name: str) -> float:

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any, NamedTuple, ParamSpec, Protocol, TypeAlias, TypeVar
+from collections.abc import Callable, Hashable, Mapping
+from typing import Any, Final, NamedTuple, ParamSpec, Protocol, TypeAlias, TypeVar
 
 from eraft.errors import EraftError, InvariantViolation, StorageError
 
 Command: TypeAlias = list[bytes]
+Held: TypeAlias = Mapping[Hashable, int]
+"""Numbers of jobs in progress, each by a value that stays the same until they are recovered."""
+_END_BYTES: Final = 4096
+_SPLITS: Final = 8
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
@@ -25,6 +29,8 @@ class GroupPosition(NamedTuple):
     last_id: int
     next_ms: int
     """The time in the id of the next entry that the group reads, 0 without one."""
+    abandoned: Held
+    """The pending entries of each consumer that has been silent for limits.QUEUE_MAX_AGE_S."""
 
 
 class Reader(Protocol):
@@ -48,8 +54,11 @@ class Reader(Protocol):
     def subscribers(self, pattern: bytes) -> int:
         """Return how many clients have subscribed to a pattern."""
 
-    def groups(self, key: bytes) -> dict[bytes, GroupPosition]:
-        """Return the first limits.QUEUE_GROUPS consumer groups of a stream, by name."""
+    def groups(self, key: bytes) -> list[bytes]:
+        """Return the names of the first limits.QUEUES_REGISTERED consumer groups of a stream."""
+
+    def group(self, key: bytes, name: bytes) -> GroupPosition:
+        """Return a consumer group."""
 
     def once(self, function: Callable[[Reader, bytes], _T], argument: bytes) -> _T:
         """Return `function(self, argument)`, computed once for all queues of a sample."""
@@ -58,6 +67,25 @@ class Reader(Protocol):
 def members(read: Reader, key: bytes, count: int) -> list[bytes]:
     """Return about `count` members of a set, or all of a smaller one."""
     return list(read.call(b"SSCAN", key, b"0", b"COUNT", b"%d" % count)[1])
+
+
+def splits(key: bytes, infix: bytes) -> list[tuple[bytes, bytes]]:
+    """Return the ways to read a key as a prefix, an infix and a name. Both may have the infix."""
+    parts = key.split(infix, _SPLITS)
+    return [(infix.join(parts[:it]), infix.join(parts[it:])) for it in range(1, len(parts))]
+
+
+def first_element(read: Reader, key: bytes) -> bytes:
+    """Return the first element of a list or sorted set. Of a long one, return only both ends."""
+    name = {b"list": b"LRANGE", b"zset": b"ZRANGE"}.get(read.call(b"TYPE", key))
+    element: bytes = read.call(name, key, b"0", b"0")[0] if name else b""
+    return element[:_END_BYTES] + element[max(len(element) - _END_BYTES, _END_BYTES) :]
+
+
+def expired(read: Reader, key: bytes) -> Held:
+    """Return the jobs whose leases have ended. The scores of the key are these ends, in seconds."""
+    count = read.call(b"ZCOUNT", key, b"-inf", b"%d" % (read.now_ms // 1000))
+    return {or_unknown(first_element, read, key): count} if count else {}
 
 
 def or_unknown(function: Callable[_P, _T], *args: _P.args, **named: _P.kwargs) -> _T | None:

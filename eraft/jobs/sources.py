@@ -132,11 +132,11 @@ class InGroup(Source):
     group: bytes = b""
 
     def count(self, read: Reader) -> int:
-        position = read.groups(self.key)[self.group]
+        position = read.group(self.key, self.group)
         return position.pending if self.state is State.ACTIVE else position.lag
 
     def arrivals(self, read: Reader) -> int:
-        return read.groups(self.key)[self.group].entries_added
+        return read.group(self.key, self.group).entries_added
 
     def fetch(self, position: bytes, count: int, *, newest_first: bool) -> Reads[Elements]:
         key, limit = self.key, b"%d" % count

@@ -82,7 +82,7 @@ def test_a_node_is_down_and_comes_back(cluster: Cluster) -> None:
 @pytest.mark.system
 @pytest.mark.skipif(shutil.which("redis-cli") is None, reason="redis-cli is not installed")
 def test_a_stuck_queue_is_named_until_a_job_is_taken(cluster: Cluster) -> None:
-    stuck, *looks, over = examples("queue-stuck.md")
+    stuck, *looks, over, abandoned, show = examples("queue-stuck.md")
     (hold,) = blocks("runbooks/queue-stuck.md")
     with cluster.wire() as wire:
         wire.ask("SADD", "_kombu.binding.mail", "mail\x06\x16\x06\x16mail")
@@ -93,6 +93,13 @@ def test_a_stuck_queue_is_named_until_a_job_is_taken(cluster: Cluster) -> None:
         run(cluster, look.command)
     assert run(cluster, hold) == "0\n"
     wait_until(lambda: not lacking(cluster, over), "the queue is not stuck")
+    with cluster.wire() as wire:
+        wire.ask("DEL", "mail")
+        wire.ask("HSET", "bull:video:meta", "version", 6)
+        wire.ask("LPUSH", "bull:video:active", 1, 2, 3)
+        wait_until(lambda: not lacking(cluster, abandoned), "the jobs are abandoned")
+        assert run(cluster, show.command).count("active") == 3
+        wire.ask("DEL", "bull:video:active")
 
 
 @pytest.mark.system

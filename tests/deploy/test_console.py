@@ -91,6 +91,8 @@ def check_queues_are_shown(cluster: Cluster, browser: Browser) -> None:
         client.xgroup_create("events", "readers", 0)
     shows(browser, name, "1,234", "events/readers", "Full in")
     assert "no worker for 1 min 5\xa0s" in with_change(browser, "it.job_queues[0].stuck_s = 65")
+    abandoned = "Object.assign(it.job_queues[0], {stuck_s: 65, abandoned: 3, abandoned_s: 65})"
+    assert "3 abandoned for 1 min 5\xa0s" in with_change(browser, abandoned)
     assert "may not read" in with_change(browser, "it.job_queues[0].name = null")
     shows(browser, "events/readers")
     browser.open(values(browser, "#queues a", "href")[0])  # at the queue's leader

@@ -17,9 +17,11 @@ from typing import Any
 import pytest
 from redis import Redis, RedisError, ResponseError
 
+from eraft import limits
 from eraft.cli.local_cluster.free_ports import choose_base_port
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.docs.pages import blocks
+from tests.jobs.payloads import celery
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
 BOARD = json.loads((DEPLOY / "grafana.json").read_text())
@@ -51,8 +53,9 @@ def test_every_alert_fires_when_it_should_and_only_then() -> None:
 class Prometheus:
     """A server that scrapes a cluster."""
 
-    def __init__(self, directory: Path, network: str) -> None:
+    def __init__(self, directory: Path, network: str, client: Redis) -> None:
         """Its settings are those of the manual, but for the addresses."""
+        self.client = client
         self.address = f"127.0.0.1:{choose_base_port(1)}"
         (config,) = blocks("operate/monitoring.md", "yaml")
         config = config.replace("10.0.0.", network)
@@ -133,7 +136,7 @@ def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]
         client.execute_command(*USER.replace("PASSWORD", "secret").split())
         client.xgroup_create("events", "readers", mkstream=True)
         client.config_set("watched-queues", "0:mail=2")
-        server = Prometheus(directory, network)
+        server = Prometheus(directory, network, client)
 
         def has_seen_it() -> bool:
             client.lpush("mail", client.get("greeting"))
@@ -182,10 +185,23 @@ def test_only_the_old_job_raises_an_alert(prometheus: Prometheus) -> None:
     assert re.fullmatch(summary, alert["annotations"]["summary"])
 
 
-def test_every_node_exports_the_queue_for_the_recipe_of_keda(prometheus: Prometheus) -> None:
+def test_the_query_for_keda_counts_the_tasks_that_workers_hold(prometheus: Prometheus) -> None:
     (recipe,) = blocks("operate/queues.md", "yaml")
-    query = re.search(r"query: (.*)", recipe)[1]
-    assert int(prometheus.value_of(query)[0]["value"][1]) > 0
-    wait_until(
-        lambda: len(prometheus.value_of('eraft_queue_jobs{queue="mail"}')) == 3, "all have it"
-    )
+    query = re.search(r"query: >(.*)threshold", recipe, re.DOTALL)[1].replace("mail", "video")
+    client = prometheus.client
+
+    def hold(queue: bytes, count: int) -> None:
+        note = b'[%b, "", "%b"]' % (celery(), queue)
+        client.sadd("_kombu.binding.tasks", b"%b::%b" % (queue, queue))
+        client.hset("unacked", mapping={b"%b%d" % (queue, it): note for it in range(count)})
+
+    def counts(tasks: int) -> bool:
+        nodes = len(prometheus.value_of('eraft_queue_jobs{queue="video", state="waiting"}'))
+        return nodes == 3 and prometheus.value_of(query)[0]["value"][1] == str(tasks)
+
+    hold(b"other", 5)
+    hold(b"video", 18)
+    client.lpush("video:3", celery(), celery())
+    wait_until(lambda: counts(20), "the query counts the queue's own tasks")
+    hold(b"other", limits.QUEUE_UNACKED)
+    wait_until(lambda: counts(20 + limits.QUEUE_UNACKED), "the query counts all held tasks")

@@ -7,14 +7,18 @@ from base64 import b64encode
 def celery(*args: object, **headers: object) -> bytes:
     body = b64encode(json.dumps([args, {}, {"chain": None}]).encode()).decode()
     headers = {"task": "tasks.send", "id": "c-1", "retries": 0, "parent_id": None} | headers
-    return json.dumps(
-        {"body": body, "content-type": "application/json", "headers": headers}
-    ).encode()
+    properties = {"delivery_info": {"routing_key": "mail"}, "body_encoding": "base64"}
+    return json.dumps({"body": body, "headers": headers, "properties": properties}).encode()
 
 
 def sidekiq(*args: object, **fields: object) -> bytes:
     job = {"class": "Mail", "jid": "s-1", "args": args, "created_at": 1.7e9, "enqueued_at": 1.7e9}
     return json.dumps(job | fields, separators=(",", ":")).encode()
+
+
+def laravel(command: str = "") -> bytes:
+    job = {"uuid": "l-1", "displayName": "Mail", "data": {"command": command}, "attempts": 0}
+    return json.dumps(job, separators=(",", ":")).encode()
 
 
 def dramatiq(created_ms: int = 5000, **options: object) -> bytes:

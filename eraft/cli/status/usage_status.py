@@ -105,7 +105,8 @@ def _workers(queue: Status) -> str:
 
 def _remark(queue: Status) -> str:
     if queue["stuck_s"] is not None:
-        return f"STUCK for {duration(queue['stuck_s'])}"
+        abandoned = f", {count:,} abandoned" if (count := queue.get("abandoned")) else ""
+        return f"STUCK for {duration(queue['stuck_s'])}{abandoned}"
     return (
         "OLD JOBS" if queue["old"] else "paused" if queue["paused"] else "shared" * queue["shared"]
     )

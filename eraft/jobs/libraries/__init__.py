@@ -7,10 +7,11 @@ from typing import Final
 from eraft.jobs.declaration import KeyPattern, Layout, Library, QueueId
 from eraft.jobs.libraries.arq import Arq
 from eraft.jobs.libraries.asynq import Asynq
-from eraft.jobs.libraries.bullmq import BullMQ
+from eraft.jobs.libraries.bullmq import Bull, BullMQ
 from eraft.jobs.libraries.celery import Celery
 from eraft.jobs.libraries.dramatiq import Dramatiq
 from eraft.jobs.libraries.huey import Huey
+from eraft.jobs.libraries.laravel import Laravel
 from eraft.jobs.libraries.rq import RQ
 from eraft.jobs.libraries.sidekiq import Sidekiq
 from eraft.jobs.libraries.streams import Streams
@@ -18,7 +19,8 @@ from eraft.jobs.libraries.unknown import Unknown
 from eraft.jobs.reader import Command, Reader, or_unknown
 from eraft.shardkv.write_ranks import Rank
 
-_KINDS: Final = (Celery, RQ, Asynq, Sidekiq, BullMQ, Dramatiq, Huey, Arq, Streams, Unknown)
+_DECLARED: Final = (Celery, RQ, Asynq, Sidekiq, BullMQ, Bull, Laravel, Dramatiq, Huey, Arq)
+_KINDS: Final = (*_DECLARED, Streams, Unknown)
 LIBRARIES: Final[dict[str, Library]] = {it.name: it() for it in _KINDS}
 """By name. The first one that knows a key or a request decides."""
 PATTERNS: Final[tuple[KeyPattern, ...]] = tuple(it for kind in _KINDS for it in kind.patterns)

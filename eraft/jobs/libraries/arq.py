@@ -22,7 +22,8 @@ class Arq(Library):
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
         is_known = key == b"arq:queue" or read.call(b"EXISTS", key + b":health-check")
         if not is_known and read.call(b"TYPE", key) == b"zset":
-            is_known = read.call(b"EXISTS", _JOB + read.call(b"ZRANGE", key, b"0", b"0")[0])
+            ends = (read.call(b"ZRANGE", key, it, it)[0] for it in (b"0", b"-1"))
+            is_known = any(read.call(b"EXISTS", _JOB + it) for it in ends)  # old jobs expire
         return [QueueId(self.name, b"", key)] if is_known else []
 
     def layout(self, queue: QueueId) -> Layout:

@@ -7,12 +7,12 @@ from typing import Any, Final
 
 from eraft import limits
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, counter
-from eraft.jobs.reader import Command, Reader, members, or_unknown
+from eraft.jobs.reader import Command, Reader, expired, members, or_unknown
 from eraft.jobs.sources import InList, InSortedSet, State
 from eraft.shardkv.write_ranks import Rank
 
 _QUEUES: Final = b"asynq:queues"
-_PENDING: Final = re.compile(rb"asynq:\{(.*)\}:pending", re.DOTALL)
+_KEY: Final = re.compile(rb"asynq:\{(.*)\}:(?:pending|active|scheduled|retry)", re.DOTALL)
 _FIRST_FIELD: Final = b"\x0a"
 """The tag of a string that is the first field of a message. A byte with its length follows."""
 _SHORT_BYTES: Final = 128
@@ -28,7 +28,7 @@ class Asynq(Library):
         if key == _QUEUES:
             names = members(read, key, limits.QUEUES_REGISTERED)
         else:
-            names = [match[1]] if (match := _PENDING.fullmatch(key)) else []
+            names = [match[1]] if (match := _KEY.fullmatch(key)) else []
         return [QueueId(self.name, b"", it) for it in names]
 
     def layout(self, queue: QueueId) -> Layout:
@@ -54,7 +54,8 @@ class Asynq(Library):
         is_leased = read.call(b"ZCOUNT", base + b"lease", b"%d" % (read.now_ms // 1000), b"+inf")
         is_paused = bool(read.call(b"EXISTS", base + b"paused"))
         failures = counter(read, base + b"failed")
-        return Signs(workers, bool(workers or is_leased), is_paused, failures=failures)
+        is_alive, abandoned = bool(workers or is_leased), expired(read, base + b"lease")
+        return Signs(workers, is_alive, is_paused, failures=failures, abandoned=abandoned)
 
     def enqueued_ms(self, read: Reader, queue: QueueId) -> float | None:
         job_id = read.call(b"LINDEX", _base(queue) + b"pending", b"-1")

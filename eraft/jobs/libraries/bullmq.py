@@ -1,31 +1,44 @@
-"""BullMQ, whose keys have ids. Most scripts of a worker remove something, and so rank high."""
+"""BullMQ and Bull, whose keys have ids. Most scripts of a worker remove something, so rank high."""
 
 from __future__ import annotations
 
 from typing import Any, Final
 
+from eraft import limits
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs
-from eraft.jobs.reader import Command, Reader
+from eraft.jobs.reader import Command, Reader, first_element
 from eraft.jobs.sources import InList, InSortedSet, State
 from eraft.shardkv.write_ranks import Rank
 
-_REVEALING: Final = (b"events", b"wait", b"marker")
+_REVEALING: Final = (
+    b"events",
+    b"wait",
+    b"marker",
+    b"paused",
+    b"prioritized",
+    b"active",
+    b"delayed",
+)
 
 
 class BullMQ(Library):
     """The prefix ends with a colon. It may have more of them, but the name has none."""
 
-    name = "bullmq"
+    name, relative = "bullmq", "bull"
     patterns = (KeyPattern("stream", b":events"), KeyPattern("list", b":wait"))
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
         base, _, last = key.rpartition(b":")
         prefix, colon, name = base.rpartition(b":")
-        if not colon or last not in _REVEALING:
-            return []
-        is_known = any(read.call(b"HMGET", base + b":meta", b"opts.maxLenEvents", b"version"))
-        is_known = is_known or read.call(b"EXISTS", base + b":stalled-check")
+        is_known = colon and last in _REVEALING and self._owns(read, base + b":", last)
         return [QueueId(self.name, prefix + colon, name)] if is_known else []
+
+    def _owns(self, read: Reader, base: bytes, last: bytes) -> bool:
+        if any(read.call(b"HMGET", base + b"meta", b"opts.maxLenEvents", b"version")):
+            return True
+        return (last == b"marker" or read.call(b"EXISTS", base + b"events")) and _is_used(
+            read, base, last
+        )
 
     def layout(self, queue: QueueId) -> Layout:
         base = _base(queue)
@@ -45,10 +58,14 @@ class BullMQ(Library):
         return Layout(name, sources, base + b"marker")
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
+        base = _base(queue)
         # Workers set that key for 30 s once it has expired, so it can be missing for as long.
-        is_alive = read.call(b"EXISTS", _base(queue) + b"stalled-check")
-        is_paused = read.call(b"HEXISTS", _base(queue) + b"meta", b"paused")
-        return Signs(is_alive=bool(is_alive), is_paused=bool(is_paused))
+        is_alive = read.call(b"EXISTS", base + b"stalled-check")
+        is_paused = read.call(b"HEXISTS", base + b"meta", b"paused")
+        is_paused = is_paused or read.call(b"EXISTS", base + b"meta-paused")
+        oldest = read.call(b"LRANGE", base + b"active", b"-%d" % limits.QUEUE_WORKERS, b"-1")
+        unlocked = {it: 1 for it in oldest if not read.call(b"EXISTS", base + it + b":lock")}
+        return Signs(is_alive=bool(is_alive), is_paused=bool(is_paused), abandoned=unlocked)
 
     def summary(self, element: bytes, body: Any) -> Job:
         return Job(element, body[0] or b"", b" ".join(filter(None, body[1:])))
@@ -57,6 +74,27 @@ class BullMQ(Library):
         """A worker schedules the next run of a repeating job before it begins the present one."""
         is_repeat = any(it[0] == b"HINCRBY" and b":repeat:" in it[1] for it in writes)
         return Rank.EXCHANGE if is_repeat else None
+
+
+class Bull(BullMQ):
+    """The predecessor of BullMQ. It has no stream of events, and its workers block on the list."""
+
+    name, relative = "bull", "bullmq"
+    patterns = (KeyPattern("list", b":active"), KeyPattern("zset", b":delayed"))
+
+    def _owns(self, read: Reader, base: bytes, last: bytes) -> bool:
+        return _is_used(read, base, last)
+
+    def layout(self, queue: QueueId) -> Layout:
+        return super().layout(queue)._replace(signal=None)
+
+
+def _is_used(read: Reader, base: bytes, last: bytes) -> bool:
+    """Return whether a key belongs to a queue with a worker, or has the id of a job."""
+    job = base + read.once(first_element, base + last)
+    return bool(
+        read.call(b"EXISTS", base + b"stalled-check") or read.call(b"HEXISTS", job, b"opts")
+    )
 
 
 def _base(queue: QueueId) -> bytes:

@@ -2,20 +2,33 @@
 
 from __future__ import annotations
 
+import re
 from base64 import b64decode
-from collections.abc import Iterator
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from functools import cache
 from typing import Any, Final
 
 from eraft import limits
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, parsed, text
-from eraft.jobs.reader import Command, Reader, members, or_unknown
+from eraft.jobs.reader import Command, Held, Reader, first_element, members, or_unknown
 from eraft.jobs.sources import InHash, InList, State
 from eraft.shardkv.write_ranks import Rank
 
 _BINDINGS: Final = b"_kombu.binding."
-_SEPARATORS: Final = (b"\x06\x16", b":")
-"""The default, and the one that Celery's manual recommends for priorities."""
+_SEPARATOR: Final = b"\x06\x16"
+_BINDING_FORMS: Final = (
+    rb"[^^]*?(?P<sep>[^^]{1,16})\^.*\$(?P=sep)(?P<queue>.+)",
+    rb"(?P<queue>.+)(?P<sep>.{1,16})(?P=sep)(?P=queue)",
+    *(
+        rb".*?(?P<sep>%b)(?P=sep)(?P<queue>.+)" % it
+        for it in (_SEPARATOR, rb"[^\w.-]{1,16}", rb"[\W_]{1,16}", rb".{1,16}")
+    ),
+)
+"""A routing key, a pattern and the queue, with any separator; the most certain form comes first.
+Only a topic exchange has the pattern, and the routing key is often the queue's name."""
+_ROUTING_KEY: Final = re.compile(rb'"routing_key": ?("(?:[^"\\]|\\.)+")')
 _CONTROL: Final = (b"celery.pidbox", b"celeryev")
 """The exchanges of remote control, of its replies and of events."""
 _NOTES: Final = (b"unacked", b"unacked_index", b"unacked_mutex")
@@ -31,18 +44,15 @@ class Celery(Library):
 
     name = "celery"
     patterns = (KeyPattern("set", _BINDINGS, anywhere=True),)
-    internal = (_SEPARATORS[0], *_CONTROL)
+    internal = (_SEPARATOR, *_CONTROL)
     shares_keys = True
 
     def find(self, read: Reader, key: bytes) -> Iterator[QueueId]:
         prefix, found, exchange = key.partition(_BINDINGS)
-        if not found or exchange.endswith(_CONTROL):
-            return
-        for binding in members(read, key, limits.QUEUES_REGISTERED):
-            if separator := next((it for it in _SEPARATORS if binding.count(it) >= 2), b""):
-                # A routing key, a pattern and the queue. Only a topic exchange has the pattern.
-                parts = binding.split(separator * 2, 1)
-                name = parts[1] if len(parts) > 1 else binding.split(separator, 2)[2]
+        if not found:
+            yield from _unbound(read, key)
+        elif not exchange.endswith(_CONTROL):
+            for _, separator, name in read.once(_bindings, key):
                 yield QueueId(self.name, prefix, name, separator)
 
     def layout(self, queue: QueueId) -> Layout:
@@ -54,14 +64,21 @@ class Celery(Library):
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
         signs = read.once(_workers, queue.prefix)
-        return signs if queue.name is None else replace(signs, workers=None)
+        by_queue = read.once(_unacked, queue.prefix)
+        # The shared row answers for the tasks only if their queues are not known.
+        held = by_queue.get(queue.name, {}) if (None in by_queue) == (queue.name is None) else None
+        signs = replace(signs, held=None if signs.workers is None else held)
+        if queue.name is None:
+            return replace(signs, are_all_idle=False)
+        counts = {} if held is None else {State.ACTIVE: sum(held.values())}
+        return replace(signs, workers=None, counts=counts)
 
     def summary(self, element: bytes, body: Any) -> Job:
         headers, encoded = _split(element)
         arguments = b64decode(encoded)
         values = or_unknown(parsed, arguments)
-        shown = arguments if values is None else text(values[:2])  # the third part is the canvas
-        return Job(text(headers["id"]), text(headers["task"]), shown)
+        shown = text(values[:2]) if isinstance(values, list) else arguments  # without the canvas
+        return Job(text(headers.get("id")), text(headers.get("task")), shown, arguments)
 
     def is_job(self, element: bytes) -> bool:
         return element.startswith(MESSAGE_START) and bool(_split(element)[0]["id"])
@@ -98,11 +115,56 @@ def noted_tags(commands: bytes) -> list[bytes]:
 
 def _split(message: bytes) -> tuple[Any, bytes]:
     """Return the headers of a message and its body, which may be too large to parse."""
-    size = len(MESSAGE_START)
-    start = message.index(MESSAGE_START, 0, size + 1) + size  # `unacked` has it in a list
-    end = message.index(b'"', start)
+    start = end = 0  # clients in other languages write their JSON differently
+    if message.startswith((MESSAGE_START, b"[" + MESSAGE_START)):  # `unacked` has it in a list
+        start = message.index(MESSAGE_START) + len(MESSAGE_START)
+        end = message.index(b'"', start)
     rest = parsed(message[:start] + message[end:])
-    return (rest[0] if isinstance(rest, list) else rest)["headers"], message[start:end]
+    rest = rest[0] if isinstance(rest, list) else rest
+    return rest.get("headers") or {}, message[start:end] or text(rest["body"])
+
+
+def _bindings(read: Reader, key: bytes) -> list[tuple[bytes, bytes, bytes]]:
+    """Return the routing key, the separator and the queue of each binding of an exchange."""
+    found = []
+    for binding in members(read, key, limits.QUEUES_REGISTERED):
+        matches = (re.fullmatch(it, binding, re.DOTALL) for it in _BINDING_FORMS)
+        if len(binding) <= 4 * limits.QUEUE_NAME_BYTES and (
+            match := next(filter(None, matches), None)
+        ):
+            found.append((binding[: match.start("sep")], match["sep"], match["queue"]))
+    return found
+
+
+def _unbound(read: Reader, key: bytes) -> Iterator[QueueId]:
+    """Yield the queue of a list whose message is addressed to it. No binding may be known."""
+    message = read.once(first_element, key)
+    if b'"body_encoding"' in message and not any(it in key for it in _CONTROL):
+        prefix, name, priority = key.rpartition(text(parsed(_ROUTING_KEY.findall(message)[-1])))
+        if name and re.fullmatch(rb"|[\W_]{1,16}\d", priority):
+            yield QueueId(Celery.name, prefix, name, priority[:-1] or _SEPARATOR)
+
+
+def _unacked(read: Reader, prefix: bytes) -> Mapping[bytes | None, Held]:
+    """Return each queue's unacknowledged tasks by the time of their fetch, or all under None."""
+    key, last = prefix + b"unacked", b"%d" % (limits.QUEUE_UNACKED - 1)
+    times = dict(read.call(b"ZRANGE", key + b"_index", b"0", last, b"WITHSCORES"))
+    is_small = read.call(b"HLEN", key) <= limits.QUEUE_UNACKED
+    notes = or_unknown(read.call, b"HGETALL", key) if is_small else None
+    found = defaultdict[bytes | None, Counter[Any]](Counter)
+    queue_of = cache(lambda route: or_unknown(_routed, read, prefix, route))
+    for tag, note in (notes or {}).items():  # the message, its exchange and its routing key
+        found[queue_of(note[note.rfind(b'}, "') + 2 :])][times.get(tag)] += 1
+    return {None: Counter(times.values())} if notes is None or None in found else found
+
+
+def _routed(read: Reader, prefix: bytes, route: bytes) -> bytes:
+    """Return the queue for the end of a note; ValueError unless exactly one can have got it."""
+    exchange, routing_key = map(text, parsed(b"[" + route))
+    bound = read.once(_bindings, prefix + _BINDINGS + exchange) if exchange else []
+    exact = {name for key, _, name in bound if key == routing_key}
+    (name,) = exact or {it[2] for it in bound} or {routing_key}
+    return name
 
 
 def _workers(read: Reader, prefix: bytes) -> Signs:

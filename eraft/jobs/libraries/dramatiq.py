@@ -17,7 +17,7 @@ from eraft.jobs.declaration import (
     parsed,
     text,
 )
-from eraft.jobs.reader import Command, Reader
+from eraft.jobs.reader import Command, Held, Reader, or_unknown, splits
 from eraft.jobs.sources import InHash, InList, InSortedSet, State
 from eraft.shardkv.write_ranks import Rank
 
@@ -29,6 +29,16 @@ _DELAYED_MS: Final = 1000
 """A message that is enqueued so long after its creation was delayed, or is part of a pipeline."""
 
 
+class _Delayed(InHash):
+    """Delayed messages. A worker takes their ids from a list long before they are due."""
+
+    def count_due(self, read: Reader, time_ms: int) -> int:
+        first = read.call(b"LINDEX", self.key.removesuffix(_MESSAGES), b"0")
+        return int(
+            bool(first) and parsed(read.call(b"HGET", self.key, first))["options"]["eta"] <= time_ms
+        )
+
+
 class Dramatiq(Library):
     """The prefix is the namespace with its colon."""
 
@@ -37,9 +47,11 @@ class Dramatiq(Library):
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
         base = key.removesuffix(_MESSAGES).removesuffix(b".DQ").removesuffix(b".XQ")
-        prefix, colon, name = base.rpartition(b":")
-        is_known = key.endswith(_MESSAGES) and read.call(b"EXISTS", prefix + colon + _HEARTBEATS)
-        return [QueueId(self.name, prefix + colon, name)] if is_known else []
+        readings = splits(base, b":") if key.endswith(_MESSAGES) else []
+        queues = (QueueId(self.name, namespace + b":", name) for namespace, name in readings)
+        return [it for it in queues if or_unknown(read.call, b"EXISTS", it.prefix + _HEARTBEATS)][
+            -1:
+        ]
 
     def layout(self, queue: QueueId) -> Layout:
         base = queue.prefix + (queue.name or b"")
@@ -48,18 +60,19 @@ class Dramatiq(Library):
             InList(
                 State.WAITING, base, lambda it: [b"HMGET", base + _MESSAGES, it], pops_left=True
             ),
-            InHash(State.SCHEDULED, base + b".DQ" + _MESSAGES),
+            _Delayed(State.SCHEDULED, base + b".DQ" + _MESSAGES),
             InSortedSet(State.FAILED, dead, lambda it: [b"HMGET", dead + _MESSAGES, it]),
         )
         return Layout(named(queue.prefix, queue.name or b"", b"dramatiq:"), sources)
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
         prefix, name = queue.prefix, queue.name or b""
-        taken = read.call(b"HLEN", prefix + name + _MESSAGES) - read.call(b"LLEN", prefix + name)
-        # Producers have heartbeats too. Only a worker holds messages.
-        held = (b"%b__acks__.%b.%b" % (prefix, it, name) for it in read.once(_clients, prefix))
-        is_alive = taken > 0 and any(read.call(b"EXISTS", it) for it in held)
-        return Signs(is_alive=is_alive, counts={State.ACTIVE: max(taken, 0)})
+        (taken, held), delayed = (_taken(read, prefix, it) for it in (name, name + b".DQ"))
+        is_whole = len(read.once(_clients, prefix)) < limits.QUEUE_WORKERS
+        abandoned: Held = {name: max(taken - held, 0) + max(delayed[0] - delayed[1], 0)}
+        return Signs(
+            None, held > 0, counts={State.ACTIVE: taken}, abandoned=abandoned if is_whole else None
+        )
 
     def summary(self, element: bytes, body: Any) -> Job:
         message = parsed(element if body is None else body[0])
@@ -83,6 +96,13 @@ class Dramatiq(Library):
             return Rank.EXCHANGE
         is_due = float(heartbeat[2]) - number_in(payload, "message_timestamp") >= _DELAYED_MS
         return Rank.TRANSACTION if is_due else None
+
+
+def _taken(read: Reader, prefix: bytes, name: bytes) -> tuple[int, int]:
+    """Return how many messages have left a list, and how many of them live workers hold."""
+    taken = read.call(b"HLEN", prefix + name + _MESSAGES) - read.call(b"LLEN", prefix + name)
+    keys = (b"%b__acks__.%b.%b" % (prefix, it, name) for it in read.once(_clients, prefix))
+    return (taken, sum(read.call(b"SCARD", it) for it in keys)) if taken > 0 else (0, 0)
 
 
 def _clients(read: Reader, prefix: bytes) -> list[bytes]:

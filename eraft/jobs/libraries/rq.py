@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from eraft import limits
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, added_by, named
-from eraft.jobs.reader import Command, Reader, members
+from eraft.jobs.reader import Command, Reader, expired, first_element, members, splits
 from eraft.jobs.sources import InList, InSortedSet, State
 from eraft.shardkv.write_ranks import Rank
 
@@ -23,10 +23,13 @@ class RQ(Library):
     patterns = (KeyPattern("set", b":queues"), KeyPattern("list", b":queue:", anywhere=True))
 
     def find(self, read: Reader, key: bytes) -> Iterator[QueueId]:
-        namespace, is_queue, name = key.partition(b":queue:")
-        if is_queue and read.call(b"SISMEMBER", namespace + b":queues", key):
-            yield QueueId(self.name, namespace + b":", name)  # a large registry is read in part
-        elif key.endswith(b":queues"):
+        for namespace, name in splits(key, b":queue:"):  # a large registry is read in part
+            job = namespace + b":job:" + read.once(first_element, key)
+            is_known = read.call(b"SISMEMBER", namespace + b":queues", key)
+            if is_known or read.call(b"HGET", job, b"origin") == name:
+                yield QueueId(self.name, namespace + b":", name)
+                return
+        if key.endswith(b":queues"):
             prefix = key.removesuffix(b"queues")
             for member in members(read, key, limits.QUEUES_REGISTERED):
                 if member.startswith(prefix + b"queue:"):
@@ -52,9 +55,12 @@ class RQ(Library):
         is_paused = bool(read.call(b"EXISTS", queue.prefix + b"suspended"))
         # The hash of a dead worker expires: within 90 s if it was busy, and otherwise in minutes.
         states = [read.once(_state, it) for it in members(read, key, limits.QUEUE_WORKERS)]
+        # A worker keeps a job in this list between its pop and its start.
+        popped = first_element(read, _key(queue, b"queue") + b":intermediate")
+        held = {popped: int(bool(popped)), **expired(read, _key(queue, b"wip"))}
         if (count := read.call(b"SCARD", key)) > limits.QUEUE_WORKERS:
-            return Signs(count if all(states) else None, any(states), is_paused)
-        return Signs(sum(map(bool, states)), b"busy" in states, is_paused)
+            return Signs(count if all(states) else None, any(states), is_paused, abandoned=held)
+        return Signs(sum(map(bool, states)), b"busy" in states, is_paused, abandoned=held)
 
     def enqueued_ms(self, read: Reader, queue: QueueId) -> float | None:
         job_id = read.call(b"LINDEX", _key(queue, b"queue"), b"0")

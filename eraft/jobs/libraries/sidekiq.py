@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import defaultdict
+from dataclasses import replace
 from typing import Any, Final
 
 from eraft import limits
@@ -18,7 +19,7 @@ from eraft.jobs.declaration import (
     parsed,
     text,
 )
-from eraft.jobs.reader import Command, Reader, members
+from eraft.jobs.reader import Command, Held, Reader, first_element, members, splits
 from eraft.jobs.sources import InList, InSortedSet, State
 from eraft.shardkv.write_ranks import Rank
 
@@ -26,6 +27,8 @@ _IN_MS: Final = 1e11
 """Higher times are in milliseconds, as Sidekiq 8 writes them. Lower ones are in seconds."""
 _DELAYED_MS: Final = 1000
 """A job that is pushed so long after its creation comes from the scheduler, or a slow producer."""
+_WORKING: Final = b"eraft:working"
+"""The registry of the lists in which eraft's fetch class keeps the jobs in progress."""
 
 
 class Sidekiq(Library):
@@ -37,16 +40,15 @@ class Sidekiq(Library):
     schedule_ends = (b"schedule", b"retry")
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
-        prefix, is_queue, name = key.partition(b"queue:")
-        if is_queue:
+        for prefix, name in splits(key, b"queue:"):
+            queue, job = QueueId(self.name, prefix, name), read.once(first_element, key)
+            if b'"jid"' in job and b'"queue":"%b"' % name in job:
+                return [queue]
             is_known = name and read.call(b"SISMEMBER", prefix + b"queues", name)
-            names = [name] if is_known or name in read.once(_processes, prefix)[1] else []
-        elif key.endswith(b"queues"):
-            prefix = key.removesuffix(b"queues")
-            names = members(read, key, limits.QUEUES_REGISTERED)
-        else:
-            return []
-        queues = [QueueId(self.name, prefix, it) for it in names]
+            if (is_known or name in read.once(_processes, prefix)[1]) and _is_sidekiq(read, queue):
+                return [queue]
+        names = members(read, key, limits.QUEUES_REGISTERED) if key.endswith(b"queues") else []
+        queues = [QueueId(self.name, key.removesuffix(b"queues"), it) for it in names]
         return queues if queues and _is_sidekiq(read, queues[0]) else []
 
     def layout(self, queue: QueueId) -> Layout:
@@ -62,12 +64,19 @@ class Sidekiq(Library):
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
         busy, by_queue, is_whole = read.once(_processes, queue.prefix)
+        is_alive = any(map(any, by_queue.values())) if is_whole else bool(busy)
         if queue.name is not None:
-            workers = by_queue[queue.name]
-            return Signs(workers, workers > 0) if is_whole else Signs(is_alive=bool(busy))
+            workers = by_queue.get(queue.name, [])
+            signs = Signs(len(workers), any(workers)) if is_whole else Signs(is_alive=is_alive)
+            if (lists := read.once(_working, queue.prefix).get(queue.name)) is None:
+                return signs
+            dead: Held = {it: n for it, n in lists.items() if n and not read.call(b"EXISTS", it)}
+            is_whole = read.call(b"ZCARD", _WORKING) <= limits.QUEUE_UNACKED
+            counts = {State.ACTIVE: sum(lists.values())} if is_whole else {}
+            return replace(signs, counts=counts, abandoned=dead)
         return Signs(
             len(busy) if is_whole else None,
-            bool(busy),
+            is_alive,
             counts={State.ACTIVE: sum(busy)} if is_whole else {},
             processed=counter(read, queue.prefix + b"stat:processed"),
             failures=counter(read, queue.prefix + b"stat:failed"),
@@ -92,6 +101,8 @@ class Sidekiq(Library):
 
     def rank(self, writes: list[Command]) -> Rank | None:
         name, key, *_, payload = writes[-1]
+        if name == b"ZADD" and key == _WORKING:
+            return Rank.DRAIN  # a worker fetches only while its lists are registered
         if _registers_queue(writes[-1]):
             return Rank.EXCHANGE  # it comes before each push, and adds nothing
         if name not in (b"LPUSH", b"RPUSH", b"ZADD") or b'"jid"' not in payload:
@@ -130,17 +141,28 @@ def _is_sidekiq(read: Reader, queue: QueueId) -> bool:
     return b'"jid"' in (read.call(b"LINDEX", _key(queue), b"-1") or b"")
 
 
-def _processes(read: Reader, prefix: bytes) -> tuple[list[int], Counter[bytes], bool]:
+def _working(read: Reader, prefix: bytes) -> dict[bytes, dict[bytes, int]]:
+    """Return the lengths of the working lists by queue and process. Dead ones are read first."""
+    found = defaultdict[bytes, dict[bytes, int]](dict)
+    for key in read.call(b"ZRANGE", prefix + _WORKING, b"0", b"%d" % (limits.QUEUE_UNACKED - 1)):
+        _, process, name = key.split(b"|", 2)
+        found[name][process] = read.call(b"LLEN", key)
+    return found
+
+
+def _processes(read: Reader, prefix: bytes) -> tuple[list[int], dict[bytes, list[bool]], bool]:
     """Return each live process's busy threads, each queue's processes, and whether that is all.
 
+    A queue has True for each process that fetches, and False for each quiet one.
     The hash of a process expires a minute after its death, but only a live one cleans the set.
     """
-    busy, by_queue, left_bytes = [], Counter[bytes](), limits.JOB_PARSED_BYTES
+    busy, by_queue, left_bytes = [], dict[bytes, list[bool]](), limits.JOB_PARSED_BYTES
     for process in members(read, prefix + b"processes", limits.QUEUE_WORKERS):
-        info, threads = read.call(b"HMGET", prefix + process, b"info", b"busy")
+        info, threads, quiet = read.call(b"HMGET", prefix + process, b"info", b"busy", b"quiet")
         if info is not None:
             busy.append(int(threads or 0))
             if (left_bytes := left_bytes - len(info)) < 0:
                 return busy, by_queue, False
-            by_queue.update({it.encode() for it in parsed(info)["queues"]})
+            for name in set(parsed(info)["queues"]):
+                by_queue.setdefault(name.encode(), []).append(quiet != b"true")
     return busy, by_queue, read.call(b"SCARD", prefix + b"processes") <= limits.QUEUE_WORKERS

@@ -24,8 +24,8 @@ class Streams(Library):
         return Layout(key + b"/" + group, tuple(sources))
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
-        group = read.groups(queue.prefix)[queue.name or b""]
-        return Signs(due_ms=group.next_ms, position=group.last_id)
+        group = read.group(queue.prefix, queue.name or b"")
+        return Signs(due_ms=group.next_ms, position=group.last_id, abandoned=group.abandoned)
 
     def summary(self, element: bytes, body: Any) -> Job:
         entry_id, _, fields = element.partition(b" ")

@@ -1,29 +1,33 @@
-"""A list or sorted set of no known library: a pop has blocked on it, or it was named."""
+"""A list or sorted set of no known library: a pop blocks on it, or it is named or registered."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from eraft.jobs.declaration import Layout, Library, QueueId
-from eraft.jobs.reader import Command, Reader
+from eraft.jobs.declaration import KeyPattern, Layout, Library, QueueId
+from eraft.jobs.reader import Command, Reader, splits
 from eraft.jobs.sources import InList, InSortedSet, Source, State
 
 UNKNOWN: Final = "unknown"
-_LEFT, _SORTED = b"left", b"zset"
+_LEFT, _SORTED, REGISTERED = b"left", b"zset", b"registered"
 
 
 class Unknown(Library):
     """The name of a queue is its key. Its variant tells where the next job is."""
 
     name = UNKNOWN
+    patterns = (KeyPattern("list", b""), KeyPattern("zset", b""))
+    """A queue of arq or Celery can have any name, so all libraries are offered each such key."""
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
-        """No key reveals such a queue by itself."""
-        return []
+        """Resque has the registry of Sidekiq, and a subclass of RQ's queue can have any key."""
+        entries = [(prefix + b"queues", name) for prefix, name in splits(key, b"queue:")]
+        is_known = any(read.call(b"SISMEMBER", *it) for it in (*entries, (b"rq:queues", key)))
+        return [QueueId(UNKNOWN, b"", key, REGISTERED)] if is_known else []
 
     def layout(self, queue: QueueId) -> Layout:
         key = queue.name or b""
-        source: Source = InList(State.WAITING, key, pops_left=queue.variant == _LEFT)
+        source: Source = InList(State.WAITING, key, pops_left=queue.variant in (_LEFT, REGISTERED))
         return Layout(
             key, (InSortedSet(State.WAITING, key) if queue.variant == _SORTED else source,)
         )

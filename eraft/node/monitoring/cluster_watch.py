@@ -12,7 +12,7 @@ from eraft import limits
 from eraft.diagnosis import advice, problems
 from eraft.diagnosis.advice import NodeState
 from eraft.diagnosis.faults import Code, Fault
-from eraft.diagnosis.job_records import JOBS, Jobs
+from eraft.diagnosis.job_records import Jobs, read_jobs
 from eraft.diagnosis.problems import (
     BucketRange,
     GroupState,
@@ -89,8 +89,8 @@ class Watch:
         """Begin of the moves under way."""
         self.queues = QueueMeter(node, self.jobs)
         self.meter = UsageMeter(node, self.queues)
-        self._jobs: dict[int, tuple[object, float]] = {}
-        """The JSON of each node's job queues, and when it came."""
+        self._jobs: dict[int, tuple[dict[str, Any], float]] = {}
+        """The JSON of each node's last report, which has its job queues, and when it came."""
         self._usages: dict[int, object] = {}
         """The JSON of each node's last sample. It is only read when somebody asks."""
         self._counted_version = node.table.version
@@ -122,7 +122,7 @@ class Watch:
         self._arrived.setdefault(node_id, []).append(report)
         self.reports[node_id] = report
         self._usages[node_id] = form.get("usage")
-        self._jobs[node_id] = form.get("jobs"), self._node.turn.now_s
+        self._jobs[node_id] = form, self._node.turn.now_s
         self._readiness.on_report(report)
         self._node.peers[node_id].address = report.peer
 
@@ -139,9 +139,9 @@ class Watch:
         """Return the last job queues of each node, also of one that has gone a moment ago."""
         found, now_s = {self._node.node_id: self.queues.jobs}, self._node.turn.now_s
         for node_id, (form, at_s) in self._jobs.items():
-            if form is not None and now_s - at_s < limits.QUEUE_REPORT_S:
+            if now_s - at_s < limits.QUEUE_REPORT_S:
                 with suppress(ProtocolError):  # a later release may tell more
-                    found[node_id] = JOBS.read_array(form, f"queues of node {node_id}")
+                    found[node_id] = read_jobs(form, f"queues of node {node_id}")
         return found
 
     def usage_for(self, reader: Permissions | None) -> dict[str, Any]:

@@ -53,6 +53,8 @@ _OF_QUEUES = {
     "oldest_seconds": ("oldest_s", "Time that a queue's oldest job has waited, at least."),
     "max_age_seconds": ("max_age_s", "Limit for that time. Absent if the queue's alerts are off."),
     "unattended_seconds": ("unattended_s", "Time in which jobs wait without any sign of a worker."),
+    "abandoned_jobs": ("abandoned", "Jobs that dead workers have held for a minute or more."),
+    "abandoned_seconds": ("abandoned_s", "Time for which dead workers have held jobs, or 0."),
     "live_workers": ("workers", "Live workers that the queue's library has registered."),
     "idle_workers": ("idle_workers", "Commands that are blocked on the queue."),
     "paused": ("paused", "Whether the queue is paused."),
@@ -307,7 +309,7 @@ def _job_queues(usage: Mapping[str, Any]) -> Iterator[_Family]:
         values = {key: it[field] for key, it in queues.items() if it[field] is not None}
         yield _Family(f"queue_{name}", text, values, labels)
     yield _Family(
-        "queues_omitted", "Queues with waiting jobs that are not watched.", usage["omitted_queues"]
+        "queues_omitted", "Queues with jobs that are not watched.", usage["omitted_queues"]
     )
 
 

@@ -11,7 +11,7 @@ import orjson
 from eraft import __version__, limits, schema
 from eraft.databases import BY_BUCKET, DATABASES
 from eraft.diagnosis.faults import Fault, read_codes, write_codes
-from eraft.diagnosis.job_records import Jobs
+from eraft.diagnosis.job_records import Jobs, write_jobs
 from eraft.diagnosis.usage_records import StoppedScript, Usage
 from eraft.errors import ProtocolError
 from eraft.node.monitoring import health
@@ -168,7 +168,7 @@ def encode(report: Report, usage: Usage | None = None, jobs: Jobs | None = None)
     such answers, but would end the connection after a frame of a kind that they do not know.
     """
     codes = write_codes([*report.ailments, *(why for _, why in report.quarantined)])
-    more = {"codes": codes, "usage": usage, "jobs": jobs}
+    more = {"codes": codes, "usage": usage} | (write_jobs(jobs) if jobs else {})
     return encode_answer(REPORT_ID, report._asdict() | more)
 
 

@@ -116,7 +116,8 @@ def test_a_text_is_found_behind_the_escapes_of_json_in_a_job_of_any_size(site: S
     wanted = 'Müller "Q"'
     site.do(encode("LPUSH", "mail", celery(wanted), celery("x" * limits.MIB, wanted), celery()))
     site.queues()
-    assert [r"ller \"Q\"" in it for it in texts(page(site, wanted))] == [True, True]
+    large, small = texts(page(site, wanted))
+    assert (wanted in large, small) == (True, r'[["Müller \"Q\""],{}]')
 
 
 def test_a_wrong_request_is_answered_with_its_fault(site: Site) -> None:

@@ -66,7 +66,7 @@ def test_every_node_exports_each_queue_and_only_the_leader_its_key(site: Site) -
         found = {
             (*part(it.labels, "queue", "state"), it.value) for it in metrics["eraft_queue_jobs"]
         }
-        assert found == {("mail", "waiting", 2), ("*", "active", 0)}
+        assert found == {("mail", "waiting", 2), ("mail", "active", 0), ("*", "active", 0)}
         keys = {it.labels["queue"] for it in metrics["eraft_queue_length"]}
         assert ("mail" in keys) == (node_id == leader_of(site.world))
         assert metrics["eraft_queue_live_workers"] == []

@@ -3,7 +3,7 @@
 const MANY_QUEUES = 12, SEARCH_STEPS = 100;
 const QUEUE_TITLES = ["Waiting", "Oldest", "In progress", "Scheduled", "Failed", "Workers", "In/min", "Out/min"];
 const STATES = { waiting: "Waiting", active: "In progress", scheduled: "Scheduled", failed: "Failed" };
-const LIBRARIES = { celery: "Celery", rq: "RQ", sidekiq: "Sidekiq", bullmq: "BullMQ", asynq: "Asynq", stream: "consumer group", unknown: "" };
+const LIBRARIES = { celery: "Celery", rq: "RQ", sidekiq: "Sidekiq", bullmq: "BullMQ", bull: "Bull", laravel: "Laravel", asynq: "Asynq", stream: "consumer group", unknown: "" };
 let look = null;  // the queue that is open, with the jobs that were read
 
 const known = (value) => (value === null ? make("span.soft", { title: "unknown" }, "–") : count(value));
@@ -20,6 +20,7 @@ function queueName(it, found) {
 }
 
 function remark(it) {
+  if (it.stuck_s !== null && it.abandoned) return make("b.stuck", `${count(it.abandoned)} abandoned for ${duration(it.abandoned_s * 1000)}`);
   if (it.stuck_s !== null) return make("b.stuck", `no worker for ${duration(it.stuck_s * 1000)}`);
   return it.old ? make("b.stuck", "old jobs") : it.paused && make("small", "paused");
 }
@@ -35,7 +36,7 @@ function queueRow(it, found) {
 }
 
 function queues(found) {
-  if (!found.job_queues.length) return [];
+  if (!found.job_queues.length && !found.omitted_queues) return [];
   const first = [...found.job_queues], rest = first.splice(MANY_QUEUES);
   const table = (those) => cards(["Queue", ...QUEUE_TITLES], those.map((it) => [queueRow(it, found)]));
   return [

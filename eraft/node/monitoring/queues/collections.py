@@ -99,4 +99,5 @@ def _choose_keys(chosen: dict[Key, _Chosen], queue: WatchedQueue, record: JobQue
             worst_s = max(filter(None, (it.stuck_s for it in groups)), default=None)
             chosen[key] = _Chosen(source.type, None, worst_s, groups)
         else:
-            chosen[key] = _Chosen(source.type, figures.idle_workers, stuck_s if length else None)
+            has_jobs = length or record.abandoned.jobs
+            chosen[key] = _Chosen(source.type, figures.idle_workers, stuck_s if has_jobs else None)

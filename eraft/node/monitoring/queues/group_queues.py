@@ -34,6 +34,8 @@ class GroupQueues:
         self.led_s = -inf
         """When the replica was the serving leader last."""
         self.queues = WatchList()
+        self._offered: set[bytes] = set()
+        """Those of the longest collections that the libraries have been asked about."""
 
     def find(
         self, readers: Readers, standalone: bool, named: Watched, now_s: float
@@ -45,7 +47,7 @@ class GroupQueues:
             self._version, self.changed_s = self.shard.ownership.version, now_s
         self.queues.begin(readers, named, now_s)
         self._forget(readers, now_s)
-        for row_key in list(rows.matched.take(limits.KEYS_EXAMINED)):
+        for row_key in dict.fromkeys((*rows.matched.take(limits.KEYS_EXAMINED), *self._longest())):
             database, key = split_row_key(row_key, standalone)
             read = readers(database)
             if read.serves(key) and not read.is_fenced(key):
@@ -62,9 +64,18 @@ class GroupQueues:
         yield from self._add_named(readers, standalone, now_s)
         self._drop_claimed(readers)
 
+    def _longest(self) -> list[bytes]:
+        """Return some new ones of the longest collections, which many other matches could hide."""
+        known = self.shard.rows.longest.known if self.shard.rows.longest else {}
+        new = [*islice((it for it in known if it not in self._offered), limits.KEYS_EXAMINED)]
+        self._offered = known.keys() & self._offered.union(new)
+        return new
+
     def _add_all(self, read: ReplicaReader, key: bytes, now_s: float) -> bool:
         queues = libraries.queues_of(read, key)
         for queue in queues:
+            if relative := libraries.LIBRARIES[queue.library].relative:
+                self.queues.drop((read.database, relative, libraries.layout_of(queue).name))
             self.queues.add(read, queue, key, now_s)
         return bool(queues)
 

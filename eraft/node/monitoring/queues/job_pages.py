@@ -77,8 +77,8 @@ def _page(
     sources = [it for each in searched for it in each.layout.sources if it.state in states]
     if not sources:
         raise ProtocolError(f"the {state} jobs of this queue cannot be listed")
-    counts = (getattr(each.record.figures, it) for each in searched for it in states)
-    total = sum(filter(None, counts))
+    # Where both rows have a figure, the shared one includes that of the queue.
+    total = sum(max(getattr(each.record.figures, it) or 0 for each in searched) for it in states)
     position = browsing.Position.parse(cursor)
     selected = row.record.database if standalone else 0
     is_partial = bool(wanted) and shared_by(row.id) is not None and len(searched) == 1

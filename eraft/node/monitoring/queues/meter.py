@@ -154,7 +154,7 @@ class QueueMeter:
                 max_age_s = named[name] if name else limits.QUEUE_MAX_AGE_S
                 place = gid, queue.index, queue.sampled_ms
                 fields = *view.fields_of(queue.id), *place, bool(name), max_age_s, queue.figures
-                found.append((queue, JobQueue(database, *fields, queue.cohorts)))
+                found.append((queue, JobQueue(database, *fields, queue.cohorts, queue.abandoned)))
         return found
 
     def _publish(self, queues: list[JobQueue], omitted: int, keys: list[Queue], more: bool) -> None:

@@ -57,7 +57,7 @@ class ReplicaReader:
         self._subscribers = subscribers
         self._keys_of = keys_of
         self._results: dict[tuple[object, bytes], Any] = {}
-        self._streams: dict[tuple[bytes, int], dict[bytes, GroupPosition]] = {}
+        self._groups: dict[tuple[bytes, bytes, int], GroupPosition] = {}
 
     def row_key(self, key: bytes) -> bytes:
         """Return the key of a client's key among the rows."""
@@ -110,28 +110,36 @@ class ReplicaReader:
     def subscribers(self, pattern: bytes) -> int:
         return self._subscribers.count(Scope.PATTERN, pattern)
 
-    def groups(self, key: bytes) -> dict[bytes, GroupPosition]:
-        at = key, self._rows.applied()[0]
-        if at not in self._streams:
-            self._streams[at] = self._groups(key)
-        return self._streams[at]
+    def groups(self, key: bytes) -> list[bytes]:
+        groups = ConsumerGroup.all_of(self._stream(key))
+        return [it.name for it in islice(groups, limits.QUEUES_REGISTERED)]
 
-    def _groups(self, key: bytes) -> dict[bytes, GroupPosition]:
+    def group(self, key: bytes, name: bytes) -> GroupPosition:
+        at = key, name, self._rows.applied()[0]
+        if at not in self._groups:
+            self._groups[at] = self._position(self._stream(key), name)
+        return self._groups[at]
+
+    def _stream(self, key: bytes) -> Stream:
         view = self._view()
         try:
-            stream = Stream(view, view.open_root(self._served(key), STREAM))
-            return {
-                group.name: GroupPosition(
-                    len(stream) - stream.count_between(0, group.last_id),
-                    group.count_pending(),
-                    stream.state.entries_added,
-                    group.last_id,
-                    stream.id_behind(group.last_id) // SEQUENCES,
-                )
-                for group in islice(ConsumerGroup.all_of(stream), limits.QUEUE_GROUPS)
-            }
-        except (CommandError, TurnOver) as error:
+            return Stream(view, view.open_root(self._served(key), STREAM))
+        except CommandError as error:
             raise Unreadable(str(error)) from None
+
+    def _position(self, stream: Stream, name: bytes) -> GroupPosition:
+        if (group := ConsumerGroup.find(stream, name)) is None:
+            raise Unreadable("the stream has no such group")
+        since_ms = self.now_ms - 1000 * limits.QUEUE_MAX_AGE_S
+        consumers = islice(group.consumers(), limits.QUEUE_WORKERS)
+        return GroupPosition(
+            len(stream) - stream.count_between(0, group.last_id),
+            group.count_pending(),
+            stream.state.entries_added,
+            group.last_id,
+            stream.id_behind(group.last_id) // SEQUENCES,
+            {it.name: group.count_pending(it.name) for it in consumers if it.seen_ms < since_ms},
+        )
 
     def once(self, function: Callable[[Reader, bytes], _T], argument: bytes) -> _T:
         if (function, argument) not in self._results:

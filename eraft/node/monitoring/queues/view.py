@@ -94,6 +94,8 @@ def described(row: Row, reader: Permissions | None, now_ms: int) -> dict[str, An
         "library": record.library,
         "shared": record.name is None,
         **record.figures._asdict(),
+        "abandoned": record.abandoned.jobs,
+        "abandoned_s": record.abandoned.age_s,
         "named": record.is_named,
         "max_age_s": record.max_age_s,
         "stuck_s": record.stuck_s,

@@ -56,7 +56,7 @@ class WatchList:
         ]
 
     def count_omitted(self) -> int:
-        """Return how many of the omitted queues had waiting jobs when they were looked at."""
+        """Return how many of the omitted queues had jobs when they were looked at."""
         return sum(it.has_jobs for it in self.omitted.values())
 
     def begin(self, readers: Readers, named: Watched, now_s: float) -> None:
@@ -70,18 +70,19 @@ class WatchList:
         """Watch a queue of this group if there is room, or a less important one to give up."""
         found = WatchedQueue(queue, origin, now_s)
         keys = found.layout
-        if max(len(keys.key), len(keys.name)) > limits.QUEUE_NAME_BYTES or not read.serves(
-            keys.key
-        ):
+        if not read.serves(keys.key):
             return
         identity = read.database, queue.library, keys.name
         known = self.watched.get(identity)
-        if known and (known.id == queue or not (known.is_doubtful or known.has_other_type(read))):
+        if known and (known.id == queue or not _fits_better(read, found, known)):
             known.used_s, known.origin = now_s, origin or known.origin
             return
         found.peek(read)
         self.drop(identity)
-        if len(self.watched) < limits.QUEUES_WATCHED or self._make_room(identity, found):
+        if max(len(keys.key), len(keys.name)) > limits.QUEUE_NAME_BYTES:
+            if found.has_jobs and len(self.omitted) * len(keys.key) <= limits.QUEUES_OMITTED_BYTES:
+                self._omit(identity, found)
+        elif len(self.watched) < limits.QUEUES_WATCHED or self._make_room(identity, found):
             self.watched[identity], self._last = found, None
             self._counts[read.database] += 1
             self.omitted.pop(identity, None)
@@ -115,3 +116,9 @@ class WatchList:
             self.omitted[identity] = Omitted(queue.id, queue.origin, queue.has_jobs)
         if len(self.omitted) > limits.QUEUES_OMITTED:
             del self.omitted[next(iter(self.omitted))]
+
+
+def _fits_better(read: ReplicaReader, found: WatchedQueue, known: WatchedQueue) -> bool:
+    """Return whether another variant should replace that of a watched queue."""
+    has_more = found.count_now(read) > known.count_now(read)
+    return has_more or known.is_doubtful or known.has_other_type(read)

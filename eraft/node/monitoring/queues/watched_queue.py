@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from math import inf
 from typing import Final
 
 from eraft import limits
-from eraft.diagnosis.job_records import COHORTS, Cohort, Figures, JobQueue
+from eraft.diagnosis.job_records import COHORTS, Abandoned, Cohort, Figures, JobQueue
 from eraft.jobs.backlog import Backlog, LastMinute
 from eraft.jobs.declaration import MAX_COUNT, QueueId, Signs
 from eraft.jobs.libraries import LIBRARIES, layout_of
-from eraft.jobs.libraries.unknown import UNKNOWN
+from eraft.jobs.libraries.unknown import REGISTERED, UNKNOWN
 from eraft.jobs.reader import Reader, or_unknown
 from eraft.jobs.sources import InGroup, Source, State
 
@@ -31,6 +32,7 @@ class WatchedQueue:
         """The key that has revealed it, None if it is only named."""
         self.figures = Figures()
         self.cohorts: tuple[Cohort, ...] = ()
+        self.abandoned = Abandoned()
         self.lengths: dict[Source, int | None] = {}
         self.sampled_ms = self.index = 0
         """The wall time and the applied index of the last sample."""
@@ -47,17 +49,20 @@ class WatchedQueue:
         self._position: int | None = None
         self._overdue: tuple[float, int] | None = None
         """The monotonic time and the wall time since which a due job has not been promoted."""
+        self._abandoned_s: dict[Hashable, float] = {}
+        """Since when each sample has found these jobs without a live worker."""
 
     @property
     def is_doubtful(self) -> bool:
         """Whether it may be a key on which a client waits for a single reply."""
         arrived = sum(it.arrived for it in self._backlogs.values()) or self.figures.waiting or 0
-        return self.id.library == UNKNOWN and arrived < 2
+        return self.id.library == UNKNOWN and self.id.variant != REGISTERED and arrived < 2
 
     @property
     def has_jobs(self) -> bool:
-        """Whether jobs wait, or are overdue."""
-        return bool(self.figures.waiting or self.figures.oldest_s) and not self.is_doubtful
+        """Whether jobs wait, are overdue, or are in progress."""
+        figures = self.figures
+        return bool(figures.waiting or figures.oldest_s or figures.active) and not self.is_doubtful
 
     @property
     def is_busy(self) -> bool:
@@ -66,9 +71,13 @@ class WatchedQueue:
         return self.has_jobs or has_had_jobs or self.id.name is None
 
     def peek(self, read: Reader) -> None:
-        """Count the waiting jobs of a queue that has no sample yet."""
-        waiting = (it for it in self.layout.sources if it.state is State.WAITING)
-        self.figures = Figures(sum(or_unknown(it.count, read) or 0 for it in waiting))
+        """Count the jobs of a queue that has no sample yet."""
+        self.figures = Figures(self.count_now(read), self.count_now(read, State.ACTIVE))
+
+    def count_now(self, read: Reader, state: State = State.WAITING) -> int:
+        """Return the present number of jobs in a state, as far as its keys can be read."""
+        sources = (it for it in self.layout.sources if it.state is state)
+        return sum(or_unknown(it.count, read) or 0 for it in sources)
 
     def has_other_type(self, read: Reader) -> bool:
         """Return whether its key does not fit its variant."""
@@ -96,7 +105,8 @@ class WatchedQueue:
         was_idle, self._is_idle = self._is_idle, not (waiting or overdue_s)
         if is_attended or signs.is_paused or self._is_idle or was_idle or not probed:
             self._attended_s, self._attended_index = now_s, index
-        has_age = waiting is not None or overdue_s
+        self.abandoned = self._find_abandoned(signs, now_s, is_attended=bool(is_attended))
+        has_age = waiting is not None or overdue_s or self.abandoned.jobs
         self.figures = Figures(
             waiting,
             counts[State.ACTIVE],
@@ -119,6 +129,21 @@ class WatchedQueue:
                 backlog.inherit(cohort.jobs, now_s - cohort.age_s, record.applied)
         if self._attended_index <= record.applied <= self.index:
             self._attended_s = min(self._attended_s, now_s - (record.figures.unattended_s or 0))
+        if record.abandoned.age_s:
+            for it in [*self._abandoned_s][: record.abandoned.jobs]:
+                self._abandoned_s[it] = min(self._abandoned_s[it], now_s - record.abandoned.age_s)
+
+    def _find_abandoned(self, signs: Signs, now_s: float, *, is_attended: bool) -> Abandoned:
+        """Return the jobs that have had no live worker for long. Libraries recover most sooner."""
+        known, long_ago_s = self._abandoned_s, now_s - limits.QUEUE_STUCK_S
+        found = signs.abandoned or signs.held or {}
+        if signs.held and is_attended:  # a new worker does not hold the jobs of the dead ones
+            found = {it: count for it, count in found.items() if known.get(it, inf) <= long_ago_s}
+        self._abandoned_s = {it: known.get(it, now_s) for it, count in found.items() if count}
+        if signs.abandoned is None and signs.held is None:
+            return Abandoned()
+        ages_s = {it: now_s - at_s for it, at_s in self._abandoned_s.items() if at_s <= long_ago_s}
+        return Abandoned(sum(found[it] for it in ages_s), int(max(ages_s.values(), default=0)))
 
     def _cohorts(self, now_s: float) -> tuple[Cohort, ...]:
         found = (

@@ -1,0 +1,59 @@
+"""Laravel, whose keys have whole jobs as JSON. Its failed jobs are in an SQL database."""
+
+from __future__ import annotations
+
+import re
+from typing import Any, Final
+
+from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, parsed, text
+from eraft.jobs.reader import Command, Reader, expired, first_element
+from eraft.jobs.sources import InList, InSortedSet, State
+
+_KEY: Final = re.compile(rb"(.*?)queues:(.+?)(:reserved|:notify|:delayed|)", re.DOTALL)
+
+
+class Laravel(Library):
+    """The prefix is that of the application's Redis connection."""
+
+    name = "laravel"
+    patterns = (
+        *(KeyPattern(it, b"queues:", anywhere=True) for it in ("list", "zset")),
+        KeyPattern("zset", b":reserved", transient=True),
+    )
+
+    def find(self, read: Reader, key: bytes) -> list[QueueId]:
+        if (match := _KEY.fullmatch(key)) is None:
+            return []
+        is_known = match[3] in (b":reserved", b":notify")
+        is_known = is_known or b'"attempts":' in read.once(first_element, key)
+        return [QueueId(self.name, match[1], match[2])] if is_known else []
+
+    def layout(self, queue: QueueId) -> Layout:
+        key = queue.prefix + b"queues:" + (queue.name or b"")
+        sources = (
+            InList(State.WAITING, key, pops_left=True),
+            InSortedSet(State.ACTIVE, key + b":reserved"),
+            InSortedSet(State.SCHEDULED, key + b":delayed", score_per_s=1),
+        )
+        return Layout(queue.prefix + (queue.name or b""), sources, key + b":notify")
+
+    def probe(self, read: Reader, queue: QueueId) -> Signs:
+        key = self.layout(queue).key + b":reserved"
+        abandoned = expired(read, key)
+        return Signs(
+            is_alive=read.call(b"ZCARD", key) > sum(abandoned.values()), abandoned=abandoned
+        )
+
+    def summary(self, element: bytes, body: Any) -> Job:
+        job = parsed(element)
+        return Job(text(job.get("uuid") or job["id"]), text(job["displayName"]), text(job["data"]))
+
+    def is_job(self, element: bytes) -> bool:
+        return element.startswith(b'{"uuid":"') and b'"displayName":' in element
+
+    def enqueues(self, writes: list[Command]) -> bool:
+        """A producer runs a script with two keys and the job, or with a key, a time and the job."""
+        match writes:
+            case [[b"EVAL", _, b"2", _, key, job]] | [[b"EVAL", _, b"1", key, _, job]]:
+                return key.endswith((b":notify", b":delayed")) and self.is_job(job)
+        return super().enqueues(writes)
