@@ -23,7 +23,7 @@ _BINDING_FORMS: Final = (
     rb"(?P<queue>.+)(?P<sep>.{1,16})(?P=sep)(?P=queue)",
     *(
         rb".*?(?P<sep>%b)(?P=sep)(?P<queue>.+)" % it
-        for it in (_SEPARATOR, rb"[^\w.-]{1,16}", rb"[\W_]{1,16}", rb".{1,16}")
+        for it in (_SEPARATOR, rb"[^\w.-]{1,16}", rb"[\W_].{0,15}", rb".{1,16}")
     ),
 )
 """A routing key, a pattern and the queue, with any separator; the most certain form comes first.
