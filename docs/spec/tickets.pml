@@ -21,7 +21,11 @@
      reply. Clocks are right here too: a worker sends that command within a grace of getting the job, and gives up
      only after an error, a dismissal or a stall of 3.75 s, all of which its front notices. The front has read
      the command when a message that it began later is answered. Without GRACES, a worker keeps what was sent.
-   - Left out: the order of elements, equal elements, expiry, flushes, recoveries, and other fronts.
+   - With GRACES, a worker may also pop again before it has the reply. It keeps such a job once its machine has it.
+   - With GRACES as NOTES, the worker's command is the note of its job. The worker may stall before that, for less
+     than 60 s, and may be killed meanwhile.
+   - Left out: which scripts take tickets, the order of elements, equal elements, expiry, flushes, recoveries,
+     and other fronts.
      Nothing but BLMOVE adds to its destination, and nothing puts an element from there back: a ticket knows
      its element only by the value, so it would undo the move of another.
 
@@ -40,6 +44,8 @@
 #define BLMOVE     1
 #define XREAD      2    /* from `$` */
 #define XREADGROUP 3
+
+#define NOTES 2         /* a value of GRACES */
 
 #ifndef COMMAND
 #define COMMAND   BLPOP
@@ -88,11 +94,16 @@ bit in_flight, lease, renews;   /* renews: the message in flight was first sent 
 bit leads, believes;            /* whether its node is the leader, and takes itself for it */
 
 /* The last reply, until its verdict. */
-mtype = { UNACKNOWLEDGED, UNREAD, RELAYED, ENDED, PROBE_DUE, PROBE_SENT, PROBE_ANSWERED };
+mtype = { UNACKNOWLEDGED, STALLED, KILLED, UNREAD, RELAYED, ENDED, PROBE_DUE, PROBE_SENT, PROBE_ANSWERED };
 byte grace, job;                /* the set of its ticket, and its element */
 mtype worker;                   /* the reply is UNACKNOWLEDGED, or else the state of the worker's next command */
 mtype probe;                    /* 0 while the grace lasts */
 bit failed;                     /* whether the front has refused clients, or has stalled, since the reply */
+bit noted;                      /* whether the front has seen the answer to the worker's command */
+
+/* An earlier reply, which a pipelined pop has followed. */
+byte followed, followed_job;
+bit arrived;
 
 /* On the way. */
 Message message[RESTARTS + 2];  /* the last one of each start; 0 is for an older one */
@@ -398,7 +409,11 @@ inline send(s) {
 }
 
 inline forget_grace() {
-    grace = 0; job = 0; worker = 0; probe = 0; failed = 0
+    grace = 0; job = 0; worker = 0; probe = 0; failed = 0; noted = 0
+}
+
+inline forget_followed() {
+    followed = 0; followed_job = 0; arrived = 0
 }
 
 inline report(is_done) {
@@ -452,6 +467,11 @@ end:
         when(grace, report(!failed));       /* the next pop needs no probe */
         calls--; ask(0, 0)
        }
+    :: d_step { calls > 0 && client_is_free && !redirects && worker == UNACKNOWLEDGED && !followed ->
+        printf("front: gets a pipelined pop\n");
+        followed = grace; followed_job = job; forget_grace();
+        calls--; ask(0, 0)
+       }
     :: d_step { calls > 0 && takes > 0 && !take_start && client_is_free && !redirects && (!grace || worker == ENDED) ->
         printf("front: reserves ticket %d for a script\n", serial);
         calls--; takes--; take_start = start; take_serial = serial; serial++
@@ -485,7 +505,7 @@ end:
         printf("front: restarts\n");
         restarts--; start++;
         each(i) { forget(i) }
-        forget_grace();
+        forget_grace(); forget_followed();
         clear(next);
         serial = 0; unadopted = 0; seen = 0; lease = 0; leads = 0; believes = 0;
         in_flight = 0; renews = 0; answered = 0; answer_count = 0; answer_kept = 0
@@ -548,8 +568,12 @@ end:
         printf("worker: gets element %d, and sends a command\n", job);
         worker = UNREAD; probe = 0          /* a reply that was late gets another grace */
        }
+    :: d_step { GRACES == NOTES && worker == UNACKNOWLEDGED -> worker = STALLED }
+    :: d_step { worker == STALLED -> worker = UNREAD }
+    :: d_step { worker == STALLED -> printf("worker: is killed\n"); worker = KILLED }
+    :: d_step { followed && !arrived -> arrived = 1; kept = kept | followed_job }
     :: d_step { worker == UNREAD -> worker = RELAYED }
-    :: d_step { worker == RELAYED -> printf("worker: is answered\n"); worker = ENDED; kept = kept | job }
+    :: d_step { worker == RELAYED -> printf("worker: is answered\n"); worker = ENDED; noted = 1; kept = kept | job }
     :: d_step { is_asking && failed -> printf("worker: drops element %d\n", job); worker = ENDED }
     od
 }
@@ -561,7 +585,13 @@ end:
     :: d_step { grace && !probe -> printf("front: the grace ends by time or hang-up\n"); probe = PROBE_DUE }
     :: d_step { failed -> report(false) }
     :: d_step { probe && worker == UNACKNOWLEDGED -> report(false) }    /* after 10 s, or the connection's end */
-    :: d_step { !failed && worker != UNACKNOWLEDGED && probe == PROBE_ANSWERED && worker != RELAYED -> report(true) }
+    :: d_step { !failed && worker != UNACKNOWLEDGED && probe == PROBE_ANSWERED && worker != RELAYED &&
+                (GRACES != NOTES || noted) -> report(true) }
+    :: d_step { worker == KILLED -> report(false) }
+    :: d_step { followed && arrived -> next.done = next.done | followed; forget_followed() }
+    :: d_step { followed && !arrived ->     /* after 10 s, or the connection's end */
+        next.back = next.back | followed; returned = returned | followed_job; forget_followed()
+       }
     od
 }
 
@@ -606,7 +636,7 @@ end:
                           waits_in_vain(3) || waits_in_vain(4) || waits_in_vain(5)))
 
 /* The tickets of a front that has died are left to _EVICT. */
-#define is_at_rest (session_start == start && !(grace | unadopted) && !in_flight && !message_is_due && \
+#define is_at_rest (session_start == start && !(grace | followed | unadopted) && !in_flight && !message_is_due && \
                     !(blocked & delivered[seen]))
 #define only_waits (!(rows.filled | expired | confirming) && !(redirects && blocked))
 #define tickets_match (!is_at_rest || rows.waiting == blocked && only_waits)
