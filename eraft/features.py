@@ -47,3 +47,4 @@ FENCES: Final = 5  # `_REPLAY` can fence a database for a restore
 FLUSH_SENDERS: Final = 5  # a logged flush names its user and address
 
 WEIGHED_REPLIES: Final = 6  # replicas begin no command once the room for replies is used
+SCHEDULE_TICKETS: Final = 6  # schedules take tickets by default; `_TAKE` has ZREMRANGEBYSCORE

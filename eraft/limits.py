@@ -135,6 +135,7 @@ ENTRY_TICKET_BYTES = 16 * MIB  # of replies that an entry puts into tickets; log
 TICKET_GRACE_S = 0.5  # from a reply to its confirmation, unless the client pops again before
 TICKET_STALL_S = 3.75  # from a reply, after which its worker may have timed out, with any patience
 TICKET_UNACKNOWLEDGED_S = 10.0  # without progress of a reply, after which its connection is reset
+TICKET_NOTE_S = 60.0  # from a reply, for which a job of Celery waits for its note in `unacked`
 TICKET_HEARTBEAT_S = 1.0  # between the messages of a front that has tickets at another node
 EVICT_WAITING_S = 3.0  # of silence, after which the tickets of a front wait no longer
 TICKET_LEASE_S = 8.0  # from a message that was answered, in which a front may send popped elements

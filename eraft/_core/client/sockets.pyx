@@ -36,6 +36,10 @@ cdef extern from "<sys/socket.h>" nogil:
     Py_ssize_t recv(int fd, void *data, size_t size, int flags)
     Py_ssize_t send(int fd, const void *data, size_t size, int flags)
 
+cdef extern from "<sys/ioctl.h>" nogil:
+    unsigned long TIOCOUTQ
+    int ioctl(int fd, unsigned long request, ...)
+
 cdef extern from "<unistd.h>" nogil:
     int close_fd "close"(int fd)
 
@@ -53,6 +57,13 @@ cdef Py_ssize_t _max_pending = limits.CLIENT_PENDING_REPLIES
 
 cdef object _error():
     return OSError(errno, os.strerror(errno))
+
+
+def count_unacknowledged(int fd):
+    cdef int size_bytes = 0
+    if ioctl(fd, TIOCOUTQ, &size_bytes) < 0:
+        raise _error()
+    return size_bytes
 
 
 cdef bint _holds_input(ConnectionInput client_input, Py_ssize_t size) except -1:

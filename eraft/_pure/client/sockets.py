@@ -5,15 +5,23 @@ Only the fast path is here. Each connection and its transport have the slow path
 
 from __future__ import annotations
 
+import fcntl
 import os
 import select
+import sys
+import termios
 from typing import Protocol, cast
 
 from eraft import limits
 from eraft._pure.client.connection_input import ConnectionInput
 from eraft._pure.wire.tls_records import RecordLayer
 
-__all__ = ["Endpoint", "Socket", "Sockets"]
+__all__ = ["Endpoint", "Socket", "Sockets", "count_unacknowledged"]
+
+
+def count_unacknowledged(fd: int) -> int:
+    """Return how many written bytes the other end has not acknowledged, also after a reset."""
+    return int.from_bytes(fcntl.ioctl(fd, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
 
 
 class Receiver(Protocol):

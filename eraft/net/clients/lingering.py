@@ -7,18 +7,11 @@ error that says why the connection ended, and sends everything again.
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import socket
-import sys
-import termios
 from contextlib import suppress
 
 from eraft import limits
-
-
-def count_unacknowledged(sock: socket.socket) -> int:
-    """Return how many written bytes the other end has not acknowledged, also after a reset."""
-    return int.from_bytes(fcntl.ioctl(sock, termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+from eraft._impl import sockets
 
 
 class Lingering:
@@ -44,7 +37,8 @@ class Lingering:
 
     def count_unsent(self) -> int:
         """Return how many bytes the kernel still has to deliver. A reset would discard them."""
-        return sum(max(count_unacknowledged(it) - 1, 0) for it in self._sockets)  # less the FIN
+        counts = (sockets.count_unacknowledged(it.fileno()) for it in self._sockets)
+        return sum(max(it - 1, 0) for it in counts)  # less the FIN
 
     def close(self) -> None:
         """Close all sockets."""

@@ -18,7 +18,6 @@ from typing import cast
 from eraft import limits
 from eraft._impl import sockets
 from eraft.net.clients.connections import ClientConnection
-from eraft.net.clients.lingering import count_unacknowledged
 
 JOINED_BYTES = 16 * limits.KIB
 """Up to this size, unsent replies share a buffer: each takes 350 bytes besides its content."""
@@ -39,7 +38,7 @@ class PlainTransport(sockets.Socket):
         self._sockets = all_sockets
         connection.transport = cast(asyncio.Transport, self)  # it may be aborted from now on
         connection.has_input, connection.has_eof = self.has_input, self.has_eof
-        self._sock = sock
+        self._sock, self._is_local = sock, sock.family == socket.AF_UNIX
         self._loop = asyncio.get_running_loop()
         self._unsent: deque[memoryview] = deque()
         """Replies that the kernel has not taken yet."""
@@ -81,8 +80,7 @@ class PlainTransport(sockets.Socket):
     def count_acknowledged(self) -> int:
         """Return how many bytes the client's machine has. A Unix socket has no other machine."""
         if not self._lost:
-            is_local = self._sock.family == socket.AF_UNIX
-            missing_bytes = 0 if is_local else count_unacknowledged(self._sock)
+            missing_bytes = 0 if self._is_local else sockets.count_unacknowledged(self.fd)
             self._acknowledged_bytes = self.written_bytes - missing_bytes
         return self._acknowledged_bytes
 

@@ -1,7 +1,10 @@
+cimport cython
+
 from eraft.node.clients.connection cimport Connection
 
 
 cdef object _ALL
 
 
-cpdef reserve(Connection connection)
+@cython.locals(key=bytes)
+cpdef reserve(Connection connection, list keys)

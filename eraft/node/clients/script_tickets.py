@@ -1,4 +1,4 @@
-"""The tickets of scripts that pop, with `redeliver` as `all`.
+"""The tickets of scripts that pop: from the schedules of job libraries, or with `redeliver all`.
 
 Only its run shows whether a script pops. So the front just reserves a serial number, and sends no
 message. If the script has popped, the leader logs that with a ticket of this number. The front
@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from eraft import databases, features
 from eraft._impl import resp
+from eraft.jobs.libraries import SCHEDULE_ENDS, SCHEDULE_STARTS
 from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.clients.connection import Connection
 from eraft.node.relay import relay_frames
@@ -29,12 +30,16 @@ _UNDONE: Final = resp.ReplyError(
 )
 
 
-def reserve(connection: Connection) -> int:
-    """Return the serial number for the ticket of a script; 0 if scripts take none."""
-    service = connection.service
-    if service.authenticator.copy.redeliver is not _ALL:
+def reserve(connection: Connection, keys: list[bytes]) -> int:
+    """Return the serial number for the ticket of a script with these keys; 0 if it takes none."""
+    service, key = connection.service, keys[0] if keys else b""
+    if service.authenticator.copy.redeliver is _ALL:
+        has_tickets = service.router.table.protocol >= features.SCRIPT_TICKETS
+    elif key.endswith(SCHEDULE_ENDS) or key.startswith(SCHEDULE_STARTS):
+        is_wanted = service.context.redeliver is Redeliver.BLOCKING
+        has_tickets = is_wanted and service.router.table.protocol >= features.SCHEDULE_TICKETS
+    else:
         return 0
-    has_tickets = service.router.table.protocol >= features.SCRIPT_TICKETS
     return service.tickets.reserve() if has_tickets else 0
 
 
@@ -105,7 +110,7 @@ class _Holder:
 
     keys = 0
     takes_elements = follows_leader = True
-    is_move = is_followed = is_prompt = False
+    is_move = is_prompt = False
 
     def __init__(
         self,

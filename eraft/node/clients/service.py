@@ -132,6 +132,8 @@ class Service:
             Graces(turn, self.clients, self._verdicts.give),
             lambda: context.redeliver is Redeliver.NEVER,
         )
+        notes = self.tickets.graces.notes
+        relays.awaited_notes, relays.on_written = notes.awaited, notes.on_written
         self.ticket_server = TicketServer(
             turn,
             router,

@@ -29,5 +29,6 @@ cdef class WriteSetRequest:
 
     cdef _run(self, ScriptCalls calls)
     cpdef Outcome execute(self, shard, QueuedRequest script, ScriptCalls calls, data)
-    cdef Outcome _with_ticket(self, shard, ScriptCalls calls, reply, Outcome outcome)
+    cdef list _pop(self, ScriptCalls calls, reply)
+    cdef Outcome _with_ticket(self, shard, ScriptCalls calls, list pop, reply)
     cdef list _command(self, bytes writes, key, reply)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import apply, reply_codec
+from eraft.jobs import libraries
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.invocation import SCRIPTS, Invocation
 from eraft.node.execution.transaction_calls import AdmittedCalls, run_transaction
@@ -14,6 +16,7 @@ from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.node.shards.script_queue import Outcome, QueuedRequest, Retry
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import idempotency, transactions
+from eraft.shardkv.command_table.specs import spec_of
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.tickets import takes
 from eraft.shardkv.transactions import EXEC
@@ -100,20 +103,20 @@ class WriteSetRequest:
                 writes = transactions.with_origin(writes, calls.origin)
             command, is_dropped = self._command(writes, calls.key, reply), False
             encoded = script.encode(reply, command)
+            pop = self._pop(calls, reply) if self.ticket is not None and once is None else None
         except Aborted as end:  # it uses its token: a late copy must have no effect either
             if script.used_bytes or (type(end) is TooLong and not script.is_long):
                 raise
             self._note_stop(calls, end.reason)
-            command, is_dropped = self._command(b"", calls.key, end.reply), True
+            command, is_dropped, pop = self._command(b"", calls.key, end.reply), True, None
             encoded = script.encode(end.reply, command)
         except CommandError as unknown:  # nothing has run, so its token stays new
             return Outcome(script.encode(unknown.reply, None))
         if command and shard.refusal is not None and (refusal := self._refusal(shard, command)):
             return Outcome(script.encode(refusal, None), drops_writes=True)  # its token stays new
-        outcome = Outcome(encoded, command, is_dropped)
-        if self.ticket is not None and once is None and calls.writes.count == 1 and not is_dropped:
-            return self._with_ticket(shard, calls, reply, outcome)
-        return outcome
+        if pop is not None:
+            return self._with_ticket(shard, calls, pop, encoded)
+        return Outcome(encoded, command, is_dropped)
 
     def _note_stop(self, calls: ScriptCalls, reason: bytes) -> None:
         args, key = self.args, calls.key.removeprefix(calls.tag)
@@ -131,18 +134,32 @@ class WriteSetRequest:
         is_known = args[0] == EXEC and all(it[0] not in SCRIPTS for it in transactions.parts(args))
         return shard.refusal_of(args if is_known else command)
 
-    def _with_ticket(
-        self, shard: ShardReplica, calls: ScriptCalls, reply: Any, outcome: Outcome
-    ) -> Outcome:
-        """Return the outcome of a script with one write, as a `_TAKE` if the script has popped."""
-        assert self.ticket is not None, "the caller has seen that"
+    def _pop(self, calls: ScriptCalls, reply: Any) -> list[bytes] | None:
+        """Return the only write of a script that has run, if that is a pop which takes a ticket."""
+        if calls.writes.count != 1:
+            return None
         write = apply.read_command(calls.writes.commands, 0)[0]
-        if not takes.is_pop(write, calls.write_reply, reply):
-            return outcome
+        elements = takes.popped(write, calls.write_reply, reply)
+        is_any = self.caller.context.redeliver is Redeliver.ALL
+        if not elements or not (
+            is_any or libraries.are_scheduled(write[1].removeprefix(calls.tag), elements)
+        ):
+            return None
+        if write[0] != takes.ZREMRANGEBYSCORE:
+            return write
+        read = [b"ZSCORE", write[1], elements[0]]  # the script may return the members that are left
+        is_known = calls.protocol >= features.SCHEDULE_TICKETS
+        return write if is_known and calls.execute(spec_of(read), read) is None else None
+
+    def _with_ticket(
+        self, shard: ShardReplica, calls: ScriptCalls, pop: list[bytes], reply: bytes
+    ) -> Outcome:
+        """Return the outcome of a script that has popped, with a `_TAKE` for the log."""
+        assert self.ticket is not None, "the caller has seen that"
         owner = takes.Owner(calls.bucket, *self.ticket)
         session = shard.state_machine.tickets.records.session(owner.bucket, owner.node)
         # Another start returns the elements of the last one, or does not pop at all.
-        return Outcome(outcome.reply, takes.command(owner, write), owner.start != session.start)
+        return Outcome(reply, takes.command(owner, pop), owner.start != session.start)
 
     def _command(self, writes: bytes, key: bytes, reply: Any) -> list[bytes] | None:
         """Return the `_EXEC` or `_ONCE` for the log, if any; Aborted if no entry has room."""

@@ -14,7 +14,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sized
 from functools import partial
 from math import inf
 from typing import Any, Final, Protocol, cast
@@ -24,7 +24,7 @@ from eraft._impl import apply, frames, reply_codec, resp
 from eraft._shared import pending_replies
 from eraft.errors import ProtocolError
 from eraft.node.peers.channel import Channel
-from eraft.node.relay import backlog, relay_frames
+from eraft.node.relay import backlog, relay_frames, repeated_pushes
 from eraft.node.relay.backlog import Run, Sender
 from eraft.node.relay.leader_route import DatabaseRoute
 from eraft.node.relay.linger import Linger
@@ -48,6 +48,8 @@ class Front(Protocol):
     channel: Channel
     is_stalled: Callable[[Any], bool]
     on_batch_drained: Callable[[], None]
+    awaited_notes: Sized
+    on_written: Callable[[int, bytes, int, list[Any]], None]
 
     def send(
         self, leader: int, attempt: AttemptId, commands: bytes, scripts: list[bytes]
@@ -244,6 +246,7 @@ class RelayQueue:
 
     def _spill(self) -> None:
         """Move the batch to the backlog, and take the commands out that nobody wants."""
+        has_grown = self.batch.count > 0
         runs, self._backlog = [*self._backlog, *backlog.runs_of(*self._take_batch())], []
         ended = set()
         for run in runs:
@@ -256,11 +259,15 @@ class RelayQueue:
                 queue.count_stalled(0)  # the next batch counts what is left
             else:
                 self._backlog.append(run)
+        if self._kind == WRITES and (self._delay_s or (has_grown and self.is_stuck)):
+            repeated_pushes.merge(self._backlog, self._is_optional)
+
+    def _is_optional(self, waiter: Sender) -> bool:
+        """The writes of a client that is gone take effect, but not from a script on."""
+        return self._kind != WRITES or isinstance(waiter, PendingScripts)
 
     def _is_abandoned(self, waiter: Sender) -> bool:
-        """The writes of a client that is gone take effect, but not from a script on."""
-        is_optional = self._kind != WRITES or isinstance(waiter, PendingScripts)
-        return is_optional and bool(waiter.queue.closed)
+        return self._is_optional(waiter) and bool(waiter.queue.closed)
 
     def _attempt(self, flight: _Flight) -> AttemptId:
         return self._kind, self._route.database, self._start, self._number, flight.attempts
@@ -425,6 +432,8 @@ class RelayQueue:
             self._note_delay(self._turn.now_s - flight.alive_s)
         if replies:
             self._note_slow(flight, len(replies))
+        if self._kind == WRITES and self._front.awaited_notes:
+            self._front.on_written(self._route.database, flight.commands, flight.count, replies)
         counts = self._turn.counts
         ridden = counts.ridden
         if len(replies) == flight.count:

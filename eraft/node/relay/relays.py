@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sized
 from functools import cached_property
 from itertools import islice
 from math import inf
@@ -32,6 +32,9 @@ class Relays:
     is_stalled: Callable[[Any], bool]
     """Returns whether the connection of these pending replies has no room for further ones."""
     on_batch_drained: Callable[[], None]
+    awaited_notes: Sized
+    on_written: Callable[[int, bytes, int, list[Any]], None]
+    """Called with each answered batch of writes while there are `awaited_notes`; see `Notes`."""
     serve: Callable[[int, AttemptId, int, bytes, list[bytes]], None]
     """Takes a batch as its leader: the front, and what a RELAY frame has."""
 

@@ -7,6 +7,7 @@ front.py           the front's side: its sessions, and when they send
 bucket_session.py  the tickets of one front in one bucket: messages, the lease, confirmations
 graces.py          a reply is confirmed only a moment after it is sent
 verdicts.py        whether a reply is confirmed then, or its element returns
+notes.py           a job of Celery is confirmed only when its worker has recorded it
 ticket_server.py   the leader's side: it logs the messages of fronts
 deliveries.py      the leader sends the replies of filled tickets
 evictions.py       the leader takes the tickets of silent fronts back

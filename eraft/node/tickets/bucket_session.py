@@ -57,10 +57,6 @@ class Holder(Protocol):
     """Whether its client is expected to ask again at once; see `linger.PROMPT_S`."""
 
     @property
-    def is_followed(self) -> bool:
-        """Whether its client has begun the next command that takes a ticket."""
-
-    @property
     def patience_s(self) -> float:
         """How much longer than usual it waits for a leader."""
 

@@ -2,21 +2,25 @@
 
 Celery, RQ and huey send commands between the pop and the job, and drop the job if those fail. So a
 front that fails just behind a reply must not have confirmed it. The client's next pop confirms the
-reply early, so a connection has one grace at most. Any other end needs a verdict: see `verdicts`.
+reply early, if TCP has acknowledged it: a pipelined pop was sent before the reply came, and proves
+nothing. Any other end needs a verdict: see `verdicts`.
 """
 
 from __future__ import annotations
 
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from collections.abc import Callable, Mapping
 from enum import Enum, auto
 from math import inf
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 from eraft import limits
 from eraft._impl import resp
 from eraft.node.session.connected_client import ConnectedClient
+from eraft.node.tickets.notes import JOB_START, Note, Notes
 from eraft.node.turn import Turn
+
+_KEY_AND_ELEMENT: Final = 2
 
 
 class Verdict(Enum):
@@ -47,9 +51,6 @@ class Recipient(Protocol):
     client_id: int
     takes_elements: bool
 
-    @property
-    def is_followed(self) -> bool: ...
-
 
 class Grace:
     """A reply on its way to a client, until its ticket is reported as `done` or `back`."""
@@ -69,13 +70,13 @@ class Grace:
         self.end_bytes = -1
         """The offset behind the reply in the socket's output; -1 until the kernel has it."""
         self.hung_up_s = -inf
-        self.is_followed = False
-        """Whether the client has popped again."""
+        self.followed_s = inf
+        """When the client popped again."""
+        self.note: Note | None = None
         self.evidence: Any = None
         """What `Verdicts` has found out so far."""
         self._graces = graces
-        self._holder: Recipient | None = holder
-        """None once it needs no receipt. The command would keep its connection in memory."""
+        self._is_closed = False
 
     @property
     def is_sent(self) -> bool:
@@ -84,17 +85,22 @@ class Grace:
 
     def on_receipt(self, is_sent: bool) -> None:
         """Called with True when the kernel has the reply, or with False if it never will."""
-        holder, self._holder = self._holder, None
-        if holder is None:
+        if self._is_closed:
             return
-        if is_sent and not holder.is_followed and self._graces.holds(self):
+        if is_sent:
             self.began_s, self.end_bytes = self._graces.turn.now_s, self.client.socket.written_bytes
         else:
-            self.close(is_sent)
+            self.close(False)
+
+    def has_arrived(self) -> bool:
+        """Return whether the client's machine has acknowledged the reply. This asks the kernel."""
+        return 0 <= self.end_bytes <= self.client.socket.count_acknowledged()
 
     def close(self, is_done: bool) -> None:
         """Report its ticket."""
-        self._holder = None
+        self._is_closed = True
+        if self.note is not None:
+            self._graces.notes.forget(self.note, is_done)
         self._graces.forget(self)
         self.session.report(self.serial, is_done)
 
@@ -109,64 +115,80 @@ class Graces:
         self.clients = clients
         self.refused_s = -inf
         """When this node last turned any client away. Later replies need no verdict for that."""
+        self.notes = Notes()
         self._judge = judge
         self._open: OrderedDict[int, Grace] = OrderedDict()
-        """By the id of the client, in the order of `due_s`."""
+        """The newest one of each client, by its id, in the order of `due_s`."""
+        self._followed: dict[int, deque[Grace]] = {}
+        """By the id of the client: earlier ones, which wait only for TCP, oldest first."""
 
     def __len__(self) -> int:
-        return len(self._open)
+        return len(self._open) + sum(map(len, self._followed.values()))
 
     def begin(self, session: TicketSession, serial: int, holder: Recipient, reply: Any) -> Grace:
         """Return the grace of a reply that goes to its client now."""
         client_id = holder.client_id
-        if client_id in self._open:
-            self.end(client_id)
-            self._open.pop(client_id, None)  # an earlier reply waits only for its receipt
+        self.end(client_id)
         grace = self._open[client_id] = Grace(self, session, serial, holder, reply)
         if grace.has_elements and not grace.client.has_popped:
             # A worker may connect for each job, and close with a reset, as Jedis does. That drops
             # a delayed acknowledgement, so its job would return for ever.
             grace.client.has_popped = True
             grace.client.socket.prompt_acknowledgement()
+        element = reply[-1] if type(reply) is list and len(reply) == _KEY_AND_ELEMENT else None
+        if type(element) is bytes and element.startswith(JOB_START) and grace.has_elements:
+            grace.note = self.notes.expect(grace.client, reply[0], element)
         return grace
-
-    def holds(self, grace: Grace) -> bool:
-        """Return whether a grace is that of its client's newest reply, and is not closed."""
-        return self._open.get(grace._client_id) is grace
 
     def forget(self, grace: Grace) -> None:
         """Forget a grace that is closed."""
-        if self.holds(grace):
-            del self._open[grace._client_id]
+        client_id = grace._client_id
+        if self._open.get(client_id) is grace:
+            del self._open[client_id]
+        elif len(self._followed[client_id]) > 1:
+            self._followed[client_id].remove(grace)
+        else:
+            del self._followed[client_id]
 
     def end(self, client_id: int) -> None:
         """Called when a client pops again."""
-        grace = self._open.get(client_id)
-        if grace is None or grace.end_bytes < 0:
+        if (grace := self._open.get(client_id)) is None:
             return
-        if self.turn.now_s < grace.due_s and self.refused_s < grace.began_s:
-            grace.close(True)
-        else:
-            grace.is_followed = True
+        self._confirm_arrived(client_id)
+        grace.followed_s = self.turn.now_s
+        if self.turn.now_s >= grace.due_s or self.refused_s >= grace.began_s:
             self._decide(grace)
+        elif grace.has_arrived():
+            grace.close(True)
+        if not grace._is_closed:
+            self._followed.setdefault(client_id, deque()).append(self._open.pop(client_id))
+
+    def _confirm_arrived(self, client_id: int) -> None:
+        while client_id in self._followed and self._followed[client_id][0].has_arrived():
+            self._followed[client_id][0].close(True)
 
     def on_hang_up(self, client_id: int) -> None:
         """Called when the connection of a client is gone."""
-        if (grace := self._open.get(client_id)) is not None:
-            grace.hung_up_s = grace.due_s = self.turn.now_s
+        if client_id in self._open:
             self._open.move_to_end(client_id, last=False)
+        for grace in self._of(client_id):
+            grace.hung_up_s = grace.due_s = self.turn.now_s
             self._decide(grace)
 
     def awaits_acknowledgement(self, client_id: int) -> bool:
         """Return whether a job would return if the socket of a client were closed now."""
-        grace = self._open.get(client_id)
-        if grace is None or not grace.has_elements:
-            return False
-        return bool(grace.client.socket.count_acknowledged() < grace.end_bytes)
+        graces = reversed(self._of(client_id))
+        return any(it.has_elements and it.is_sent and not it.has_arrived() for it in graces)
+
+    def _of(self, client_id: int) -> list[Grace]:
+        newest = [self._open[client_id]] if client_id in self._open else []
+        return [*self._followed.get(client_id, ()), *newest]
 
     def tick(self) -> None:
         """Ask for the verdicts that are due."""
-        due = []
+        for client_id in list(self._followed):
+            self._confirm_arrived(client_id)
+        due = [it[0] for it in self._followed.values()]  # the later ones cannot arrive before it
         for grace in self._open.values():
             if grace.due_s > self.turn.now_s:
                 break

@@ -4,6 +4,7 @@ A job is *done* once its worker's machine has acknowledged the reply, and the co
 worker may have sent since are answered. The front cannot tell which connections are the worker's,
 so it waits for all commands of the job's database. The job goes *back* if the worker may have been
 turned away: by an error, by a dismissal, or by a stall that outlasts its own timeout.
+A job of Celery also waits for its note, and goes back if its worker hangs up without one.
 """
 
 from __future__ import annotations
@@ -49,6 +50,8 @@ class _Evidence:
     excused_s: float = -inf
     """When a long command last delayed the job's group, which is no fault."""
     probe: _Probe | None = None
+    awaits_note: bool = False
+    """Whether nothing else is missing. A stall from then on may be the worker's own."""
 
 
 class Verdicts:
@@ -95,10 +98,14 @@ class Verdicts:
             return Verdict.DONE
         now_s, has_hung_up = self._turn.now_s, grace.hung_up_s > -inf
         evidence = grace.evidence = grace.evidence or _Evidence(now_s)
-        if grace.is_sent and self._may_have_turned_away(grace, evidence):
+        is_followed = grace.followed_s < inf
+        is_at_work = grace.is_sent and now_s <= grace.followed_s
+        if is_at_work and self._may_have_turned_away(grace, evidence):
             return Verdict.BACK
-        if grace.is_followed:
+        if is_followed and self._has_arrived(grace, evidence):
             return Verdict.DONE
+        if evidence.awaits_note:
+            return self._by_note(grace)
         if now_s < grace.began_s + limits.TICKET_GRACE_S and not has_hung_up:
             return Verdict.WAIT
         has_arrived = self._has_arrived(grace, evidence)
@@ -106,13 +113,23 @@ class Verdicts:
         if not has_arrived and (has_hung_up or is_silent or self._availability.stopping):
             grace.client.socket.reset()
             return Verdict.BACK
-        if grace.is_sent and not self._is_answered(grace, evidence):
+        if is_followed or (grace.is_sent and not self._is_answered(grace, evidence)):
             return Verdict.WAIT
         if has_hung_up or not evidence.is_late:
-            return Verdict.DONE
+            evidence.awaits_note = True
+            return self._by_note(grace)
         # The worker has had no whole grace in which to begin its job.
         grace.began_s, evidence.is_late, evidence.probe = now_s, not has_arrived, None
         return Verdict.WAIT
+
+    def _by_note(self, grace: Grace) -> Verdict:
+        """Return the verdict on a job that has arrived, and whose worker was not turned away."""
+        if grace.note is None or not grace.note.is_missing:
+            return Verdict.DONE
+        if grace.hung_up_s > -inf or self._availability.stopping:
+            return Verdict.BACK
+        is_over = self._turn.now_s >= grace.began_s + limits.TICKET_NOTE_S
+        return Verdict.DONE if is_over else Verdict.WAIT
 
     def _may_have_turned_away(self, grace: Grace, evidence: _Evidence) -> bool:
         """Return whether a command that followed the reply may have failed.
@@ -122,7 +139,8 @@ class Verdicts:
         began_s, client = grace.began_s, grace.client
         since_s = max(began_s, evidence.excused_s)
         stalled_s = max(self._turn.now_s - since_s, grace.hung_up_s - began_s)
-        if stalled_s >= limits.TICKET_STALL_S or self._dismissed_s >= began_s:
+        has_stalled = stalled_s >= limits.TICKET_STALL_S and not evidence.awaits_note
+        if has_stalled or self._dismissed_s >= began_s:
             return True
         if self._closed_s < began_s + limits.TICKET_GRACE_S:
             return True

@@ -3,8 +3,8 @@
     _TAKE owner name [argument ...]
 
 `owner` is u16 bucket, u64 node, u64 its start, and u64 serial number. The other arguments are the
-script's only write: ZREM, or a pop that never waits. The ticket has the call and the reply of that
-pop. For ZREM it has those of a ZPOPMIN, as a member needs its score to return.
+script's only write: ZREM, ZREMRANGEBYSCORE, or a pop that never waits. The ticket has the call and
+the reply of that pop. For a removal it has those of a ZPOPMIN, as members return with their scores.
 
 The ticket belongs to the session of its node, though no message has asked for it. So a later start
 begins its session here, and the command of an earlier start has no effect.
@@ -25,6 +25,8 @@ TAKE: Final = b"_TAKE"
 WRITE_AT: Final = 2
 """The index of the write's name in `_TAKE`."""
 ZREM: Final = b"ZREM"
+ZREMRANGEBYSCORE: Final = b"ZREMRANGEBYSCORE"
+REMOVALS: Final = (ZREM, ZREMRANGEBYSCORE)
 
 _OWNER: Final = struct.Struct(">HQQQ")
 
@@ -44,28 +46,34 @@ class Owner(NamedTuple):
 
 
 def command(owner: Owner, write: list[bytes]) -> list[bytes]:
-    """Return the `_TAKE` for a write that `is_pop`."""
+    """Return the `_TAKE` for a write that has `popped`."""
     return [TAKE, _OWNER.pack(*owner), *write]
 
 
 def call_of(tag: bytes, write: list[bytes]) -> bytes:
     """Return the call of the ticket that a write fills."""
-    if write[0] == ZREM:
+    if write[0] in REMOVALS:  # the count only gives the reply its shape
         write = [b"ZPOPMIN", write[1], b"%d" % len(write[2:])]
     return calls.encode(tag, write)
 
 
-def is_pop(write: list[bytes], write_reply: Any, script_reply: Any) -> bool:
-    """Return whether a logged write has removed elements, and the script has returned them all."""
+def popped(write: list[bytes], write_reply: Any, script_reply: Any) -> list[bytes]:
+    """Return the elements that a logged write has removed, if the script has returned them all.
+
+    ZREMRANGEBYSCORE tells only their number, so a reply with as many strings stands for them.
+    """
     name = write[0]
-    if (name != ZREM and name not in PLAIN_POPS) or write_reply in (0, None, resp.NO_ARRAY, []):
-        return False
-    if name == ZREM:
+    if not (name in REMOVALS or name in PLAIN_POPS) or write_reply in (0, None, resp.NO_ARRAY, []):
+        return []
+    returned = [*_strings(script_reply)]
+    if name == ZREMRANGEBYSCORE:
+        elements = returned if len(returned) == write_reply else []
+    elif name == ZREM:
         elements = write[2:]
     else:
         elements = [it[-1] for it in RETURNED[name](b"", write, write_reply).elements]
     fits = len(call_of(b"", write)) <= limits.TICKET_CALL_BYTES // 2  # also with a tag
-    return fits and {*_strings(script_reply)}.issuperset(elements)
+    return elements if fits and {*returned}.issuperset(elements) else []
 
 
 def _strings(reply: Any) -> Iterator[bytes]:

@@ -157,6 +157,9 @@ class TicketTable:
         expiry_ms = self._expiry_of_first(call.sources)
         if write[0] == takes.ZREM:
             reply = yield from self._remove_members(write)
+        elif write[0] == takes.ZREMRANGEBYSCORE:
+            reply = yield from self._run([b"ZRANGEBYSCORE", *write[1:], b"WITHSCORES"])
+            yield from self._run(write)
         else:
             reply = yield from self._execute(tag, call.command)
         if start > last_start:

@@ -285,6 +285,44 @@ def test_a_job_returns_from_a_silent_machine_and_delays_no_other(world, ask):
     assert (queue_in_the_end(world), socket.is_reset) == (RETURNED, True)
 
 
+def pipelining_worker(world, ask):
+    """Return a worker to which three jobs of 100 bytes are on their way, and which pops again."""
+    client = worker(world)
+    client.ask(*["BLPOP q 0"] * 3)
+    socket = client.client.session.socket = Socket(0)
+    for count, job in enumerate("abc", 1):
+        socket.written_bytes += 100
+        ask(f"RPUSH q {job}")
+        world.until(lambda count=count: counts(world) == (1, count))
+    return client, socket
+
+
+@pytest.mark.parametrize("arrived", range(4))
+@pytest.mark.parametrize("end", ["hang-up", "silence"])
+def test_pipelined_pops_confirm_only_the_jobs_that_have_arrived(world, ask, arrived, end):
+    client, socket = pipelining_worker(world, ask)
+    socket.acknowledged_bytes = 100 * arrived + 99
+    graces = world.nodes[FRONT].service.tickets.graces
+    assert graces.awaits_acknowledgement(client.client.session.id) == (arrived < 3)
+    if end == "silence":
+        pass_time(world, limits.TICKET_UNACKNOWLEDGED_S - 1)
+        assert counts(world) == (1, 3 - arrived)
+        pass_time(world, 2)
+        assert socket.is_reset == (arrived < 3)
+    client.hang_up()
+    until_returned(world)
+    assert (ask("SORT q ALPHA"), len(graces)) == (replies([b"a", b"b", b"c"][arrived:]), 0)
+
+
+def test_a_slow_reader_keeps_the_jobs_of_its_pipeline(world, ask):
+    _, socket = pipelining_worker(world, ask)
+    for _ in range(3):
+        pass_time(world, 0.6 * limits.TICKET_UNACKNOWLEDGED_S)
+        socket.acknowledged_bytes += 100
+    world.until(lambda: counts(world) == (1, 0))
+    assert (ask("LLEN q"), socket.is_reset) == (replies(0), False)
+
+
 def test_a_slow_worker_keeps_its_job_and_has_a_whole_grace(world, ask):
     _, socket = silent_worker(world, ask)
     for acknowledged_bytes in (50, 100):

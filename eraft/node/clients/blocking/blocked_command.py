@@ -207,10 +207,6 @@ class Blocked:
     # As a `Holder`
 
     @property
-    def is_followed(self) -> bool:
-        return self.connection.blocked
-
-    @property
     def patience_s(self) -> float:
         return self.connection.session.patience_s
 

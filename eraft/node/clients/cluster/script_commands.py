@@ -40,7 +40,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     keys = request.invocation.keys
     if len(keys) > 1 or (keys and len(keys[0]) > limits.KEY_SIZE_BYTES):  # one short key passes
         validation.check_key_list(keys)
-    if serial := script_tickets.reserve(connection):
+    if serial := script_tickets.reserve(connection, keys):
         if not (start := connection.service.tickets.start_number()):
             connection.hold_for_route(spec, args, since_s, router.HOLD)
             return

@@ -106,7 +106,7 @@ def run_script(
         validation.check_key_list(keys, connection.parser.tag)
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
         command = args if args[0] == spec.name else [spec.name, *args[1:]]
-        serial = script_tickets.reserve(connection)
+        serial = script_tickets.reserve(connection, keys)
         send_to_write_set(connection, queue, command, [command], since_s, serial)
 
 

@@ -1,0 +1,47 @@
+"""The pushes that a client has repeated while its node was waiting out an outage.
+
+A client that times out closes its connection, and sends the same push on a new one. The writes of
+closed connections are executed too, so each attempt would add the job. Only a job's id proves that
+two equal requests mean one job: two equal INCRs are two writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+from eraft._impl import apply, resp
+from eraft.jobs import libraries
+from eraft.node.relay.backlog import Run, Sender
+from eraft.node.session.patience import postponed
+from eraft.node.session.reply_queue import session_of
+from eraft.shardkv import transactions
+
+_MERGED: Final = resp.encode_command(
+    [transactions.ERROR, b"ERR the push was not executed, as a later connection has repeated it"]
+)
+
+
+def merge(backlog: list[Run], is_optional: Callable[[Sender], bool]) -> None:
+    """Replace each push of a closed connection with an error, if a later copy will be executed.
+
+    That copy must be another connection's, of the same user, and must wait at least as long. It
+    does not count if its connection has a command that `is_optional`, with which it may be dropped.
+    """
+    unreliable = {run.waiter.queue for run in backlog if is_optional(run.waiter)}
+    copies: dict[tuple[bytes, bytes], tuple[int, float]] = {}
+    for waiter, commands in reversed(backlog):
+        if (client := session_of(waiter)) is None or waiter.queue in unreliable:
+            continue
+        own = client.id, postponed(waiter, waiter.deadline_s)
+        is_closed = client.input_ended or waiter.queue.closed
+        for index, command in enumerate(commands):
+            sender, deadline_s = copies.setdefault((client.user, command), own)
+            if is_closed and sender != client.id and deadline_s >= own[1] and _is_push(command):
+                commands[index] = _MERGED
+
+
+def _is_push(command: bytes) -> bool:
+    args = apply.read_command(command, 0)[0]
+    is_unwatched = args[0] == transactions.EXEC and not args[2]
+    return libraries.enqueues([*transactions.parts(args)] if is_unwatched else [args])

@@ -1,0 +1,94 @@
+"""A client that times out in an outage, and repeats its push, does not multiply the job."""
+
+import pytest
+
+from eraft import limits
+from tests.jobs import payloads
+from tests.node.clients.test_patience import patient, sent, wait
+from tests.node.relay.fronts import answer, replies
+from tests.sim.conversation import encoded
+
+pytestmark = pytest.mark.slow
+
+JOB = payloads.sidekiq()
+PUSH = encoded(b"LPUSH", b"q", JOB)
+RQ = ["MULTI", "SADD rq:queues q", "HSET rq:job:1 data x", "RPUSH rq:queue:q 1", "EXEC"]
+SCRIPT = "EVAL 'return 1' 0"
+
+
+class Outage:
+    """A front is cut off, and a write is under way."""
+
+    def __init__(self):
+        self.world = world = patient()
+        self.front = world.others(world.leader(1))[0]
+        answer(world, world.connect(self.front), "ACL SETUSER other on nopass ~* +@all")
+        world.isolate(self.front)
+        self.send("SET under way")
+        wait(world, limits.HOLD_LONGEST_S)
+
+    def send(self, *commands, end=None):
+        client = sent(self.world, self.front, *commands)
+        self.end(client, end)
+        return client
+
+    def end(self, client, end):
+        with self.world.acting(self.front) as node:
+            if end == "FIN":
+                client.client.on_input_ended()
+            elif end == "reset":
+                node.disconnect(client.client)
+        self.world.tick()
+
+    def heal(self, *reads):
+        wait(self.world, limits.HOLD_LONGEST_S)
+        self.world.heal()
+        answer(self.world, self.world.connect(self.front), "SET behind all")
+        return answer(self.world, self.world.connect(self.front), *reads)
+
+
+@pytest.mark.parametrize(
+    ("commands", "end", "copies"),
+    [
+        ([PUSH], "FIN", 1),
+        ([PUSH], "reset", 1),
+        ([encoded(b"LPUSH", b"q", payloads.celery())], "FIN", 1),
+        (["MULTI", "SADD queues q", PUSH, "EXEC"], "FIN", 1),
+        (RQ, "FIN", 1),
+        ([PUSH], None, 3),
+        (["LPUSH q plain"], "FIN", 3),
+        ([encoded(b"LPUSH", b"q", JOB, b"plain")], "FIN", 6),
+        (["MULTI", "INCR n", PUSH, "EXEC"], "FIN", 3),
+        ([*RQ[:-1], "INCR rq:n", "EXEC"], "FIN", 3),
+        ([*RQ[:2], *RQ[3:]], "FIN", 3),
+    ],
+)
+def test_only_closed_connections_lose_copies_of_jobs_with_ids(commands, end, copies):
+    outage = Outage()
+    for _ in range(3):
+        outage.send(*commands, end=end)
+    assert outage.heal("LLEN rq:queue:q" if RQ[3] in commands else "LLEN q") == replies(copies)
+
+
+def test_the_other_writes_of_a_pipeline_stay():
+    outage = Outage()
+    first, second = (outage.send("INCR n", PUSH, "INCR n", end=it) for it in ("FIN", None))
+    assert outage.heal("LLEN q") == replies(1)
+    assert first.received.startswith(b":1\r\n-ERR the push was not executed")
+    assert second.received == replies(3, 1, 4)
+
+
+def test_a_copy_of_the_same_connection_or_of_another_user_does_not_count():
+    outage = Outage()
+    outage.send(PUSH, PUSH, end="FIN")
+    outage.send("AUTH other x", PUSH)
+    assert outage.heal("LLEN q") == replies(3)
+
+
+@pytest.mark.parametrize("before", [[SCRIPT], ["HELLO 3", "CLIENT TRACKING ON"]])
+def test_a_copy_that_may_be_dropped_does_not_count(before):
+    outage = Outage()
+    outage.send(PUSH, end="FIN")
+    wait(outage.world, limits.HOLD_LONGEST_S)
+    outage.send(*before, PUSH, end="reset")
+    assert outage.heal("LLEN q") == replies(1)

@@ -1,0 +1,131 @@
+"""A job of Celery stays in its ticket until its worker has noted it in `unacked`."""
+
+from uuid import UUID
+
+import pytest
+
+from eraft import limits
+from eraft._impl import frames, resp
+from tests.jobs import payloads
+from tests.node.relay.fronts import answer, intercept, leader_of, replies
+from tests.node.tickets.workers import FRONT, counts, pass_time, until_returned
+from tests.sim.conversation import encoded
+
+pytestmark = pytest.mark.slow
+
+STALL_S = limits.TICKET_STALL_S + 1
+
+
+def tag(number):
+    return str(UUID(int=number)).encode()
+
+
+def job(number):
+    return payloads.celery()[:-1] + b', "properties": {"delivery_tag": "%b"}}' % tag(number)
+
+
+def note(number):
+    return encoded(b"HSET", b"unacked", tag(number), b'[%b, "", "q"]' % job(number))
+
+
+class Worker:
+    """It pops on one connection and writes on another, as kombu does."""
+
+    def __init__(self, world):
+        self.world, self.pops, self.writes = world, world.connect(FRONT), world.connect(FRONT)
+
+    def take(self, number, key=b"q"):
+        answer(self.world, self.writes, encoded(b"LPUSH", key, job(number)))
+        self.pops.ask(encoded(b"BRPOP", key, b"1"))
+        self.world.until(lambda: not self.pops.client.blocked)
+
+    def note(self, number):
+        index = encoded(b"ZADD", b"unacked_index", b"1", tag(number))
+        answer(self.world, self.writes, "MULTI", index, note(number), "EXEC")
+
+
+@pytest.fixture
+def worker(world):
+    """It has noted its first job, and has just got the second."""
+    worker = Worker(world)
+    worker.take(1), worker.note(1), worker.take(2)
+    return worker
+
+
+@pytest.mark.parametrize("stall_s", [0, STALL_S])
+@pytest.mark.parametrize("end", ["hang-up", "stop", "error"])
+def test_a_job_returns_unless_it_is_noted(world, ask, worker, stall_s, end):
+    pass_time(world, stall_s)
+    if end == "hang-up":
+        worker.pops.hang_up()
+    elif end == "stop":
+        with world.acting(FRONT) as node:
+            node.leave()
+    else:
+        intercept(world, FRONT, frames.RELAY)
+        worker.note(2)
+    until_returned(world)
+    assert ask("LRANGE q 0 -1") == replies([job(2)])
+    assert not world.nodes[FRONT].service.tickets.graces.notes.awaited
+
+
+@pytest.mark.parametrize("stall_s", [0, STALL_S])
+def test_a_note_confirms_a_job_also_after_a_failover(world, ask, worker, stall_s):
+    world.crash(leader_of(world))
+    pass_time(world, stall_s)
+    worker.note(2)
+    worker.pops.hang_up()
+    until_returned(world)
+    assert ask("LLEN q") == replies(0)
+
+
+@pytest.mark.parametrize(
+    "commands",
+    [
+        [note(3)],
+        ["SELECT 1", note(2)],
+        ["SET unacked text", note(2)],
+        [encoded(b"HDEL", b"unacked", tag(2))],
+        [encoded(b"LPUSH", b"other", job(2))],
+    ],
+    ids=["another job", "another database", "refused", "removal", "push"],
+)
+def test_other_writes_are_no_note(world, worker, commands):
+    answer(world, worker.writes, *commands)
+    pass_time(world, 1)
+    assert counts(world) == (0, 1)
+
+
+def test_a_note_behind_the_end_of_its_batch_does_not_count(world, worker):
+    notes = world.nodes[FRONT].service.tickets.graces.notes
+    notes.on_written(0, note(3) + note(2), 2, [1])
+    assert notes.awaited
+    notes.on_written(0, note(3) + note(2), 2, [resp.ReplyError(b"OOM"), 1])
+    assert not notes.awaited
+
+
+@pytest.mark.parametrize("end", ["pop", "time"])
+def test_a_worker_that_no_longer_notes_is_no_longer_awaited(monkeypatch, world, ask, worker, end):
+    monkeypatch.setattr(limits, "TICKET_NOTE_S", 2)
+    pass_time(world, 1)
+    if end == "time":
+        until_returned(world)
+    worker.take(3)
+    worker.pops.hang_up()
+    until_returned(world)
+    assert ask("LLEN q") == replies(0)
+
+
+def test_a_program_that_has_never_noted_a_job_keeps_it(world, ask):
+    worker = Worker(world)
+    worker.take(1)
+    worker.pops.hang_up()
+    until_returned(world)
+    assert ask("LLEN q") == replies(0)
+
+
+@pytest.mark.parametrize(("key", "held"), [(b"q\x06\x163", 1), (b"x.reply.celery.pidbox", 0)])
+def test_priorities_are_awaited_but_not_remote_control(world, worker, key, held):
+    worker.note(2), worker.take(3, key)
+    pass_time(world, 1)
+    assert counts(world) == (0, held)
