@@ -118,7 +118,8 @@ class BullMQ:
             for test in file["assertionResults"]:
                 if test["status"] in ("passed", "failed"):
                     name = f"{path}::{test['fullName']}"
-                    outcomes[name] = outcomes.get(name) or "\n".join(test["failureMessages"])
+                    messages = (it or "no message" for it in test["failureMessages"])
+                    outcomes[name] = outcomes.get(name) or "\n".join(messages)
         return outcomes
 
 
