@@ -66,4 +66,13 @@ def tickets_of_scripts() -> list[Entry]:
     return group.entries
 
 
-PARTS = (tickets, tickets_of_scripts)
+def tickets_of_ranges() -> list[Entry]:
+    """Removals by score, of which one is confirmed and one returns."""
+    group = Recorded("tickets of ranges")
+    group.entry(batch(1, 1, 1, encoded("ZADD #z 1 a 2.5 b 3 c 4 d | PEXPIRE #z 9000")))
+    group.entry(take(1, 1, "ZREMRANGEBYSCORE #z -inf (3"), take(1, 2, "ZREMRANGEBYSCORE #z 3 9"))
+    group.entry(message(Head(BUCKET, 1, 1, 1, 0), "", done=[2], back=[1]))
+    return group.entries
+
+
+PARTS = (tickets, tickets_of_scripts, tickets_of_ranges)
