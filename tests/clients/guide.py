@@ -13,24 +13,36 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Mapping
-from contextlib import ExitStack
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
+
+import pytest
 
 from eraft.cli.lifecycle.processes import wait_until
 from tests.clients.application import end_group
-from tests.clients.library import ANSWER_S, build_node, install_jars, install_packages
+from tests.clients.library import ANSWER_S, Missing, build_node, install_jars, install_packages
 from tests.docs.pages import DOCS, ROOT, blocks_in
 
 GUIDES = DOCS / "guides"
 PRODUCTION = "\n## Connect in production\n"
 RECOVERY_S = 120.0
+OUTAGE_S = 20.0
+"""Every production example has to outlive so long a time without a majority."""
 PASSWORD = "a/secret@with:signs"
 
 _BALANCER = re.compile(r"(?s)\n## Connect through a load balancer\n.*?(?=\n## )")
 _FILE_NAME = re.compile(r"(?:<\?php\s+)?(?:#|//|--) ([\w/]*\.\w+)\n")
 _ADDRESS = re.compile(r"(127\.0\.0\.1|eraft(?:-\d)?)(:|['\"], (?:port: |.port. => )?)[67]379")
-_SCRIPTS = {"python": "", "celery": "-m celery", "rq": "-m rq.cli", "pytest": "-m pytest"}
+_LONG_TIMEOUT = re.compile(r"(?i)(timeout\W+)([78]\d)(?=(?:000)?\b)")
+_SCRIPTS = {
+    "python": "",
+    "celery": "-m celery",
+    "dramatiq": "-m dramatiq",
+    "huey_consumer": "-m huey.bin.huey_consumer",
+    "pytest": "-m pytest",
+    "rq": "-m rq.cli",
+}
 """The arguments of this Python that stand for the scripts of an activated environment."""
 
 
@@ -66,8 +78,18 @@ def shell(script: str) -> list[str]:
     return ["bash", "-e", "-c", "\n".join([*functions, script]), sys.executable]
 
 
+@contextmanager
+def skipping() -> Iterator[None]:
+    """Skip the test if a tool or a package is missing."""
+    try:
+        yield
+    except Missing as why:
+        pytest.skip(str(why))
+
+
 def install_python(_: Path) -> dict[str, str]:
-    return {"PYTHONPATH": os.pathsep.join([str(ROOT), install_packages()])}
+    paths = str(ROOT), install_packages(), install_packages("newest_redis_py")
+    return {"PYTHONPATH": os.pathsep.join(paths)}
 
 
 def install_node(directory: Path) -> dict[str, str]:
@@ -91,6 +113,12 @@ def patience_s(text: str) -> int:
     return int(found[1]) if found else 0
 
 
+def without_patience(text: str) -> str:
+    """Return a guide for nodes without patience, with the timeouts that the reference gives."""
+    text = text.replace("patience_s = 60", "patience_s = 0")
+    return _LONG_TIMEOUT.sub(lambda it: f"{it[1]}{int(it[2]) - 65}", text)
+
+
 def rule_of_app() -> list[str]:
     """Return the command with which the recipe for systemd creates the application's user."""
     (line,) = re.findall(r"ACL SETUSER app .*", (GUIDES.parent / "deploy/systemd.md").read_text())
@@ -101,14 +129,20 @@ class Guide(ExitStack):
     """A context in which the files of a guide exist and its workers run."""
 
     def __init__(
-        self, text: str, directory: Path, ports: Mapping[str, int], variables: Mapping[str, str]
+        self,
+        text: str,
+        directory: Path,
+        hosts: Mapping[str, str],
+        variables: Mapping[str, str],
+        prefix: Sequence[str] = (),
     ) -> None:
-        """`ports` has the port at 127.0.0.1 that replaces each host of the text."""
+        """`hosts` has the addresses for those of the text. `prefix` comes before each command."""
         super().__init__()
         self._directory, self._log = directory, directory / "workers.log"
+        self._prefix = prefix
         self._sent = directory / "sender.log"
         self._variables = environment(variables)
-        text = with_addresses(text, {host: f"127.0.0.1:{it}" for host, it in ports.items()})
+        text = with_addresses(text, hosts)
         write_files(text, directory)
         lines = blocks_in(text, "console")[-1].splitlines()
         commands = [it.removeprefix("$ ") for it in lines if it.startswith("$ ")]
@@ -117,12 +151,10 @@ class Guide(ExitStack):
         self._output = [it for it in lines if not it.startswith("$ ")]
         self._log.touch()
 
-    def start_workers(self, supervised: bool = False) -> None:
-        """Start the workers. A supervised worker starts again when it exits."""
+    def start_workers(self) -> None:
         with self._log.open("a") as log:
             for worker in self._workers:
-                script = f"while :; do {worker} || :; sleep 1; done" if supervised else worker
-                self._start(script, log.fileno(), log.fileno())
+                self._start(worker, log.fileno(), log.fileno())
 
     def start_sender(self, script: str) -> None:
         """Start an application that keeps its client, and prints "ok" after each round trip."""
@@ -150,7 +182,7 @@ class Guide(ExitStack):
 
     def _start(self, script: str, stdout: int, stderr: int) -> subprocess.Popen[bytes]:
         process = subprocess.Popen(
-            shell(script),
+            [*self._prefix, *shell(script)],
             cwd=self._directory,
             env=self._variables,
             process_group=0,  # workers fork

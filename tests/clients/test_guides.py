@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import shutil
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from random import Random
 
 import pytest
 import redis
@@ -13,12 +15,21 @@ import redis
 from eraft.cli.certificates import ca
 from eraft.cli.local_cluster import cluster_file
 from eraft.types import split_address
+from tests.chaos.cluster import CLIENTS
 from tests.chaos.jobs.libraries import GUIDED
-from tests.chaos.namespaces import Network, run
+from tests.chaos.jobs.servers import serving
 from tests.chaos.privileges import real
 from tests.cli.local import wait_until
-from tests.clients.guide import PRODUCTION, Guide, install_java, install_python, read, rule_of_app
-from tests.clients.library import Missing
+from tests.clients.guide import (
+    OUTAGE_S,
+    PRODUCTION,
+    Guide,
+    install_java,
+    install_python,
+    read,
+    rule_of_app,
+    skipping,
+)
 from tests.cluster.nodes import Cluster, running
 
 pytestmark = pytest.mark.ci
@@ -31,10 +42,9 @@ DOWNLOADING = [pytest.param(name, marks=pytest.mark.downloads) for name in INSTA
 
 PYTHON_SENDER = """python -uc '
 import runpy, time, traceback
-%s
 while True:
     try:
-        %s
+        runpy.run_path("%s")
         print("ok")
     except Exception:
         traceback.print_exc(0)
@@ -47,56 +57,18 @@ JAVA_SENDER = r"""
     java -Djavax.net.ssl.trustStore=trust.p12 -Djavax.net.ssl.trustStorePassword=changeit \
         -cp 'lib/*' Sender.java"""
 SENDERS = {
-    # `get()` would wait for ever on its subscription at the silent node, as the page says.
-    "celery": PYTHON_SENDER
-    % (
-        "import tasks",
-        "it = tasks.add.delay(2, 3); assert any(time.sleep(0.1) or it.ready() for _ in range(50))",
-    ),
-    "rq": PYTHON_SENDER
-    % (
-        "from enqueue import queue",
-        'it = queue.enqueue("os.getpid"); assert any(it.latest_result(4) for _ in range(5))',
-    ),
-    "bullmq": """node -e '
-        const { Queue, QueueEvents } = require("bullmq"), connection = require("./connection");
-        const queue = new Queue("sums", { connection }).on("error", console.error);
-        const events = new QueueEvents("sums", { connection }).on("error", console.error);
-        const send = () => queue.add("add", { x: 2, y: 3 })
-          .then((job) => job.waitUntilFinished(events, 10000))
-          .then(() => console.log("ok"), console.error).then(() => setTimeout(send, 200));
-        send();'""",
-    "sidekiq": """ruby -r ./jobs -e '
-        $stdout.sync = true
-        loop do
-          sleep 0.2
-          Add.perform_async(2, 3)
-          puts "ok" if Sidekiq.redis { |redis| redis.blpop("sums", timeout: 2) }
-        rescue => error
-          warn error.inspect
-        end'""",
-    "django": "DJANGO_SETTINGS_MODULE=settings "
-    + PYTHON_SENDER % ("", 'runpy.run_path("visit.py")'),
-    "locks": PYTHON_SENDER % ("", 'runpy.run_path("report.py")'),
+    "django": "DJANGO_SETTINGS_MODULE=settings " + PYTHON_SENDER % "visit.py",
+    "locks": PYTHON_SENDER % "report.py",
     "java-jedis": JAVA_SENDER % "WithJedis.java",
     "java-lettuce": JAVA_SENDER % "WithLettuce.java",
 }
-"""Unlike the commands of a page, these applications are connected when their node falls silent."""
-
-SERVICE_PORT = 7379
-RULES = """
-table ip guides {
-    chain service { type nat hook output priority -100; }
-    chain silence { type filter hook input priority 0; }
-}
-"""
+"""Unlike the commands of a page, these applications are connected when their node fails.
+test_job_faults.py does the same with the job libraries, and counts their jobs."""
 
 
 def installed(name: str, directory: Path) -> dict[str, str]:
-    try:
+    with skipping():
         return INSTALLERS[name](directory) if name in INSTALLERS else {}
-    except Missing as why:
-        pytest.skip(str(why))
 
 
 @pytest.fixture(scope="module")
@@ -145,24 +117,20 @@ def master(cluster: Cluster) -> str:
     return str(wait_until(agreed, "all nodes name the same master"))
 
 
-def ports_of_hosts(cluster: Cluster, victim: str) -> dict[str, int]:
+def hosts_of(cluster: Cluster, victim: str) -> dict[str, str]:
     """Make the victim the first sentinel. The name of all nodes leads to one that survives."""
     by_name = tls_ports(cluster)
     first, second, third = by_name.pop(victim), *by_name.values()
-    return {"eraft-1": first, "eraft-2": second, "eraft-3": third, "eraft": third, "127.0.0.1": 0}
-
-
-def route_service(port: int) -> None:
-    """Send new connections to a node, and leave the old ones, as a Kubernetes Service does."""
-    run("nft", f"insert rule ip guides service tcp dport {SERVICE_PORT} redirect to :{port}")
+    ports = {"eraft-1": first, "eraft-2": second, "eraft-3": third, "eraft": third, "127.0.0.1": 0}
+    return {host: f"127.0.0.1:{it}" for host, it in ports.items()}
 
 
 @pytest.mark.system
 @pytest.mark.parametrize("name", [*DOWNLOADING, "locks", "tests"])
 def test_the_first_example_works_on_one_node(name: str, eraft_url: str, tmp_path: Path) -> None:
     text, _, _ = read(name).partition(PRODUCTION)
-    ports = {"127.0.0.1": int(eraft_url.rpartition(":")[2])}
-    with Guide(text, tmp_path, ports, installed(name, tmp_path)) as guide:
+    hosts = {"127.0.0.1": eraft_url.removeprefix("redis://")}
+    with Guide(text, tmp_path, hosts, installed(name, tmp_path)) as guide:
         guide.start_workers()
         guide.check()
 
@@ -175,9 +143,9 @@ def test_the_production_example_works_before_and_after_the_master_dies(
     variables = installed(name, tmp_path)
     secured.do("start", "--password-file", secured.directory.with_name("password"))
     victim = master(secured)
-    ports = ports_of_hosts(secured, victim)
+    hosts = hosts_of(secured, victim)
     shutil.copy(secured.directory.with_name("ca.crt"), tmp_path)
-    with Guide(read(name), tmp_path, ports, variables) as guide:
+    with Guide(read(name), tmp_path, hosts, variables) as guide:
         guide.start_workers()
         guide.check()
         secured.do("kill", victim)
@@ -187,42 +155,19 @@ def test_the_production_example_works_before_and_after_the_master_dies(
 
 @real
 @pytest.mark.downloads
-class TestASilentMaster:
-    """A class, so that the thread leaves the network of these tests when they end."""
-
-    @pytest.fixture(scope="class")
-    @classmethod
-    def isolated(cls, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-        with Network([]), secured_cluster(tmp_path_factory.mktemp("silent")) as cluster:
-            run("nft", "-f", "-", text=RULES)
-            yield cluster
-
-    @pytest.fixture
-    def cluster(self, isolated: Cluster) -> Iterator[Cluster]:
-        yield isolated
-        run("nft", "flush table ip guides")
-        isolated.repair()
-
-    @pytest.mark.parametrize("sender", SENDERS)
-    @pytest.mark.parametrize("fault", ["power_cut", "frozen"])
-    def test_the_production_example_recovers(
-        self, sender: str, fault: str, cluster: Cluster, tmp_path: Path
-    ) -> None:
-        name, _, _ = sender.partition("-")
-        text, variables = read(name), installed(name, tmp_path)
-        victim = master(cluster)
-        ports = ports_of_hosts(cluster, victim)
-        with connect(cluster, victim) as client:
-            client.flushall()
-        route_service(ports["eraft-1"])
-        shutil.copy(cluster.directory.with_name("ca.crt"), tmp_path)
-        with Guide(text, tmp_path, {**ports, "eraft": SERVICE_PORT}, variables) as guide:
-            guide.start_workers(supervised=name == "rq")
+@pytest.mark.parametrize("sender", SENDERS)
+def test_the_production_example_outlives_its_master_and_a_majority(sender, tmp_path) -> None:
+    name, _, _ = sender.partition("-")
+    text, route = read(name), "balancer" if name == "django" else "sentinels"
+    with skipping(), serving(tmp_path, text, route) as nodes:
+        variables = INSTALLERS.get(name, install_python)(tmp_path)
+        with Guide(text, tmp_path, nodes.hosts, variables, nodes.network.prefix(CLIENTS)) as guide:
             guide.start_sender(SENDERS[sender])
             guide.await_round_trips(3)
-            if fault == "power_cut":  # the kernel of a frozen node still acknowledges packets
-                for end in ("sport", "dport"):
-                    run("nft", f"add rule ip guides silence tcp {end} {ports['eraft-1']} drop")
-            cluster.do("pause", victim)
-            route_service(ports["eraft"])
+            for fault in ("kill", "away", "pause"):
+                with nodes.harm(fault, True, Random(1)).context:
+                    guide.await_round_trips(20)
+                nodes.wait_recovered()
+            with nodes.harm("lose_majority", True, Random(1)).context:
+                time.sleep(OUTAGE_S)
             guide.await_round_trips(20)

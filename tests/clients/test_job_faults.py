@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from itertools import repeat, takewhile
 from pathlib import Path
 
@@ -13,15 +12,17 @@ import pytest
 from eraft import limits
 from tests.chaos.cluster import BALANCER
 from tests.chaos.jobs.application import WORKERS
-from tests.chaos.jobs.libraries import GUIDED
+from tests.chaos.jobs.libraries import GUIDED, LIBRARIES
 from tests.chaos.jobs.report import Report, Scenario
-from tests.chaos.jobs.run import Step, Trial, run, started
+from tests.chaos.jobs.run import FOR_GOOD, Step, Trial, run, started
 from tests.chaos.privileges import real
-from tests.clients.library import Missing
+from tests.clients.guide import OUTAGE_S, skipping
 
-BUSY = {"celery": 5 * (os.cpu_count() or 1), "rq": 1, "sidekiq": 11, "bullmq": 1}
+BUSY = {"celery": 5 * (os.cpu_count() or 1), "rq": 1, "huey": 5, "sidekiq": 11, "bullmq": 1}
 """How many jobs a worker holds at a time. Celery prefetches four for each of its processes. huey
-shares two connections with its scheduler, and each can have a job in its grace."""
+shares five connections with its scheduler, and each can have a job in its grace."""
+BOUNDED_KINDS = {"celery": ("plain", "chained", "retried"), "huey": ("plain",)}
+"""A worker can hold any number of Celery's chords, and of huey's due tasks."""
 SHORT_S, LONG_S = 2.0, limits.EVICT_FILLED_S + 2
 PLAN = [
     Step("kill", True, SHORT_S),
@@ -41,17 +42,13 @@ PLANNED = ("move", "rolling_restart")
 RECIPES = [(name, route) for name, it in GUIDED.items() for route in it.routes]
 REFUSING = ("cut_off", "lose_majority")
 """The faults in which a command fails although the guide's settings repeat it."""
-BEFORE_A_PUSH = ("failed as planned", "ran the first task of its chain")
+BEFORE_A_PUSH = ("failed as planned", "ran a task before its last one")
 
 pytestmark = [pytest.mark.downloads, real]
 
 
-@contextmanager
-def skipping() -> Iterator[None]:
-    try:
-        yield
-    except Missing as why:
-        pytest.skip(str(why))
+def guided(name: str, **changes: object) -> Scenario:
+    return Scenario(name, LIBRARIES[name].routes[0], **changes)
 
 
 def tried(directory: Path, scenario: Scenario, plan: Sequence[Step], batch: int = 60) -> Report:
@@ -59,8 +56,8 @@ def tried(directory: Path, scenario: Scenario, plan: Sequence[Step], batch: int 
         return checked(run(directory, scenario, plan, batch * len(plan), seed=1))
 
 
-def tried_on_workers(directory: Path, name: str, harm: Callable[[Trial], None]) -> Report:
-    with skipping(), started(directory, Scenario(name, "sentinels"), 1, BALANCER) as trial:
+def tried_on_workers(directory: Path, scenario: Scenario, harm: Callable[[Trial], None]) -> Report:
+    with skipping(), started(directory, scenario, 1, BALANCER) as trial:
         return checked(trial.run([lambda: harm(trial)]))
 
 
@@ -74,7 +71,7 @@ def check_losses(report: Report) -> None:
     """Allow only the loss that README names: a job has run, and its retry cannot be enqueued."""
     refused = [it.batch for it in report.rounds if it.fault in REFUSING]
     for job in report.lost:
-        assert report.scenario.library in ("celery", "sidekiq"), job
+        assert report.scenario.library == "celery", job
         assert last_event(report, job) in BEFORE_A_PUSH, job
         assert any(job in report.journal.acknowledged[it] for it in refused), job
 
@@ -85,13 +82,22 @@ def last_event(report: Report, job: str) -> str:
 
 @pytest.mark.parametrize(("name", "route"), RECIPES)
 def test_a_guide_keeps_all_jobs_without_its_master_or_a_majority(tmp_path, name, route) -> None:
-    plan = [Step("kill", True, SHORT_S), Step("lose_majority", True, 20.0)]
+    plan = [Step("kill", True, FOR_GOOD), Step("lose_majority", True, OUTAGE_S)]
     assert not tried(tmp_path, Scenario(name, route), plan).lost
+
+
+@pytest.mark.parametrize("fault", ["away", "pause"])
+@pytest.mark.parametrize("name", GUIDED)
+def test_a_guide_leaves_a_silent_master(tmp_path: Path, name: str, fault: str) -> None:
+    # At a frozen node, Celery waits for a dozen timeouts in turn, as its guide says.
+    scenario = guided(name, is_patient=(name, fault) != ("celery", "pause"))
+    assert not tried(tmp_path, scenario, [Step(fault, True, FOR_GOOD)]).lost
 
 
 @pytest.mark.parametrize("name", BUSY)
 def test_each_job_runs_whichever_node_fails(tmp_path: Path, name: str) -> None:
-    report = tried(tmp_path, Scenario(name, "sentinels"), PLAN + OUTAGES)
+    scenario = guided(name, is_patient=False, kinds=BOUNDED_KINDS.get(name, ()))
+    report = tried(tmp_path, scenario, PLAN + OUTAGES)
     check_losses(report)
     assert not all(it.hits_clients for it in report.rounds)
     for it in report.rounds:
@@ -103,37 +109,56 @@ def test_each_job_runs_whichever_node_fails(tmp_path: Path, name: str) -> None:
 @pytest.mark.parametrize("name", [*GUIDED, "rq-two-queues"])
 def test_each_job_runs_behind_the_balancer(tmp_path: Path, name: str) -> None:
     plan = [Step("kill", True, SHORT_S), Step("away", True, LONG_S), OUTAGES[0]]
-    check_losses(tried(tmp_path, Scenario(name, "balancer"), plan))
+    assert not tried(tmp_path, Scenario(name, "balancer"), plan).lost
 
 
 @pytest.mark.parametrize("name", GUIDED)
 def test_with_patience_no_library_notices_an_outage(tmp_path: Path, name: str) -> None:
     # The kills come first: after a cut, RQ's new connections go to a master that would be killed.
-    report = tried(tmp_path, Scenario(name, "sentinels", 60), OUTAGES[::-1])
+    report = tried(tmp_path, guided(name), OUTAGES[::-1])
     assert (report.lost, report.without_result, report.errors, report.exits) == ([], {}, 0, 0)
 
 
 @pytest.mark.parametrize("name", ["celery", "sidekiq", "rq", "rq-two-queues"])
 def test_a_job_that_is_sent_to_a_dead_machine_runs_once_and_soon(tmp_path: Path, name: str) -> None:
-    report = tried_on_workers(tmp_path, name, Trial.lose_idle_machine)
+    report = tried_on_workers(tmp_path, guided(name), Trial.lose_idle_machine)
     assert (report.lost, report.late, report.twice()) == ([], [], [])
 
 
 @pytest.mark.parametrize("name", GUIDED)
 def test_only_the_library_can_recover_the_job_of_a_dead_worker(tmp_path: Path, name: str) -> None:
-    report = tried_on_workers(tmp_path, name, Trial.kill_busy_workers)
-    assert (len(report.lost), len(report.late)) == ((1, 0) if name == "sidekiq" else (0, 1))
+    report = tried_on_workers(tmp_path, guided(name), Trial.kill_busy_workers)
+    assert (len(report.lost), len(report.late)) == ((1, 0) if name == "huey" else (0, 1))
+
+
+def test_huey_loses_the_job_of_a_dead_worker_with_redis_too(tmp_path: Path) -> None:
+    report = tried_on_workers(tmp_path, Scenario("huey", "redis"), Trial.kill_busy_workers)
+    assert [last_event(report, it) for it in report.lost] == ["stalled"]
+
+
+@pytest.mark.parametrize("route", ["sentinels", "redis"])
+def test_only_tokens_give_dramatiq_the_jobs_of_a_lost_reply(tmp_path: Path, route: str) -> None:
+    plan = [Step("answers_lost", True, 22.0)] * 3  # beyond the timeouts of both clients
+    report = tried(tmp_path, Scenario("dramatiq", route, route != "redis"), plan, 300)
+    assert (report.lost, bool(report.late)) == ([], route == "redis")
 
 
 @pytest.mark.parametrize(
-    ("name", "fault"), [("sidekiq", "lose_majority"), ("celery", "refuse_pushes")]
+    ("name", "kind", "fault"),
+    [
+        ("celery", "retried", "refuse_pushes"),
+        ("celery", "retried", "break_connections"),
+        ("celery-native-chords", "chord", "break_connections"),
+        ("dramatiq", "retried", "refuse_pushes"),
+        ("huey", "retried", "lose_majority"),
+    ],
 )
-def test_a_job_whose_retry_cannot_be_enqueued_is_lost_with_redis_too(tmp_path, name, fault) -> None:
+def test_a_job_whose_next_step_fails_is_lost_with_redis_too(tmp_path, name, kind, fault) -> None:
     def dropped() -> bool:
         jobs = trial.dropped() if trial.report.rounds else []  # until then, some are just running
         return any(last_event(trial.report, it) in BEFORE_A_PUSH for it in jobs)
 
-    with skipping(), started(tmp_path, Scenario(name, "redis"), 1) as trial:
-        harms = repeat(lambda: trial.harm(Step(fault, True, SHORT_S), 300), 20)
+    with skipping(), started(tmp_path, Scenario(name, "redis", kinds=(kind,)), 1) as trial:
+        harms = repeat(lambda: trial.harm(Step(fault, True, LONG_S), 100), 20)
         checked(trial.run(takewhile(lambda _: not dropped(), harms)))
         assert dropped()

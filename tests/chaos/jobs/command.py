@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import argparse
-import itertools
+import multiprocessing
 import shutil
+import time
+import traceback
+from functools import partial
 from pathlib import Path
 
-from tests.chaos.jobs.libraries import LIBRARIES
+from tests.chaos.jobs.libraries import GUIDED, LIBRARIES
 from tests.chaos.jobs.report import HEAD, Scenario
 from tests.chaos.jobs.run import LENGTHS_S, ROUTES, draw, run
 from tests.chaos.jobs.servers import OUTAGES
@@ -17,12 +20,12 @@ HELP = "stock job libraries under faults: which jobs are lost, or run twice"
 
 def add_arguments(parser: argparse.ArgumentParser, seed: int) -> None:
     outages = [it.__name__ for it in OUTAGES]
-    guided = [name for name, it in LIBRARIES.items() if it.guide == name]
     add = parser.add_argument
-    add("--library", nargs="+", choices=list(LIBRARIES), default=guided)
-    add("--route", nargs="+", choices=ROUTES, default=ROUTES[:2], help="`redis` is a real Redis")
-    add("--patience", nargs="+", type=int, default=[None], help="default: as the guide says")
-    add("--jobs", type=int, default=10_000, help="of each run (default %(default)s)")
+    add("--library", nargs="+", choices=list(LIBRARIES), default=list(GUIDED))
+    add("--route", nargs="+", choices=ROUTES, help="default: the first one of each guide")
+    add("--no-patience", action="store_true", help="and short timeouts, unlike the guides")
+    add("--parallel", type=int, default=1, help="runs side by side (default %(default)s)")
+    add("--jobs", type=int, default=5000, help="of each run (default %(default)s)")
     add("--count", type=int, default=20, help="faults of each run (default %(default)s)")
     add("--fault", nargs="+", choices=outages, default=outages)
     add("--seconds", nargs=2, type=float, default=LENGTHS_S, metavar=("MIN", "MAX"))
@@ -33,14 +36,30 @@ def add_arguments(parser: argparse.ArgumentParser, seed: int) -> None:
 def show(args: argparse.Namespace, directory: Path) -> int:
     """Run each scenario with the same faults, and keep the directories of those that fail."""
     print(f"seed {args.seed}", flush=True)
-    plan, reports = draw(args.seed, args.count, args.fault, args.seconds), []
-    for values in itertools.product(args.library, args.route, args.patience):
-        place = directory / "-".join(map(str, values))
-        place.mkdir()
-        print(f"\n{place.name}", flush=True)
-        reports.append(report := run(place, Scenario(*values), plan, args.jobs, args.seed))
-        print(*report.details(), report.row(), sep="\n", flush=True)
-        if report.passed:
-            shutil.rmtree(place)
-    print("", HEAD, *(it.row() for it in reports), sep="\n")
-    return 0 if all(it.passed for it in reports) else 1
+    scenarios = [
+        Scenario(name, route, not args.no_patience)
+        for name in args.library
+        for route in args.route or LIBRARIES[name].routes[:1]
+        if route in (*LIBRARIES[name].routes, "redis")
+    ]
+    with multiprocessing.get_context("fork").Pool(args.parallel) as pool:
+        results = pool.map(partial(_show_one, args, directory), scenarios, chunksize=1)
+    print("", HEAD, *(row for row, _ in results), sep="\n")
+    return 0 if results and all(passed for _, passed in results) else 1
+
+
+def _show_one(args: argparse.Namespace, directory: Path, scenario: Scenario) -> tuple[str, bool]:
+    """Return the row of a run, and whether it has passed."""
+    place, began_s = directory / f"{scenario.library}-{scenario.route}", time.monotonic()
+    place.mkdir()
+    plan = draw(args.seed, args.count, args.fault, args.seconds)
+    try:
+        report = run(place, scenario, plan, args.jobs, args.seed)
+    except Exception as error:  # the other runs go on, and the table names this one
+        traceback.print_exc()
+        return f"| {scenario.library} | {scenario.route} | no result: {error!r} |", False
+    title = f"\n{place.name}, after {time.monotonic() - began_s:.0f} s"
+    print("\n".join([title, *report.details(), report.row()]), flush=True)
+    if report.passed:
+        shutil.rmtree(place)
+    return report.row(), report.passed

@@ -2,12 +2,21 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from redis import Redis
+
+_READS = {
+    b"none": lambda *_: [],
+    b"list": lambda client, key: client.lrange(key, 0, -1),
+    b"zset": lambda client, key: client.zrange(key, 0, -1),
+    b"set": Redis.smembers,
+    b"hash": Redis.hvals,
+}
 
 
 @dataclass(frozen=True)
@@ -32,32 +41,27 @@ class Library:
     """The keys in which jobs stay until an operator requeues them."""
     routes: tuple[str, ...] = ("sentinels", "balancer")
     """The ways to the nodes that the guide has."""
+    payload: Callable[[Redis, str, bytes], bytes] = lambda _client, _key, element: element
+    """Returns the text with the job's name for an element of a key."""
+    needs_restart: bool = False
+    """Whether a job that a worker has forgotten returns only after that worker has exited."""
     pass_time: Callable[[Redis], None] = lambda _: None
     """Makes that long time seem over to a worker that starts."""
     results: Callable[[Redis, Sequence[str]], Sequence[object]] | None = None
     """Returns the stored result of each job, which should be the job's name."""
 
+    def jobs_in(self, client: Redis, patterns: Iterable[str]) -> dict[str, str]:
+        """Return the key in which each job lies. All libraries store a job's name as plain text."""
+        return {
+            job.decode(): key
+            for pattern in patterns
+            for key in (map(bytes.decode, client.keys(pattern)) if "*" in pattern else [pattern])
+            for element in _READS[client.type(key)](client, key)
+            for job in re.findall(rb"job-\d+", self.payload(client, key, element))
+        }
 
-_READS = {
-    b"none": lambda *_: [],
-    b"list": lambda client, key: client.lrange(key, 0, -1),
-    b"zset": lambda client, key: client.zrange(key, 0, -1),
-    b"hash": Redis.hvals,
-}
 
-
-def backdate(client: Redis, key: str) -> None:
-    """Move the times of a sorted set into the distant past."""
-    for member in client.zrange(key, 0, -1):
+def backdate(client: Redis, key: str, until: float = math.inf) -> None:
+    """Move the times of a sorted set, up to `until`, into the distant past."""
+    for member in client.zrangebyscore(key, 0, until):
         client.zadd(key, {member: 1}, xx=True)
-
-
-def jobs_in(client: Redis, patterns: Iterable[str]) -> dict[str, str]:
-    """Return the key in which each job lies. All libraries store a job's name as plain text."""
-    return {
-        job.decode(): key
-        for pattern in patterns
-        for key in (map(bytes.decode, client.keys(pattern)) if "*" in pattern else [pattern])
-        for element in _READS[client.type(key)](client, key)
-        for job in re.findall(rb"job-\d+", element)
-    }

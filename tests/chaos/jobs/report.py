@@ -15,8 +15,10 @@ HEAD = """\
 class Scenario(NamedTuple):
     library: str
     route: str
-    patience_s: int | None = None
-    """By default, that of the guide."""
+    is_patient: bool = True
+    """Whether the nodes have the patience of the guide, or none."""
+    kinds: tuple[str, ...] = ()
+    """Of the jobs; by default, all that the library has."""
 
 
 class Round(NamedTuple):
@@ -66,10 +68,10 @@ class Report:
         return any("requeued" in it.text for it in self.journal.events[job])
 
     def row(self) -> str:
-        library, route, patience_s = self.scenario
+        library, route, is_patient, _ = self.scenario
         outcomes = map(len, (self.lost, self.late, self.twice()))
         sizes = (len(self.journal.acknowledged), len(self.rounds), self.kills, *outcomes)
-        cells = (library, route, f"{patience_s} s" if patience_s else "no", *sizes)
+        cells = (library, route, "yes" if is_patient else "no", *sizes)
         return "| " + " | ".join(map(str, (*cells, self.errors, self.exits))) + " |"
 
     def details(self) -> list[str]:

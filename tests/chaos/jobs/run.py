@@ -7,11 +7,11 @@ batch begins when the application has come to rest.
 from __future__ import annotations
 
 import math
-import re
 import shutil
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from random import Random
@@ -20,14 +20,16 @@ from typing import NamedTuple
 from tests.chaos.cluster import CLIENTS
 from tests.chaos.jobs.application import Application
 from tests.chaos.jobs.libraries import LIBRARIES
-from tests.chaos.jobs.library import Library, jobs_in
+from tests.chaos.jobs.library import Library
 from tests.chaos.jobs.report import Report, Round, Scenario
-from tests.chaos.jobs.servers import Nodes, OneRedis
+from tests.chaos.jobs.servers import Nodes, OneRedis, serving
 from tests.cli.local import WAIT_S
 from tests.clients import guide
 
 ROUTES = ("sentinels", "balancer", "redis")
 LENGTHS_S = (0.5, 30.0)
+FOR_GOOD = math.inf
+"""The length of a fault that lasts until the application works in spite of it."""
 OWN_SHARE = 0.75
 """Of the faults, which hit the application's busiest node."""
 KILL_SHARE = 0.5
@@ -36,7 +38,7 @@ KILL_WITHIN_S = 2.0
 """From the beginning of a fault. Later, the worker might have finished the batch."""
 QUIET_S = 3.0
 """Without an event, after which the next batch begins although jobs are missing."""
-LAST_QUIET_S = 40.0
+LAST_QUIET_S = 90.0
 """The same before the verdict: a worker may hold a job until the guides' longest timeout ends."""
 POLL_S = 0.5
 ATTEMPTS = 10
@@ -79,20 +81,11 @@ def started(
 ) -> Iterator[Trial]:
     """Run the servers and the application. `Missing` if a tool is missing."""
     library, route = LIBRARIES[scenario.library], scenario.route
+    library = replace(library, kinds=scenario.kinds or library.kinds)
     text = guide.read(library.guide, route != "sentinels")
-    if scenario.patience_s is None:
-        scenario = scenario._replace(patience_s=guide.patience_s(text))
+    text = text if scenario.is_patient else guide.without_patience(text)
     home = directory / "application"
-    servers = (
-        OneRedis(directory)
-        if route == "redis"
-        else Nodes(directory, route == "balancer", scenario.patience_s)
-    )
-    with servers:
-        with servers.connect() as client:
-            client.execute_command(*guide.rule_of_app())
-        for name, value in re.findall(r"CONFIG SET ([\w-]+) (\w+)", text):
-            servers.configure(name, value)
+    with serving(directory, text, route) as servers:
         prefixes = servers.network.prefix(producer_host), servers.network.prefix(CLIENTS)
         app = Application(library, text, home, servers.hosts, prefixes)
         shutil.copy(directory / "ca.crt", home)
@@ -121,8 +114,9 @@ class Trial:
             for harm in harms:
                 harm()
             self._prove_working()
-            self._settle(LAST_QUIET_S)
+            self._settle(QUIET_S)
             self._recover()
+            self._settle(LAST_QUIET_S)
         except Stuck as why:
             report.stuck = str(why)
         report.places = self._jobs_in(*library.waiting, *library.recovered, *library.failed)
@@ -160,7 +154,8 @@ class Trial:
         self._app.order(jobs)
         self._wait(is_under_way, "the batch is under way")
         left, began_s = jobs - len(self._done_since(first)), time.time()
-        name = f"{step.fault} at {harm.victim}, for {step.length_s:.1f} s"
+        length = "good" if step.length_s == FOR_GOOD else f"{step.length_s:.1f} s"
+        name = f"{step.fault} at {harm.victim}, for {length}"
         kills_worker = step.kills_worker and self._library.recovered
         name += ", and a worker is killed" if kills_worker else ""
         print(
@@ -173,7 +168,10 @@ class Trial:
             if kills_worker:
                 self._app.kill_workers(1)
                 self.report.kills += 1
-            time.sleep(step.length_s - before_s)
+            if step.length_s == FOR_GOOD:
+                self._prove_working()
+            else:
+                time.sleep(step.length_s - before_s)
         self._servers.wait_recovered()
         self._settle(QUIET_S)
 
@@ -211,13 +209,18 @@ class Trial:
 
     def _recover(self) -> None:
         """Let the library take back the jobs that it would recover after a long time."""
-        keys = self._library.recovered
-        if self._jobs_in(*keys):
+        library = self._library
+
+        def held() -> set[str]:
+            return self._jobs_in(*library.recovered).keys() & self._journal.acknowledged
+
+        if held():
+            if library.needs_restart:
+                self._app.kill_workers()
             with self._servers.connect() as client:
-                self._library.pass_time(client)
+                library.pass_time(client)
             self._app.add_worker()
-            self._wait(lambda: not self._jobs_in(*keys), "the library recovers jobs", POLL_S)
-            self._settle(LAST_QUIET_S)
+            self._wait(lambda: not held(), "the library recovers jobs", POLL_S)
 
     def _settle(self, quiet_s: float) -> None:
         """Wait until no job waits. If jobs are missing, nothing may have happened for a while."""
@@ -229,7 +232,7 @@ class Trial:
                 size_bytes != journal.size_bytes
                 or self._app.is_producing()
                 or self._servers.holds_popped_jobs()
-                or self._jobs_in(*self._library.waiting)
+                or self._jobs_in(*self._library.waiting).keys() - self.report.held.keys()
             )
             if is_busy:
                 busy_s, size_bytes = time.monotonic(), journal.size_bytes
@@ -254,4 +257,4 @@ class Trial:
 
     def _jobs_in(self, *keys: str) -> dict[str, str]:
         with self._servers.connect() as client:
-            return jobs_in(client, keys)
+            return self._library.jobs_in(client, keys)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import signal
 import subprocess
 from collections import Counter
@@ -17,13 +18,15 @@ from eraft import databases, limits
 from eraft.cli.certificates import ca
 from tests.chaos import faults
 from tests.chaos.balancer import Balancer
-from tests.chaos.cluster import CLIENTS, PORTS, TLS_PORT, ChaosCluster, ChaosNode
+from tests.chaos.cluster import BALANCER, CLIENTS, PORTS, TLS_PORT, ChaosCluster, ChaosNode
 from tests.chaos.faults import Target
 from tests.chaos.namespaces import Network
 from tests.cli.local import WAIT_S, wait_until
+from tests.clients import guide
 from tests.clients.library import require
 
 DISK_BYTES = 1024 * limits.MIB
+BREAKS = 50
 
 
 @contextmanager
@@ -60,7 +63,7 @@ def _group_of_jobs(cluster: ChaosCluster) -> int:
 
 
 OUTAGES = (faults.kill, faults.pause, faults.cut_off, faults.away, lose_majority)
-FAULTS = {it.__name__: it for it in (*OUTAGES, move, rolling_restart)}
+FAULTS = {it.__name__: it for it in (*OUTAGES, faults.answers_lost, move, rolling_restart)}
 
 
 class Harm(NamedTuple):
@@ -165,7 +168,7 @@ class OneRedis(ExitStack):
 
     def __enter__(self) -> Self:
         with ExitStack() as stack:
-            self.network = stack.enter_context(Network(["redis", CLIENTS]))
+            self.network = stack.enter_context(Network(["redis", CLIENTS, BALANCER]))
             self._address = self.network.addresses["redis"]
             self.hosts = {"eraft": f"{self._address}:{TLS_PORT}"}
             ca.make(self._directory, "test").issue("redis", [self._address], 30)
@@ -200,7 +203,10 @@ class OneRedis(ExitStack):
         alone = self._alone, "Redis, with too few replicas"
         by_name = {"kill": killed, "lose_majority": alone, "cut_off": parted, "away": parted}
         refusing = self._refusing_pushes, "Redis, which refuses pushes"
-        context, victim = (by_name | {"pause": paused, "refuse_pushes": refusing})[fault]
+        mute = self._mute, "Redis, whose replies are lost"
+        by_name |= {"pause": paused, "refuse_pushes": refusing, "answers_lost": mute}
+        by_name["break_connections"] = self._breaking, "Redis, which closes connections"
+        context, victim = by_name[fault]
         return Harm(context(), victim, True)
 
     @contextmanager
@@ -221,9 +227,9 @@ class OneRedis(ExitStack):
     @contextmanager
     def _refusing_pushes(self) -> Iterator[None]:
         with self.connect() as client:
-            client.execute_command("ACL SETUSER app -lpush")
+            client.execute_command("ACL SETUSER app -lpush -rpush")
             yield
-            client.execute_command("ACL SETUSER app +lpush")
+            client.execute_command("ACL SETUSER app +lpush +rpush")
 
     @contextmanager
     def _paused(self) -> Iterator[None]:
@@ -237,6 +243,26 @@ class OneRedis(ExitStack):
         yield
         self.network.heal()
 
+    @contextmanager
+    def _breaking(self) -> Iterator[None]:
+        with self.connect() as client:
+            for _ in range(BREAKS):
+                wait_until(lambda: client.client_kill_filter(user="app"), "a client is connected")
+        yield
+
+    @contextmanager
+    def _mute(self) -> Iterator[None]:
+        self.network.cut([("redis", CLIENTS)])
+        yield
+        self.network.heal()
+
+    def connections(self) -> dict[str, str]:
+        """Return the last command of each connection from the workers' host."""
+        host = self.network.addresses[CLIENTS] + ":"
+        with self.connect() as client:
+            listed = client.client_list()
+        return {it["addr"]: it["cmd"] for it in listed if it["addr"].startswith(host)}
+
     def wait_recovered(self) -> None:
         def has_loaded() -> bool:
             with suppress(RedisError), self.connect() as client:
@@ -247,3 +273,19 @@ class OneRedis(ExitStack):
 
     def holds_popped_jobs(self) -> bool:
         return False
+
+
+@contextmanager
+def serving(directory: Path, text: str, route: str) -> Iterator[Nodes | OneRedis]:
+    """Run servers with the manual's user and the settings of a guide. The directory gets ca.crt."""
+    servers = (
+        OneRedis(directory)
+        if route == "redis"
+        else Nodes(directory, route == "balancer", guide.patience_s(text))
+    )
+    with servers:
+        with servers.connect() as client:
+            client.execute_command(*guide.rule_of_app())
+        for name, value in re.findall(r"CONFIG SET ([\w-]+) (\w+)", text):
+            servers.configure(name, value)
+        yield servers

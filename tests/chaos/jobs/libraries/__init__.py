@@ -3,7 +3,8 @@
 from importlib import import_module
 from pkgutil import iter_modules
 
+from tests.chaos.jobs.libraries.celery import NATIVE_CHORDS
 from tests.chaos.jobs.libraries.rq import TWO_QUEUES
 
 GUIDED = {it.name: import_module(f"{__name__}.{it.name}").LIBRARY for it in iter_modules(__path__)}
-LIBRARIES = GUIDED | {"rq-two-queues": TWO_QUEUES}
+LIBRARIES = GUIDED | {"celery-native-chords": NATIVE_CHORDS, "rq-two-queues": TWO_QUEUES}

@@ -6,9 +6,9 @@ from tests.clients.guide import install_node
 LIBRARY = Library(
     guide="bullmq",
     install=install_node,
-    edit=("job.data.x + job.data.y", 'require("./bullmq_jobs").work(job.id)'),
+    edit=("job.data.x + job.data.y", 'require("./journal.js").work(job.id)'),
     producer="node bullmq_jobs.js",
-    kinds=("plain", "scheduled", "retried"),
+    kinds=("plain", "scheduled", "retried", "flow"),
     errors=r"^\w*Error\b",
     waiting=("bull:sums:wait", "bull:sums:delayed"),
     recovered=("bull:sums:active",),

@@ -1,16 +1,21 @@
 """Celery in the runs of job libraries."""
 
 import json
+import time
 from collections.abc import Sequence
+from dataclasses import replace
 
 from redis import Redis
 
 from tests.chaos.jobs.library import Library, backdate
 from tests.clients.guide import install_python
 
+_COUNTDOWN_S = 2.5
+"""A live worker holds the poll of a chord for a shorter time."""
+
 
 def _pass_visibility_timeout(client: Redis) -> None:
-    backdate(client, "unacked_index")
+    backdate(client, "unacked_index", time.time() - _COUNTDOWN_S)
     client.delete("unacked_mutex")
 
 
@@ -24,10 +29,16 @@ LIBRARY = Library(
     install=install_python,
     edit=("--app tasks worker", "--app tasks worker --include celery_jobs"),
     producer="python celery_jobs.py",
-    kinds=("plain", "chained", "retried"),
+    kinds=("plain", "chained", "chord", "retried"),
     errors=r": (ERROR|CRITICAL)/|Connection to broker lost",
     waiting=("celery",),
     recovered=("unacked",),
     pass_time=_pass_visibility_timeout,
     results=_results,
 )
+NATIVE_CHORDS = replace(
+    LIBRARY,
+    edit=('f"{__name__}.PolledChords+{url}"', 'url\nimports = ["celery_jobs"]'),
+    kinds=("chord",),
+)
+"""With the chords that the guide advises against."""

@@ -1,50 +1,16 @@
-// Plain, delayed and retried jobs for the guide's worker, and their producer; see ../application.py.
+// The producer for BullMQ. A job of the kind `flow` runs after its two children.
 "use strict";
 
-const fs = require("node:fs");
-const { createInterface } = require("node:readline");
-const { setTimeout: sleep } = require("node:timers/promises");
-const { Queue } = require("bullmq");
+const { FlowProducer, Queue } = require("bullmq");
 const connection = require("./connection");
+const { kindOf, produce } = require("./journal.js");
 
-const KINDS = process.env.KINDS.split(",");
-const OPTIONS = { scheduled: { delay: 1000 }, retried: { attempts: 3, backoff: 1000 } };
+const queue = new Queue("sums", { connection }).on("error", console.error);
+const flows = new FlowProducer({ connection }).on("error", console.error);
 
-const now = () => (Date.now() / 1000).toFixed(3);
-const note = (job, event) => fs.appendFileSync("journal", `${now()} ${job} ${event}\n`);
-const kindOf = (job) => KINDS[job.slice("job-".length) % KINDS.length];
-
-exports.work = async (job) => {
-  note(job, "popped");
-  await sleep(20);
-  if (fs.existsSync("stall")) {
-    note(job, "stalled");
-    await new Promise(() => {});
-  }
-  if (kindOf(job) === "retried" && !fs.existsSync(`failed/${job}`)) {
-    fs.writeFileSync(`failed/${job}`, "");
-    note(job, "failed as planned");
-    throw new Error("as planned");
-  }
-  note(job, "done");
-};
-
-async function produce() {
-  const queue = new Queue("sums", { connection }).on("error", console.error);
-  let number = 0;
-  for await (const line of createInterface({ input: process.stdin })) {
-    for (let left = Number(line); left; ) {
-      const job = `job-${number++}`;
-      try {
-        await queue.add("add", {}, { jobId: job, removeOnComplete: 1000, ...OPTIONS[kindOf(job)] });
-        note(job, "acknowledged");
-        left--;
-      } catch (error) {
-        console.log(`${now()} ${job} was not acknowledged: ${error.message}`);
-        await sleep(200);
-      }
-    }
-  }
-}
-
-if (require.main === module) produce();
+produce((options) => {
+  const job = options.jobId;
+  if (kindOf(job) !== "flow") return queue.add("add", {}, options);
+  const step = (jobId) => ({ name: "add", queueName: "sums", opts: { ...options, jobId } });
+  return flows.add({ ...step(job), children: [step(`${job}/1`), step(`${job}/2`)] });
+});

@@ -1,19 +1,17 @@
-"""Tasks with the options of the guide's task: plain ones, chains and retries, all with results."""
+"""Tasks for the guide's app: plain ones, chains, chords and retries, all with results."""
 
-from celery import Task
+from celery import Task, chord
 from journal import kind_of, note, produce, work
-from tasks import add, app
-
-OPTIONS = {name: getattr(add, name) for name in ("acks_late", "reject_on_worker_lost")}
+from tasks import app
 
 
-@app.task(name="begin", **OPTIONS)
+@app.task(name="begin")
 def begin(job: str) -> str:
-    note(job, "ran the first task of its chain")
+    note(job, "ran a task before its last one")
     return job
 
 
-@app.task(name="finish", bind=True, **OPTIONS)
+@app.task(name="finish", bind=True)
 def finish(task: Task, job: str) -> str:
     try:
         return work(job)
@@ -22,8 +20,9 @@ def finish(task: Task, job: str) -> str:
 
 
 def send(job: str) -> None:
-    signature = begin.s(job) | finish.s() if kind_of(job) == "chained" else finish.s(job)
-    signature.apply_async(task_id=job)
+    last = finish.si(job).set(task_id=job)
+    canvases = {"chained": begin.s(job) | last, "chord": chord([begin.s(job), begin.s(job)], last)}
+    canvases.get(kind_of(job), last).apply_async()
 
 
 if __name__ == "__main__":

@@ -1,12 +1,14 @@
-"""huey, which has no guide, with the connections of RQ's."""
+"""Plain, scheduled and retried tasks for the guide's huey, and their producer."""
 
-import settings
-from huey import RedisHuey
-from journal import produce, work
-from rq.cli.helpers import get_redis_from_config
+from journal import kind_of, produce, work
+from tasks import huey
 
-huey = RedisHuey("jobs", connection_pool=get_redis_from_config(vars(settings)).connection_pool)
-task = huey.task()(work)
+task = huey.task(retries=3, retry_delay=1)(work)
+
+
+def send(job: str) -> None:
+    huey.enqueue(task.s(job, delay=1 if kind_of(job) == "scheduled" else None))
+
 
 if __name__ == "__main__":
-    produce(task)
+    produce(send)

@@ -66,7 +66,9 @@ def produce(send: Callable[[str], object]) -> None:
 
 def _parse_and_note(client: Redis, connection: Any, command: str, **options: Any) -> Any:
     reply = _parse(client, connection, command, **options)
-    if command in ("BLPOP", "BRPOP", "BLMOVE") and (job := re.search(r"job-\d+", repr(reply))):
+    is_pop = command in ("BLPOP", "BRPOP", "BLMOVE")
+    # A chord that is polled makes no progress by that.
+    if is_pop and "chord_unlock" not in repr(reply) and (job := re.search(r"job-\d+", repr(reply))):
         is_requeued = '"redelivered": true' in repr(reply)  # as Celery marks what it puts back
         note(job[0], "popped after the library requeued it" if is_requeued else "popped")
     return reply
