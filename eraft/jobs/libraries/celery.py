@@ -104,6 +104,12 @@ def delivery_tag(key: bytes, message: bytes) -> bytes:
     return message[start : start + _TAG_BYTES] if is_noted else b""
 
 
+def without_tag(push: bytes) -> bytes:
+    """Return a push without its delivery tag, which kombu renews for each attempt."""
+    before, found, rest = push.rpartition(_TAG_START)
+    return before + found + rest[_TAG_BYTES:] if found and MESSAGE_START in before else push
+
+
 def noted_tags(commands: bytes) -> list[bytes]:
     """Return the tags that commands in RESP note. Parsing all commands would cost far more."""
     tags, value = [], 0

@@ -12,6 +12,7 @@ from typing import Final
 
 from eraft._impl import apply, resp
 from eraft.jobs import libraries
+from eraft.jobs.libraries import celery
 from eraft.node.relay.backlog import Run, Sender
 from eraft.node.session.patience import postponed
 from eraft.node.session.reply_queue import session_of
@@ -27,18 +28,24 @@ def merge(backlog: list[Run], is_optional: Callable[[Sender], bool]) -> None:
 
     That copy must be another connection's, of the same user, and must wait at least as long. It
     does not count if its connection has a command that `is_optional`, with which it may be dropped.
+    A push stays if another write of its connection follows, which may remove the job elsewhere.
     """
     unreliable = {run.waiter.queue for run in backlog if is_optional(run.waiter)}
     copies: dict[tuple[bytes, bytes], tuple[int, float]] = {}
+    has_later_write: set[int] = set()
     for waiter, commands in reversed(backlog):
         if (client := session_of(waiter)) is None or waiter.queue in unreliable:
             continue
         own = client.id, postponed(waiter, waiter.deadline_s)
         is_closed = client.input_ended or waiter.queue.closed
-        for index, command in enumerate(commands):
-            sender, deadline_s = copies.setdefault((client.user, command), own)
-            if is_closed and sender != client.id and deadline_s >= own[1] and _is_push(command):
+        for index, command in reversed([*enumerate(commands)]):
+            request = client.user, celery.without_tag(command)
+            sender, deadline_s = copies.setdefault(request, own)
+            is_repeated = is_closed and sender != client.id and deadline_s >= own[1]
+            if is_repeated and client.id not in has_later_write and _is_push(command):
                 commands[index] = _MERGED
+            elif command is not _MERGED:
+                has_later_write.add(client.id)
 
 
 def _is_push(command: bytes) -> bool:

@@ -37,21 +37,21 @@ class Notes:
     """The notes for the unconfirmed jobs of this node's clients."""
 
     def __init__(self) -> None:
-        self.awaited: dict[tuple[int, bytes], Note] = {}
-        """By database and tag."""
+        self.awaited: dict[tuple[int, bytes], list[Note]] = {}
+        """By database and tag. An exchange puts the same tag into each of its queues."""
 
     def expect(self, client: Session, key: bytes, job: bytes) -> Note | None:
         """Return the note for an element that begins with `JOB_START`, None if it gets none."""
         if not (client.standalone and (tag := celery.delivery_tag(key, job))):
             return None
         note = Note(client, tag)
-        self.awaited[note.name] = note
+        self.awaited.setdefault(note.name, []).append(note)
         return note
 
     def forget(self, note: Note, is_done: bool) -> None:
         """Called when the ticket of a job ends. One that returns tells nothing about its worker."""
-        if not note.is_stored and self.awaited.get(note.name) is note:
-            del self.awaited[note.name]
+        if not note.is_stored:
+            self._remove(note)
         if is_done:
             note.client.notes_jobs = note.is_stored
 
@@ -62,5 +62,11 @@ class Notes:
             stored = (args for args, reply in executed if type(reply) is not resp.ReplyError)
             commands = b"".join(map(resp.encode_command, stored))
         for tag in celery.noted_tags(commands):
-            if note := self.awaited.pop((database, tag), None):
-                note.is_stored = note.client.notes_jobs = True
+            if notes := self.awaited.get((database, tag)):
+                notes[0].is_stored = notes[0].client.notes_jobs = True
+                self._remove(notes[0])
+
+    def _remove(self, note: Note) -> None:
+        self.awaited[note.name].remove(note)
+        if not self.awaited[note.name]:
+            del self.awaited[note.name]

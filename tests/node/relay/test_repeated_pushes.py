@@ -6,6 +6,7 @@ from eraft import limits
 from tests.jobs import payloads
 from tests.node.clients.test_patience import patient, sent, wait
 from tests.node.relay.fronts import answer, replies
+from tests.node.tickets import test_notes
 from tests.sim.conversation import encoded
 
 pytestmark = pytest.mark.slow
@@ -52,10 +53,10 @@ class Outage:
     [
         ([PUSH], "FIN", 1),
         ([PUSH], "reset", 1),
-        ([encoded(b"LPUSH", b"q", payloads.celery())], "FIN", 1),
         (["MULTI", "SADD queues q", PUSH, "EXEC"], "FIN", 1),
         (RQ, "FIN", 1),
         ([PUSH], None, 3),
+        ([PUSH, "LREM working 1 job"], "FIN", 3),
         (["LPUSH q plain"], "FIN", 3),
         ([encoded(b"LPUSH", b"q", JOB, b"plain")], "FIN", 6),
         (["MULTI", "INCR n", PUSH, "EXEC"], "FIN", 3),
@@ -70,12 +71,20 @@ def test_only_closed_connections_lose_copies_of_jobs_with_ids(commands, end, cop
     assert outage.heal("LLEN rq:queue:q" if RQ[3] in commands else "LLEN q") == replies(copies)
 
 
+def test_celery_repeats_a_task_with_another_tag():
+    outage = Outage()
+    for attempt, task in enumerate([b"c-1", b"c-2", b"c-1", b"c-1"]):
+        message = test_notes.job(attempt).replace(b"c-1", task)
+        outage.send(encoded(b"LPUSH", b"q", message), end="FIN")
+    assert outage.heal("LLEN q") == replies(2)
+
+
 def test_the_other_writes_of_a_pipeline_stay():
     outage = Outage()
-    first, second = (outage.send("INCR n", PUSH, "INCR n", end=it) for it in ("FIN", None))
+    first, second = (outage.send("INCR n", PUSH, end=it) for it in ("FIN", None))
     assert outage.heal("LLEN q") == replies(1)
     assert first.received.startswith(b":1\r\n-ERR the push was not executed")
-    assert second.received == replies(3, 1, 4)
+    assert second.received == replies(2, 1)
 
 
 def test_a_copy_of_the_same_connection_or_of_another_user_does_not_count():

@@ -116,6 +116,15 @@ def test_a_worker_that_no_longer_notes_is_no_longer_awaited(monkeypatch, world, 
     assert ask("LLEN q") == replies(0)
 
 
+def test_two_queues_can_have_the_same_tag(world, ask, worker):
+    other = Worker(world)
+    other.take(3), other.note(3), other.take(2, b"other")
+    worker.note(2), other.note(2)
+    worker.pops.hang_up(), other.pops.hang_up()
+    until_returned(world)
+    assert ask("EXISTS q other") == replies(0)
+
+
 def test_a_program_that_has_never_noted_a_job_keeps_it(world, ask):
     worker = Worker(world)
     worker.take(1)
