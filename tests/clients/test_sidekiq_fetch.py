@@ -104,10 +104,10 @@ class App(ExitStack):
 
     def keys_of_jobs(self) -> list[str]:
         starts = ("queue:", f"{REGISTRY}|", "schedule", "retry", "dead")
-        return [it for it in self.client.scan_iter(count=1000) if it.startswith(starts)]
+        return [it for it in self.client.keys("*") if it.startswith(starts)]
 
     def heartbeats(self, worker: subprocess.Popen[bytes]) -> list[str]:
-        return [it for it in self.client.smembers("processes") if f":{worker.pid}:" in it]
+        return self.client.keys(f"*:{worker.pid}:" + "[0-9a-f]" * 12)
 
     def expire(self, worker: subprocess.Popen[bytes]) -> None:
         for heartbeat in self.heartbeats(worker):
