@@ -26,7 +26,7 @@ class Work implements Illuminate\Contracts\Queue\ShouldQueue
             note($this->name, 'failed as planned');
             throw new Exception('as planned');
         }
-        note($this->name, $this->kind == 'chained' ? 'ran the first task of its chain' : 'done');
+        note($this->name, $this->kind == 'chained' ? 'ran a task before its last one' : 'done');
     }
 }
 
