@@ -1,5 +1,6 @@
 """A pytest plugin for a library's suite. It logs each outcome, and keeps the tests to loopback."""
 
+import gc
 import json
 import multiprocessing
 import os
@@ -19,6 +20,16 @@ def skip_other_hosts(event: str, args: tuple[Any, ...]) -> None:
         address = args[1] if event == "socket.connect" else args
         if address[0] not in ("localhost", "127.0.0.1", "::1"):
             pytest.skip("it needs another server")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport() -> Any:
+    """pytest parses the source of a failure, which a finalizer can break in Python 3.11."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
