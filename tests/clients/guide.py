@@ -29,6 +29,8 @@ PRODUCTION = "\n## Connect in production\n"
 RECOVERY_S = 120.0
 OUTAGE_S = 20.0
 """Every production example has to outlive so long a time without a majority."""
+LONGER_TIMEOUT_S = 65
+"""By which the timeouts of a guide with patience exceed those without it."""
 PASSWORD = "a/secret@with:signs"
 
 _BALANCER = re.compile(r"(?s)\n## Connect through a load balancer\n.*?(?=\n## )")
@@ -116,7 +118,7 @@ def patience_s(text: str) -> int:
 def without_patience(text: str) -> str:
     """Return a guide for nodes without patience, with the timeouts that the reference gives."""
     text = text.replace("patience_s = 60", "patience_s = 0")
-    return _LONG_TIMEOUT.sub(lambda it: f"{it[1]}{int(it[2]) - 65}", text)
+    return _LONG_TIMEOUT.sub(lambda it: f"{it[1]}{int(it[2]) - LONGER_TIMEOUT_S}", text)
 
 
 def rule_of_app() -> list[str]:

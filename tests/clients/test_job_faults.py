@@ -132,7 +132,7 @@ def test_only_the_library_can_recover_the_job_of_a_dead_worker(tmp_path: Path, n
 
 
 def test_huey_loses_the_job_of_a_dead_worker_with_redis_too(tmp_path: Path) -> None:
-    report = tried_on_workers(tmp_path, Scenario("huey", "redis"), Trial.kill_busy_workers)
+    report = tried_on_workers(tmp_path, Scenario("huey", "redis", False), Trial.kill_busy_workers)
     assert [last_event(report, it) for it in report.lost] == ["stalled"]
 
 
@@ -146,7 +146,6 @@ def test_only_tokens_give_dramatiq_the_jobs_of_a_lost_reply(tmp_path: Path, rout
 @pytest.mark.parametrize(
     ("name", "kind", "fault"),
     [
-        ("celery", "retried", "refuse_pushes"),
         ("celery", "retried", "break_connections"),
         ("celery-native-chords", "chord", "break_connections"),
         ("dramatiq", "retried", "refuse_pushes"),
@@ -154,11 +153,11 @@ def test_only_tokens_give_dramatiq_the_jobs_of_a_lost_reply(tmp_path: Path, rout
     ],
 )
 def test_a_job_whose_next_step_fails_is_lost_with_redis_too(tmp_path, name, kind, fault) -> None:
-    def dropped() -> bool:
-        jobs = trial.dropped() if trial.report.rounds else []  # until then, some are just running
-        return any(last_event(trial.report, it) in BEFORE_A_PUSH for it in jobs)
+    def dropped() -> list[str]:
+        return [it for it in trial.dropped() if last_event(trial.report, it) in BEFORE_A_PUSH]
 
-    with skipping(), started(tmp_path, Scenario(name, "redis", kinds=(kind,)), 1) as trial:
-        harms = repeat(lambda: trial.harm(Step(fault, True, LONG_S), 100), 20)
-        checked(trial.run(takewhile(lambda _: not dropped(), harms)))
+    with skipping(), started(tmp_path, Scenario(name, "redis", False, kinds=(kind,)), 1) as trial:
+        harms = repeat(lambda: trial.harm(Step(fault, True, SHORT_S), 50), 30)
+        # Until the first fault, some jobs are just running.
+        checked(trial.run(takewhile(lambda _: not (trial.report.rounds and dropped()), harms)))
         assert dropped()

@@ -40,6 +40,7 @@ QUIET_S = 3.0
 """Without an event, after which the next batch begins although jobs are missing."""
 LAST_QUIET_S = 90.0
 """The same before the verdict: a worker may hold a job until the guides' longest timeout ends."""
+IMPATIENT_QUIET_S = LAST_QUIET_S - guide.LONGER_TIMEOUT_S
 POLL_S = 0.5
 ATTEMPTS = 10
 
@@ -116,7 +117,7 @@ class Trial:
             self._prove_working()
             self._settle(QUIET_S)
             self._recover()
-            self._settle(LAST_QUIET_S)
+            self._settle(LAST_QUIET_S if report.scenario.is_patient else IMPATIENT_QUIET_S)
         except Stuck as why:
             report.stuck = str(why)
         report.places = self._jobs_in(*library.waiting, *library.recovered, *library.failed)

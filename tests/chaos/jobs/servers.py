@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import signal
 import subprocess
+import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
@@ -26,7 +27,7 @@ from tests.clients import guide
 from tests.clients.library import require
 
 DISK_BYTES = 1024 * limits.MIB
-BREAKS = 50
+BREAKS, BREAK_S = 20, 0.2
 
 
 @contextmanager
@@ -245,9 +246,15 @@ class OneRedis(ExitStack):
 
     @contextmanager
     def _breaking(self) -> Iterator[None]:
+        """Hold all writes back, and close the connections of pushes and scripts that wait."""
         with self.connect() as client:
+            client.client_pause(int(WAIT_S * 1000), all=False)
             for _ in range(BREAKS):
-                wait_until(lambda: client.client_kill_filter(user="app"), "a client is connected")
+                for it in client.client_list():
+                    if "b" in it["flags"] and it["cmd"] in ("lpush", "sadd", "evalsha"):
+                        client.client_kill_filter(_id=it["id"])
+                time.sleep(BREAK_S)
+            client.client_unpause()
         yield
 
     @contextmanager
