@@ -126,6 +126,8 @@ def cached(name: str, install: Callable[[Path, Path], None], variant: str = "") 
     it is complete. So an interrupted installation is never taken for a finished one.
     """
     entry = cache_entry(name, variant)
+    if entry.exists():  # the installation of another entry can hold the lock for minutes
+        return entry
     CACHE.mkdir(parents=True, exist_ok=True)
     with (CACHE / "lock").open("w") as lock:  # tests run in several processes
         fcntl.flock(lock, fcntl.LOCK_EX)

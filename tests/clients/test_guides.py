@@ -159,9 +159,10 @@ def test_the_production_example_works_before_and_after_the_master_dies(
 def test_the_production_example_outlives_its_master_and_a_majority(sender, tmp_path) -> None:
     name, _, _ = sender.partition("-")
     text, route = read(name), "balancer" if name == "django" else "sentinels"
+    variables = installed(name, tmp_path)
     with skipping(), serving(tmp_path, text, route) as nodes:
-        variables = INSTALLERS.get(name, install_python)(tmp_path)
-        with Guide(text, tmp_path, nodes.hosts, variables, nodes.network.prefix(CLIENTS)) as guide:
+        prefix = nodes.network.prefix(CLIENTS)
+        with Guide(text, tmp_path, nodes.hosts, variables, prefix) as guide:
             guide.start_sender(SENDERS[sender])
             guide.await_round_trips(3)
             for fault in ("kill", "away", "pause"):

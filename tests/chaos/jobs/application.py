@@ -72,6 +72,7 @@ class Application(ExitStack):
         library: Library,
         text: str,
         directory: Path,
+        variables: Mapping[str, str],
         hosts: Mapping[str, str],
         prefixes: tuple[Sequence[str], Sequence[str]],
     ) -> None:
@@ -81,7 +82,6 @@ class Application(ExitStack):
         text = guide.with_addresses(text.replace(*library.edit), hosts)
         shutil.copytree(PROGRAMS, directory, dirs_exist_ok=True)
         (directory / "failed").mkdir()
-        variables = library.install(directory)
         guide.write_files(text, directory)
         (self._worker,) = guide.workers(text)
         self._library, self._directory = library, directory

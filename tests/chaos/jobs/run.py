@@ -86,9 +86,11 @@ def started(
     text = guide.read(library.guide, route != "sentinels")
     text = text if scenario.is_patient else guide.without_patience(text)
     home = directory / "application"
+    home.mkdir()
+    variables = library.install(home)  # the network of the servers reaches no registry
     with serving(directory, text, route) as servers:
         prefixes = servers.network.prefix(producer_host), servers.network.prefix(CLIENTS)
-        app = Application(library, text, home, servers.hosts, prefixes)
+        app = Application(library, text, home, variables, servers.hosts, prefixes)
         shutil.copy(directory / "ca.crt", home)
         with app:
             yield Trial(library, servers, app, Report(scenario, app.journal), Random(seed))
