@@ -138,7 +138,7 @@ groups:
           runbook: docs/runbooks/queue-stuck.md
 
       - alert: EraftJobsAbandoned
-        # A consumer that is busy with a long job is as silent as a dead one.
+        # A consumer that is busy with a long job looks like a dead one.
         expr: |
           max by (cluster, exported_cluster, db, queue, library) (
             (
@@ -148,7 +148,7 @@ groups:
           )
         labels: {severity: warning}
         annotations:
-          summary: 'silent consumers have held entries of queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} for {{ $value | humanizeDuration }}'
+          summary: 'consumers have held overdue entries of queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} for {{ $value | humanizeDuration }}'
           description: They have ended, or are busy with long jobs. XAUTOCLAIM takes their entries over.
           runbook: docs/runbooks/queue-stuck.md
 

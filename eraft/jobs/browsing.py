@@ -108,10 +108,14 @@ def _summary(library: Library, element: bytes, body: Any) -> Job:
 
 def _search(job: Job, raw: bytes, wanted: bytes) -> Job | None:
     """Return a job if it contains a text. A long job is decoded, so that its cut can show that."""
+    word = max(re.findall(rb"\w*", wanted), key=len)
     for part in dict.fromkeys((job.text, job.body, raw)):
+        if word not in part and b"\\u00" not in part:
+            continue  # no other escape hides a word, and decoding binary data is slow
         text = part
         for _ in range(_JSON_DEPTH):
-            text = text if wanted in text else unescaped(text)
+            if wanted in text or text == (text := unescaped(text)):
+                break
         if wanted in text:
             is_cut = part is job.text and len(part) > limits.JOB_SHOWN_BYTES
             return job._replace(text=text) if is_cut else job

@@ -84,6 +84,8 @@ class Signs:
     """The jobs in progress whose worker has lost its lock, its lease or its heartbeat."""
     held: Held | None = None
     """All jobs in progress, where nothing tells which worker has them."""
+    delivered_ms: list[int] | None = None
+    """When the oldest jobs in progress were taken, where workers show no life at all."""
 
     def __post_init__(self) -> None:
         numbers = self.workers, self.processed, self.failures, *self.counts.values()
@@ -175,7 +177,7 @@ def unescaped(payload: bytes) -> bytes:
     if b"\\" not in payload:
         return payload
     # The whole payload becomes one string of JSON, so that no loop runs in the interpreter.
-    string = payload.decode(errors="backslashreplace").replace(r"\\", r"\u005c").replace(r"\"", '"')
+    string = payload.decode(errors="replace").replace(r"\\", r"\u005c").replace(r"\"", '"')
     string = r"\u005c".join(_NO_ESCAPE.split(string)).replace('"', r"\"")
     return text(json.loads(f'"{string}"', strict=False))
 

@@ -29,8 +29,8 @@ class GroupPosition(NamedTuple):
     last_id: int
     next_ms: int
     """The time in the id of the next entry that the group reads, 0 without one."""
-    abandoned: Held
-    """The pending entries of each consumer that has been silent for limits.QUEUE_MAX_AGE_S."""
+    delivered_ms: list[int]
+    """When each of the first limits.QUEUE_WORKERS pending entries was delivered last."""
 
 
 class Reader(Protocol):

@@ -11,12 +11,14 @@ from __future__ import annotations
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 from contextlib import ExitStack
 from pathlib import Path
 
 from tests.cli.local import WAIT_S
+from tests.clients import laravel
 from tests.clients.application import end_group
 from tests.clients.library import HERE, build_go, build_node, install_packages, require
 
@@ -27,7 +29,7 @@ _WORKERS = {
     "huey": "huey.bin.huey_consumer huey_jobs.huey",
     "arq": "arq arq_jobs.worker",
 }
-NAMES = (*_WORKERS, "sidekiq", "bullmq", "asynq")
+NAMES = (*_WORKERS, "sidekiq", "bullmq", "bull", "laravel", "asynq")
 
 
 def _commands(name: str, url: str) -> tuple[list[str], list[str]]:
@@ -43,9 +45,13 @@ def _commands(name: str, url: str) -> tuple[list[str], list[str]]:
         return [*python, f"{name}_jobs"], [*python, *_WORKERS[name].replace("$URL", url).split()]
     if name == "asynq":
         program = build_go("asynq")
+    elif name == "laravel":
+        program = ["php", "laravel_jobs.php"]
     else:
-        modules = Path(build_node("bullmq")[1]).with_name("node_modules")
-        program = ["env", f"NODE_PATH={modules}", "node", "bullmq_jobs.js"]
+        modules = Path(build_node("bull_producers" if name == "bull" else name)[1]).with_name(
+            "node_modules"
+        )
+        program = ["env", f"NODE_PATH={modules}", "node", f"{name}_jobs.js"]
     return program, [*program, "--work"]
 
 
@@ -64,6 +70,8 @@ class JobLibrary(ExitStack):
         self._program, self._worker = _commands(name, url)
         self._options = {"cwd": self.directory, "env": os.environ | {"URL": url}}
         shutil.copytree(HERE / "job_programs", self.directory)
+        if name == "laravel":
+            self._options["env"] |= laravel.install(self.directory)
         (self.directory / "journal").touch()
 
     def run(self, *jobs: str) -> subprocess.CompletedProcess[str]:
@@ -94,6 +102,7 @@ class JobLibrary(ExitStack):
     def _end_children(worker: subprocess.Popen[bytes]) -> None:
         """RQ runs a job in a process group of its own."""
         if worker.poll() is None:
+            worker.send_signal(signal.SIGSTOP)  # or it would record the job's failure
             for child in Path(f"/proc/{worker.pid}/task/{worker.pid}/children").read_text().split():
                 subprocess.run(["kill", "-KILL", child], check=False, capture_output=True)
 

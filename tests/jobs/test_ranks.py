@@ -8,7 +8,7 @@ from eraft.node.replica.disk_space import Role
 from eraft.node.shards.write_roles import rank_and_role
 from eraft.shardkv.transactions import EXEC
 from eraft.shardkv.write_ranks import Rank
-from tests.jobs.payloads import celery, dramatiq, sidekiq
+from tests.jobs.payloads import celery, dramatiq, laravel, sidekiq
 
 LARGE = "x" * 2 * limits.JOB_PARSED_BYTES
 PRODUCER, WORKER = (Rank.PUSH, Role.PRODUCER), (Rank.EXCHANGE, Role.WORKER)
@@ -62,6 +62,7 @@ REQUESTS = {
     "huey retry": (PRODUCER, ["LPUSH huey.redis.q job"]),
     "arq producer": (PRODUCER, ["PSETEX arq:job:1 9 job", "ZADD arq:queue 1 1"]),
     "asynq schedules": (PRODUCER, ["HSET asynq:{q}:t:1 msg m", "ZADD asynq:{q}:scheduled 1 1"]),
+    "laravel schedules": (PRODUCER, [("ZADD queues:q:delayed 1", laravel())]),
     "a lock": ((Rank.COMMAND, Role.OTHER), ["SET lock a"]),
     "deep JSON": (PRODUCER, [("LPUSH q", b'{"body": "", "headers": ' + b"[" * 100_000)]),
     "odd headers": (PRODUCER, [("LPUSH q", b'{"body": "", "headers": 7}')]),

@@ -30,6 +30,7 @@ def search(library: str, job: bytes, wanted: str) -> list[dict]:
         ("unknown", rb'"M\u00FCller"', r"M\u00FCller"),
         ("unknown", b'\x0a"\xff\\\x12' + rb'{"a":"Smith \u0026 Sons"}' + b"\\", "Smith & Sons"),
         ("unknown", json.dumps(json.dumps(['"Müller"'])).encode(), '"Müller"'),
+        ("unknown", rb'"\u0041nna"', "Anna"),
         ("laravel", laravel(r"App\new"), r"App\new"),
         ("celery", celery({"user_id": 4711}), '"user_id": 4711'),
         ("celery", celery({"user_id": 4711}), '"user_id":4711'),

@@ -8,6 +8,7 @@ from typing import Any, Final
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, parsed, text
 from eraft.jobs.reader import Command, Reader, expired, first_element
 from eraft.jobs.sources import InList, InSortedSet, State
+from eraft.shardkv.write_ranks import Rank
 
 _KEY: Final = re.compile(rb"(.*?)queues:(.+?)(:reserved|:notify|:delayed|)", re.DOTALL)
 
@@ -51,9 +52,6 @@ class Laravel(Library):
     def is_job(self, element: bytes) -> bool:
         return element.startswith(b'{"uuid":"') and b'"displayName":' in element
 
-    def enqueues(self, writes: list[Command]) -> bool:
-        """A producer runs a script with two keys and the job, or with a key, a time and the job."""
-        match writes:
-            case [[b"EVAL", _, b"2", _, key, job]] | [[b"EVAL", _, b"1", key, _, job]]:
-                return key.endswith((b":notify", b":delayed")) and self.is_job(job)
-        return super().enqueues(writes)
+    def rank(self, writes: list[Command]) -> Rank | None:
+        """A producer delays a job without a push. A worker's retry also removes its reservation."""
+        return Rank.PUSH if writes[0][0] == b"ZADD" and self.enqueues(writes) else None

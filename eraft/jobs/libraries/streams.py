@@ -25,7 +25,7 @@ class Streams(Library):
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
         group = read.group(queue.prefix, queue.name or b"")
-        return Signs(due_ms=group.next_ms, position=group.last_id, abandoned=group.abandoned)
+        return Signs(due_ms=group.next_ms, position=group.last_id, delivered_ms=group.delivered_ms)
 
     def summary(self, element: bytes, body: Any) -> Job:
         entry_id, _, fields = element.partition(b" ")

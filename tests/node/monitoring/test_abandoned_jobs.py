@@ -109,6 +109,26 @@ def test_tasks_of_celery_stay_abandoned_until_a_worker_fetches_them_again(site: 
     assert figure(site)["a"] == 0
 
 
+def test_a_celery_worker_that_returns_in_time_keeps_its_tasks(site: Site, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "QUEUE_STUCK_S", 60.0)
+    bind(site)
+    hold(site, 1, "", "a")
+    site.queues()
+    site.wait(CONTROL)
+    monkeypatch.setattr(limits, "QUEUE_STUCK_S", 1.0)  # as if the next sample came late
+    assert figure(site)["a"] == 0
+
+
+def test_a_node_that_is_cut_off_takes_no_worker_for_dead(site: Site, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "QUEUE_STUCK_S", 5.0)
+    site.do("SET bull:q:stalled-check 1", "SET bull:q:1:lock w EX 9", "LPUSH bull:q:active 1")
+    site.queues()
+    site.world.isolate(site.node_id)
+    site.tick(7 * SAMPLE)
+    ((group, _),) = site.watches[site.node_id].queues._groups.values()
+    assert [it.abandoned.jobs for it in group.queues.watched.values()] == [0]
+
+
 def test_a_celery_worker_that_waits_on_other_queues_holds_no_task_of_this_one(site: Site) -> None:
     bind(site)
     site.wait(CONTROL)
@@ -134,12 +154,20 @@ def test_tasks_of_celery_count_for_their_queues_up_to_a_limit(site: Site, monkey
     assert site.stuck() == set()
 
 
-def test_the_entries_of_a_silent_consumer_are_abandoned(site: Site, monkeypatch) -> None:
-    monkeypatch.setattr(limits, "QUEUE_MAX_AGE_S", 5)
-    site.do(*["XADD s * a b"] * 3, "XGROUP CREATE s g 0")
-    site.do("XREADGROUP GROUP g dead COUNT 2 STREAMS s >")
-    site.run("XREADGROUP GROUP g live STREAMS s >", samples=6)
-    assert [(it["active"], it["abandoned"]) for it in site.page()["job_queues"]] == [(3, 2)]
+def test_as_many_tasks_as_the_limit_allows_are_read(site: Site) -> None:
+    bind(site)
+    tags, note = range(limits.QUEUE_UNACKED), b'[%b, "", "a"]' % celery("x" * 1000)
+    site.do(encode("HSET", "unacked", *(word for it in tags for word in (it, note))))
+    site.do(f"ZADD unacked_index {' '.join(f'{it} {it}' for it in tags)}")
+    assert figure(site)["a"] == len(tags)
+
+
+def test_entries_are_abandoned_once_pending_for_the_age_limit_of_their_queue(site: Site) -> None:
+    site.do(*(f"XADD s {it} a b" for it in "123"), "CONFIG SET watched-queues 0:s%2Fquick=5")
+    for group in ("quick", "slow"):
+        site.do(f"XGROUP CREATE s {group} 0", f"XREADGROUP GROUP {group} w STREAMS s >")
+    site.run("XCLAIM s quick live 0 3", samples=7)
+    assert [(it["active"], it["abandoned"]) for it in site.page()["job_queues"]] == [(3, 2), (3, 0)]
 
 
 def test_jobs_are_stuck_with_a_quiet_sidekiq_or_when_they_are_overdue(site: Site) -> None:

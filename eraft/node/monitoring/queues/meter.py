@@ -71,6 +71,9 @@ class QueueMeter:
                 yield
             if replica is None:
                 continue
+            if not (replica.serving or replica.following):
+                for watched in group.queues.watched.values():
+                    watched.on_cut_off()
             group.led_s = node.turn.now_s if replica.serving else group.led_s
             is_recent = node.turn.now_s - group.led_s < limits.QUEUE_REPORT_S
             if replica.serving or (replica.following and is_recent):
@@ -130,6 +133,8 @@ class QueueMeter:
                 group.queues.add(read, row.id, row.layout.key, turn.now_s)
         yield from group.find(readers, self._node.router.standalone, self._named, turn.now_s)
         for (database, _, _), watched in group.queues.watched.items():
+            name = group.queues.name_of(database, watched)
+            watched.max_age_s = group.queues.named[name] if name else limits.QUEUE_MAX_AGE_S
             watched.sample(readers(database), turn.now_s, rows.applied()[0])
             yield
         for row in reported:
@@ -147,14 +152,14 @@ class QueueMeter:
                     yield record
 
     def _records(self, gid: int, group: GroupQueues) -> list[tuple[WatchedQueue, JobQueue]]:
-        found, named = [], group.queues.named
+        found = []
         for (database, _, _), queue in group.queues.watched.items():
             name = group.queues.name_of(database, queue)
             if name or queue.figures.idle_workers or not queue.is_doubtful:
-                max_age_s = named[name] if name else limits.QUEUE_MAX_AGE_S
                 place = gid, queue.index, queue.sampled_ms
-                fields = *view.fields_of(queue.id), *place, bool(name), max_age_s, queue.figures
-                found.append((queue, JobQueue(database, *fields, queue.cohorts, queue.abandoned)))
+                fields = *view.fields_of(queue.id), *place, bool(name), queue.max_age_s
+                sample = queue.figures, queue.cohorts, queue.abandoned
+                found.append((queue, JobQueue(database, *fields, *sample)))
         return found
 
     def _publish(self, queues: list[JobQueue], omitted: int, keys: list[Queue], more: bool) -> None:

@@ -25,7 +25,7 @@ from eraft.shardkv.waits import Entries
 from eraft.storage import rows as layout
 
 _T = TypeVar("_T")
-_WORK_BYTES: Final = 4 * limits.JOB_PARSED_BYTES
+_WORK_BYTES: Final = 4 * limits.JOB_PARSED_BYTES + limits.QUEUE_UNACKED * limits.ELEMENT_WORK_BYTES
 _COUNTS: Final = frozenset((b"LLEN", b"ZCARD", b"HLEN", b"SCARD", b"EXISTS"))
 """Their reply for a missing key is 0, and most keys of a queue are missing."""
 _HERE: Final = SERVED | {State.FROZEN}
@@ -130,15 +130,13 @@ class ReplicaReader:
     def _position(self, stream: Stream, name: bytes) -> GroupPosition:
         if (group := ConsumerGroup.find(stream, name)) is None:
             raise Unreadable("the stream has no such group")
-        since_ms = self.now_ms - 1000 * limits.QUEUE_MAX_AGE_S
-        consumers = islice(group.consumers(), limits.QUEUE_WORKERS)
         return GroupPosition(
             len(stream) - stream.count_between(0, group.last_id),
             group.count_pending(),
             stream.state.entries_added,
             group.last_id,
             stream.id_behind(group.last_id) // SEQUENCES,
-            {it.name: group.count_pending(it.name) for it in consumers if it.seen_ms < since_ms},
+            [it.delivered_ms for it in group.pending(count=limits.QUEUE_WORKERS)],
         )
 
     def once(self, function: Callable[[Reader, bytes], _T], argument: bytes) -> _T:

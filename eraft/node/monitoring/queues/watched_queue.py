@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Hashable
 from math import inf
 from typing import Final
@@ -30,6 +31,7 @@ class WatchedQueue:
         self.layout = layout_of(queue)
         self.origin = origin
         """The key that has revealed it, None if it is only named."""
+        self.max_age_s: int | None = limits.QUEUE_MAX_AGE_S
         self.figures = Figures()
         self.cohorts: tuple[Cohort, ...] = ()
         self.abandoned = Abandoned()
@@ -51,6 +53,8 @@ class WatchedQueue:
         """The monotonic time and the wall time since which a due job has not been promoted."""
         self._abandoned_s: dict[Hashable, float] = {}
         """Since when each sample has found these jobs without a live worker."""
+        self._confirmed_s: dict[Hashable, float] = {}
+        """Those of them that count as abandoned."""
 
     @property
     def is_doubtful(self) -> bool:
@@ -133,17 +137,27 @@ class WatchedQueue:
             for it in [*self._abandoned_s][: record.abandoned.jobs]:
                 self._abandoned_s[it] = min(self._abandoned_s[it], now_s - record.abandoned.age_s)
 
+    def on_cut_off(self) -> None:
+        """Called while the replica has no leader, and so cannot see the signs of live workers."""
+        self._abandoned_s = dict(self._confirmed_s)
+
     def _find_abandoned(self, signs: Signs, now_s: float, *, is_attended: bool) -> Abandoned:
         """Return the jobs that have had no live worker for long. Libraries recover most sooner."""
         known, long_ago_s = self._abandoned_s, now_s - limits.QUEUE_STUCK_S
         found = signs.abandoned or signs.held or {}
+        if signs.delivered_ms:
+            late_ms = self.sampled_ms - 1000 * (self.max_age_s or inf)
+            found = Counter(it for it in signs.delivered_ms if it < late_ms)
         if signs.held and is_attended:  # a new worker does not hold the jobs of the dead ones
-            found = {it: count for it, count in found.items() if known.get(it, inf) <= long_ago_s}
+            found = {it: count for it, count in found.items() if it in self._confirmed_s}
         self._abandoned_s = {it: known.get(it, now_s) for it, count in found.items() if count}
-        if signs.abandoned is None and signs.held is None:
+        self._confirmed_s = {
+            it: at_s for it, at_s in self._abandoned_s.items() if at_s <= long_ago_s
+        }
+        if signs.abandoned is None and signs.held is None and signs.delivered_ms is None:
             return Abandoned()
-        ages_s = {it: now_s - at_s for it, at_s in self._abandoned_s.items() if at_s <= long_ago_s}
-        return Abandoned(sum(found[it] for it in ages_s), int(max(ages_s.values(), default=0)))
+        age_s = now_s - min(self._confirmed_s.values(), default=now_s)
+        return Abandoned(sum(found[it] for it in self._confirmed_s), int(age_s))
 
     def _cohorts(self, now_s: float) -> tuple[Cohort, ...]:
         found = (
