@@ -44,7 +44,7 @@ module Eraft
     end
 
     def retrieve_work
-      @lists.hold { (take if @rotation.size > 1) || wait }
+      without_repeats { |conn| @lists.hold { (take(conn) if @rotation.size > 1) || wait(conn) } }
     end
 
     def bulk_requeue(units)
@@ -55,18 +55,25 @@ module Eraft
 
     private
 
-    def take
+    # The client would repeat a fetch once it has reconnected, when the registration may have lapsed.
+    def without_repeats
+      redis { |conn| conn.instance_variable_get(:@client).disable_reconnection { yield conn } }
+    rescue RedisClient::ConnectionError
+      redis(&:ping) && nil # Only a failure to reconnect is worth an error.
+    end
+
+    def take(conn)
       keys = queues_cmd.flat_map { |queue| [queue, @lists.key(queue)] }
-      list, job = redis { |conn| conn.call("EVAL", TAKE, keys.size, *keys) }
+      list, job = conn.call("EVAL", TAKE, keys.size, *keys)
       Work.new(list, job) if job
     end
 
-    def wait
+    def wait(conn)
       queue = (@rotation = @rotation.rotate).first
       return sleep(WAIT_S) && nil unless queue
 
       list = @lists.key(queue)
-      job = redis { |conn| conn.blocking_call(WAIT_S + 1, "BLMOVE", queue, list, "RIGHT", "LEFT", WAIT_S) }
+      job = conn.blocking_call(WAIT_S + 1, "BLMOVE", queue, list, "RIGHT", "LEFT", WAIT_S)
       Work.new(list, job) if job
     end
   end
@@ -205,9 +212,7 @@ module Eraft
         late.select { |list, _| conn.call("EXISTS", heartbeat_of(list)) == 0 }
       end
       @misses = silent.to_h { |entry| [entry, @misses.fetch(entry, 0) + 1] }
-      @misses.each do |(list, score), misses|
-        next if misses <= GRACE_CHECKS
-
+      try_each(@misses.select { |_, misses| misses > GRACE_CHECKS }.keys) do |list, score|
         jobs_in(list).each { |job| Work.new(list, job, heartbeat_of(list)).recover }
         redis { |conn| conn.call("EVAL", REMOVE, 2, REGISTRY, list, list, score) }
       end
@@ -215,7 +220,7 @@ module Eraft
 
     # Sidekiq ends a thread that cannot store a retry, or cannot acknowledge.
     def recover_threads
-      LOCK.synchronize { @held.reject { |thread, _| thread.alive? } }.each do |thread, work|
+      try_each(LOCK.synchronize { @held.reject { |thread, _| thread.alive? } }) do |thread, work|
         work.recover
         LOCK.synchronize { @held.delete(thread) }
       end
@@ -226,7 +231,15 @@ module Eraft
       held = LOCK.synchronize { @held.values.map(&:job) }
       unheld = @keys.values.flat_map { |list| [list].product(jobs_in(list) - held) }
       lost, @stranded = unheld & @stranded, unheld - @stranded
-      lost.each { |list, job| Work.new(list, job).requeue }
+      try_each(lost) { |list, job| Work.new(list, job).requeue }
+    end
+
+    def try_each(items)
+      items.each do |item|
+        yield item
+      rescue RedisClient::CommandError => error
+        handle_exception(error, {context: "A later check will recover these jobs"})
+      end
     end
 
     def heartbeat_of(list)
@@ -259,12 +272,19 @@ module Eraft
     def enqueue_next(set)
       until_s = Time.now.to_f + GRACE_CHECKS * CHECK_S
       job = redis { |conn| conn.call("EVAL", CLAIM, 1, set, Time.now.to_f, until_s) } or return
-      @client.push(Sidekiq.load_json(job))
+      push(job)
       redis { |conn| conn.call("EVAL", REMOVE, 1, set, job, until_s) } # It may have scheduled itself again.
       job
     rescue => error
       handle_exception(error, {context: "Due jobs stay in #{set}"})
       job unless error.is_a?(RedisClient::Error)
+    end
+
+    def push(job)
+      @client.push(Sidekiq.load_json(job))
+    rescue JSON::ParserError, ArgumentError => error
+      redis { |conn| conn.call("ZADD", "dead", Time.now.to_f, job) }
+      handle_exception(error, {context: "Moved a malformed job to the dead set"})
     end
   end
 end

@@ -218,6 +218,30 @@ def test_a_job_returns_if_the_reply_to_its_fetch_is_lost(app: App) -> None:
     assert not (app.directory / "lose-reply").exists()
 
 
+def test_a_worker_that_was_cut_off_fetches_into_no_forgotten_list(app: App) -> None:
+    app.touch("lose-request", "stall")
+    worker = app.start("-c 1")
+    app.await_events("waits", 1)
+    with app.refusing("zadd"):
+        app.await_checks(worker, 4)
+        app.client.delete(REGISTRY)
+        app.push("a")
+        app.resume()
+        app.await_checks(worker, 4)
+        assert app.keys_of_jobs() == ["queue:default"]
+    app.await_end("a")
+
+
+def test_a_list_that_cannot_be_recovered_blocks_no_other(app: App) -> None:
+    app.client.set("queue:broken", "no list")
+    for score, queue in enumerate(("broken", "default")):
+        app.client.lpush(f"{REGISTRY}|gone|{queue}", payload(queue))
+        app.client.zadd(REGISTRY, {f"{REGISTRY}|gone|{queue}": score})
+    app.start()
+    assert app.await_events("done", 1) == ["default"]
+    assert app.client.llen(f"{REGISTRY}|gone|broken") == 1
+
+
 def test_a_job_returns_if_its_retry_cannot_be_stored(app: App) -> None:
     app.start_stalled()
     app.fail_without_retry()
@@ -261,9 +285,11 @@ def test_malformed_jobs_end_in_the_dead_set(app: App) -> None:
     app.client.lpush("queue:default", "{", "[1]")
     app.client.lpush(f"{REGISTRY}|gone|default", payload("a"), b"\xff", "null")
     app.client.zadd(REGISTRY, {f"{REGISTRY}|gone|default": 1})
+    app.client.zadd("schedule", {"[": 1, "{}": 1})
     app.start()
     assert app.await_events("done", 1) == ["a"]
-    wait_until(lambda: app.client.zcard("dead") == 4, "all others are dead")
+    wait_until(lambda: app.client.zcard("dead") == 6, "all others are dead")
+    wait_until(lambda: app.keys_of_jobs() == ["dead"], "they are nowhere else")
 
 
 @pytest.mark.parametrize("was_recovered", [False, True])
@@ -306,10 +332,10 @@ def test_a_job_that_is_scheduled_again_during_its_push_runs_again(app: App) -> N
 
 
 def test_a_due_job_that_cannot_be_pushed_stays_and_blocks_no_other(app: App) -> None:
-    app.client.zadd("schedule", {payload("unpushable"): 1, "{": 2, payload("a"): 3})
+    app.client.zadd("schedule", {payload("unpushable"): 1, payload("a"): 2})
     app.start()
     assert app.await_events("done", 1) == ["a"]
-    wait_until(lambda: app.client.zcard("schedule") == 2, "the others stay")
+    wait_until(lambda: app.client.zcard("schedule") == 1, "the other job stays")
 
 
 @on_redis

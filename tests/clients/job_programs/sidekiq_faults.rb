@@ -12,6 +12,11 @@ def once?(fault) = File.exist?(fault) && File.delete(fault)
 module Replies
   def call(command, _config)
     note(Process.pid, "checks") if command.first(2) == %w[ZADD eraft:working] && Thread.current.name.end_with?("recovery")
+    if command.first == "BLMOVE" && once?("lose-request")
+      note(Process.pid, "waits")
+      sleep 0.05 while File.exist?("stall")
+      raise RedisClient::ConnectionError
+    end
     super.tap { |reply| raise RedisClient::ConnectionError if reply.to_s.include?("jid") && once?("lose-reply") }
   end
 end
