@@ -36,9 +36,8 @@ class BullMQ(Library):
     def _owns(self, read: Reader, base: bytes, last: bytes) -> bool:
         if any(read.call(b"HMGET", base + b"meta", b"opts.maxLenEvents", b"version")):
             return True
-        return (last == b"marker" or read.call(b"EXISTS", base + b"events")) and _is_used(
-            read, base, last
-        )
+        is_newer = last == b"marker" or read.call(b"EXISTS", base + b"events")
+        return bool(is_newer) and _is_used(read, base, last)
 
     def layout(self, queue: QueueId) -> Layout:
         base = _base(queue)

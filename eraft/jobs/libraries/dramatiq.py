@@ -49,9 +49,8 @@ class Dramatiq(Library):
         base = key.removesuffix(_MESSAGES).removesuffix(b".DQ").removesuffix(b".XQ")
         readings = splits(base, b":") if key.endswith(_MESSAGES) else []
         queues = (QueueId(self.name, namespace + b":", name) for namespace, name in readings)
-        return [it for it in queues if or_unknown(read.call, b"EXISTS", it.prefix + _HEARTBEATS)][
-            -1:
-        ]
+        known = [it for it in queues if or_unknown(read.call, b"EXISTS", it.prefix + _HEARTBEATS)]
+        return known[-1:]
 
     def layout(self, queue: QueueId) -> Layout:
         base = queue.prefix + (queue.name or b"")
