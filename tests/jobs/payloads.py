@@ -2,6 +2,7 @@
 
 import json
 from base64 import b64encode
+from uuid import UUID
 
 
 def celery(*args: object, **headers: object) -> bytes:
@@ -9,6 +10,14 @@ def celery(*args: object, **headers: object) -> bytes:
     headers = {"task": "tasks.send", "id": "c-1", "retries": 0, "parent_id": None} | headers
     properties = {"delivery_info": {"routing_key": "mail"}, "body_encoding": "base64"}
     return json.dumps({"body": body, "headers": headers, "properties": properties}).encode()
+
+
+def tag(number: int) -> bytes:
+    return str(UUID(int=number)).encode()
+
+
+def tagged_celery(number: int, **headers: object) -> bytes:
+    return celery(**headers)[:-1] + b', "properties": {"delivery_tag": "%b"}}' % tag(number)
 
 
 def sidekiq(*args: object, **fields: object) -> bytes:

@@ -4,10 +4,11 @@ import pytest
 
 from eraft import limits
 from tests.jobs import payloads
-from tests.node.clients.test_patience import patient, sent, wait
 from tests.node.relay.fronts import answer, replies
-from tests.node.tickets import test_notes
+from tests.node.tickets.workers import pass_time
+from tests.sim.conditions import Conditions
 from tests.sim.conversation import encoded
+from tests.sim.opening import reopened
 
 pytestmark = pytest.mark.slow
 
@@ -21,28 +22,27 @@ class Outage:
     """A front is cut off, and a write is under way."""
 
     def __init__(self):
-        self.world = world = patient()
+        self.world = world = reopened(1, 3, 2, Conditions(patience_s=8.0), mode="standalone")
+        world.tick(5)
         self.front = world.others(world.leader(1))[0]
         answer(world, world.connect(self.front), "ACL SETUSER other on nopass ~* +@all")
         world.isolate(self.front)
         self.send("SET under way")
-        wait(world, limits.HOLD_LONGEST_S)
+        pass_time(world, limits.HOLD_LONGEST_S)
 
     def send(self, *commands, end=None):
-        client = sent(self.world, self.front, *commands)
-        self.end(client, end)
-        return client
-
-    def end(self, client, end):
+        client = self.world.connect(self.front)
+        client.ask(*commands)
         with self.world.acting(self.front) as node:
             if end == "FIN":
                 client.client.on_input_ended()
             elif end == "reset":
                 node.disconnect(client.client)
         self.world.tick()
+        return client
 
     def heal(self, *reads):
-        wait(self.world, limits.HOLD_LONGEST_S)
+        pass_time(self.world, limits.HOLD_LONGEST_S)
         self.world.heal()
         answer(self.world, self.world.connect(self.front), "SET behind all")
         return answer(self.world, self.world.connect(self.front), *reads)
@@ -73,8 +73,8 @@ def test_only_closed_connections_lose_copies_of_jobs_with_ids(commands, end, cop
 
 def test_celery_repeats_a_task_with_another_tag():
     outage = Outage()
-    for attempt, task in enumerate([b"c-1", b"c-2", b"c-1", b"c-1"]):
-        message = test_notes.job(attempt).replace(b"c-1", task)
+    for attempt, task in enumerate("abaa"):
+        message = payloads.tagged_celery(attempt, id=task)
         outage.send(encoded(b"LPUSH", b"q", message), end="FIN")
     assert outage.heal("LLEN q") == replies(2)
 
@@ -98,6 +98,6 @@ def test_a_copy_of_the_same_connection_or_of_another_user_does_not_count():
 def test_a_copy_that_may_be_dropped_does_not_count(before):
     outage = Outage()
     outage.send(PUSH, end="FIN")
-    wait(outage.world, limits.HOLD_LONGEST_S)
+    pass_time(outage.world, limits.HOLD_LONGEST_S)
     outage.send(*before, PUSH, end="reset")
     assert outage.heal("LLEN q") == replies(1)

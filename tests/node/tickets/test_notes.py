@@ -1,12 +1,10 @@
 """A job of Celery stays in its ticket until its worker has noted it in `unacked`."""
 
-from uuid import UUID
-
 import pytest
 
 from eraft import limits
 from eraft._impl import frames, resp
-from tests.jobs import payloads
+from tests.jobs.payloads import tag, tagged_celery
 from tests.node.relay.fronts import answer, intercept, leader_of, replies
 from tests.node.tickets.workers import FRONT, counts, pass_time, until_returned
 from tests.sim.conversation import encoded
@@ -16,16 +14,8 @@ pytestmark = pytest.mark.slow
 STALL_S = limits.TICKET_STALL_S + 1
 
 
-def tag(number):
-    return str(UUID(int=number)).encode()
-
-
-def job(number):
-    return payloads.celery()[:-1] + b', "properties": {"delivery_tag": "%b"}}' % tag(number)
-
-
 def note(number):
-    return encoded(b"HSET", b"unacked", tag(number), b'[%b, "", "q"]' % job(number))
+    return encoded(b"HSET", b"unacked", tag(number), b'[%b, "", "q"]' % tagged_celery(number))
 
 
 class Worker:
@@ -35,7 +25,7 @@ class Worker:
         self.world, self.pops, self.writes = world, world.connect(FRONT), world.connect(FRONT)
 
     def take(self, number, key=b"q"):
-        answer(self.world, self.writes, encoded(b"LPUSH", key, job(number)))
+        answer(self.world, self.writes, encoded(b"LPUSH", key, tagged_celery(number)))
         self.pops.ask(encoded(b"BRPOP", key, b"1"))
         self.world.until(lambda: not self.pops.client.blocked)
 
@@ -65,7 +55,7 @@ def test_a_job_returns_unless_it_is_noted(world, ask, worker, stall_s, end):
         intercept(world, FRONT, frames.RELAY)
         worker.note(2)
     until_returned(world)
-    assert ask("LRANGE q 0 -1") == replies([job(2)])
+    assert ask("LRANGE q 0 -1") == replies([tagged_celery(2)])
     assert not world.nodes[FRONT].service.tickets.graces.notes.awaited
 
 
@@ -86,7 +76,7 @@ def test_a_note_confirms_a_job_also_after_a_failover(world, ask, worker, stall_s
         ["SELECT 1", note(2)],
         ["SET unacked text", note(2)],
         [encoded(b"HDEL", b"unacked", tag(2))],
-        [encoded(b"LPUSH", b"other", job(2))],
+        [encoded(b"LPUSH", b"other", tagged_celery(2))],
     ],
     ids=["another job", "another database", "refused", "removal", "push"],
 )
