@@ -59,7 +59,7 @@ cdef object _error():
     return OSError(errno, os.strerror(errno))
 
 
-def count_unacknowledged(int fd):
+cpdef int count_unacknowledged(int fd) except -1:
     cdef int size_bytes = 0
     if ioctl(fd, TIOCOUTQ, &size_bytes) < 0:
         raise _error()
@@ -80,7 +80,8 @@ cdef class Socket:
     cdef public ConnectionInput client_input
     cdef public Py_ssize_t unsent_bytes
     cdef readonly int64_t written_bytes
-    cdef public bint splits_next
+    cdef int64_t _acknowledged_bytes
+    cdef public bint splits_next, is_local
     cdef public RecordLayer records
     cdef public bint _closing, _lost
     # The records that are leaving, if any; how much of them has left; the size of their plaintext.
@@ -134,6 +135,13 @@ cdef class Socket:
 
     def has_eof(self):
         return self._lost or Socket._reports(self, POLLRDHUP)
+
+    def count_acknowledged(self):
+        cdef int missing_bytes
+        if not self._lost:
+            missing_bytes = 0 if self.is_local else count_unacknowledged(self.fd)
+            self._acknowledged_bytes = self.written_bytes - missing_bytes
+        return self._acknowledged_bytes
 
     cpdef bint _reports(self, short events) except -1:
         cdef pollfd asked = pollfd(self.fd, events, 0)

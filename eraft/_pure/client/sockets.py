@@ -83,6 +83,10 @@ class Socket:
         """Size of the replies that cannot leave, because the client does not read."""
         self.written_bytes = 0
         """How many bytes the kernel has taken; with TLS, of ciphertext."""
+        self.is_local = False
+        """Whether it is a Unix socket, whose output no other machine has to acknowledge."""
+        self._acknowledged_bytes = 0
+        """The kernel's last answer, which outlasts the socket."""
         self.splits_next = False
         """Whether the next write is to leave in two segments."""
         self.records: RecordLayer | None = None
@@ -107,6 +111,13 @@ class Socket:
     def has_eof(self) -> bool:
         """Return whether the kernel has the client's FIN or RST, perhaps behind other input."""
         return self._lost or self._reports(select.POLLRDHUP)
+
+    def count_acknowledged(self) -> int:
+        """Return how many of the written bytes the client's machine has."""
+        if not self._lost:
+            missing_bytes = 0 if self.is_local else count_unacknowledged(self.fd)
+            self._acknowledged_bytes = self.written_bytes - missing_bytes
+        return self._acknowledged_bytes
 
     def _reports(self, events: int) -> bool:
         """Return whether the kernel reports one of these events of `poll`, or a broken socket."""

@@ -38,7 +38,7 @@ class PlainTransport(sockets.Socket):
         self._sockets = all_sockets
         connection.transport = cast(asyncio.Transport, self)  # it may be aborted from now on
         connection.has_input, connection.has_eof = self.has_input, self.has_eof
-        self._sock, self._is_local = sock, sock.family == socket.AF_UNIX
+        self._sock, self.is_local = sock, sock.family == socket.AF_UNIX
         self._loop = asyncio.get_running_loop()
         self._unsent: deque[memoryview] = deque()
         """Replies that the kernel has not taken yet."""
@@ -48,8 +48,6 @@ class PlainTransport(sockets.Socket):
         self._reads = True
         self._ended = False
         """Whether the client sends no more."""
-        self._acknowledged_bytes = 0
-        """The kernel's last answer, which outlasts the socket."""
 
     def start(self) -> None:
         """Begin to serve the client."""
@@ -76,13 +74,6 @@ class PlainTransport(sockets.Socket):
             return False
 
     # As a `ClientSocket`
-
-    def count_acknowledged(self) -> int:
-        """Return how many bytes the client's machine has. A Unix socket has no other machine."""
-        if not self._lost:
-            missing_bytes = 0 if self._is_local else sockets.count_unacknowledged(self.fd)
-            self._acknowledged_bytes = self.written_bytes - missing_bytes
-        return self._acknowledged_bytes
 
     def prompt_acknowledgement(self) -> None:
         """Linux delays the ACK of one small segment, but sends that of two once they are read."""

@@ -22,8 +22,6 @@ JOB_START: Final = celery.MESSAGE_START
 class Note:
     """The note that may follow the delivery of a job."""
 
-    __slots__ = ("client", "is_stored", "name")
-
     def __init__(self, client: Session, tag: bytes) -> None:
         self.client, self.name, self.is_stored = client, (client.database, tag), False
 
@@ -62,11 +60,17 @@ class Notes:
             stored = (args for args, reply in executed if type(reply) is not resp.ReplyError)
             commands = b"".join(map(resp.encode_command, stored))
         for tag in celery.noted_tags(commands):
-            if notes := self.awaited.get((database, tag)):
-                notes[0].is_stored = notes[0].client.notes_jobs = True
-                self._remove(notes[0])
+            self._on_stored((database, tag))
+
+    def _on_stored(self, name: tuple[int, bytes]) -> None:
+        notes = self.awaited.get(name)
+        if notes is not None:
+            note = notes[0]
+            note.is_stored = note.client.notes_jobs = True
+            self._remove(note)
 
     def _remove(self, note: Note) -> None:
-        self.awaited[note.name].remove(note)
-        if not self.awaited[note.name]:
+        notes = self.awaited[note.name]
+        notes.remove(note)
+        if not notes:
             del self.awaited[note.name]

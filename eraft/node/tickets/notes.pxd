@@ -1,0 +1,24 @@
+cimport cython
+
+
+@cython.final
+cdef class Note:
+    cdef readonly object client
+    cdef tuple name
+    cdef bint is_stored
+
+
+@cython.final
+cdef class Notes:
+    cdef readonly dict awaited
+
+    @cython.locals(note=Note)
+    cpdef expect(self, client, key, job)
+
+    cpdef forget(self, Note note, bint is_done)
+
+    @cython.locals(notes=list, note=Note)
+    cdef _on_stored(self, tuple name)
+
+    @cython.locals(notes=list)
+    cdef _remove(self, Note note)
