@@ -163,7 +163,8 @@ def test_prometheus_scrapes_every_node(prometheus: Prometheus) -> None:
 @pytest.mark.parametrize("name", PANELS)
 def test_a_panel_of_the_board_shows_something(prometheus: Prometheus, name: str) -> None:
     expr = PANELS[name].replace("$__rate_interval", "30s")
-    assert prometheus.value_of(expr.replace("$node", ".*"))
+    # A scrape that takes longer than its interval hides a series until the next one.
+    wait_until(lambda: prometheus.value_of(expr.replace("$node", ".*")), "the panel has a series")
 
 
 def test_the_board_shows_one_cluster_of_several() -> None:
