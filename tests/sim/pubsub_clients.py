@@ -170,7 +170,8 @@ class PubSubClients:
         """Check that a read sees the write of a message that was delivered before its reply."""
 
         def on_value(value: Any) -> None:
-            if not isinstance(value, Refusal) and int(value or 0) < message.number:
+            number = int(value) if isinstance(value, bytes) and value.isdigit() else 0
+            if not isinstance(value, Refusal) and number < message.number:
                 raise Violation(f"events: {message} was delivered, but its key has {value!r}")
 
         readers = [it for it in self._publishers.values() if self._is_open(it) and it.is_ready]
