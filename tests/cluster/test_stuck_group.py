@@ -39,16 +39,16 @@ def show(cluster: Cluster, name: str, *words: str) -> tuple[int, str]:
 def test_an_internal_error_stops_nothing_and_an_operator_skips_what_does(cluster: Cluster) -> None:
     leader = cluster.wait_for_leader(1)
     with cluster.wire(leader) as wire:
-        assert wire.ask("SETBIT", "n", 1, 1) == b"-ERR internal error\r\n"
+        assert wire.ask("PFADD", "n", 1) == b"-ERR internal error\r\n"
         assert wire.ask("SET", "acknowledged", "1") == b"+OK\r\n"
         with urlopen(f"http://{cluster.node(leader)['http']}/metrics", timeout=WAIT_S) as page:
             assert b"\neraft_internal_errors_total 1.0\n" in page.read()
-        assert "internal error in SETBIT" in cluster.log(leader)
+        assert "internal error in PFADD" in cluster.log(leader)
         assert "in use by another process" in show(cluster, leader)[1]
         wire.send(
             command("MULTI")
             + command("SET", "neighbour", HOSTILE)
-            + command("SETBIT", "n", 2, 1)
+            + command("PFADD", "n", 2)
             + command("EXEC")
         )
         stuck = re.compile(r"group 1 is stuck at entry (\d+), command 4\. .* DIR (1:\1:4)`")
@@ -59,12 +59,12 @@ def test_an_internal_error_stops_nothing_and_an_operator_skips_what_does(cluster
     cluster.do("stop")
     status, text = show(cluster, leader, position)
     assert status == 0
-    assert f'{position}      SETBIT "{{db0}}n" "2" "1"\n' in text
+    assert f'{position}      PFADD "{{db0}}n" "2"\n' in text
     assert "part of a transaction or script" in text and f"1:{index}:2 skips all" in text
     assert 'SET "{db0}neighbour" "\\x1b[2J\\"\\x0a"\n' in show(cluster, leader)[1]
     (group,) = json.loads(show(cluster, leader, f"1:{index}", "--json")[1])["groups"]
     names = [it["text"].split()[0] for it in group["entries"][0]["commands"]]
-    assert names == ["_BATCH", "_EXEC", "SET", "SETBIT"]
+    assert names == ["_BATCH", "_EXEC", "SET", "PFADD"]
     assert show(cluster, leader, f"1:{index}:5") == (1, f"eraft: entry {index} has no command 5\n")
 
     cluster.do("start", "--skip-commands", position, **BUG)
