@@ -89,9 +89,8 @@ def _problem_of(queue: Json, title: str) -> tuple[Problem, int]:
     if abandoned := queue.get("abandoned"):  # earlier releases do not tell
         why = f"{counted(abandoned, 'job was', 'jobs were', grouped=True)} taken, and not finished."
         todo = "Start its workers. If they run, see docs/runbooks/queue-stuck.md."
-        return Problem(Level.RISK, f"{title} has jobs of dead workers.", why, todo), queue[
-            "stuck_s"
-        ]
+        what = f"{title} has jobs of dead workers."
+        return Problem(Level.RISK, what, why, todo), queue["stuck_s"]
     count = queue["waiting"]
     jobs = counted(count, "job waits", "jobs wait", grouped=True) if count else "Jobs are due"
     at_least = "at least " * queue["oldest_predates_history"]
