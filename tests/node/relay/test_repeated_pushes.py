@@ -42,10 +42,13 @@ class Outage:
         return client
 
     def heal(self, *reads):
-        pass_time(self.world, limits.HOLD_LONGEST_S)
-        self.world.heal()
-        answer(self.world, self.world.connect(self.front), "SET behind all")
-        return answer(self.world, self.world.connect(self.front), *reads)
+        world = self.world
+        pass_time(world, limits.HOLD_LONGEST_S)
+        last = self.send("SET behind all")
+        world.heal()
+        replicas = [it.replicas[1] for it in world.nodes.values()]
+        world.until(lambda: last.received and len({it.applied for it in replicas}) == 1)
+        return answer(world, world.connect(self.front), *reads)
 
 
 @pytest.mark.parametrize(
