@@ -148,6 +148,10 @@ class Library:
         jobs = [added_by(it) for it in writes]
         return bool(jobs) and all(it and all(map(self.is_job, it)) for it in jobs)
 
+    def canonical(self, request: bytes) -> bytes:
+        """Return a request in RESP without what differs between two attempts at one push."""
+        return request
+
     def rank(self, writes: list[Command]) -> Rank | None:
         """Return the rank of a request by who has sent it, None to rank it by its commands.
 

@@ -71,6 +71,13 @@ def enqueues(writes: list[Command]) -> bool:
     return any(or_unknown(it.enqueues, writes) for it in LIBRARIES.values())
 
 
+def canonical(request: bytes) -> bytes:
+    """Return the form of a request in RESP that all attempts at one push have in common."""
+    for library in LIBRARIES.values():
+        request = library.canonical(request)
+    return request
+
+
 def rank_of(writes: list[Command]) -> Rank | None:
     """Return the rank that a library gives to a request, None if none knows it."""
     return next(filter(None, (or_unknown(it.rank, writes) for it in LIBRARIES.values())), None)

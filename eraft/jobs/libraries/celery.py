@@ -83,6 +83,10 @@ class Celery(Library):
     def is_job(self, element: bytes) -> bool:
         return element.startswith(MESSAGE_START) and bool(_split(element)[0]["id"])
 
+    def canonical(self, request: bytes) -> bytes:
+        before, found, rest = request.rpartition(_TAG_START)  # kombu renews the delivery tag
+        return before + found + rest[_TAG_BYTES:] if found and MESSAGE_START in before else request
+
     def rank(self, writes: list[Command]) -> Rank | None:
         if all(it[1].endswith(_NOTES) or b"_kombu." in it[1] for it in writes):
             return Rank.EXCHANGE  # a worker notes a popped job, or declares the queue of a retry
@@ -102,12 +106,6 @@ def delivery_tag(key: bytes, message: bytes) -> bytes:
     start = message.rfind(_TAG_START) + len(_TAG_START)
     is_noted = start >= len(_TAG_START) and not key.endswith(_CONTROL)
     return message[start : start + _TAG_BYTES] if is_noted else b""
-
-
-def without_tag(push: bytes) -> bytes:
-    """Return a push without its delivery tag, which kombu renews for each attempt."""
-    before, found, rest = push.rpartition(_TAG_START)
-    return before + found + rest[_TAG_BYTES:] if found and MESSAGE_START in before else push
 
 
 def noted_tags(commands: bytes) -> list[bytes]:

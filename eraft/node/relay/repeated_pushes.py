@@ -12,7 +12,6 @@ from typing import Final
 
 from eraft._impl import apply, resp
 from eraft.jobs import libraries
-from eraft.jobs.libraries import celery
 from eraft.node.relay.backlog import Run, Sender
 from eraft.node.session.patience import postponed
 from eraft.node.session.reply_queue import session_of
@@ -39,7 +38,7 @@ def merge(backlog: list[Run], is_optional: Callable[[Sender], bool]) -> None:
         own = client.id, postponed(waiter, waiter.deadline_s)
         is_closed = client.input_ended or waiter.queue.closed
         for index, command in reversed([*enumerate(commands)]):
-            request = client.user, celery.without_tag(command)
+            request = client.user, libraries.canonical(command)
             sender, deadline_s = copies.setdefault(request, own)
             is_repeated = is_closed and sender != client.id and deadline_s >= own[1]
             if is_repeated and client.id not in has_later_write and _is_push(command):
