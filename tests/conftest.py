@@ -28,6 +28,8 @@ LONGEST = ("cluster", "clients", "sim", "fuzz", "deploy")
 """These directories come first, so that no worker is left alone with one at the end."""
 SHARED_CLUSTERS = {"shared", "shared_standalone"}
 """The fixtures with a cluster for all tests of a directory."""
+SPREAD_FILES = ("test_job_faults.py",)
+"""Their tests share nothing, and would take one worker hours."""
 RUN_PORTS = "ERAFT_TEST_PORTS"
 GROWTH_BYTES = 200 * 1024 * 1024
 """A collection takes a tenth of a second, so it has to be much rarer than tests."""
@@ -112,6 +114,8 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
 
 def _group(item: pytest.Function) -> str:
     """Return the tests that one worker of pytest-xdist takes: those of a cluster, or of a file."""
+    if item.path.name in SPREAD_FILES:
+        return item.name
     clusters = sorted(SHARED_CLUSTERS.intersection(item.fixturenames))
     return f"{item.path.parent.name}.{clusters[0]}" if clusters else item.nodeid.partition("::")[0]
 
