@@ -150,6 +150,7 @@ def test_only_tokens_give_dramatiq_the_jobs_of_a_lost_reply(tmp_path: Path, rout
         ("celery-native-chords", "chord", "break_connections"),
         ("dramatiq", "retried", "refuse_pushes"),
         ("huey", "retried", "lose_majority"),
+        ("huey", "retried", "refuse_pushes"),
     ],
 )
 def test_a_job_whose_next_step_fails_is_lost_with_redis_too(tmp_path, name, kind, fault) -> None:
