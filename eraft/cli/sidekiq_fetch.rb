@@ -209,7 +209,7 @@ module Eraft
     def recover_processes
       silent = redis do |conn|
         late = conn.call("ZRANGE", REGISTRY, "-inf", @registered_s - 2 * CHECK_S, "BYSCORE", "LIMIT", 0, MAX_CHECKED, "WITHSCORES")
-        late.select { |list, _| conn.call("EXISTS", heartbeat_of(list)) == 0 }
+        late.select { |list, _| list.split("|", 3).size == 3 && conn.call("EXISTS", heartbeat_of(list)) == 0 }
       end
       @misses = silent.to_h { |entry| [entry, @misses.fetch(entry, 0) + 1] }
       try_each(@misses.select { |_, misses| misses > GRACE_CHECKS }.keys) do |list, score|
@@ -282,7 +282,7 @@ module Eraft
 
     def push(job)
       @client.push(Sidekiq.load_json(job))
-    rescue JSON::ParserError, ArgumentError => error
+    rescue JSON::JSONError, ArgumentError => error
       redis { |conn| conn.call("ZADD", "dead", Time.now.to_f, job) }
       handle_exception(error, {context: "Moved a malformed job to the dead set"})
     end

@@ -284,11 +284,11 @@ def test_the_third_crash_sends_a_job_to_the_dead_set(app: App) -> None:
 def test_malformed_jobs_end_in_the_dead_set(app: App) -> None:
     app.client.lpush("queue:default", "{", "[1]")
     app.client.lpush(f"{REGISTRY}|gone|default", payload("a"), b"\xff", "null")
-    app.client.zadd(REGISTRY, {f"{REGISTRY}|gone|default": 1})
-    app.client.zadd("schedule", {"[": 1, "{}": 1})
+    app.client.zadd(REGISTRY, {f"{REGISTRY}|gone|default": 1, "no list": 0, b"\xff": 0})
+    app.client.zadd("schedule", {"[": 1, "{}": 1, '{"class":"Work","args":[1e999]}': 1})
     app.start()
     assert app.await_events("done", 1) == ["a"]
-    wait_until(lambda: app.client.zcard("dead") == 6, "all others are dead")
+    wait_until(lambda: app.client.zcard("dead") == 7, "all others are dead")
     wait_until(lambda: app.keys_of_jobs() == ["dead"], "they are nowhere else")
 
 
