@@ -46,6 +46,7 @@ _FIND = """
 Prints the jobs that contain a text, such as an id or a customer's name. The search is literal,
 and begins with the newest jobs. It also covers the keys that the queue shares with others. The
 exit status is 0 even if no job is found, and 1 if the search could not cover the whole queue.
+The running jobs of Sidekiq, dramatiq and huey have left their queue, and are not searched.
 """
 _WATCH = """
 Names a queue, and sets the greatest age of its jobs. A named queue is always watched, and its
@@ -174,6 +175,7 @@ def _show(args: argparse.Namespace) -> int:
             "searched": search.searched,
             "total": search.total,
             "complete": search.is_complete,
+            "omits_active": search.omits_active,
         }
         print(orjson.dumps({"jobs": jobs, **fields}).decode())
     else:
@@ -191,6 +193,7 @@ class _Search:
     def __init__(self, nodes: Nodes, queue: Status, args: argparse.Namespace) -> None:
         self.searched = self.total = 0
         self.is_complete = self.is_outrun = self.is_partial = self._has_moved = False
+        self.omits_active = False
         self._text: bytes = args.text
         self._request = queue["database"], queue["library"], queue["name"], args.state or ""
         table = nodes.ask("STATUS", "TABLE")
@@ -207,6 +210,7 @@ class _Search:
                 self._has_moved |= bool(cursor) and page["total"] != self.total
                 self.searched, self.total = self.searched + page["searched"], page["total"]
                 self.is_partial = page["is_partial"]
+                self.omits_active = page.get("omits_active", False)  # 0.18.0 does not tell
                 allowed = allowed or 4 * self.total + 10 * limits.JOBS_SEARCHED
                 if self._text and sys.stderr.isatty():
                     progress_line.show(f"searched {self.searched:,} of {self.total:,} jobs")
@@ -229,7 +233,8 @@ class _Search:
         moved = "; the queue has changed meanwhile" * self._has_moved
         end = "; see --limit" * (not self.is_complete)
         end = "; it grows faster than the search proceeds" if self.is_outrun else end
-        return f"found {jobs} in {self.searched:,}{of}{moved}{end}"
+        omitted = "; jobs in progress cannot be searched" * self.omits_active
+        return f"found {jobs} in {self.searched:,}{of}{moved}{omitted}{end}"
 
 
 def _watch(args: argparse.Namespace) -> int:

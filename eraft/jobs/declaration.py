@@ -114,6 +114,8 @@ class Library:
     """Another library with the same keys, which can take a queue over."""
     shares_keys: ClassVar[bool] = False
     """Whether each prefix has a `QueueId` without a name."""
+    lists_active: ClassVar[bool] = True
+    """Whether a search of all sources meets the jobs in progress."""
     schedule_starts: ClassVar[tuple[bytes, ...]] = ()
     schedule_ends: ClassVar[tuple[bytes, ...]] = ()
     """Starts or ends of the keys from which a script takes due jobs, which then exist only in the

@@ -49,7 +49,9 @@ def shared_by(queue: QueueId) -> QueueId | None:
 
 def layout_of(queue: QueueId) -> Layout:
     """Return the keys of a queue."""
-    return LIBRARIES[queue.library].layout(queue)
+    layout = LIBRARIES[queue.library].layout(queue)
+    is_ambiguous = queue.name == b"*" and shared_by(queue)  # the shared keys have that name
+    return layout._replace(name=layout.name + b" (queue)") if is_ambiguous else layout
 
 
 def is_internal(key: bytes) -> bool:

@@ -44,6 +44,7 @@ class Dramatiq(Library):
 
     name = "dramatiq"
     patterns = (KeyPattern("hash", _MESSAGES, transient=True),)
+    lists_active = False
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
         base = key.removesuffix(_MESSAGES).removesuffix(b".DQ").removesuffix(b".XQ")

@@ -24,6 +24,7 @@ class Huey(Library):
 
     name = "huey"
     patterns = tuple(KeyPattern(it, b"huey.", anywhere=True) for it in _TYPES)
+    lists_active = False
     schedule_starts = (_SCHEDULE,)
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:

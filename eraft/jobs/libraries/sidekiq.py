@@ -37,6 +37,7 @@ class Sidekiq(Library):
     name = "sidekiq"
     patterns = (KeyPattern("set", b"queues"), KeyPattern("list", b"queue:", anywhere=True))
     shares_keys = True
+    lists_active = False
     schedule_ends = (b"schedule", b"retry")
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
@@ -145,8 +146,9 @@ def _working(read: Reader, prefix: bytes) -> dict[bytes, dict[bytes, int]]:
     """Return the lengths of the working lists by queue and process. Dead ones are read first."""
     found = defaultdict[bytes, dict[bytes, int]](dict)
     for key in read.call(b"ZRANGE", prefix + _WORKING, b"0", b"%d" % (limits.QUEUE_UNACKED - 1)):
-        _, process, name = key.split(b"|", 2)
-        found[name][process] = read.call(b"LLEN", key)
+        match key.split(b"|", 2):
+            case _, process, name:
+                found[name][process] = read.call(b"LLEN", key)
     return found
 
 

@@ -55,7 +55,7 @@ def test_only_the_jobs_of_dead_workers_are_abandoned_also_beside_live_ones(site:
         "SADD queues side|kiq",
         "SADD processes h:1 h:2",
         'HSET h:1 busy 1 info {"queues":["side|kiq"]}',
-        "ZADD eraft:working 1 eraft:working|h:1|side|kiq 1 eraft:working|h:2|side|kiq",
+        "ZADD eraft:working 0 junk 1 eraft:working|h:1|side|kiq 1 eraft:working|h:2|side|kiq",
         "LPUSH eraft:working|h:1|side|kiq live",
         "LPUSH eraft:working|h:2|side|kiq a b",
     )

@@ -86,6 +86,15 @@ def test_jobs_with_their_own_keys_are_looked_up_and_shared_sets_are_searched(sit
     assert page(site, "wait", queue="bullmq q")["jobs"] == []
     assert [it["key"] for it in page(site, "Müller", queue="sidekiq q")["jobs"]] == ["retry"]
     assert texts(page(site, state="failed", queue="sidekiq q")) == ["[2]", "[1]"]
+    omissions = [page(site, "x", queue=it)["omits_active"] for it in ("sidekiq q", "bullmq q")]
+    assert omissions == [True, False]
+
+
+def test_a_queue_may_have_the_name_of_the_shared_row(site: Site) -> None:
+    site.do("SADD queues *", encode("LPUSH", "queue:*", sidekiq(1)))
+    site.do(encode("ZADD", "retry", 1, sidekiq(2)))
+    site.queues()
+    assert texts(site.admin("JOBS", 4, "sidekiq", "* (queue)", "", "[", "")) == ["[1]", "[2]"]
 
 
 def test_a_consumer_group_has_unread_and_pending_entries(site: Site) -> None:

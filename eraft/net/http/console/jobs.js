@@ -61,6 +61,7 @@ function progress() {
   const part = look.cursor === null ? "" : ` of ${count(Math.max(look.total, look.searched))}`;
   return `Found ${count(look.jobs.size)} in ${count(look.searched)}${part} jobs`
     + (look.isReading ? "…" : look.hasMoved ? "; the queue has changed meanwhile" : "")
+    + (look.omitsActive ? "; jobs in progress cannot be searched" : "")
     + (look.isPartial ? "; you may not read the keys that it shares with other queues" : "");
 }
 
@@ -84,7 +85,8 @@ async function readJobs(mine) {
       // A push lets a search read some jobs again.
       page.jobs.forEach((it) => mine.jobs.set(mine.text && it.id ? JSON.stringify(it) : mine.jobs.size, it));
       mine.hasMoved ||= mine.searched > 0 && mine.total !== page.total;
-      Object.assign(mine, { cursor: page.cursor, total: page.total, isPartial: page.is_partial, searched: mine.searched + page.searched });
+      Object.assign(mine, { cursor: page.cursor, total: page.total, searched: mine.searched + page.searched });
+      Object.assign(mine, { isPartial: page.is_partial, omitsActive: page.omits_active });
     }
   } catch (error) {
     mine.error = error.message;

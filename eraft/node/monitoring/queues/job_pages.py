@@ -19,7 +19,10 @@ from eraft.node.node import Node
 
 FIELDS = ("database", "library", "queue", "state", "text", "cursor")
 """Those of a request. The first three name a queue as the list of queues does."""
-_RIGHTS = ": to see jobs, a user needs `+select +@read` and the keys of the queue"
+_ADVICE = {
+    b"NOPERM": ": to see jobs, a user needs `+select +@read` and the keys of the queue",
+    b"WRONGTYPE": ": another program has replaced a key of the queue, so ask for each state alone",
+}
 
 
 def ask(
@@ -42,7 +45,7 @@ def ask(
 
     def on_done(result: Any) -> None:
         if type(result) is resp.ReplyError:
-            advice = _RIGHTS if result.startswith(b"NOPERM") else ""
+            advice = _ADVICE.get(result.partition(b" ")[0], "")
             answer({"error": result.decode(errors="replace") + advice})
         else:
             answer({"ok": result})
@@ -83,7 +86,9 @@ def _page(
     selected = row.record.database if standalone else 0
     is_partial = bool(wanted) and shared_by(row.id) is not None and len(searched) == 1
     reads = browsing.step(LIBRARIES[row.id.library], sources, position, wanted)
-    return _in_database(selected, reads, {"total": total, "is_partial": is_partial})
+    omits_active = State.ACTIVE in states and not LIBRARIES[row.id.library].lists_active
+    coverage = {"total": total, "is_partial": is_partial, "omits_active": omits_active}
+    return _in_database(selected, reads, coverage)
 
 
 def _in_database(
