@@ -464,6 +464,7 @@ class Node:
                 standing=self.master_choice.announced,
                 counts=self.service.statistics.keyspace.since_start if tells_counts else None,
                 stores="" if self.state_machine is None else stores_digest(self.table),
+                master_names=self.service.context.master.shared_names,
             )
         )
         self.on_leads(self.node_id, leads)

@@ -98,6 +98,10 @@ class Announcement:
     """Since the sender's start; only in standalone mode."""
     stores: Annotated[str, schema.name, Since(features.KNOWN_STORES)] = ""
     """The `stores_digest` of the sender's durable config table; only from a program's node."""
+    master_names: Annotated[
+        tuple[str, ...], array(schema.name, limits.SENTINEL_NAMES), Since(features.MASTER_NAMES)
+    ] = ()
+    """See `SentinelMaster.shared_names`."""
 
 
 _ANNOUNCEMENT = schema.Codec(Announcement)

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import re
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Final
 
-from eraft import limits
+from eraft import features, limits
 from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.session.session import Session
 from eraft.types import NodeAddress, split_address
 
 USUAL_NAME: Final = b"mymaster"
+_SHARED_NAME: Final = re.compile(rb"[\w.:-]{1,%d}" % limits.NAME_CHARS)
 
 
 class SentinelMaster:
@@ -31,6 +33,18 @@ class SentinelMaster:
     def quorum(self) -> int:
         """The number of nodes that a claim needs."""
         return len(self._router.table.nodes) // 2 + 1
+
+    @property
+    def shared_names(self) -> tuple[str, ...]:
+        """The names for the other nodes. Lettuce listens at all sentinels, but asks only one."""
+        names = self.names if self._router.table.protocol >= features.MASTER_NAMES else ()
+        return tuple(it.decode() for it in names if _SHARED_NAME.fullmatch(it))
+
+    def learn(self, names: Iterable[str]) -> None:
+        """Take the names of another node, as far as they displace none."""
+        for name in names:
+            if len(self.names) < limits.SENTINEL_NAMES:
+                self.names.setdefault(name.encode())
 
     def note_name(self, name: bytes) -> None:
         """Note a name under which clients expect to hear of events."""
@@ -51,8 +65,8 @@ class SentinelMaster:
         return new
 
     def tick(self) -> None:
-        """Replace a master that is down, once a client has been told of one."""
-        if self._chosen is not None:
+        """Replace a master that is down, once a client has asked for one."""
+        if self.names:
             self.find()
 
     def find_for(self, session: Session) -> NodeAddress | None:

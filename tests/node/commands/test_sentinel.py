@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from eraft import limits
+from eraft import features, limits
 from tests.node.commands.decoding import decoded
 from tests.node.commands.sentinels import described, master
 from tests.sim.opening import opened
@@ -110,6 +110,21 @@ def test_a_dead_master_is_reported_as_down_before_the_switch() -> None:
         [b"+odown", b"master jobs 10.0.0.%d 6379 #quorum 2/2" % old],
         [b"+switch-master", b"jobs 10.0.0.%d 6379 10.0.0.%d 6379" % (old, new)],
     ]
+
+
+@pytest.mark.parametrize("is_upgraded", [True, False])
+def test_a_node_that_nobody_has_asked_tells_of_the_switch(monkeypatch, is_upgraded: bool) -> None:
+    world = opened(mode="standalone")
+    monkeypatch.setattr(features, "MASTER_NAMES", world.table.protocol + (not is_upgraded))
+    old = world.leader(1)
+    subscriber = world.connect(world.others(old)[0])
+    subscriber.ask("PSUBSCRIBE *")
+    for name in "jobs", "jöbs", "x" * (limits.NAME_CHARS + 1):
+        assert master(world.connect(old), name) == old
+    world.tick(round(2 * limits.LEADS_INTERVAL_S / limits.TICK_S))
+    world.crash(old)
+    world.until(lambda: world.ready(1))
+    assert subscriber.received.count(b"+switch-master") == is_upgraded
 
 
 def test_the_quorum_is_a_majority_of_the_nodes() -> None:
