@@ -190,7 +190,8 @@ class Trial:
             old = self._servers.connections().keys()
             self._app.kill_workers()
         # A worker that is still dying would take the next job with it.
-        self._wait(lambda: not old & self._servers.connections().keys(), "the workers are gone")
+        left = int(self.report.scenario.route == "balancer")  # it hides the producer's host
+        self._wait(lambda: len(old & {*self._servers.connections()}) <= left, "the workers end")
 
     def lose_idle_machine(self) -> None:
         """Send a job to a dead machine. The producer needs a host of its own.
