@@ -210,6 +210,17 @@ def test_a_frozen_worker_keeps_its_job_until_enough_checks_miss_its_heartbeat(ap
     app.await_end("a", "a")
 
 
+def test_a_failed_check_restarts_the_grace_of_a_silent_worker(app: App) -> None:
+    key = f"{REGISTRY}|silent|default"
+    app.client.lpush(key, payload("a"))
+    app.client.zadd(REGISTRY, {key: 1})
+    app.touch("fail-each-third-check")
+    app.await_checks(app.start())
+    assert app.keys_of_jobs() == [key]
+    (app.directory / "fail-each-third-check").unlink()
+    app.await_end("a")
+
+
 def test_a_job_returns_if_the_reply_to_its_fetch_is_lost(app: App) -> None:
     app.touch("lose-reply")
     app.push("a")

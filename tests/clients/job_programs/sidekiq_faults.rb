@@ -11,7 +11,11 @@ def once?(fault) = File.exist?(fault) && File.delete(fault)
 
 module Replies
   def call(command, _config)
-    note(Process.pid, "checks") if command.first(2) == %w[ZADD eraft:working] && Thread.current.name.end_with?("recovery")
+    if command.first(2) == %w[ZADD eraft:working] && Thread.current.name.end_with?("recovery")
+      note(Process.pid, "checks")
+      checks = Thread.current[:checks] = Thread.current[:checks].to_i + 1
+      raise "as planned" if checks % 3 == 0 && File.exist?("fail-each-third-check")
+    end
     if command.first == "BLMOVE" && once?("lose-request")
       note(Process.pid, "waits")
       sleep 0.05 while File.exist?("stall")

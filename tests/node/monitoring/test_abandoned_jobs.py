@@ -98,6 +98,17 @@ def test_the_age_of_abandoned_jobs_outlasts_the_restart_of_each_node(site: Site)
     assert 0 <= site.world.now_us / 1e6 - began_s - age_s < 14
 
 
+def test_the_age_of_abandoned_jobs_outlasts_a_lost_majority(site: Site) -> None:
+    site.do("ZADD queues:q:reserved 1 job")
+    site.tick(8 * SAMPLE)
+    before_s = site.queues()["q"]["abandoned_s"]
+    for node_id in site.world.nodes:
+        site.world.isolate(node_id)
+    site.tick(3 * SAMPLE)
+    site.world.heal()
+    assert figure(site, "abandoned_s")["q"] > before_s
+
+
 def test_tasks_of_celery_stay_abandoned_until_a_worker_fetches_them_again(site: Site) -> None:
     bind(site)
     hold(site, 1, "", "a")
@@ -152,6 +163,12 @@ def test_tasks_of_celery_count_for_their_queues_up_to_a_limit(site: Site, monkey
     assert site.page()["headline"] == 'Queue "*" in db0 is stuck'
     site.do("DEL _kombu.binding.celery.pidbox")  # without remote control, nothing shows a death
     assert site.stuck() == set()
+
+
+def test_tasks_of_celery_are_routed_by_the_bindings_of_their_prefix(site: Site) -> None:
+    site.do("SADD app:_kombu.binding.tasks to-a::a", "ZADD app:unacked_index 1 1")
+    site.do(encode("HSET", "app:unacked", 1, b'[%b, "tasks", "to-a"]' % celery()))
+    assert figure(site, "active")["app:a"] == 1
 
 
 def test_as_many_tasks_as_the_limit_allows_are_read(site: Site) -> None:

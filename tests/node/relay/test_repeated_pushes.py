@@ -104,3 +104,13 @@ def test_a_copy_that_may_be_dropped_does_not_count(before):
     pass_time(outage.world, limits.HOLD_LONGEST_S)
     outage.send(*before, PUSH, end="reset")
     assert outage.heal("LLEN q") == replies(1)
+
+
+def test_a_copy_that_times_out_sooner_does_not_count():
+    outage = Outage()
+    outage.send(PUSH, end="FIN")
+    pass_time(outage.world, 1)
+    impatient = outage.send("HELLO 3", "CLIENT TRACKING ON", PUSH)
+    outage.world.until(lambda: b"-CLUSTERDOWN" in impatient.received)
+    impatient.hang_up()
+    assert outage.heal("LLEN q") == replies(1)

@@ -75,6 +75,15 @@ def test_other_removals_take_no_ticket(world, ask, mode, text, key, jobs):
     assert (sent, read()) == ({}, replies([b"late", b"99"]))
 
 
+def test_only_the_jobs_within_the_range_return(world, ask):
+    read = fill(ask, HUEY, HUEYS[:2])
+    answer(world, world.connect(FRONT), script(BY_RANGE.replace(b"-inf", b"1"), HUEY))
+    assert ask(encoded(b"ZREM", HUEY, *HUEYS)) == replies(1)
+    world.crash(FRONT)
+    until_returned(world)
+    assert read() == replies([HUEYS[1], b"1.5", b"late", b"99"])
+
+
 @pytest.mark.parametrize(("mode", "text"), [("blocking", SIDEKIQ_7), ("all", BY_RANGE)], ids="ab")
 def test_they_wait_for_the_end_of_an_upgrade(monkeypatch, world, ask, mode, text):
     monkeypatch.setattr(features, "SCHEDULE_TICKETS", world.table.protocol + 1)

@@ -17,6 +17,7 @@ from tests.node.relay.fronts import (
     replies,
     shard_of,
 )
+from tests.node.tickets.schedulers import set_redeliver
 from tests.node.tickets.workers import (
     FRONT,
     JOB,
@@ -312,6 +313,15 @@ def test_pipelined_pops_confirm_only_the_jobs_that_have_arrived(world, ask, arri
     client.hang_up()
     until_returned(world)
     assert (ask("SORT q ALPHA"), len(graces)) == (replies([b"a", b"b", b"c"][arrived:]), 0)
+
+
+def test_a_socket_stays_for_a_job_that_an_empty_pop_has_followed(world, ask):
+    set_redeliver(world, ask, "all")
+    client, _ = silent_worker(world, ask)
+    client.ask("LPOP q")
+    world.until(lambda: client.received == JOB + replies(None))
+    graces = world.nodes[FRONT].service.tickets.graces
+    assert graces.awaits_acknowledgement(client.client.session.id)
 
 
 def test_a_slow_reader_keeps_the_jobs_of_its_pipeline(world, ask):
