@@ -347,6 +347,7 @@ def test_a_due_job_that_cannot_be_pushed_stays_and_blocks_no_other(app: App) -> 
     app.start()
     assert app.await_events("done", 1) == ["a"]
     wait_until(lambda: app.client.zcard("schedule") == 1, "the other job stays")
+    assert "unpushable" in app.client.zrange("schedule", 0, 0)[0]
 
 
 @on_redis

@@ -9,4 +9,6 @@ LIBRARY = replace(
     guide="bull",
     producer="node bull_jobs.js",
     kinds=("plain", "scheduled", "retried"),
+    # An outage just after a pop can deliver a job twice, and then one worker loses its lock.
+    errors=r"^\w*Error\b(?!: (Lock mismatch|Missing lock))",
 )
