@@ -6,7 +6,7 @@ const { createInterface } = require("node:readline");
 const { setTimeout: sleep } = require("node:timers/promises");
 
 const KINDS = process.env.KINDS.split(",");
-const OPTIONS = { scheduled: { delay: 1000 }, retried: { attempts: 3, backoff: 1000 } };
+const OPTIONS = { scheduled: { delay: 1000 }, retried: { backoff: 1000 } };
 
 const now = () => (Date.now() / 1000).toFixed(3);
 const note = (job, event) => fs.appendFileSync("journal", `${now()} ${job} ${event}\n`);
@@ -35,7 +35,7 @@ async function produce(add) {
     for (let left = Number(line); left; ) {
       const job = `job-${number++}`;
       try {
-        await add({ jobId: job, removeOnComplete: 1000, ...OPTIONS[kindOf(job)] });
+        await add({ jobId: job, attempts: 3, removeOnComplete: 1000, ...OPTIONS[kindOf(job)] });
         note(job, "acknowledged");
         left--;
       } catch (error) {
