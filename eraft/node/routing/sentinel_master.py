@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from eraft import features, limits
+from eraft import features, limits, schema
+from eraft.errors import ProtocolError
 from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.session.session import Session
 from eraft.types import NodeAddress, split_address
 
 USUAL_NAME: Final = b"mymaster"
-_SHARED_NAME: Final = re.compile(rb"[\w.:-]{1,%d}" % limits.NAME_CHARS)
 
 
 class SentinelMaster:
@@ -38,7 +38,11 @@ class SentinelMaster:
     def shared_names(self) -> tuple[str, ...]:
         """The names for the other nodes. Lettuce listens at all sentinels, but asks only one."""
         names = self.names if self._router.table.protocol >= features.MASTER_NAMES else ()
-        return tuple(it.decode() for it in names if _SHARED_NAME.fullmatch(it))
+        shared = []
+        for name in names:
+            with suppress(ProtocolError):  # the other nodes would refuse the whole announcement
+                shared.append(schema.name(name.decode("latin-1"), "a master's name", minimum=1))
+        return tuple(shared)
 
     def learn(self, names: Iterable[str]) -> None:
         """Take the names of another node, as far as they displace none."""
