@@ -1,0 +1,1 @@
+"""`make bench-counts`: the instructions that a node's main thread runs for an operation."""

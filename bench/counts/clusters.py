@@ -1,0 +1,113 @@
+"""The start of eraft's nodes, and of a Redis, in lock step."""
+
+from __future__ import annotations
+
+import json
+import ssl
+from collections.abc import Callable
+from contextlib import closing
+from pathlib import Path
+
+from bench import certificates
+from bench.clients import HOST, output
+from bench.counts.client import Client
+from bench.counts.loads import Setup
+from bench.counts.lock_step import LockStep
+from bench.programs import program
+from bench.systems import Eraft, Redis, free_port
+from eraft import limits
+from eraft.cli import admin
+from eraft.cli.arguments import CommandFailed
+from eraft.cli.local_cluster.free_ports import choose_base_port
+
+Wrap = Callable[[int, list[str]], list[str]]
+"""Takes the index of a server and its command, and returns the command to run."""
+
+PORTS = ("client", "peer", "admin", "http", "client-tls")
+RETRY_NS = 10**9
+ATTEMPTS = 20
+SEGMENT = ("--segment-size-bytes", str(32 * limits.MIB))
+"""All loads fit into one segment, so no other thread has work during a count."""
+
+
+class Cluster(LockStep):
+    """Servers that clients can connect to. The first one leads."""
+
+    def __init__(self, directory: Path, wrap: Wrap) -> None:
+        super().__init__()
+        self._directory = directory
+        self._wrap = wrap
+        self._client_ports: list[int] = []
+        self._tls: ssl.SSLContext | None = None
+
+    def connect(self, index: int) -> Client:
+        return Client(self, self._client_ports[index], self._tls)
+
+    def start_redis(self) -> None:
+        port = free_port()
+        command = [program("redis-server"), "--bind", HOST, "--port", str(port), *Redis.PERSISTENCE]
+        self.start({self._directory: self._wrap(0, command)})
+        self._client_ports = [port]
+
+    def start_eraft(self, python: str, nodes: int, setup: Setup) -> None:
+        """Start the nodes of the checkout that `python` runs, with one group."""
+        eraft, certs = [python, "-P", "-m", "eraft"], self._directory / "certs"
+        if setup.tls:
+            self._tls = certificates.make(certs).context
+        ports = _choose_ports(nodes, PORTS if setup.tls else PORTS[:-1])
+        members = ",".join(f"{number}={HOST}:{it['peer']}" for number, it in enumerate(ports, 1))
+        init = [*eraft, "init", "--cluster-id", certificates.CLUSTER, "--metaserver", members]
+        commands = {}
+        for index, machine in enumerate(certificates.MACHINES[:nodes]):
+            home = self._directory / machine
+            output([*init, *SEGMENT, "--node-id", str(index + 1), "--data-dir", f"{home}/data"])
+            command = [*eraft, "serve", *_settings(ports[index])]
+            if setup.tls:
+                ca, cert, key = certificates.files(certs, machine)
+                command += ["--tls-ca", ca, "--tls-cert", cert, "--tls-key", key]
+            commands[home] = self._wrap(index, command)
+        self.start(commands)
+        self._client_ports = [it["client-tls" if setup.tls else "client"] for it in ports]
+        self._open(ports[0]["admin"], setup.mode)
+
+    def _open(self, admin_port: int, mode: str) -> None:
+        self.run_until(RETRY_NS)
+        with closing(Client(self, admin_port, self._tls)) as operator:
+            self._insist(operator, "META", "JOIN", Eraft.GID, *range(1, len(self.servers) + 1))
+            operator.call("META", "MODE", mode)
+            self._insist(operator, "META", "OPEN")
+            for index in range(len(self.servers)):
+                with closing(self.connect(index)) as client:
+                    self._insist(client, "DBSIZE")
+            roles = {it["gid"]: it["role"] for it in json.loads(operator.call("STATUS"))["groups"]}
+        # The first replica of the first group campaigns before the others.
+        if roles[Eraft.GID] != "leader":
+            raise CommandFailed("the first node has not become the leader")
+
+    def _insist(self, client: Client, *command: str | int) -> None:
+        for _ in range(ATTEMPTS):
+            self.run_until(self.now_ns + RETRY_NS)
+            try:
+                client.call(*command)
+            except admin.Refused as error:
+                refusal = error
+            else:
+                return
+        raise CommandFailed(f"the cluster does not start: {refusal}")
+
+
+def _choose_ports(nodes: int, kinds: tuple[str, ...]) -> list[dict[str, int]]:
+    base = choose_base_port(nodes, len(kinds))
+    return [
+        {kind: base + offset * nodes + index for offset, kind in enumerate(kinds)}
+        for index in range(nodes)
+    ]
+
+
+def _settings(ports: dict[str, int]) -> list[str]:
+    settings = {
+        "data-dir": "data",
+        **{kind: f"{HOST}:{port}" for kind, port in ports.items()},
+        "cache-bytes": 256 * limits.MIB,
+    }
+    return [*SEGMENT, *(f"--{name}={value}" for name, value in settings.items())]
