@@ -506,7 +506,7 @@ PATTERN_WORK_PER_BYTE = 2 * KIB  # of a pattern that a node compares with its ow
 ANSWER_WORK_BYTES = 8 * MIB  # of the requests that are started or continued in a turn
 
 # Prefetching of rows that the page cache does not have
-FAST_READ_S = 50e-6  # a read of a small row that takes longer has probably waited for the disk
+FAST_READ_S = 50e-6  # a read of a small row that takes longer may have waited for the disk
 FAST_READ_BYTES_PER_S = 512 * MIB  # a large row may take so much longer than FAST_READ_S
 PREFETCH_THREADS = 8
 LOOKAHEAD_ROWS = 2 * 1024  # of a replica's committed entries, that wait for a thread

@@ -10,10 +10,12 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 from eraft import limits
 from eraft.errors import LogCorrupt, StorageError, StoreStalled
+from eraft.net import disk_waits
 from eraft.net.compactor import Compactor
 from eraft.net.node_connection import guarded
 from eraft.net.prefetch_threads import PrefetchThreads
@@ -122,6 +124,8 @@ class DiskWork:
         self._preparer = ThreadPoolExecutor(1, "eraft-segment")
         self._compactor = Compactor(shell, disk.store, disk.budget)
         self._prefetcher = PrefetchThreads(shell, disk.store)
+        self._waits = disk_waits.counter_for(Path(disk.store.path))
+        disk.store.read_times.count_waits = self._waits.count
         disk.store.read_times.clock = time.monotonic
         self._borrowed = BorrowedSpace(disk.budget.compaction_bytes)
         self._loop.add_reader(shell.log_writer, shell.poll_log_writer)
@@ -232,6 +236,7 @@ class DiskWork:
         log_writer.heard()  # ends `quiet`, after which no late event reads the descriptor
         os.close(log_writer.fileno())
         await self._loop.run_in_executor(closer, self._prefetcher.close)
+        self._waits.close()
         with _logged_if_unflushed():
             if clean:
                 self._shell.node.writing.write_all()

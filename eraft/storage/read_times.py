@@ -1,4 +1,4 @@
-"""Detection of reads that wait for the disk, by the time that they take."""
+"""Detection of reads that wait for the disk, by their time and by the kernel's counters."""
 
 from collections.abc import Callable
 
@@ -8,17 +8,26 @@ SLOW_READS_S = 0.004  # of waits for the disk that fast reads have not made up f
 
 
 class ReadTimes:
-    """A leaky bucket of the time by which reads from the database were slower than from memory.
+    """A leaky bucket of the time for which reads from the database have waited for the disk.
 
-    One late read proves nothing, as the process may have been preempted. So each read adds only a
-    part of the bucket, and fast ones drain it.
+    A late read counts only if `count_waits` has changed, as the process may have been paused. Each
+    read adds at most a quarter of the bucket, and those from memory drain it.
+
+    Asking the kernel takes a system call. So until it is `alert`, the store calls neither `begin`
+    nor `add` for a read within limits.FAST_READ_S. The first late read may thus be charged with an
+    earlier wait of the thread, but no further one.
     """
 
-    __slots__ = ("clock", "late_s", "on_wait", "slow", "waited")
+    __slots__ = ("_waits", "alert", "clock", "count_waits", "late_s", "on_wait", "slow", "waited")
 
     def __init__(self, clock: Callable[[], float] = float) -> None:
         """`clock` returns seconds. By default it stands still, and no read is slow."""
         self.clock = clock
+        self.count_waits: Callable[[], int] | None = None
+        """See `eraft.net.disk_waits`. Without it, as in a simulation, each late read has waited."""
+        self._waits = 0
+        self.alert = False
+        """Whether reads are `slow`, or the bucket is not empty."""
         self.slow = False
         """Whether the bucket has been full since the last `reset`."""
         self.waited = False
@@ -26,17 +35,31 @@ class ReadTimes:
         self.on_wait: Callable[[], object] = bool
         """Called after each such read."""
         self.late_s = 0.0
-        """The level of the bucket. At 0, reads within limits.FAST_READ_S need not be added."""
+        """The level of the bucket."""
+
+    def begin(self) -> None:
+        """Called before a read, which is not to be charged with the waits so far."""
+        self._has_waited()
 
     def add(self, duration_s: float, size_bytes: int) -> None:
         """Count a read that took this long for a row of this size."""
         late_s = duration_s - limits.FAST_READ_S - size_bytes / limits.FAST_READ_BYTES_PER_S
+        if late_s > 0 and not self._has_waited():
+            late_s = -limits.FAST_READ_S
         self.late_s = max(self.late_s + min(late_s, SLOW_READS_S / 4), 0.0)
+        self.alert = self.slow or self.late_s > 0
         if late_s > 0 and (self.slow or self.late_s >= SLOW_READS_S):
             self.slow = self.waited = True
             self.on_wait()
 
+    def _has_waited(self) -> bool:
+        """Return whether the thread has waited for the disk since the last call."""
+        if self.count_waits is None:
+            return True
+        before, self._waits = self._waits, self.count_waits()
+        return self._waits != before
+
     def reset(self) -> None:
         """Take reads for fast again."""
-        self.slow = self.waited = False
+        self.alert = self.slow = self.waited = False
         self.late_s = 0.0

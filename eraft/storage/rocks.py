@@ -173,13 +173,15 @@ class RocksStore:
     def _read(self, key: bytes) -> bytes | None:
         """Return the value of `key` from the database. All reads but scans pass through here."""
         times = self.read_times
+        if times.alert:
+            times.begin()
         started_s = times.clock()
         try:
             value: bytes | None = self._database.get(key)
         except Exception as error:
             raise StorageError(f"{self.path}: cannot read: {error}") from error
         duration_s = times.clock() - started_s
-        if duration_s > limits.FAST_READ_S or times.late_s:
+        if duration_s > limits.FAST_READ_S or times.alert:
             times.add(duration_s, len(value or b""))
         return value
 

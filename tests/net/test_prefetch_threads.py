@@ -26,7 +26,12 @@ async def test_threads_start_when_reads_are_slow_and_end_with_the_node(node: Nod
         server.node.writing.write_all()
         assert await stream.ask("INCR", 0) == b":1\r\n"
         assert not threads()
-        server.node.store.read_times.clock = count().__next__  # each read takes a second
+        times = server.node.store.read_times
+        times.clock = count().__next__  # each read takes a second
+        for key in range(10, 20):
+            assert server.node.store.get(b"%d" % key) is None
+        assert not times.slow, "the kernel knows that they were from memory"
+        times.count_waits = count().__next__
         for key in range(1, 9):
             assert await stream.ask("INCR", key) == b":%d\r\n" % (key + 1)
         assert await stream.ask("STRLEN", 9) == b":1\r\n"

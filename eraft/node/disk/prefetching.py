@@ -105,7 +105,7 @@ class Prefetching:
         """Read a row on the event loop, to learn whether the disk is still needed.
 
         A thread cannot tell: it also waits for the GIL. Nor can the other reads of the event loop:
-        they are so many that some are always preempted.
+        most of their rows were prefetched.
         """
         self._probe_due = self._times.waited = False
         self._store.get(key)
