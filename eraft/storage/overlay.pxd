@@ -1,17 +1,17 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft.storage.shadow_pages cimport ShadowPages
+from eraft._shared.row_state cimport RowState
 
 
-cdef class Overlay:
-    cdef public object store, generation, digest, key_index
-    cdef public bytes data_prefix
-    cdef public dict rows, awaited, signalled, arrivals
-    cdef public set large
-    cdef readonly ShadowPages shadows
+cdef class Overlay(RowState):
+    cdef public object store, generation, staging, events
+    cdef readonly bytes _applied_key
     cdef public list _ranges
-    cdef public int64_t size_hint, replaced, _work_bytes
+    cdef public bint partial, torn
+
+    @cython.locals(copied_bytes=int64_t)
+    cpdef int64_t work(self) except? -1
 
     cpdef add_work(self, int64_t work_bytes)
 
@@ -30,6 +30,7 @@ cdef class Overlay:
     @cython.locals(taken_bytes=int64_t)
     cpdef on_page(self, key, first_number)
 
+    cpdef set_applied(self, index, term, clock_ms)
     cpdef bint exceeds(self, Py_ssize_t count, int64_t size_bytes) except -1
 
     @cython.locals(paged=bint)

@@ -6,18 +6,19 @@ from typing import Any
 from eraft import limits
 from eraft._impl import key_index, row_cache, tree
 from eraft._impl import row_codec as codec
+from eraft._shared.row_state import RowState
+from eraft._shared.shadow_pages import ShadowPages
 from eraft.storage import rows as layout
 from eraft.storage.cache import Head, head_of
 from eraft.storage.key_ranges import Range, covers
 from eraft.storage.memory_store import MemoryStore
 from eraft.storage.rocks import RocksStore
-from eraft.storage.shadow_pages import ShadowPages
 
 
-class Overlay:
+class Overlay(RowState):
     """Single rows above a store. `ReplicaRows` adds ranges, scans, and the writes to the store."""
 
-    def __init__(self, store: RocksStore | MemoryStore, generation: int, digest: int) -> None:
+    def __init__(self, store: RocksStore | MemoryStore, generation: int) -> None:
         self.store = store
         self.generation = generation
         self.data_prefix = layout.prefix(generation, layout.DATA)
@@ -29,7 +30,8 @@ class Overlay:
         self.shadows = ShadowPages()
         self.replaced = 0
         """How many changes since the last `write` replaced an unwritten row."""
-        self.digest = digest
+        self._applied_key = layout.applied_key(generation)
+        self.digest = layout.decode_applied(store.get(self._applied_key))[3]
         """The digest of all changes (see `codec.digest_change`); `apply.apply_fast_path` continues
         it."""
         self.key_index = key_index.KeyIndex(self.data_prefix)
@@ -52,7 +54,12 @@ class Overlay:
     @property
     def work_bytes(self) -> int:
         """The work done so far, as `limits.COMMAND_WORK_BYTES` counts it."""
-        return self._work_bytes + self.store.copied_bytes
+        return self.work()
+
+    def work(self) -> int:
+        """Return `work_bytes`; compiled code calls this without a lookup."""
+        copied_bytes = self.store.copied_bytes
+        return self._work_bytes + copied_bytes
 
     def add_work(self, work_bytes: int) -> None:
         """Count work that was not the reading or writing of a row."""
@@ -116,8 +123,12 @@ class Overlay:
 
     def on_page(self, key: bytes, first_number: int) -> None:
         """Called after a command has put or deleted a row of a tree: see `ShadowPages.note`."""
-        taken_bytes = self.shadows.note(self.rows, key, first_number)
+        taken_bytes = self.shadows.note(self.rows, key, self.rows[key], first_number)
         self.size_hint -= taken_bytes
+
+    def set_applied(self, index: int, term: int, clock_ms: int) -> None:
+        """Set how far the replica has applied; the host does this after each range."""
+        self.rows[self._applied_key] = layout.encode_applied(index, term, clock_ms, self.digest)
 
     def exceeds(self, count: int, size_bytes: int) -> bool:
         """Return whether the rows that need an atomic batch have reached one of these bounds."""

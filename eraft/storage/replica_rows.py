@@ -12,7 +12,7 @@ from eraft._impl import row_codec as codec
 from eraft._impl import row_slices
 from eraft.errors import StoreStalled
 from eraft.storage import rows as layout
-from eraft.storage import shadow_pages, staging
+from eraft.storage import staging, undo_records
 from eraft.storage.items import decode_conf, encode_conf
 from eraft.storage.key_ranges import Range, add_range, covers
 from eraft.storage.longest_trees import LongestTrees
@@ -72,8 +72,7 @@ class ReplicaRows(Overlay):
     store: StateStore
 
     def __init__(self, store: StateStore, generation: int) -> None:
-        self._applied_key = layout.applied_key(generation)
-        super().__init__(store, generation, layout.decode_applied(store.get(self._applied_key))[3])
+        super().__init__(store, generation)
         self.expiry_prefix = layout.prefix(generation, layout.EXPIRY)
         self.late_expiries = False
         """Whether a row's expiry index entry may stay when its TTL is extended.
@@ -235,10 +234,6 @@ class ReplicaRows(Overlay):
         """
         return layout.decode_applied(self.store.get(self._applied_key))[0]
 
-    def set_applied(self, index: int, term: int, clock_ms: int) -> None:
-        """Set how far the replica has applied; the host does this after each range."""
-        self.rows[self._applied_key] = layout.encode_applied(index, term, clock_ms, self.digest)
-
     def conf(self) -> tuple[ConfState, tuple[ReplicaAddress, ...]] | None:
         """Return the group's configuration and its members as of the last applied entry.
 
@@ -345,7 +340,7 @@ class ReplicaRows(Overlay):
         rows, self.staging = staging.recover(self.store, self.generation)
         self.rows.update(rows)
         for key, _ in self.scan(*layout.kind_range(self.generation, layout.SPILLED)):
-            add_range(self._ranges, *shadow_pages.orphans(key))
+            add_range(self._ranges, *undo_records.orphans(key))
             self.discard(key)
         self.digest = layout.decode_applied(super().get(self._applied_key))[3]
 
@@ -356,7 +351,7 @@ class ReplicaRows(Overlay):
             StoreStalled: nothing was written and the overlay is as it was.
         """
         pages = self.shadows.newest(max_bytes)
-        undo = shadow_pages.undo_keys(pages)
+        undo = undo_records.undo_keys(pages)
         self.store.write({key: self.rows[key] for key in pages} | dict.fromkeys(undo, b""))
         self.shadows.forget(pages)
         for key in pages:

@@ -62,7 +62,7 @@ STAGED = 14
 """Redo records, which exist only while a large overlay is written: see `eraft.storage.staging`. No
 snapshot has them, so they are not in `KINDS`."""
 SPILLED = 15
-"""Undo records, which exist only while pages are written ahead: see `eraft.storage.shadow_pages`.
+"""Undo records, which exist only while pages are written ahead: see `eraft.storage.undo_records`.
 No snapshot has them either."""
 BATCHES = 16
 """u16 bucket, u64 node -> u64 start, u64 number and the replies of the last batch that this node

@@ -2,12 +2,12 @@
 
 import gc
 from collections.abc import Callable
-from types import SimpleNamespace
 
 import pytest
 
 from eraft._core.client.resp import CommandTable, Parser
 from eraft._core.kv.key_cursor import Key
+from eraft.storage.replica_rows import MemoryStore, ReplicaRows
 from eraft.types import BUCKETS
 from tests.hot.twin import Twin
 
@@ -20,9 +20,7 @@ def parser(buffer: bytearray) -> None:
 
 
 def key(buffer: bytearray) -> None:
-    rows = SimpleNamespace(data_prefix=b"", expiry_prefix=b"", in_memory=({}, {}), large=set())
-    rows.late_expiries, rows.digest, rows.key_index, rows.notifier = False, 0, None, None
-    rows.changed = None
+    rows = ReplicaRows(MemoryStore(), 1)
     rows.in_memory[0][b""] = Key(rows, buffer)
 
 

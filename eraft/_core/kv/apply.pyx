@@ -77,7 +77,7 @@ def apply_fast_path(rows, entry, uint64_t clock_ms, list replies, Py_ssize_t wor
     cdef const unsigned char *start
     cdef const unsigned char *stop
     cdef Py_ssize_t offset = entry.offset
-    cdef Key key = Key(rows, entry.served)
+    cdef Key key = Key.__new__(Key, rows, entry.served)
     key.begin(entry.index, clock_ms)
     key.answers = replies is not None
     key.reply_bytes, key.room_bytes = entry.left_bytes, entry.room_bytes
@@ -109,7 +109,7 @@ def apply_entries(
     cdef Py_ssize_t done_bytes
     cdef uint64_t ts_ms
     cdef Header header
-    cdef Key key = Key(rows, entry.served)
+    cdef Key key = Key.__new__(Key, rows, entry.served)
     key.answers = replies is not None
     key.reply_bytes, key.tag, key.tickets = entry.left_bytes, entry.tag, entry.tickets
     while end - pos >= <Py_ssize_t>sizeof(Header) and work_bytes > 0 and not key.fetched:

@@ -317,7 +317,7 @@ cdef list _pop_first(Key key, const Bulk *args, int count, bint left):
     for i in range(1, count - 1):
         key.move(&args[i])
         if key.find():
-            return [args[i].data[:args[i].size][len(key.tag):], _pop(key, left)]
+            return [key.untagged(&args[i]), _pop(key, left)]
     raise SlowPath
 
 
@@ -554,7 +554,7 @@ cdef object _bzpopmin(Key key, const Bulk *args, int count):
     """Handle only one key that exists, and a timeout in whole seconds."""
     if not (_is_seconds(&args[2]) and key.find()) or key.tag is None:
         return run_declared(key, args, count)
-    return [args[1].data[:args[1].size][len(key.tag):], *_pop_lowest(key)]
+    return [key.untagged(&args[1]), *_pop_lowest(key)]
 
 register(b"BZPOPMIN", 3, 3, _bzpopmin)
 

@@ -6,6 +6,7 @@ from libc.stdint cimport uint32_t, uint64_t
 from eraft._core.kv.key_index cimport KeyIndex, Position
 from eraft._core.kv.row_codec cimport Bulk
 from eraft._core.kv.tree cimport Pages, Tree
+from eraft._shared.row_state cimport RowState
 
 cdef enum:
     # In the flags of a row: see `eraft.shardkv.types.value_types`.
@@ -59,7 +60,7 @@ cdef class Key:
     # After `open`: the `FIELD_EXPIRY` of a hash, 0 for none.
     cdef uint64_t field_expiry_ms
 
-    cdef object _rows
+    cdef RowState _rows
     cdef Py_buffer _served
     cdef dict _unwritten
     cdef object _cached
@@ -97,6 +98,7 @@ cdef class Key:
     cdef int read(self) except -1
     cdef object reply(self)
     cdef bytes returned(self, bytes value)
+    cdef bytes untagged(self, const Bulk *name)
     cdef int set(self, const Bulk *value, uint64_t expiry_ms) except -1
     cdef int set_expiry(self, uint64_t expiry_ms) except -1
     cdef int put_changed(self, bytes row, uint64_t expiry_ms) except -1
@@ -117,6 +119,7 @@ cdef class Key:
     cdef int _count_arrivals(self, Tree tree, int kind) except -1
     cdef int _before_put(self) except -1
     cdef int _begin_pages(self) except -1
+    cdef int _write_in_order(self, dict changed, uint64_t first_number) except -1
     cdef int _release_pages(self) except -1
     cdef int _index_expiry(self, uint64_t stored_ms, bytes row, unsigned char mark=*) except -1
     cdef bytes _expiry_key(self, uint64_t expiry_ms)

@@ -11,7 +11,8 @@ from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport (
     PyBytes_AS_STRING, PyBytes_Check, PyBytes_FromStringAndSize, PyBytes_GET_SIZE,
 )
-from cpython.dict cimport PyDict_GetItemWithError, PyDict_SetDefault
+from cpython.dict cimport PyDict_GetItemWithError, PyDict_Next, PyDict_SetDefault
+from cpython.mem cimport PyMem_Free, PyMem_Malloc
 from cpython.ref cimport PyObject
 from libc.stdint cimport INT64_MAX, uint64_t
 from libc.string cimport memcmp, memcpy
@@ -25,19 +26,29 @@ from eraft._core.kv.key_table_h cimport (
 )
 from eraft._core.kv.row_cache cimport RowCache, cached_row
 from eraft._core.kv.row_codec cimport (
-    bulk_of, check_row, digest_row, new_key, new_row, read_big_endian, write_big_endian,
+    bulk_of, check_row, digest_row, new_key, new_row, read_big_endian, text_of, write_big_endian,
 )
 from eraft._core.kv.row_codec_h cimport (
     ERAFT_KEY_HEADER_BYTES, ERAFT_ROW_FIELD_BYTES, ERAFT_ROW_HEADER_BYTES, eraft_update_row_header,
 )
+from eraft._core.kv.tree_page cimport compare, is_empty
 
 from eraft import limits
 from eraft.types import BUCKETS
+
+cdef extern from "<stdlib.h>":  # Cython's declaration wants a comparison without the GIL
+    void qsort(void *, size_t, size_t, int (*)(const void *, const void *) noexcept)
 
 cdef enum:
     EXPIRY_BYTES = 8
     OWNED = 1
     OF_FIELDS = 0x80  # `eraft.storage.rows.OF_FIELDS`
+    RECENT_KEYS = 1024
+    RECENT_KEY_BYTES = 256
+
+cdef struct Changed:
+    PyObject *key
+    PyObject *row
 
 eraft_checksum_init()
 
@@ -45,6 +56,37 @@ cdef int _buckets = BUCKETS
 cdef Py_ssize_t _large_row = limits.CACHED_ROW_BYTES
 cdef uint64_t _index_step_ms = limits.EXPIRY_INDEX_MS
 cdef uint64_t _fields_step_ms = limits.FIELD_EXPIRY_INDEX_MS
+cdef list _recent_keys = [b""] * RECENT_KEYS
+
+
+cdef bytes _interned(bytes prefix, const Bulk *tail, bytes made=None):
+    """Return the row key of a prefix and a tail; `made` is that key, if the caller has it.
+
+    It is the same object as lately, if possible. That has its hash already, and a dict finds it
+    without a comparison.
+    """
+    cdef Py_ssize_t tail_at = PyBytes_GET_SIZE(prefix), size = tail_at + tail.size
+    cdef size_t index = read_big_endian(tail.data + 2, 4) % RECENT_KEYS  # by the key's CRC-32
+    cdef bytes recent = <bytes>_recent_keys[index]
+    if (
+        PyBytes_GET_SIZE(recent) == size
+        and not memcmp(PyBytes_AS_STRING(recent) + tail_at, tail.data, <size_t>tail.size)
+        and not memcmp(PyBytes_AS_STRING(recent), PyBytes_AS_STRING(prefix), <size_t>tail_at)
+    ):
+        return recent
+    if made is None:
+        made = PyBytes_FromStringAndSize(NULL, size)
+        memcpy(PyBytes_AS_STRING(made), PyBytes_AS_STRING(prefix), <size_t>tail_at)
+        memcpy(PyBytes_AS_STRING(made) + tail_at, tail.data, <size_t>tail.size)
+    if size <= RECENT_KEY_BYTES:
+        _recent_keys[index] = made
+    return made
+
+
+cdef int _by_key(const void *one, const void *other) noexcept:
+    cdef Bulk key = bulk_of(<bytes>(<const Changed *>one).key)
+    cdef Bulk other_key = bulk_of(<bytes>(<const Changed *>other).key)
+    return compare(&key, &other_key)
 
 
 cdef inline uint64_t _stored_ms(uint64_t expiry_ms) noexcept:
@@ -67,7 +109,7 @@ class SlowPath(Exception):
 @cython.final
 @cython.no_gc_clear  # the collector would drop the view of `served` without releasing it
 cdef class Key:
-    def __cinit__(self, rows, served):
+    def __cinit__(self, RowState rows not None, served):
         self._rows = rows
         self.turn_bytes = limits.APPLY_WORK_BYTES
         self._prefix = rows.data_prefix
@@ -95,29 +137,27 @@ cdef class Key:
 
     cdef int move(self, const Bulk *key) except -1:
         """Go to a client's key."""
-        cdef Py_ssize_t name_at = PyBytes_GET_SIZE(self._prefix) + ERAFT_KEY_HEADER_BYTES
-        if (  # the commands of a queue all name one key, whose row key has its hash already
+        cdef Py_ssize_t tail_at = PyBytes_GET_SIZE(self._prefix)
+        cdef Py_ssize_t name_at = tail_at + ERAFT_KEY_HEADER_BYTES
+        cdef bytes made
+        cdef Bulk tail
+        if (  # the commands of a queue all name one key, which needs its checksums only once
             self._named is None or PyBytes_GET_SIZE(self._named) != name_at + key.size
             or memcmp(PyBytes_AS_STRING(self._named) + name_at, key.data, <size_t>key.size)
         ):
             self._named_bucket = eraft_bucket(key.data, <size_t>key.size)
-            self._named = new_key(self._prefix, self._named_bucket, key.data, key.size)
+            made = new_key(self._prefix, self._named_bucket, key.data, key.size)
+            tail = Bulk(bulk_of(made).data + tail_at, ERAFT_KEY_HEADER_BYTES + key.size)
+            self._named = _interned(self._prefix, &tail, made)
         self._row_key = self._named
         return self._move(self._named_bucket)
 
     cdef int move_to_row(self, const Bulk *row_tail) except -1:
-        """Go to the key whose row has this key, from the bucket on."""
-        cdef Py_ssize_t prefix_size = PyBytes_GET_SIZE(self._prefix)
+        """Go to the key whose row has this key, from the bucket on: at least a header."""
         cdef int bucket = row_tail.data[0] << 8 | row_tail.data[1]
         if bucket >= _buckets:
             raise SlowPath
-        self._row_key = PyBytes_FromStringAndSize(NULL, prefix_size + row_tail.size)
-        memcpy(
-            PyBytes_AS_STRING(self._row_key), PyBytes_AS_STRING(self._prefix), <size_t>prefix_size
-        )
-        memcpy(
-            PyBytes_AS_STRING(self._row_key) + prefix_size, row_tail.data, <size_t>row_tail.size
-        )
+        self._row_key = _interned(self._prefix, row_tail)
         return self._move(bucket)
 
     cdef int _move(self, int bucket) except -1:
@@ -203,6 +243,10 @@ cdef class Key:
                 raise SlowPath
             self.reply_bytes -= PyBytes_GET_SIZE(value)
         return value
+
+    cdef bytes untagged(self, const Bulk *name):
+        """Return a stored key as its client has named it, without the `tag`."""
+        return name.data[min(len(self.tag), name.size):name.size]
 
     cdef int set(self, const Bulk *value, uint64_t expiry_ms) except -1:
         """Set the key to a string, whatever it was."""
@@ -309,9 +353,8 @@ cdef class Key:
         else:
             self.value.size = 0
             self.misses += 1
-        tree.load(
-            self._pages, &self.value, (kind == HASH and not self.field_expiry_ms) or kind == SET
-        )
+        cdef bint unordered = (kind == HASH and not self.field_expiry_ms) or kind == SET
+        tree.load(self._pages, self._row, &self.value, unordered)
         return tree
 
     cdef int store(self, Tree tree, int kind, bytes notification, uint64_t fields_ms=0) except -1:
@@ -326,13 +369,13 @@ cdef class Key:
         self.write_pages()
         if not tree.changed:
             return 0
-        cdef bint is_empty = kind != STREAM and tree.count() == 0
+        cdef bint is_gone = kind != STREAM and is_empty(tree.page)
         if self._notifier is not None and notification is not None:
             self._before_put()
             self.notify(notification)
-            if is_empty:
+            if is_gone:
                 self.notify(b"del")
-        if is_empty:
+        if is_gone:
             return self._remove()
         row = tree.encoded(ERAFT_ROW_HEADER_BYTES + (ERAFT_ROW_FIELD_BYTES if fields_ms else 0))
         header = <unsigned char *>PyBytes_AS_STRING(row)
@@ -364,7 +407,6 @@ cdef class Key:
     cdef int write_pages(self) except -1:
         """Write the pages that the command has changed, and count its work."""
         cdef Pages pages = self._pages
-        cdef dict changed
         self.work_bytes += pages.work_bytes
         self.fetched |= pages.fetched
         pages.work_bytes = 0
@@ -376,10 +418,27 @@ cdef class Key:
             self._rows.new_pages += pages.next_number - pages.first_number
         if pages.has_garbage:
             self._rows.has_garbage = True
-        changed = pages.take_changes()
-        for row_key in sorted(changed):
-            self._change(row_key, changed[row_key])
-            self._rows.on_page(row_key, pages.first_number)
+        return self._write_in_order(pages.take_changes(), pages.first_number)
+
+    cdef int _write_in_order(self, dict changed, uint64_t first_number) except -1:
+        """Write rows of trees in the order of their keys, on which the digest depends."""
+        cdef Py_ssize_t count = len(changed), position = 0, i
+        cdef Changed *rows = <Changed *>PyMem_Malloc(count * sizeof(Changed))
+        if rows == NULL:
+            raise MemoryError
+        try:
+            for i in range(count):
+                PyDict_Next(changed, &position, &rows[i].key, &rows[i].row)
+            if count > 1:
+                qsort(rows, count, sizeof(Changed), _by_key)
+            for i in range(count):
+                row_key, row = <bytes>rows[i].key, <bytes>rows[i].row
+                self._change(row_key, row)
+                self._size_bytes -= self._rows.shadows.note(
+                    self._unwritten, row_key, row, first_number
+                )
+        finally:
+            PyMem_Free(rows)
         return 0
 
     cdef int _begin_pages(self) except -1:
@@ -405,8 +464,8 @@ cdef class Key:
         root = Bulk(root.data + value_at, root.size - value_at)
         self._begin_pages()
         tree = Tree.__new__(Tree)
-        tree.load(self._pages, &root, False)
-        self._pages.discard(tree.page)
+        tree.load(self._pages, head[0], &root, False)
+        self._pages.discard(text_of(&tree.page))
         return self.write_pages()
 
     # The expiry index
@@ -488,5 +547,5 @@ cdef class Key:
         self._rows.digest = self._digest
         self._rows.size_hint += self._size_bytes
         self._rows.replaced += self._replaced
-        self._rows.add_work(self.work_bytes)
+        self._rows._work_bytes += self.work_bytes
         return 0

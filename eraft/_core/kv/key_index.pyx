@@ -41,6 +41,9 @@ cdef int _buckets = BUCKETS
 cdef unsigned char _part_of[TABLES * ERAFT_KEYTABLE_BUCKETS]
 cdef int _bucket_of[PARTS]
 cdef unsigned char _all_wanted[TABLES * ERAFT_KEYTABLE_BUCKETS]
+# Empty pairs of tables. Each write set has an index, and needs a pair for nearly each of its keys.
+cdef eraft_keytable *_spare_pairs[TABLES]
+cdef int _spare_count = 0
 
 if TABLES * ERAFT_KEYTABLE_BUCKETS != BUCKETS:
     raise ImportError(f"{TABLES} tables of {ERAFT_KEYTABLE_BUCKETS} buckets are not {BUCKETS}")
@@ -85,15 +88,32 @@ cdef void *_allocate(size_t count, size_t size) except NULL:
     return block
 
 
+cdef eraft_keytable *_new_pair() except NULL:
+    global _spare_count
+    if _spare_count == 0:
+        return <eraft_keytable *>_allocate(2, sizeof(eraft_keytable))
+    _spare_count -= 1
+    return _spare_pairs[_spare_count]
+
+
+cdef void _free_pair(eraft_keytable *pair) noexcept:
+    global _spare_count
+    eraft_keytable_clear(pair)
+    eraft_keytable_clear(pair + 1)
+    if _spare_count == TABLES:
+        PyMem_Free(pair)
+    else:
+        _spare_pairs[_spare_count] = pair
+        _spare_count += 1
+
+
 cdef void _free(eraft_keytable **part) noexcept:
     cdef int i
     if part == NULL:
         return
     for i in range(TABLES):
         if part[i] != NULL:
-            eraft_keytable_clear(part[i])
-            eraft_keytable_clear(part[i] + 1)
-            PyMem_Free(part[i])
+            _free_pair(part[i])
     PyMem_Free(part)
 
 
@@ -159,7 +179,7 @@ cdef class KeyIndex:
             self._parts[part] = <eraft_keytable **>_allocate(TABLES, sizeof(eraft_keytable *))
         pair = self._parts[part] + bucket // ERAFT_KEYTABLE_BUCKETS
         if pair[0] == NULL:
-            pair[0] = <eraft_keytable *>_allocate(2, sizeof(eraft_keytable))
+            pair[0] = _new_pair()
         found.table = pair[0]
         found.number = eraft_keytable_number(<uint64_t>PyObject_Hash(key), bucket)
         return 0

@@ -2,13 +2,13 @@
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport INT32_MAX, INT64_MAX, UINT64_MAX, int64_t, uint64_t
-from libc.string cimport memchr, memcpy
+from libc.string cimport memchr, memcmp, memcpy
 
 from eraft._core.kv.cursor_view cimport run_declared
 from eraft._core.kv.handler_table cimport MAX_ARGS, is_word, read_integer, register
 from eraft._core.kv.key_cursor cimport STREAM, Key
 from eraft._core.kv.row_codec cimport (
-    Bulk, array_bytes, bulk_of, read_big_endian, text_of, write_big_endian,
+    Bulk, array_bytes, bulk_of, read_big_endian, write_big_endian,
 )
 from eraft._core.kv.tree cimport Tree
 from eraft._core.wire.resp_h cimport (
@@ -22,18 +22,27 @@ from eraft._core.wire.reply import NO_ARRAY, NamedPairs
 cdef enum:
     ID_BYTES = 16
     STREAM_STATE = 40
+    DELETED_AT = 16
     ADDED_AT = 32
     # So few entries fit any reply and any memory budget.
     DELIVERED = 8
     GROUP_BYTES = 24
     PENDING_BYTES = 16
     TIME_BYTES = 8
+    # A section, a group and a consumer with a byte for the size of each, and an id.
+    TEXT_BYTES = 1 + 2 * 256 + ID_BYTES
 
-cdef Bulk _entries = Bulk(b"x", 1)
+cdef struct Text:
+    # The name or the value of a group's item: see `eraft.shardkv.types.stream_groups`.
+    Bulk bulk
+    unsigned char[TEXT_BYTES] data
+
+cdef Bulk _entries = Bulk(b"x", 1), _nothing = Bulk(b"", 0)
+cdef unsigned char _name_bytes = limits.CONSUMER_NAME_BYTES
 cdef uint64_t MAX_READ = 1ULL << 62  # a group's count of entries that is known, and cannot overflow
 cdef uint64_t UNKNOWN = UINT64_MAX  # see `eraft.shardkv.types.stream_groups`
 cdef uint64_t SEEN_STEP_MS = limits.CONSUMER_SEEN_MS
-cdef object _redis_7_4 = features.REDIS_7_4, _streams_7_4 = features.STREAMS_7_4
+cdef int _redis_7_4 = features.REDIS_7_4, _streams_7_4 = features.STREAMS_7_4
 
 
 cdef bytes _array(const Bulk *args, int count):
@@ -66,7 +75,7 @@ cdef int64_t _trim(Key key, Tree tree, int64_t wanted, bytes last) except -1:
     """
     cdef int64_t first, excess, block = limits.TRIM_SLACK
     cdef uint64_t added
-    if <int64_t>tree.count() <= wanted:
+    if wanted == INT64_MAX or <int64_t>tree.count() <= wanted:
         return 0
     if key._rows.protocol >= _redis_7_4:
         last = tree.items(tree.count() - 1, 1)[0][1] if last is None else last
@@ -139,34 +148,54 @@ cdef object _xtrim(Key key, const Bulk *args, int count):
 register(b"XTRIM", 5, 5, _xtrim)
 
 
-cdef bytes _sized(const Bulk *name):
-    if name.size > limits.CONSUMER_NAME_BYTES:
-        raise SlowPath
-    return _packed(<uint64_t>name.size, 1) + text_of(name)
-
-
-cdef bytes _packed(uint64_t number, size_t size):
-    cdef unsigned char[8] data
-    write_big_endian(data, number, size)
-    return (<const char *>data)[:size]
+cdef inline const unsigned char *_at(bytes data, Py_ssize_t at) noexcept:
+    return <const unsigned char *>PyBytes_AS_STRING(data) + at
 
 
 cdef inline uint64_t _number(bytes data, Py_ssize_t at) noexcept:
-    return read_big_endian(<const unsigned char *>PyBytes_AS_STRING(data) + at, 8)
+    return read_big_endian(_at(data, at), 8)
 
 
-cdef inline bytes _get(Tree tree, bytes name):
-    cdef Bulk given = bulk_of(name)
-    return tree.lookup(&given)
+cdef inline void _begin(Text *text, unsigned char section) noexcept:
+    text.data[0], text.bulk = section, Bulk(&text.data[0], 1)
 
 
-cdef int _put(Tree tree, bytes name, bytes value) except -2:
-    """Put an item, or remove it without a value; return by how much the tree has grown."""
-    cdef Bulk given = bulk_of(name), stored
-    if value is None:
-        return tree.change(&given, NULL)
-    stored = bulk_of(value)
-    return tree.change(&given, &stored)
+cdef inline const Bulk *_add(Text *text, const unsigned char *data, Py_ssize_t size) noexcept:
+    memcpy(text.data + text.bulk.size, data, <size_t>size)
+    text.bulk.size += size
+    return &text.bulk
+
+
+cdef const Bulk *_add_name(Text *text, const Bulk *name, bint sized) except NULL:
+    """Add the name of a group or a consumer, perhaps behind its size."""
+    cdef unsigned char size = <unsigned char>name.size
+    if name.size > _name_bytes:
+        raise SlowPath
+    if sized:
+        _add(text, &size, 1)
+    return _add(text, name.data, name.size)
+
+
+cdef const Bulk *_group_name(Text *text, const Bulk *group) except NULL:
+    _begin(text, b"g")
+    return _add_name(text, group, sized=False)
+
+
+cdef const Bulk *_consumer_name(Text *text, const Bulk *group, const Bulk *consumer) except NULL:
+    _begin(text, b"c")
+    _add_name(text, group, sized=True)
+    return _add_name(text, consumer, sized=False)
+
+
+cdef const Bulk *_pending_name(
+    Text *text, const Bulk *group, const Bulk *owner, const unsigned char *entry_id
+) except NULL:
+    """Return the name of a pending entry among those of its owner, or with NULL, of its group."""
+    _begin(text, c"p" if owner == NULL else c"o")
+    _add_name(text, group, sized=True)
+    if owner != NULL:
+        _add_name(text, owner, sized=True)
+    return _add(text, entry_id, ID_BYTES)
 
 
 cdef list _fields(bytes array):
@@ -209,39 +238,78 @@ cdef int64_t _count_of_new(const Bulk *args, int count) except -1:
 cdef bint has_new_entry(Key key, bytes group) except -1:
     """Return whether the present key has an entry that a consumer group has not read."""
     cdef Tree tree = key.open(STREAM)
-    cdef bytes position = _position(tree, group)
-    return position[:ID_BYTES] < tree.state[:ID_BYTES] and (
+    cdef Bulk name = bulk_of(group)
+    cdef bytes position = _position(tree, &name)
+    return memcmp(_at(position, 0), _at(tree.state, 0), ID_BYTES) < 0 and (
         _rank_behind(tree, position) < <int64_t>tree.count()
     )
 
 
-cdef bytes _position(Tree tree, bytes group):
+cdef bytes _position(Tree tree, const Bulk *group):
     """Return the last id of a consumer group that exists, and how many entries it has read."""
-    cdef bytes position = _get(tree, b"g" + group)
+    cdef Text name
+    cdef bytes position = tree.lookup(_group_name(&name, group))
     if position is None or len(position) != GROUP_BYTES or len(tree.state) != STREAM_STATE:
         raise SlowPath
     return position
 
 
+cdef int _set_position(
+    Tree tree, const Bulk *group, const unsigned char *last_id, uint64_t read
+) except -1:
+    cdef unsigned char[GROUP_BYTES] position
+    cdef Bulk value = Bulk(&position[0], GROUP_BYTES)
+    cdef Text name
+    memcpy(position, last_id, ID_BYTES)
+    write_big_endian(position + ID_BYTES, read, 8)
+    return tree.change(_group_name(&name, group), &value)
+
+
 cdef int64_t _rank_behind(Tree tree, bytes position) except -1:
-    cdef bytes name = b"x" + position[:ID_BYTES] + b"\0"
-    cdef Bulk behind = bulk_of(name)
-    return <int64_t>tree.rank_below(&behind)
+    cdef Text name
+    _begin(&name, b"x")
+    _add(&name, _at(position, 0), ID_BYTES)
+    return <int64_t>tree.rank_below(_add(&name, b"\0", 1))
+
+
+cdef const unsigned char *_id_in(bytes name) except NULL:
+    if len(name) != 1 + ID_BYTES:
+        raise SlowPath
+    return _at(name, 1)
 
 
 cdef uint64_t _read_after(
-    Tree tree, bytes position, int64_t rank, int64_t count, bytes last_id
+    Tree tree, bytes position, int64_t rank, int64_t count, const unsigned char *last_id
 ) except? 0:
     """Return a group's count after the entries from a rank to an id, with no gap among them."""
     cdef uint64_t read = _number(position, ID_BYTES), added = _number(tree.state, ADDED_AT)
-    cdef uint64_t left = tree.count() - <uint64_t>rank
+    cdef uint64_t left = tree.count() - <uint64_t>rank, from_first = added - left + count
     if not left <= added < MAX_READ:
         raise SlowPath
-    if rank == <int64_t>tree.rank_below(&_entries):
-        return added - left + count
-    if read != UNKNOWN and tree.state[ID_BYTES:2 * ID_BYTES] != position[:ID_BYTES]:
-        return read + count
-    return added if last_id == tree.state[:ID_BYTES] else UNKNOWN
+    if read != UNKNOWN and memcmp(_at(tree.state, DELETED_AT), _at(position, 0), ID_BYTES):
+        read += count
+    else:
+        read = UNKNOWN if memcmp(last_id, _at(tree.state, 0), ID_BYTES) else added
+    # A read of the first entry counts anew. Mostly both counts agree, and that needs no search.
+    if read != from_first and rank == <int64_t>tree.rank_below(&_entries):
+        return from_first
+    return read
+
+
+cdef int _add_pending(
+    Tree tree, const Bulk *group, const Bulk *consumer, const unsigned char *entry_id,
+    uint64_t now_ms,
+) except -1:
+    """Note the first delivery of an entry."""
+    cdef Text name, value
+    write_big_endian(value.data, now_ms, TIME_BYTES)
+    write_big_endian(value.data + TIME_BYTES, 1, 8)
+    value.bulk = Bulk(&value.data[0], PENDING_BYTES)
+    _add_name(&value, consumer, sized=False)
+    tree.change(_pending_name(&name, group, consumer, entry_id), &_nothing)
+    if not tree.change(_pending_name(&name, group, NULL, entry_id), &value.bulk):
+        raise SlowPath
+    return 0
 
 
 cdef bint _was_just_seen(Key key, bytes consumer) noexcept:
@@ -256,51 +324,54 @@ cdef object _xreadgroup(Key key, const Bulk *args, int count):
     cdef int64_t wanted = _count_of_new(args, count), rank
     cdef bint is_as_in_7_4 = key._rows.protocol >= _streams_7_4
     cdef uint64_t read
-    cdef bytes group, consumer, position, entry_id, name, value, now
-    cdef list items = [], entries = []
+    cdef const Bulk *group = &args[2]
+    cdef const Bulk *consumer = &args[3]
+    cdef const unsigned char *entry_id
+    cdef unsigned char[TIME_BYTES] now
+    cdef Bulk seen = Bulk(&now[0], TIME_BYTES)
+    cdef Text of_consumer
+    cdef bytes position, name, value
+    cdef list items, entries = []
     cdef Tree tree
     key.move(&args[count - 2])
     if not (wanted and key.owned) or key.tag is None or key.reply_bytes < 0:
         return run_declared(key, args, count)
-    group, consumer, tree = _sized(&args[2]), _sized(&args[3]), key.open(STREAM)
-    position = _position(tree, group[1:])
+    _consumer_name(&of_consumer, group, consumer)
+    tree = key.open(STREAM)
+    position = _position(tree, group)
     rank = _rank_behind(tree, position)
     wanted = min(wanted, <int64_t>tree.count() - rank)
     read = _number(position, ID_BYTES)
     if not wanted and is_as_in_7_4:
-        if not _was_just_seen(key, _get(tree, b"c" + group + consumer[1:])):
+        if not _was_just_seen(key, tree.lookup(&of_consumer.bulk)):
             return run_declared(key, args, count)
         key.write_pages()
         return NO_ARRAY
     if (
         not 0 < wanted <= DELIVERED or (read >= MAX_READ and not (is_as_in_7_4 and read == UNKNOWN))
-        or tree.state[ID_BYTES:2 * ID_BYTES] > position[:ID_BYTES]
+        or memcmp(_at(tree.state, DELETED_AT), _at(position, 0), ID_BYTES) > 0
     ):
         return run_declared(key, args, count)
+    items = tree.items(rank, wanted)
     while len(items) < wanted:
         items += tree.items(rank + len(items), wanted - len(items))
-    entry_id, now = items[wanted - 1][0][1:], _packed(key.clock_ms, 8)
+    entry_id = _id_in(items[wanted - 1][0])
     read = _read_after(tree, position, rank, wanted, entry_id) if is_as_in_7_4 else read + wanted
-    _put(tree, b"g" + group[1:], entry_id + _packed(read, 8))
+    _set_position(tree, group, entry_id, read)
     for name, value in items:
-        entry_id = name[1:]
-        if len(entry_id) != ID_BYTES:
-            raise SlowPath
-        _put(tree, b"o" + group + consumer + entry_id, b"")
-        if not _put(tree, b"p" + group + entry_id, now + _packed(1, 8) + consumer[1:]):
-            raise SlowPath
-        value = key.returned(value)
-        entries.append([_id_text(_number(entry_id, 0), _number(entry_id, 8)), _fields(value)])
-    if _put(tree, b"c" + group + consumer[1:], now) and key._notifier is not None:
+        _add_pending(tree, group, consumer, _id_in(name), key.clock_ms)
+        entries.append([_id_text(_number(name, 1), _number(name, 9)), _fields(key.returned(value))])
+    write_big_endian(now, key.clock_ms, TIME_BYTES)
+    if tree.change(&of_consumer.bulk, &seen) and key._notifier is not None:
         raise SlowPath
     key.store(tree, STREAM, None)
-    return NamedPairs([(text_of(&args[count - 2])[len(key.tag):], entries)])
+    return NamedPairs([(key.untagged(&args[count - 2]), entries)])
 
 register(b"XREADGROUP", 7, 11, _xreadgroup, keyed=False)
 
 
-cdef bytes _stored_id(const Bulk *text):
-    """Return an id that has both of its parts."""
+cdef int _parse_id(const Bulk *text, unsigned char *stored) except -1:
+    """Write the stored form of an id that has both of its parts."""
     cdef const unsigned char *dash = <const unsigned char *>memchr(text.data, b"-", text.size)
     cdef Bulk time_ms, sequence
     if dash == NULL:
@@ -309,24 +380,27 @@ cdef bytes _stored_id(const Bulk *text):
     sequence = Bulk(dash + 1, text.size - time_ms.size - 1)
     if read_integer(&sequence) < 0:
         raise SlowPath
-    return _packed(read_integer(&time_ms), 8) + _packed(read_integer(&sequence), 8)
+    write_big_endian(stored, <uint64_t>read_integer(&time_ms), 8)
+    write_big_endian(stored + 8, <uint64_t>read_integer(&sequence), 8)
+    return 0
 
 
 cdef object _xack(Key key, const Bulk *args, int count):
     cdef Tree tree = key.open(STREAM)
-    cdef bytes group = _sized(&args[2]), entry_id, pending
+    cdef unsigned char[ID_BYTES] entry_id
+    cdef Text of_group, of_owner
+    cdef bytes pending
     cdef Bulk consumer
     cdef int i, removed = 0
     for i in range(3, count):
-        entry_id = _stored_id(&args[i])
-        pending = _get(tree, b"p" + group + entry_id)
+        _parse_id(&args[i], entry_id)
+        pending = tree.lookup(_pending_name(&of_group, &args[2], NULL, entry_id))
         if pending is not None:
             if len(pending) < PENDING_BYTES:
                 raise SlowPath
-            consumer = bulk_of(pending)
-            consumer = Bulk(consumer.data + PENDING_BYTES, consumer.size - PENDING_BYTES)
-            _put(tree, b"o" + group + _sized(&consumer) + entry_id, None)
-            _put(tree, b"p" + group + entry_id, None)
+            consumer = Bulk(_at(pending, PENDING_BYTES), len(pending) - PENDING_BYTES)
+            tree.change(_pending_name(&of_owner, &args[2], &consumer, entry_id), NULL)
+            tree.change(&of_group.bulk, NULL)
             removed += 1
     key.store(tree, STREAM, None)
     return removed

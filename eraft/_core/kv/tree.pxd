@@ -15,7 +15,9 @@ cdef struct Change:
     bint replaces
     # NULL to remove the name.
     const Bulk *value
-    # The outcome: by how much the number of elements has changed, and at which edge of the tree.
+    # The outcome: whether an item has changed, by how much the number of elements has, and at which
+    # edge of the tree.
+    bint is_done
     int growth
     int edge
 
@@ -61,12 +63,16 @@ cdef class Tree:
     cdef public bytes state
     cdef public bint changed
     cdef readonly int64_t added, removed
-    cdef bytes page
+    # The page of the root, and the bytes that have it: the key's row until the first change.
+    cdef Bulk page
+    cdef bytes _holder
+    # The number of elements, 0 until it is counted.
+    cdef uint64_t _count
 
     cdef Pages _pages
     cdef bint _unordered
 
-    cdef int load(self, Pages pages, const Bulk *root, bint unordered) except -1
+    cdef int load(self, Pages pages, bytes row, const Bulk *root, bint unordered) except -1
     cdef uint64_t count(self) noexcept
     cdef bint is_paged(self) noexcept
     cdef bytes encoded(self, Py_ssize_t gap_bytes)
@@ -80,14 +86,14 @@ cdef class Tree:
     cpdef remove_ranks(self, int64_t rank, int64_t count)
 
     cdef bytes _child(self, const Cursor *at, int height)
-    cdef int64_t _largest_below(self, bytes page) except -1
+    cdef int64_t _largest_below(self, Bulk page) except -1
     cdef bytes _value(self, const Cursor *at)
-    cdef bytes _leaf_of(self, int64_t rank, Py_ssize_t *index)
+    cdef bytes _leaf_of(self, int64_t rank, Bulk *leaf, Py_ssize_t *index)
     cdef int _apply(self, Change *change) except -1
-    cdef bytes _changed(self, bytes page, Change *change, bint is_first, bint is_last)
-    cdef bytes _changed_leaf(self, bytes page, Change *change, bint is_first, bint is_last)
+    cdef bytes _changed(self, Bulk page, Change *change, bint is_first, bint is_last)
+    cdef bytes _changed_leaf(self, Bulk page, Change *change, bint is_first, bint is_last)
     cdef int _write_long(self, const Bulk *value, uint64_t number, unsigned char *out) except -1
     cdef bint _is_too_large(self, bytes page) noexcept
-    cdef bytes _split(self, bytes page, int edge, uint64_t number, const Bulk *name)
-    cdef bytes _without(self, bytes page, int64_t start, int64_t end, bint lazily)
+    cdef bytes _split(self, Bulk page, int edge, uint64_t number, const Bulk *name)
+    cdef bytes _without(self, Bulk page, int64_t start, int64_t end, bint lazily)
     cdef int _set_root(self, bytes page) except -1

@@ -8,11 +8,11 @@ from libc.stdint cimport int64_t, uint32_t, uint64_t
 from libc.string cimport memcmp, memcpy
 
 from eraft._core.kv.row_cache cimport cached_row
-from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_endian
+from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, text_of, write_big_endian
 from eraft._core.kv.tree_page cimport (
-    IS_LONG, ITEM_HEAD, PAGE_HEAD, REFERENCE, UNNAMED, advance, count_below, count_of, data_of,
-    first_unnamed, is_empty, is_sound, length_of, number_of, rewind, seek, seek_child, seek_name,
-    seek_rank, shared_size, skip_unnamed, spliced, write_child, write_item,
+    IS_LONG, ITEM_HEAD, PAGE_HEAD, REFERENCE, UNNAMED, advance, count_before, count_below, count_of,
+    data_of, first_unnamed, is_empty, is_sound, length_of, number_of, rewind, seek, seek_floor,
+    seek_name, seek_rank, shared_size, skip_ranks, spliced, write_child, write_item,
 )
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 
@@ -56,11 +56,11 @@ cdef Bulk _no_name = Bulk(b"", 0)
 def count_elements(bytes page not None):
     if len(page) < PAGE_HEAD:
         raise DamagedTree(f"a page of {len(page)} bytes")
-    return count_of(page)
+    return count_of(bulk_of(page))
 
 
 def check_page(bytes page not None, *, bint ordered=True):
-    if not (PAGE_HEAD <= len(page) <= limits.CACHED_ROW_BYTES and is_sound(page, ordered)):
+    if not (PAGE_HEAD <= len(page) <= limits.CACHED_ROW_BYTES and is_sound(bulk_of(page), ordered)):
         twin.check_page(page, ordered=ordered)  # for the text of the error
 
 
@@ -95,7 +95,7 @@ cdef class Pages:
 
     cdef bytes _key(self, unsigned char kind, uint64_t number):
         cdef unsigned char[PREFIX + 8] wanted
-        cdef bytes key = _recent_keys[number % RECENT_KEYS]
+        cdef bytes key = <bytes>_recent_keys[number % RECENT_KEYS]
         memcpy(wanted, self._prefix, PREFIX)
         wanted[KIND_AT] = kind
         write_big_endian(wanted + PREFIX, number, 8)
@@ -149,7 +149,7 @@ cdef class Pages:
         if data_of(page)[0]:
             self.has_garbage = True
             return self._set(self._key(GARBAGE_KIND, self._allocate()), page)
-        rewind(&at, page)
+        rewind(&at, bulk_of(page))
         while advance(&at):
             if at.is_long:
                 self.write(number_of(&at), None)
@@ -190,12 +190,13 @@ cdef class Pages:
 cdef class Tree:
     def __init__(self, Pages pages not None, bytes root not None = b"", bint unordered=False):
         cdef Bulk given = bulk_of(root)
-        self.load(pages, &given, unordered)
+        self.load(pages, root, &given, unordered)
 
-    cdef int load(self, Pages pages, const Bulk *root, bint unordered) except -1:
+    cdef int load(self, Pages pages, bytes row, const Bulk *root, bint unordered) except -1:
+        """Begin with a root that lies within a row, or is empty."""
         cdef Py_ssize_t page_at
         self._pages, self._unordered = pages, unordered
-        self.state, self.page = b"", _empty_page
+        self.state, self.page = b"", bulk_of(_empty_page)
         if root.size == 0:
             return 0
         page_at = ROOT_HEAD + root.data[ROOT_HEAD - 1] if root.size >= ROOT_HEAD else root.size
@@ -204,7 +205,7 @@ cdef class Tree:
         self.largest_bytes = <uint32_t>read_big_endian(root.data, 4)
         if page_at > ROOT_HEAD:
             self.state = (<const char *>root.data)[ROOT_HEAD:page_at]
-        self.page = (<const char *>root.data)[page_at:root.size]
+        self._holder, self.page = row, Bulk(root.data + page_at, root.size - page_at)
         return 0
 
     # The root
@@ -216,11 +217,13 @@ cdef class Tree:
         return count
 
     cdef uint64_t count(self) noexcept:
-        return count_of(self.page)
+        if self._count == 0:
+            self._count = count_of(self.page)
+        return self._count
 
     @property
     def height(self):
-        return data_of(self.page)[0]
+        return self.page.data[0]
 
     @property
     def paged(self):
@@ -239,7 +242,7 @@ cdef class Tree:
 
     cdef bytes encoded(self, Py_ssize_t gap_bytes):
         """Return the root behind a gap, in which the caller writes the header of its row."""
-        cdef Py_ssize_t state_size = len(self.state), page_size = PyBytes_GET_SIZE(self.page)
+        cdef Py_ssize_t state_size = len(self.state), page_size = self.page.size
         cdef bytes root
         cdef unsigned char *pos
         if state_size > 255:
@@ -249,18 +252,19 @@ cdef class Tree:
         write_big_endian(pos, self.largest_bytes if self.is_paged() else 0, 4)
         pos[ROOT_HEAD - 1] = <unsigned char>state_size
         memcpy(pos + ROOT_HEAD, data_of(self.state), <size_t>state_size)
-        memcpy(pos + ROOT_HEAD + state_size, data_of(self.page), <size_t>page_size)
+        memcpy(pos + ROOT_HEAD + state_size, self.page.data, <size_t>page_size)
         return root
 
     cdef int _set_root(self, bytes page) except -1:
         """Take a page as the root, or its only child."""
         cdef Cursor at
         cdef uint64_t number
-        while data_of(page)[0] and seek(&at, page, 0) and at.next == at.end:
+        while data_of(page)[0] and seek(&at, bulk_of(page), 0) and at.next == at.end:
             number = number_of(&at)
             page = self._child(&at, data_of(page)[0])
             self._pages.write(number, None)
-        self.page = _empty_page if is_empty(page) else page
+        self._holder = _empty_page if is_empty(bulk_of(page)) else page
+        self.page, self._count = bulk_of(self._holder), 0
         self.changed = True
         return 0
 
@@ -276,14 +280,15 @@ cdef class Tree:
     def measure(self):
         return self._largest_below(self.page)
 
-    cdef int64_t _largest_below(self, bytes page) except -1:
+    cdef int64_t _largest_below(self, Bulk page) except -1:
         cdef Cursor at
         cdef int64_t found = 0
         self._pages.add_work(self._pages._element_bytes * ELEMENTS_PER_MEASURED_PAGE)
         rewind(&at, page)
         while advance(&at):
             if at.is_child:
-                found = max(found, self._largest_below(self._child(&at, data_of(page)[0])))
+                child = self._child(&at, page.data[0])
+                found = max(found, self._largest_below(bulk_of(child)))
                 if found == self.largest_bytes:
                     break
             elif at.is_long:
@@ -306,10 +311,10 @@ cdef class Tree:
         return self.lookup(&given)
 
     cdef bytes lookup(self, const Bulk *name):
-        cdef uint64_t before = 0
-        cdef bytes leaf = _leaf_named(self, name, &before)
+        cdef Bulk leaf
+        cdef bytes holder = _leaf_named(self, name, &leaf, NULL)
         cdef Cursor at
-        if seek_name(&at, leaf, name, self._unordered and leaf is self.page):
+        if seek_name(&at, leaf, name, self._unordered and holder is self._holder):
             return self._value(&at)
         return None
 
@@ -319,29 +324,33 @@ cdef class Tree:
 
     cdef uint64_t rank_below(self, const Bulk *name) except? 0:
         cdef uint64_t before = 0
-        cdef bytes leaf = _leaf_named(self, name, &before)
+        cdef Bulk leaf
+        cdef bytes _holder = _leaf_named(self, name, &leaf, &before)
         cdef Cursor at
         seek_name(&at, leaf, name, False)
         return before + <uint64_t>at.index
 
-    cdef bytes _leaf_of(self, int64_t rank, Py_ssize_t *index):
-        """Return the leaf that has a rank, and the index of its item there."""
-        cdef bytes page = self.page
+    cdef bytes _leaf_of(self, int64_t rank, Bulk *leaf, Py_ssize_t *index):
+        """Find the leaf that has a rank, and the index there; return the bytes that hold it."""
+        cdef bytes holder = self._holder
+        cdef Bulk page = self.page
         cdef uint64_t rest = <uint64_t>rank
         cdef Cursor at
         if rank < 0 or rest >= self.count():
             raise IndexError(f"rank {rank} of {self.count()}")
         self._pages.add_work(self._pages._element_bytes)
-        while data_of(page)[0] and seek_rank(&at, page, &rest):
-            page = self._child(&at, data_of(page)[0])
-        if data_of(page)[0] or rest >= <uint64_t>length_of(page):
+        while page.data[0] and seek_rank(&at, page, &rest):
+            holder = self._child(&at, page.data[0])
+            page = bulk_of(holder)
+        if page.data[0] or rest >= <uint64_t>length_of(page):
             raise self._pages.damaged("a page has fewer items than its parent says")
-        index[0] = <Py_ssize_t>rest
-        return page
+        leaf[0], index[0] = page, <Py_ssize_t>rest
+        return holder
 
     cdef bytes value_at(self, uint64_t rank):
         cdef Py_ssize_t index = 0
-        cdef bytes leaf = self._leaf_of(<int64_t>rank, &index)
+        cdef Bulk leaf
+        cdef bytes _holder = self._leaf_of(<int64_t>rank, &leaf, &index)
         cdef Cursor at
         if not seek(&at, leaf, index):
             raise self._pages.damaged("a page has fewer items than it says")
@@ -351,7 +360,8 @@ cdef class Tree:
         self, int64_t rank, int64_t count, bint backwards=False, bint long_values=True
     ):
         cdef Py_ssize_t index = 0, size_bytes = 0, limit_bytes = limits.ROWS_FETCHED_BYTES
-        cdef bytes leaf = self._leaf_of(rank, &index), value
+        cdef Bulk leaf
+        cdef bytes _holder = self._leaf_of(rank, &leaf, &index), value
         cdef list found = []
         cdef Cursor at
         cdef bint exists = seek(&at, leaf, index)
@@ -371,10 +381,10 @@ cdef class Tree:
             <uint64_t>wanted.size << 32 | eraft_crc32(0, wanted.data, <size_t>wanted.size)
         )
         cdef Py_ssize_t index = 0, first, last, found
-        cdef bytes leaf
+        cdef Bulk leaf
         cdef Cursor at
         while count > 0:
-            leaf = self._leaf_of(rank, &index)
+            _holder = self._leaf_of(rank, &leaf, &index)
             first = max(index - count + 1, 0) if backwards else index
             last = index if backwards else index + min(count, length_of(leaf) - index) - 1
             found = -1
@@ -412,7 +422,7 @@ cdef class Tree:
 
     cdef int change(self, const Bulk *name, const Bulk *value) except -2:
         """Put a name, or remove it without a value; return by how much the tree has grown."""
-        cdef Change change = Change(name, 0, True, value, 0, NEITHER)
+        cdef Change change = Change(name, 0, True, value, False, 0, NEITHER)
         if name.size >= IS_LONG:
             raise ValueError(f"a name of {name.size} bytes")
         self._apply(&change)
@@ -420,12 +430,12 @@ cdef class Tree:
 
     cdef bint add(self, const Bulk *name, const Bulk *value) except -1:
         """Put a short name unless it is there; return whether it is new."""
-        cdef Change change = Change(name, 0, False, value, 0, NEITHER)
+        cdef Change change = Change(name, 0, False, value, False, 0, NEITHER)
         self._apply(&change)
         return change.growth
 
     cdef int change_at(self, int64_t rank, const Bulk *value, bint replaces) except -1:
-        cdef Change change = Change(NULL, <uint64_t>rank, replaces, value, 0, NEITHER)
+        cdef Change change = Change(NULL, <uint64_t>rank, replaces, value, False, 0, NEITHER)
         if rank < 0 or <uint64_t>rank + replaces > self.count():
             raise IndexError(f"rank {rank} of {self.count() + 1 - replaces}")
         return self._apply(&change)
@@ -435,8 +445,9 @@ cdef class Tree:
         self._pages.add_work(self._pages._element_bytes)
         page = self._changed(self.page, change, True, True)
         if page is None:
+            self.changed |= change.is_done
             return 0
-        if change.value != NULL and page is not self.page and self._is_too_large(page):
+        if change.value != NULL and self._is_too_large(page):
             if self._unordered and data_of(page)[0] == 0:
                 page, change.edge = encode_page(0, sorted(decode_page(page)[1])), NEITHER
             page = _split_root(self, page, change.edge)
@@ -444,40 +455,39 @@ cdef class Tree:
         self.removed += change.growth < 0
         return self._set_root(page)
 
-    cdef bytes _changed(self, bytes page, Change *change, bint is_first, bint is_last):
+    cdef bytes _changed(self, Bulk page, Change *change, bint is_first, bint is_last):
         """Return a page after a change, which may leave it empty or too large.
 
-        It is the same page if only those below have changed, and None if none has.
+        Return None if the page stays as it is, even if one below it has changed.
         """
-        cdef int height = data_of(page)[0]
-        cdef uint64_t before = 0
+        cdef int height = page.data[0]
         cdef bytes old, child, made
         cdef Cursor at
         if height == 0:
             return self._changed_leaf(page, change, is_first, is_last)
         if not (
             seek_rank(&at, page, &change.rank) if change.name == NULL
-            else seek_child(&at, page, change.name, &before)
+            else seek_floor(&at, page, change.name)
         ):
             raise self._pages.damaged("an inner page has no children")
         old = self._child(&at, height)
         child = self._changed(
-            old, change, is_first and at.index == 0, is_last and at.next == at.end
+            bulk_of(old), change, is_first and at.index == 0, is_last and at.next == at.end
         )
-        if child is None or child is old:
-            return None if child is None else page
-        if is_empty(child):
+        if child is None:
+            return None
+        if is_empty(bulk_of(child)):
             self._pages.write(number_of(&at), None)
             return first_unnamed(spliced(page, at.start, at.next, 0, -1))
         if change.value != NULL and self._is_too_large(child):
-            made = self._split(child, change.edge, number_of(&at), &at.name)
+            made = self._split(bulk_of(child), change.edge, number_of(&at), &at.name)
             return spliced(page, at.start, at.next, PyBytes_GET_SIZE(made), 1, data_of(made))
         self._pages.write(number_of(&at), child)
         if change.growth == 0:
-            return page
+            return None
         return _recounted(page, &at, count_below(&at) + <uint64_t>change.growth)
 
-    cdef bytes _changed_leaf(self, bytes page, Change *change, bint is_first, bint is_last):
+    cdef bytes _changed_leaf(self, Bulk page, Change *change, bint is_first, bint is_last):
         cdef Pages pages = self._pages
         cdef const Bulk *name = change.name
         cdef const unsigned char *end
@@ -491,11 +501,12 @@ cdef class Tree:
             name = &_no_name
             found = seek(&at, page, <Py_ssize_t>change.rank) and change.replaces
         else:
-            found = seek_name(&at, page, name, self._unordered and page is self.page)
+            found = seek_name(&at, page, name, self._unordered and page.data == self.page.data)
             if found and not change.replaces:
                 return None
         end, number = at.next if found else at.start, number_of(&at) if found and at.is_long else 0
         change.growth = (change.value != NULL) - found
+        change.is_done = found or change.value != NULL
         if change.value == NULL:
             if number:
                 pages.write(number, None)
@@ -511,7 +522,7 @@ cdef class Tree:
         elif number:
             pages.write(number, None)
         made = spliced(page, at.start, end, ITEM_HEAD + name.size + value.size, change.growth)
-        write_item(data_of(made) + (at.start - data_of(page)), name, &value, IS_LONG * is_long)
+        write_item(data_of(made) + (at.start - page.data), name, &value, IS_LONG * is_long)
         return made
 
     cdef int _write_long(self, const Bulk *value, uint64_t number, unsigned char *out) except -1:
@@ -529,12 +540,11 @@ cdef class Tree:
 
     cdef bint _is_too_large(self, bytes page) noexcept:
         return PyBytes_GET_SIZE(page) > self._pages._page_bytes and (
-            length_of(page) >= (3 if data_of(page)[0] else 2)
+            length_of(bulk_of(page)) >= (3 if data_of(page)[0] else 2)
         )
 
-    cdef bytes _split(self, bytes page, int edge, uint64_t number, const Bulk *name):
+    cdef bytes _split(self, Bulk page, int edge, uint64_t number, const Bulk *name):
         """Write the two parts of a page with a number and a name; return the parent's items."""
-        cdef Py_ssize_t size = PyBytes_GET_SIZE(page)
         cdef bytes first, second, children
         cdef Bulk before = _no_name, separator
         cdef unsigned char *pos
@@ -545,13 +555,13 @@ cdef class Tree:
                 raise self._pages.damaged("a page has fewer items than it says")
             if at.index and (
                 edge == FIRST or at.next == at.end
-                or (edge == NEITHER and 2 * (at.start - data_of(page)) >= size)
+                or (edge == NEITHER and 2 * (at.start - page.data) >= page.size)
             ):
                 break
             before = at.name
         separator = at.name
         first = spliced(page, at.start, at.end, 0, at.index - length_of(page))
-        second = spliced(page, data_of(page) + PAGE_HEAD, at.start, 0, -at.index)
+        second = spliced(page, page.data + PAGE_HEAD, at.start, 0, -at.index)
         if at.is_child:
             second = first_unnamed(second)
         else:
@@ -559,18 +569,19 @@ cdef class Tree:
         number = number or self._pages._allocate()
         self._pages.write(number, first)
         children = PyBytes_FromStringAndSize(NULL, 2 * UNNAMED + name.size + separator.size)
-        pos = write_child(data_of(children), name, number, count_of(first))
-        write_child(pos, &separator, self._pages.add(second), count_of(second))
+        pos = write_child(data_of(children), name, number, count_of(bulk_of(first)))
+        write_child(pos, &separator, self._pages.add(second), count_of(bulk_of(second)))
         return children
 
     # Appending items
 
     def extend(self, items):
-        cdef bytes page
+        cdef bytes old, page
         rest = iter(items)
         while True:
-            page = _extended(self, self.page, rest)
-            if page is self.page:
+            old = text_of(&self.page)
+            page = _extended(self, old, rest)
+            if page is old:
                 return
             self._set_root(_split_root(self, page, LAST) if self._is_too_large(page) else page)
 
@@ -585,16 +596,16 @@ cdef class Tree:
             self._set_root(self._without(self.page, rank, rank + count, lazily))
             self.removed += count
 
-    cdef bytes _without(self, bytes page, int64_t start, int64_t end, bint lazily):
+    cdef bytes _without(self, Bulk page, int64_t start, int64_t end, bint lazily):
         """Return a page without the ranks from `start` to `end`, as far as it has them."""
-        cdef int height = data_of(page)[0]
+        cdef int height = page.data[0]
         cdef const unsigned char *begin = NULL
         cdef int64_t first, below
         cdef Py_ssize_t removed = 0
-        cdef bytes kept = b"", child
+        cdef bytes kept = b"", old, child, made
         cdef list dropped = None
         cdef Cursor at
-        first = <int64_t>skip_unnamed(&at, page, <uint64_t>max(start, 0))
+        first = <int64_t>skip_ranks(&at, page, <uint64_t>max(start, 0))
         while advance(&at) and first < end:
             below = <int64_t>(count_below(&at) & 0xFFFFFFFFFFFFULL) if height else 1
             first += below
@@ -609,11 +620,12 @@ cdef class Tree:
                 dropped = dropped or []
                 dropped.append(Item(b"", (<const char *>at.value.data)[:REFERENCE]))
             else:
+                old = self._child(&at, height)
                 child = self._without(
-                    self._child(&at, height), start - first + below, end - first + below, lazily
+                    bulk_of(old), start - first + below, end - first + below, lazily
                 )
-                self._pages.write(number_of(&at), None if is_empty(child) else child)
-                if not is_empty(child):
+                self._pages.write(number_of(&at), None if is_empty(bulk_of(child)) else child)
+                if not is_empty(bulk_of(child)):
                     removed -= 1
                     below -= min(end, first) - max(start, first - below)
                     child = PyBytes_FromStringAndSize(NULL, at.next - at.start)
@@ -623,20 +635,28 @@ cdef class Tree:
             raise self._pages.damaged("a page has fewer items than its parent says")
         if dropped:
             self._pages.discard(encode_page(height, dropped))
-        page = spliced(page, begin, at.start, PyBytes_GET_SIZE(kept), -removed, data_of(kept))
-        return first_unnamed(page) if height else page
+        made = spliced(page, begin, at.start, PyBytes_GET_SIZE(kept), -removed, data_of(kept))
+        return first_unnamed(made) if height else made
 
 
-cdef bytes _leaf_named(Tree tree, const Bulk *name, uint64_t *before):
-    """Return the leaf that may have a name, and add the number of elements before it."""
-    cdef bytes page = tree.page
+cdef bytes _leaf_named(Tree tree, const Bulk *name, Bulk *leaf, uint64_t *before):
+    """Find the leaf that may have a name; return the bytes that hold it.
+
+    The number of elements before the leaf is added to `before`, unless that is NULL.
+    """
+    cdef bytes holder = tree._holder
+    cdef Bulk page = tree.page
     cdef Cursor at
     tree._pages.add_work(tree._pages._element_bytes)
-    while data_of(page)[0]:
-        if not seek_child(&at, page, name, before):
+    while page.data[0]:
+        if not seek_floor(&at, page, name):
             raise tree._pages.damaged("an inner page has no children")
-        page = tree._child(&at, data_of(page)[0])
-    return page
+        if before != NULL:
+            before[0] += count_before(&at, page)
+        holder = tree._child(&at, page.data[0])
+        page = bulk_of(holder)
+    leaf[0] = page
+    return holder
 
 
 cdef bytes _extended(Tree tree, bytes page, object items):
@@ -650,7 +670,7 @@ cdef bytes _extended(Tree tree, bytes page, object items):
     if data_of(page)[0] == 0:
         return _extended_leaf(tree, page, items)
     while True:
-        if not seek(&at, page, length_of(page) - 1):
+        if not seek(&at, bulk_of(page), length_of(bulk_of(page)) - 1):
             raise tree._pages.damaged("a page has fewer items than it says")
         old = tree._child(&at, data_of(page)[0])
         child = _extended(tree, old, items)
@@ -658,9 +678,9 @@ cdef bytes _extended(Tree tree, bytes page, object items):
             return page
         if not tree._is_too_large(child):
             tree._pages.write(number_of(&at), child)
-            return _recounted(page, &at, count_of(child))
-        made = tree._split(child, LAST, number_of(&at), &at.name)
-        page = spliced(page, at.start, at.next, PyBytes_GET_SIZE(made), 1, data_of(made))
+            return _recounted(bulk_of(page), &at, count_of(bulk_of(child)))
+        made = tree._split(bulk_of(child), LAST, number_of(&at), &at.name)
+        page = spliced(bulk_of(page), at.start, at.next, PyBytes_GET_SIZE(made), 1, data_of(made))
         if tree._is_too_large(page):
             return page
 
@@ -668,13 +688,13 @@ cdef bytes _extended(Tree tree, bytes page, object items):
 cdef bytes _extended_leaf(Tree tree, bytes leaf, object items):
     cdef bytes name, value
     cdef Bulk given_name, given_value
-    cdef Change change = Change(&given_name, 0, True, &given_value, 0, LAST)
+    cdef Change change = Change(&given_name, 0, True, &given_value, False, 0, LAST)
     for name, value in items:
         if len(name) >= IS_LONG or value is None:
             raise ValueError(f"a name of {len(name)} bytes, or no value")
         given_name, given_value = bulk_of(name), bulk_of(value)
         tree._pages.add_work(tree._pages._element_bytes)
-        leaf = tree._changed_leaf(leaf, &change, False, True)
+        leaf = tree._changed_leaf(bulk_of(leaf), &change, False, True)
         if tree._is_too_large(leaf):
             break
     return leaf
@@ -682,11 +702,11 @@ cdef bytes _extended_leaf(Tree tree, bytes leaf, object items):
 
 cdef bytes _split_root(Tree tree, bytes page, int edge):
     """Write the two parts of a root, and return the root above them."""
-    return bytes((data_of(page)[0] + 1, 0, 2)) + tree._split(page, edge, 0, &_no_name)
+    return bytes((data_of(page)[0] + 1, 0, 2)) + tree._split(bulk_of(page), edge, 0, &_no_name)
 
 
-cdef inline bytes _recounted(bytes page, const Cursor *at, uint64_t below):
+cdef inline bytes _recounted(Bulk page, const Cursor *at, uint64_t below):
     """Return an inner page in which a child has another number of elements."""
     cdef bytes made = spliced(page, at.next - 8, at.next, 8, 0)
-    write_big_endian(data_of(made) + (at.next - 8 - data_of(page)), below, 8)
+    write_big_endian(data_of(made) + (at.next - 8 - page.data), below, 8)
     return made

@@ -1,14 +1,17 @@
 """Inline functions on one page of a tree; `eraft._pure.kv.tree` has the format.
 
-Pages stay bytes: they are searched from their start, and a change makes a new one. A malformed item
-ends its page, so no row can lead to an access outside of it.
+Pages stay encoded: they are searched from their start, and a change makes a new one. A page is
+passed as a `Bulk`, so that a root needs no copy out of its row; the caller keeps those bytes alive.
+
+Only `advance` checks an item and takes it apart. A search first skips most items by their sizes
+alone. A malformed item ends its page, so no row can lead to an access outside of it.
 """
 
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stdint cimport UINT64_MAX, uint64_t
-from libc.string cimport memcpy
+from libc.string cimport memcmp, memcpy
 
-from eraft._core.kv.row_codec cimport Bulk, read_big_endian, write_big_endian
+from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_endian
 
 cdef enum:
     PAGE_HEAD = 3
@@ -18,6 +21,8 @@ cdef enum:
     # The size of an inner page's item without a name.
     UNNAMED = ITEM_HEAD + REFERENCE
     IS_LONG = 0x8000
+    # A search by name first compares only one of so many items: about the root of a page's count.
+    STRIDE = 6
 
 
 cdef struct Cursor:
@@ -36,16 +41,16 @@ cdef inline unsigned char *data_of(bytes page) noexcept:
     return <unsigned char *>PyBytes_AS_STRING(page)
 
 
-cdef inline Py_ssize_t length_of(bytes page) noexcept:
-    return <Py_ssize_t>read_big_endian(data_of(page) + 1, 2)
+cdef inline Py_ssize_t length_of(Bulk page) noexcept:
+    return <Py_ssize_t>read_big_endian(page.data + 1, 2)
 
 
-cdef inline void rewind(Cursor *at, bytes page) noexcept:
+cdef inline void rewind(Cursor *at, Bulk page) noexcept:
     """Stand before the first item."""
-    at.next = data_of(page) + PAGE_HEAD
-    at.end = data_of(page) + PyBytes_GET_SIZE(page)
+    at.next = page.data + PAGE_HEAD
+    at.end = page.data + page.size
     at.index = -1
-    at.is_child = data_of(page)[0] != 0
+    at.is_child = page.data[0] != 0
 
 
 cdef inline bint advance(Cursor *at) noexcept:
@@ -69,13 +74,34 @@ cdef inline bint advance(Cursor *at) noexcept:
     return True
 
 
-cdef inline bint seek(Cursor *at, bytes page, Py_ssize_t index) noexcept:
-    """Go to the item with an index; return whether there is one."""
+cdef inline Py_ssize_t name_size(const unsigned char *item) noexcept:
+    return <Py_ssize_t>read_big_endian(item, 2)
+
+
+cdef inline Py_ssize_t item_size(const unsigned char *item) noexcept:
+    cdef uint64_t sizes = read_big_endian(item, ITEM_HEAD)
+    return ITEM_HEAD + <Py_ssize_t>((sizes >> 16) + (sizes & (IS_LONG - 1)))
+
+
+cdef inline Py_ssize_t skip(Bulk page, Py_ssize_t offset, Py_ssize_t count) noexcept:
+    """Return the offset so many items on. If the page has fewer, that is beyond its end."""
+    for _ in range(count):
+        if offset > page.size - ITEM_HEAD:
+            return page.size + 1
+        offset += item_size(page.data + offset)
+    return offset
+
+
+cdef inline void stand_before(Cursor *at, Bulk page, Py_ssize_t offset, Py_ssize_t index) noexcept:
     rewind(at, page)
-    while advance(at):
-        if at.index == index:
-            return True
-    return False
+    at.next, at.index = page.data + min(offset, page.size), index - 1
+
+
+cdef inline bint seek(Cursor *at, Bulk page, Py_ssize_t index) noexcept:
+    """Go to the item with an index, or else to the end; return whether there is one."""
+    cdef bint is_behind = <size_t>index >= <size_t>length_of(page)
+    stand_before(at, page, page.size if is_behind else skip(page, PAGE_HEAD, index), index)
+    return advance(at)
 
 
 cdef inline uint64_t number_of(const Cursor *at) noexcept:
@@ -86,94 +112,123 @@ cdef inline uint64_t count_below(const Cursor *at) noexcept:
     return read_big_endian(at.value.data + 8, 8)
 
 
-cdef inline uint64_t skip_unnamed(Cursor *at, bytes page, uint64_t rank) noexcept:
-    """Begin an inner page of a list behind its children before a rank; return their elements.
+cdef inline uint64_t skip_ranks(Cursor *at, Bulk page, uint64_t rank) noexcept:
+    """Stand before the item with a rank, or else the last one; return the elements before it."""
+    cdef Py_ssize_t offset = PAGE_HEAD, index = 0, following
+    cdef uint64_t rest = rank, below
+    if page.data[0] == 0:
+        index = <Py_ssize_t>min(rank, <uint64_t>max(length_of(page) - 1, 0))
+        stand_before(at, page, skip(page, offset, index), index)
+        return <uint64_t>index
+    # The children of a list have no names, so no step has to wait for the size of the one before.
+    cdef bint has_names = page.size != PAGE_HEAD + UNNAMED * length_of(page)
+    following = max(skip(page, offset, 1), offset + UNNAMED)
+    while following <= page.size - UNNAMED:
+        below = read_big_endian(page.data + following - 8, 8)
+        if rest < below:
+            break
+        rest, offset, index = rest - below, following, index + 1
+        following += UNNAMED + (name_size(page.data + offset) if has_names else 0)
+    stand_before(at, page, offset, index)
+    return rank - rest
 
-    The items of such a page have one size, so no step has to wait for the one before. The last
-    child is never skipped, nor is any item of another page.
-    """
-    cdef Py_ssize_t last = length_of(page) - 1, index = 0
-    cdef const unsigned char *counts = data_of(page) + PAGE_HEAD + UNNAMED - 8
-    cdef uint64_t skipped = 0, below
-    rewind(at, page)
-    if at.is_child and PyBytes_GET_SIZE(page) == PAGE_HEAD + UNNAMED * (last + 1):
-        while index < last:
-            below = read_big_endian(counts + UNNAMED * index, 8)
-            if rank - skipped < below:
-                break
-            skipped += below
-            index += 1
-        at.next += UNNAMED * index
-        at.index += index
-    return skipped
+
+cdef inline uint64_t count_before(const Cursor *at, Bulk page) noexcept:
+    """Return the number of elements below the children before the present one."""
+    cdef Py_ssize_t offset = PAGE_HEAD + UNNAMED, end = at.start - page.data
+    cdef uint64_t count = 0
+    while offset <= end:
+        count += read_big_endian(page.data + offset - 8, 8)
+        offset += UNNAMED + name_size(page.data + offset)
+    return count
 
 
-cdef inline uint64_t count_of(bytes page) noexcept:
+cdef inline uint64_t count_of(Bulk page) noexcept:
     """Return the number of elements below a page."""
     cdef Cursor at
     cdef uint64_t count
-    if data_of(page)[0] == 0:
+    if page.data[0] == 0:
         return <uint64_t>length_of(page)
-    count = skip_unnamed(&at, page, UINT64_MAX)
+    count = skip_ranks(&at, page, UINT64_MAX)
     while advance(&at):
         count += count_below(&at)
     return count
 
 
 cdef inline Py_ssize_t shared_size(const Bulk *one, const Bulk *other) noexcept:
-    """Return the size of the common prefix. Most names differ early, so memcmp would be slower."""
+    """Return the size of the common prefix."""
     cdef Py_ssize_t size = min(one.size, other.size), i = 0
     while i < size and one.data[i] == other.data[i]:
         i += 1
     return i
 
 
-cdef inline bint precedes(const Bulk *one, const Bulk *other) noexcept:
-    cdef Py_ssize_t i = shared_size(one, other)
-    return i < other.size and (i == one.size or one.data[i] < other.data[i])
+cdef inline int compare(const Bulk *one, const Bulk *other) noexcept:
+    """Return a number below, at or above 0, as memcmp does."""
+    cdef int order = memcmp(one.data, other.data, <size_t>min(one.size, other.size))
+    return order or <int>(one.size - other.size)
 
 
 cdef inline bint equals(const Bulk *one, const Bulk *other) noexcept:
+    """Compare hashed names. They differ early, so memcmp would be slower."""
     return one.size == other.size and shared_size(one, other) == one.size
 
 
-cdef inline bint is_sound(bytes page, bint ordered) noexcept:
+cdef inline bint is_sound(Bulk page, bint ordered) noexcept:
     cdef Bulk before = Bulk(b"", 0)
     cdef Cursor at
     rewind(&at, page)
     while advance(&at):
         if at.is_child and (at.is_long or (at.index == 0 and at.name.size)):
             return False
-        if (ordered or at.is_child) and precedes(&at.name, &before):
+        if (ordered or at.is_child) and compare(&at.name, &before) < 0:
             return False
         before = at.name
     return at.start == at.end and at.index == length_of(page) and (at.index or not at.is_child)
 
 
-cdef inline bint seek_name(Cursor *at, bytes leaf, const Bulk *name, bint unordered) noexcept:
-    """Go to where a name is or would be in a leaf; return whether it is there."""
-    rewind(at, leaf)
-    while advance(at):
-        if equals(&at.name, name) if unordered else not precedes(&at.name, name):
-            return unordered or equals(&at.name, name)
-    return False
+cdef inline bint is_at_most(Bulk page, Py_ssize_t offset, const Bulk *name) noexcept:
+    """Return whether there is an item at an offset, with this name or a smaller one."""
+    cdef Bulk found
+    if offset > page.size - ITEM_HEAD:
+        return False
+    found = Bulk(page.data + offset + ITEM_HEAD, name_size(page.data + offset))
+    return found.size <= page.size - ITEM_HEAD - offset and compare(&found, name) <= 0
 
 
-cdef inline bint seek_child(Cursor *at, bytes page, const Bulk *name, uint64_t *before) noexcept:
-    """Go to the child that may have a name, and add the elements before it; False without any."""
-    cdef const unsigned char *start = data_of(page) + PAGE_HEAD
-    cdef uint64_t below = 0
-    rewind(at, page)
-    while advance(at) and (at.index == 0 or not precedes(name, &at.name)):
-        before[0] += below
-        start, below = at.start, count_below(at)
-    at.next, at.index = start, at.index - 2
+cdef inline bint seek_floor(Cursor *at, Bulk page, const Bulk *name) noexcept:
+    """Go to the last item that is not above a name, or else to the first; False without any.
+
+    In an inner page, that is the child that may have the name. This is a jump search, because only
+    a walk finds the offsets of items, and a step costs a fraction of a comparison.
+    """
+    cdef Py_ssize_t offset = PAGE_HEAD, index = 0, ahead
+    while is_at_most(page, ahead := skip(page, offset, STRIDE), name):
+        offset, index = ahead, index + STRIDE
+    while is_at_most(page, ahead := skip(page, offset, 1), name):
+        offset, index = ahead, index + 1
+    stand_before(at, page, offset, index)
     return advance(at)
 
 
-cdef inline bint seek_rank(Cursor *at, bytes page, uint64_t *rank) noexcept:
+cdef inline bint seek_name(Cursor *at, Bulk leaf, const Bulk *name, bint unordered) noexcept:
+    """Go to where a name is or would be in a leaf; return whether it is there."""
+    cdef int order
+    if unordered:
+        rewind(at, leaf)
+        while advance(at):
+            if equals(&at.name, name):
+                return True
+        return False
+    order = compare(&at.name, name) if seek_floor(at, leaf, name) else 1
+    if order < 0:
+        advance(at)
+    return order == 0
+
+
+cdef inline bint seek_rank(Cursor *at, Bulk page, uint64_t *rank) noexcept:
     """Go to the child with a rank, or else to the last; the rank becomes that in the child."""
-    rank[0] -= skip_unnamed(at, page, rank[0])
+    rank[0] -= skip_ranks(at, page, rank[0])
     while advance(at):
         if rank[0] < count_below(at) or at.next == at.end:
             return True
@@ -202,17 +257,17 @@ cdef inline unsigned char *write_child(
 
 
 cdef inline bytes spliced(
-    bytes page, const unsigned char *start, const unsigned char *end, Py_ssize_t size,
+    Bulk page, const unsigned char *start, const unsigned char *end, Py_ssize_t size,
     Py_ssize_t growth, const unsigned char *items=NULL,
 ):
     """Return a page with `size` bytes in place of some items, and `growth` items more.
 
     Without `items` the caller has to write those bytes.
     """
-    cdef Py_ssize_t head = start - data_of(page)
-    cdef Py_ssize_t tail = data_of(page) + PyBytes_GET_SIZE(page) - end
+    cdef Py_ssize_t head = start - page.data
+    cdef Py_ssize_t tail = page.data + page.size - end
     cdef bytes made = PyBytes_FromStringAndSize(NULL, head + size + tail)
-    memcpy(data_of(made), data_of(page), <size_t>head)
+    memcpy(data_of(made), page.data, <size_t>head)
     write_big_endian(data_of(made) + 1, <uint64_t>(length_of(page) + growth), 2)
     if items != NULL:
         memcpy(data_of(made) + head, items, <size_t>size)
@@ -224,12 +279,12 @@ cdef inline bytes first_unnamed(bytes page):
     """Return an inner page whose first child has no name."""
     cdef Cursor at
     cdef bytes made
-    if not seek(&at, page, 0) or at.name.size == 0:
+    if not seek(&at, bulk_of(page), 0) or at.name.size == 0:
         return page
-    made = spliced(page, at.name.data, at.value.data, 0, 0)
+    made = spliced(bulk_of(page), at.name.data, at.value.data, 0, 0)
     write_big_endian(data_of(made) + PAGE_HEAD, 0, 2)
     return made
 
 
-cdef inline bint is_empty(bytes page) noexcept:
-    return PyBytes_GET_SIZE(page) == PAGE_HEAD
+cdef inline bint is_empty(Bulk page) noexcept:
+    return page.size == PAGE_HEAD

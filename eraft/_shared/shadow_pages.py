@@ -3,22 +3,16 @@
 Most of a job is such a page. If it is deleted while it is in the overlay, the store never hears of
 it. And as in shadow paging, it can be *spilled*, that is written ahead of the atomic batch that
 refers to it. So an overlay can hold many jobs without ever needing a large batch.
-
-After a crash, spilled pages are in the store although the entries that made them are not. A SPILLED
-row, which that atomic batch deletes, tells where they begin:
-
-    u16 bucket, u64 number -> nothing: the bucket has no other pages from this number on
+`eraft.storage.undo_records` deals with a crash between the two.
 """
 
 from collections.abc import Iterable
 from typing import Final
 
-from eraft.storage import rows as layout
-from eraft.storage.key_ranges import Range
-
-_KIND_AT: Final = layout.GENERATION_BYTES
-_NUMBER_AT: Final = layout.PREFIX_BYTES + 2
-_PAGE: Final = layout.PAGE
+# As in `eraft.storage.rows`.
+_KIND_AT: Final = 4
+_NUMBER_AT: Final = 7
+_PAGE: Final = 4
 
 
 class ShadowPages:
@@ -33,12 +27,14 @@ class ShadowPages:
         self.deletions = 0
         """Of all pages, since somebody has reset it."""
 
-    def note(self, rows: dict[bytes, bytes | None], key: bytes, first_number: int) -> int:
+    def note(
+        self, rows: dict[bytes, bytes | None], key: bytes, row: bytes | None, first_number: int
+    ) -> int:
         """Take a row of a tree that has just changed; return what that took of `size_hint`.
 
         `first_number` is that of the first page that the command has added, 0 for none.
         """
-        row, old_bytes = rows[key], self.sizes.get(key, 0)
+        old_bytes = self.sizes.get(key, 0) if self.sizes else 0
         self.deletions += row is None
         if not old_bytes and not (
             first_number
@@ -71,19 +67,3 @@ class ShadowPages:
         size_bytes = sum(map(self.sizes.pop, keys))
         self.size_bytes -= size_bytes
         return size_bytes
-
-
-def undo_keys(pages: Iterable[bytes]) -> list[bytes]:
-    """Return the keys of the SPILLED rows for these keys of pages."""
-    first = {key[:_NUMBER_AT]: key for key in sorted(pages, reverse=True)}
-    return [_of_kind(key, layout.SPILLED) for key in first.values()]
-
-
-def orphans(undo_key: bytes) -> Range:
-    """Return the range of the pages that a SPILLED row stands for."""
-    start = _of_kind(undo_key, _PAGE)
-    return start, layout.prefix_end(start[:_NUMBER_AT])
-
-
-def _of_kind(key: bytes, kind: int) -> bytes:
-    return b"%b%c%b" % (key[:_KIND_AT], kind, key[_KIND_AT + 1 :])
