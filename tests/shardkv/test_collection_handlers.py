@@ -125,7 +125,9 @@ def test_handlers_make_the_same_replies_and_rows(
     fast, reference = Group(rocks), Group()
     for group in (fast, reference) if tiny else ():
         group.rows.notifier = Notifier(group.rows, "EAn")
-    for _ in range(600):
+    for step in range(900):
+        for group in (fast, reference) if step == 450 else ():
+            group.configure()  # streams follow other rules in the newest protocol
         commands = [draw(rng, fast.wall_ms) for _ in range(10)]
         if rng.random() < 0.2:
             commands = [[b"_EXEC", b"k", b"", b"".join(command(*args) for args in commands)]]
@@ -226,3 +228,15 @@ def test_a_range_of_scores_is_not_empty_if_a_member_is_at_its_bound(
     group.execute("RPUSH", "first pages of the group", bytes(1000))
     group.execute("ZADD", "k", 5, "due")
     assert group.entry([b"ZRANGEBYSCORE", b"k", *(b"%d" % it for it in bounds)]) == [[b"due"]]
+
+
+def test_any_number_of_changed_pages_is_written_in_the_same_order(monkeypatch) -> None:
+    fast, reference = Group(), Group(generation=2)
+    for count in range(1, 24):
+        fields = [b"%d" % it for it in range(count)]
+        pairs = [it for field in fields for it in (field, bytes(1000))]
+        for group, implementation in ((fast, compiled), (reference, pure)):
+            monkeypatch.setattr(apply, "apply_fast_path", implementation.apply_fast_path)
+            replies = group.entry([b"HSET", b"h", *pairs], [b"HDEL", b"h", *reversed(fields)])
+            assert replies == [count, count]
+        assert fast.rows.digest == reference.rows.digest

@@ -273,9 +273,10 @@ cdef bytes _take(Key key, Tree tree, bint left):
     cdef bytes element
     if length == 0:
         return None
-    element = key.returned(tree.value_at(rank))
-    tree.remove_ranks(<int64_t>rank, 1)
-    return element
+    element = tree.take(NULL, rank)
+    if element is None:  # the tree is damaged
+        raise SlowPath
+    return key.returned(element)
 
 
 cdef object _pop(Key key, bint left):
@@ -487,15 +488,12 @@ register(b"ZADD", 4, MAX_ARGS, _zadd)
 
 cdef object _zrem(Key key, const Bulk *args, int count):
     cdef Tree tree = key.open(SORTED_SET)
-    cdef const Bulk *member
     cdef Name name
     cdef int i, removed = 0
     cdef bytes old
     for i in range(2, count):
-        member = _hashed(key, &name, b"m", &args[i])
-        old = tree.lookup(member)
+        old = tree.take(_hashed(key, &name, b"m", &args[i]))
         if old is not None:
-            tree.change(member, NULL)
             tree.change(_named(key, &name, b"s", _read_score(old), SCORE_BYTES, &args[i]), NULL)
             removed += 1
     key.store(tree, SORTED_SET, b"zrem")

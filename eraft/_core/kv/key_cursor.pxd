@@ -112,14 +112,14 @@ cdef class Key:
     cdef int notify(self, bytes name) except -1
     cdef int save(self) except -1
 
-    cdef int _move(self, int bucket) except -1
+    cdef int _move(self, bytes row_key, int bucket) except -1
     cdef int _put(self, bytes row, uint64_t expiry_ms, bint is_large) except -1
     cdef int _remove(self) except -1
     cdef int _note_change(self) except -1
     cdef int _count_arrivals(self, Tree tree, int kind) except -1
     cdef int _before_put(self) except -1
     cdef int _begin_pages(self) except -1
-    cdef int _write_in_order(self, dict changed, uint64_t first_number) except -1
+    cdef int _write_page(self, bytes row_key, bytes row) except -1
     cdef int _release_pages(self) except -1
     cdef int _index_expiry(self, uint64_t stored_ms, bytes row, unsigned char mark=*) except -1
     cdef bytes _expiry_key(self, uint64_t expiry_ms)

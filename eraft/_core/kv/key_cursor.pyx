@@ -11,8 +11,7 @@ from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport (
     PyBytes_AS_STRING, PyBytes_Check, PyBytes_FromStringAndSize, PyBytes_GET_SIZE,
 )
-from cpython.dict cimport PyDict_GetItemWithError, PyDict_Next, PyDict_SetDefault
-from cpython.mem cimport PyMem_Free, PyMem_Malloc
+from cpython.dict cimport PyDict_GetItemWithError, PyDict_SetDefault
 from cpython.ref cimport PyObject
 from libc.stdint cimport INT64_MAX, uint64_t
 from libc.string cimport memcmp, memcpy
@@ -31,13 +30,11 @@ from eraft._core.kv.row_codec cimport (
 from eraft._core.kv.row_codec_h cimport (
     ERAFT_KEY_HEADER_BYTES, ERAFT_ROW_FIELD_BYTES, ERAFT_ROW_HEADER_BYTES, eraft_update_row_header,
 )
-from eraft._core.kv.tree_page cimport compare, is_empty
+from eraft._core.kv.tree cimport BUFFERED_ROWS
+from eraft._core.kv.tree_page cimport is_empty
 
 from eraft import limits
 from eraft.types import BUCKETS
-
-cdef extern from "<stdlib.h>":  # Cython's declaration wants a comparison without the GIL
-    void qsort(void *, size_t, size_t, int (*)(const void *, const void *) noexcept)
 
 cdef enum:
     EXPIRY_BYTES = 8
@@ -45,10 +42,6 @@ cdef enum:
     OF_FIELDS = 0x80  # `eraft.storage.rows.OF_FIELDS`
     RECENT_KEYS = 1024
     RECENT_KEY_BYTES = 256
-
-cdef struct Changed:
-    PyObject *key
-    PyObject *row
 
 eraft_checksum_init()
 
@@ -81,12 +74,6 @@ cdef bytes _interned(bytes prefix, const Bulk *tail, bytes made=None):
     if size <= RECENT_KEY_BYTES:
         _recent_keys[index] = made
     return made
-
-
-cdef int _by_key(const void *one, const void *other) noexcept:
-    cdef Bulk key = bulk_of(<bytes>(<const Changed *>one).key)
-    cdef Bulk other_key = bulk_of(<bytes>(<const Changed *>other).key)
-    return compare(&key, &other_key)
 
 
 cdef inline uint64_t _stored_ms(uint64_t expiry_ms) noexcept:
@@ -149,23 +136,23 @@ cdef class Key:
             made = new_key(self._prefix, self._named_bucket, key.data, key.size)
             tail = Bulk(bulk_of(made).data + tail_at, ERAFT_KEY_HEADER_BYTES + key.size)
             self._named = _interned(self._prefix, &tail, made)
-        self._row_key = self._named
-        return self._move(self._named_bucket)
+        return self._move(self._named, self._named_bucket)
 
     cdef int move_to_row(self, const Bulk *row_tail) except -1:
         """Go to the key whose row has this key, from the bucket on: at least a header."""
         cdef int bucket = row_tail.data[0] << 8 | row_tail.data[1]
         if bucket >= _buckets:
             raise SlowPath
-        self._row_key = _interned(self._prefix, row_tail)
-        return self._move(bucket)
+        return self._move(_interned(self._prefix, row_tail), bucket)
 
-    cdef int _move(self, int bucket) except -1:
+    cdef int _move(self, bytes row_key, int bucket) except -1:
         self.owned = (<const unsigned char *>self._served.buf)[bucket] == OWNED
         self.expiry_ms = 0
-        self._known = self.index.knows(self._row_key)
-        self.index.pos(self._row_key, bucket, &self._pos)
-        eraft_keytable_prefetch(self._pos.table, self._pos.number)
+        self._known = self.index.knows(row_key)
+        if row_key is not self._row_key:
+            self.index.pos(row_key, bucket, &self._pos)
+            self._row_key = row_key
+            eraft_keytable_prefetch(self._pos.table, self._pos.number)
         return 0
 
     cdef int prefetch_row(self) except -1:
@@ -364,7 +351,8 @@ cdef class Key:
         """
         cdef bytes row
         cdef unsigned char *header
-        if self._pages.changed is not None and len(self._pages.changed) > limits.SMALL_CHANGE_PAGES:
+        cdef Py_ssize_t changes = self._pages.count_changes()
+        if changes and changes > limits.SMALL_CHANGE_PAGES:
             raise SlowPath  # they may count for the memory budget
         self.write_pages()
         if not tree.changed:
@@ -410,7 +398,7 @@ cdef class Key:
         self.work_bytes += pages.work_bytes
         self.fetched |= pages.fetched
         pages.work_bytes = 0
-        if pages.changed is None:
+        if not pages.count_changes():
             return 0
         if pages.next_number:
             if not self._rows.has_pages:
@@ -418,27 +406,20 @@ cdef class Key:
             self._rows.new_pages += pages.next_number - pages.first_number
         if pages.has_garbage:
             self._rows.has_garbage = True
-        return self._write_in_order(pages.take_changes(), pages.first_number)
+        if pages.overflow is None and pages.buffered < BUFFERED_ROWS:  # with room for the counter
+            pages.write_counter()
+            for it in pages.buffer[:pages.buffered]:
+                self._write_page(pages.key_of(it.number), <bytes>it.row)
+            pages.clear()
+        else:
+            for row_key, row in sorted(pages.take_changes().items()):
+                self._write_page(row_key, row)
+        return 0
 
-    cdef int _write_in_order(self, dict changed, uint64_t first_number) except -1:
-        """Write rows of trees in the order of their keys, on which the digest depends."""
-        cdef Py_ssize_t count = len(changed), position = 0, i
-        cdef Changed *rows = <Changed *>PyMem_Malloc(count * sizeof(Changed))
-        if rows == NULL:
-            raise MemoryError
-        try:
-            for i in range(count):
-                PyDict_Next(changed, &position, &rows[i].key, &rows[i].row)
-            if count > 1:
-                qsort(rows, count, sizeof(Changed), _by_key)
-            for i in range(count):
-                row_key, row = <bytes>rows[i].key, <bytes>rows[i].row
-                self._change(row_key, row)
-                self._size_bytes -= self._rows.shadows.note(
-                    self._unwritten, row_key, row, first_number
-                )
-        finally:
-            PyMem_Free(rows)
+    cdef int _write_page(self, bytes row_key, bytes row) except -1:
+        cdef uint64_t first_number = self._pages.first_number
+        self._change(row_key, row)
+        self._size_bytes -= self._rows.shadows.note(self._unwritten, row_key, row, first_number)
         return 0
 
     cdef int _begin_pages(self) except -1:

@@ -388,19 +388,18 @@ cdef int _parse_id(const Bulk *text, unsigned char *stored) except -1:
 cdef object _xack(Key key, const Bulk *args, int count):
     cdef Tree tree = key.open(STREAM)
     cdef unsigned char[ID_BYTES] entry_id
-    cdef Text of_group, of_owner
+    cdef Text name
     cdef bytes pending
     cdef Bulk consumer
     cdef int i, removed = 0
     for i in range(3, count):
         _parse_id(&args[i], entry_id)
-        pending = tree.lookup(_pending_name(&of_group, &args[2], NULL, entry_id))
+        pending = tree.take(_pending_name(&name, &args[2], NULL, entry_id))
         if pending is not None:
             if len(pending) < PENDING_BYTES:
                 raise SlowPath
             consumer = Bulk(_at(pending, PENDING_BYTES), len(pending) - PENDING_BYTES)
-            tree.change(_pending_name(&of_owner, &args[2], &consumer, entry_id), NULL)
-            tree.change(&of_group.bulk, NULL)
+            tree.change(_pending_name(&name, &args[2], &consumer, entry_id), NULL)
             removed += 1
     key.store(tree, STREAM, None)
     return removed

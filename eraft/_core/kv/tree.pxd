@@ -1,10 +1,20 @@
 """Ordered maps with ranks, for compiled handlers; see tree.pyx."""
 
 cimport cython
+from cpython.ref cimport PyObject
 from libc.stdint cimport int64_t, uint32_t, uint64_t
 
 from eraft._core.kv.row_codec cimport Bulk
 from eraft._core.kv.tree_page cimport Cursor
+
+cdef enum:
+    BUFFERED_ROWS = 16
+
+
+cdef struct Buffered:
+    uint64_t number
+    # An owned reference to the row, or to None.
+    PyObject *row
 
 
 cdef struct Change:
@@ -13,13 +23,15 @@ cdef struct Change:
     uint64_t rank
     # Whether an item that has the name or the rank gets the value.
     bint replaces
-    # NULL to remove the name.
+    # NULL to remove the item.
     const Bulk *value
     # The outcome: whether an item has changed, by how much the number of elements has, and at which
     # edge of the tree.
     bint is_done
     int growth
     int edge
+    # Whether `Tree._taken` gets the old value.
+    bint takes
 
 
 @cython.final
@@ -32,8 +44,12 @@ cdef class Pages:
     cdef bint fetched
     # The exception for a damaged tree.
     cdef object damaged
-    # None until there is a change.
-    cdef dict changed
+    # The first changed PAGE rows, in the order of their numbers. Most commands change only a few,
+    # and these need neither a dict nor sorting.
+    cdef Buffered[BUFFERED_ROWS] buffer
+    cdef int buffered
+    # All other changed rows by key; None until there is one.
+    cdef dict overflow
     # limits.ITEM_NAME_BYTES, for the handlers.
     cdef Py_ssize_t name_bytes
 
@@ -50,10 +66,16 @@ cdef class Pages:
     cpdef int discard(self, bytes page) except -1
     cpdef int add_work(self, Py_ssize_t work_bytes) except -1
     cpdef dict take_changes(self)
+    cdef Py_ssize_t count_changes(self) except -1
+    cdef int write_counter(self) except -1
+    cdef void clear(self) noexcept
+    cdef bytes key_of(self, uint64_t number, unsigned char kind=*)
 
-    cdef bytes _key(self, unsigned char kind, uint64_t number)
-    cdef object _get(self, bytes key)
-    cdef int _set(self, bytes key, bytes row) except -1
+    cdef int _find(self, uint64_t number) noexcept
+    cdef object _get(self, uint64_t number)
+    cdef bint _set(self, uint64_t number, bytes row) except -1
+    cdef bint _set_overflow(self, bytes key, bytes row) except -1
+    cdef int _tell_work(self) except -1
     cdef uint64_t _allocate(self) except 0
 
 
@@ -71,6 +93,7 @@ cdef class Tree:
 
     cdef Pages _pages
     cdef bint _unordered
+    cdef bytes _taken
 
     cdef int load(self, Pages pages, bytes row, const Bulk *root, bint unordered) except -1
     cdef uint64_t count(self) noexcept
@@ -78,11 +101,11 @@ cdef class Tree:
     cdef bytes encoded(self, Py_ssize_t gap_bytes)
     cdef bytes lookup(self, const Bulk *name)
     cdef uint64_t rank_below(self, const Bulk *name) except? 0
-    cdef bytes value_at(self, uint64_t rank)
     cpdef list items(self, int64_t rank, int64_t count, bint backwards=*, bint long_values=*)
     cdef int change(self, const Bulk *name, const Bulk *value) except -2
     cdef bint add(self, const Bulk *name, const Bulk *value) except -1
     cdef int change_at(self, int64_t rank, const Bulk *value, bint replaces) except -1
+    cdef bytes take(self, const Bulk *name, uint64_t rank=*)
     cpdef remove_ranks(self, int64_t rank, int64_t count)
 
     cdef bytes _child(self, const Cursor *at, int height)

@@ -3,9 +3,9 @@
 cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.dict cimport PyDict_GetItemWithError
-from cpython.ref cimport PyObject
+from cpython.ref cimport Py_INCREF, Py_XDECREF, PyObject
 from libc.stdint cimport int64_t, uint32_t, uint64_t
-from libc.string cimport memcmp, memcpy
+from libc.string cimport memcmp, memcpy, memmove
 
 from eraft._core.kv.row_cache cimport cached_row
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, text_of, write_big_endian
@@ -79,6 +79,9 @@ cdef class Pages:
             self._told_bytes = limits.TREE_WORK_BYTES
         self.begin(row_key)
 
+    def __dealloc__(self):
+        self.clear()
+
     def limit(self, uint64_t max_count, refuse):
         self._max_count, self._refuse = max_count, refuse
 
@@ -87,13 +90,23 @@ cdef class Pages:
         if PyBytes_GET_SIZE(row_key) < PREFIX:
             raise ValueError(f"{row_key!r} is not the key of a DATA row")
         memcpy(self._prefix, data_of(row_key), PREFIX)
-        self.changed = None
+        self.clear()
         self.first_number = self.next_number = self.count = 0
         self.work_bytes = 0
         self.has_garbage = self.fetched = False
         return 0
 
-    cdef bytes _key(self, unsigned char kind, uint64_t number):
+    cdef void clear(self) noexcept:
+        """Forget the changed rows."""
+        while self.buffered:
+            self.buffered -= 1
+            Py_XDECREF(self.buffer[self.buffered].row)
+        self.overflow = None
+
+    cdef Py_ssize_t count_changes(self) except -1:
+        return self.buffered + (0 if self.overflow is None else len(self.overflow))
+
+    cdef bytes key_of(self, uint64_t number, unsigned char kind=PAGE_KIND):
         cdef unsigned char[PREFIX + 8] wanted
         cdef bytes key = <bytes>_recent_keys[number % RECENT_KEYS]
         memcpy(wanted, self._prefix, PREFIX)
@@ -103,10 +116,21 @@ cdef class Pages:
             key = _recent_keys[number % RECENT_KEYS] = (<const char *>wanted)[:sizeof(wanted)]
         return key
 
-    cdef object _get(self, bytes key):
+    cdef inline int _find(self, uint64_t number) noexcept:
+        """Return where a number is or would be in the buffer."""
+        cdef int at = 0
+        while at < self.buffered and self.buffer[at].number < number:
+            at += 1
+        return at
+
+    cdef object _get(self, uint64_t number):
         cdef PyObject *found = NULL
-        if self.changed is not None:
-            found = PyDict_GetItemWithError(self.changed, key)
+        cdef int at = self._find(number)
+        if at < self.buffered and self.buffer[at].number == number:
+            return <object>self.buffer[at].row
+        key = self.key_of(number)
+        if self.overflow is not None:
+            found = PyDict_GetItemWithError(self.overflow, key)
         if found == NULL:
             found = PyDict_GetItemWithError(self._unwritten, key)
         row = cached_row(self._cached, key, _unknown) if found == NULL else <object>found
@@ -115,14 +139,30 @@ cdef class Pages:
             return self._rows.get(key)
         return row
 
-    cdef int _set(self, bytes key, bytes row) except -1:
-        if self.changed is None:
-            self.changed = {}
-        self.changed[key] = row
-        return 0
+    cdef bint _set(self, uint64_t number, bytes row) except -1:
+        """Change a PAGE row; return whether that is its first change."""
+        cdef int at = self._find(number)
+        cdef bint is_first = at == self.buffered or self.buffer[at].number != number
+        if not is_first:
+            Py_XDECREF(self.buffer[at].row)
+        elif self.buffered == BUFFERED_ROWS:
+            return self._set_overflow(self.key_of(number), row)
+        else:
+            memmove(self.buffer + at + 1, self.buffer + at, (self.buffered - at) * sizeof(Buffered))
+            self.buffered += 1
+        Py_INCREF(row)
+        self.buffer[at] = Buffered(number, <PyObject *>row)
+        return is_first
+
+    cdef bint _set_overflow(self, bytes key, bytes row) except -1:
+        cdef Py_ssize_t count = self.count_changes()
+        if self.overflow is None:
+            self.overflow = {}
+        self.overflow[key] = row
+        return self.count_changes() > count
 
     cpdef bytes read(self, uint64_t number):
-        cdef bytes row = self._get(self._key(PAGE_KIND, number))
+        cdef bytes row = self._get(number)
         if not row:
             raise self.damaged(f"page {number} is missing")
         self.add_work(PyBytes_GET_SIZE(row))
@@ -134,12 +174,11 @@ cdef class Pages:
         return number
 
     cpdef int write(self, uint64_t number, bytes row) except -1:
-        cdef bytes key = self._key(PAGE_KIND, number)
-        if self._refuse is not None and (self.changed is None or key not in self.changed):
+        if self._set(number, row) and self._refuse is not None:
             self.count += not row or data_of(row)[0] != LONG_ROW
             if self.count > self._max_count:
                 self._refuse()
-        return self._set(key, row)
+        return 0
 
     cpdef int discard(self, bytes page) except -1:
         cdef Cursor at
@@ -148,7 +187,8 @@ cdef class Pages:
             raise self.damaged(f"a page of {len(page)} bytes")
         if data_of(page)[0]:
             self.has_garbage = True
-            return self._set(self._key(GARBAGE_KIND, self._allocate()), page)
+            self._set_overflow(self.key_of(self._allocate(), GARBAGE_KIND), page)
+            return 0
         rewind(&at, bulk_of(page))
         while advance(&at):
             if at.is_long:
@@ -156,27 +196,38 @@ cdef class Pages:
                 deleted += 1
         return deleted
 
-    cpdef int add_work(self, Py_ssize_t work_bytes) except -1:
+    cpdef inline int add_work(self, Py_ssize_t work_bytes) except -1:
         self.work_bytes += work_bytes
         if self._on_work is not None and self.work_bytes > self._told_bytes:
-            work_bytes, self.work_bytes = self.work_bytes, 0
-            self._on_work(work_bytes)
+            self._tell_work()
+        return 0
+
+    cdef int _tell_work(self) except -1:
+        work_bytes, self.work_bytes = self.work_bytes, 0
+        self._on_work(work_bytes)
         return 0
 
     cpdef dict take_changes(self):
+        self.write_counter()
+        cdef dict changed = self.overflow or {}
+        for it in self.buffer[:self.buffered]:
+            changed[self.key_of(it.number)] = <object>it.row
+        self.clear()
+        return changed
+
+    cdef int write_counter(self) except -1:
+        """Add the bucket's next number to the changes, if the command has taken any."""
         cdef bytes counter
-        cdef dict changed
         if self.next_number:
             counter = PyBytes_FromStringAndSize(NULL, 8)
             write_big_endian(data_of(counter), self.next_number, 8)
-            self._set(self._key(PAGE_KIND, 0), counter)
-        changed, self.changed = self.changed, None
-        return {} if changed is None else changed
+            self._set(0, counter)
+        return 0
 
     cdef uint64_t _allocate(self) except 0:
         cdef bytes counter
         if self.next_number == 0:
-            counter = self._get(self._key(PAGE_KIND, 0))
+            counter = self._get(0)
             self.first_number = read_big_endian(data_of(counter), 8) if (
                 counter is not None and PyBytes_GET_SIZE(counter) == 8
             ) else 1
@@ -259,7 +310,7 @@ cdef class Tree:
         """Take a page as the root, or its only child."""
         cdef Cursor at
         cdef uint64_t number
-        while data_of(page)[0] and seek(&at, bulk_of(page), 0) and at.next == at.end:
+        while data_of(page)[0] and length_of(bulk_of(page)) == 1 and seek(&at, bulk_of(page), 0):
             number = number_of(&at)
             page = self._child(&at, data_of(page)[0])
             self._pages.write(number, None)
@@ -270,7 +321,7 @@ cdef class Tree:
 
     # Reading
 
-    cdef bytes _child(self, const Cursor *at, int height):
+    cdef inline bytes _child(self, const Cursor *at, int height):
         """Return the child of a page of this height."""
         cdef bytes page = self._pages.read(number_of(at))
         if PyBytes_GET_SIZE(page) < PAGE_HEAD or data_of(page)[0] != height - 1:
@@ -347,15 +398,6 @@ cdef class Tree:
         leaf[0], index[0] = page, <Py_ssize_t>rest
         return holder
 
-    cdef bytes value_at(self, uint64_t rank):
-        cdef Py_ssize_t index = 0
-        cdef Bulk leaf
-        cdef bytes _holder = self._leaf_of(<int64_t>rank, &leaf, &index)
-        cdef Cursor at
-        if not seek(&at, leaf, index):
-            raise self._pages.damaged("a page has fewer items than it says")
-        return self._value(&at)
-
     cpdef list items(
         self, int64_t rank, int64_t count, bint backwards=False, bint long_values=True
     ):
@@ -422,7 +464,7 @@ cdef class Tree:
 
     cdef int change(self, const Bulk *name, const Bulk *value) except -2:
         """Put a name, or remove it without a value; return by how much the tree has grown."""
-        cdef Change change = Change(name, 0, True, value, False, 0, NEITHER)
+        cdef Change change = Change(name, 0, True, value, False, 0, NEITHER, False)
         if name.size >= IS_LONG:
             raise ValueError(f"a name of {name.size} bytes")
         self._apply(&change)
@@ -430,15 +472,22 @@ cdef class Tree:
 
     cdef bint add(self, const Bulk *name, const Bulk *value) except -1:
         """Put a short name unless it is there; return whether it is new."""
-        cdef Change change = Change(name, 0, False, value, False, 0, NEITHER)
+        cdef Change change = Change(name, 0, False, value, False, 0, NEITHER, False)
         self._apply(&change)
         return change.growth
 
     cdef int change_at(self, int64_t rank, const Bulk *value, bint replaces) except -1:
-        cdef Change change = Change(NULL, <uint64_t>rank, replaces, value, False, 0, NEITHER)
+        cdef Change change = Change(NULL, <uint64_t>rank, replaces, value, False, 0, NEITHER, False)
         if rank < 0 or <uint64_t>rank + replaces > self.count():
             raise IndexError(f"rank {rank} of {self.count() + 1 - replaces}")
         return self._apply(&change)
+
+    cdef bytes take(self, const Bulk *name, uint64_t rank=0):
+        """Remove a name, or with NULL a rank; return its value, None if there is none."""
+        cdef Change change = Change(name, rank, True, NULL, False, 0, NEITHER, True)
+        self._taken = None
+        self._apply(&change)
+        return self._taken
 
     cdef int _apply(self, Change *change) except -1:
         cdef bytes page
@@ -507,6 +556,8 @@ cdef class Tree:
         end, number = at.next if found else at.start, number_of(&at) if found and at.is_long else 0
         change.growth = (change.value != NULL) - found
         change.is_done = found or change.value != NULL
+        if found and change.takes:
+            self._taken = self._value(&at)
         if change.value == NULL:
             if number:
                 pages.write(number, None)
@@ -688,7 +739,7 @@ cdef bytes _extended(Tree tree, bytes page, object items):
 cdef bytes _extended_leaf(Tree tree, bytes leaf, object items):
     cdef bytes name, value
     cdef Bulk given_name, given_value
-    cdef Change change = Change(&given_name, 0, True, &given_value, False, 0, LAST)
+    cdef Change change = Change(&given_name, 0, True, &given_value, False, 0, LAST, False)
     for name, value in items:
         if len(name) >= IS_LONG or value is None:
             raise ValueError(f"a name of {len(name)} bytes, or no value")

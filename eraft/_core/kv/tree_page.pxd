@@ -8,10 +8,13 @@ alone. A malformed item ends its page, so no row can lead to an access outside o
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
-from libc.stdint cimport UINT64_MAX, uint64_t
-from libc.string cimport memcmp, memcpy
+from libc.stdint cimport UINT64_MAX, uint32_t, uint64_t
+from libc.string cimport memcpy
 
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, write_big_endian
+
+cdef extern from * nogil:
+    uint32_t __builtin_bswap32(uint32_t number)
 
 cdef enum:
     PAGE_HEAD = 3
@@ -79,16 +82,18 @@ cdef inline Py_ssize_t name_size(const unsigned char *item) noexcept:
 
 
 cdef inline Py_ssize_t item_size(const unsigned char *item) noexcept:
-    cdef uint64_t sizes = read_big_endian(item, ITEM_HEAD)
+    cdef uint32_t sizes = 0
+    memcpy(&sizes, item, ITEM_HEAD)
+    sizes = __builtin_bswap32(sizes)
     return ITEM_HEAD + <Py_ssize_t>((sizes >> 16) + (sizes & (IS_LONG - 1)))
 
 
 cdef inline Py_ssize_t skip(Bulk page, Py_ssize_t offset, Py_ssize_t count) noexcept:
     """Return the offset so many items on. If the page has fewer, that is beyond its end."""
-    for _ in range(count):
+    while count:
         if offset > page.size - ITEM_HEAD:
             return page.size + 1
-        offset += item_size(page.data + offset)
+        offset, count = offset + item_size(page.data + offset), count - 1
     return offset
 
 
@@ -163,15 +168,20 @@ cdef inline Py_ssize_t shared_size(const Bulk *one, const Bulk *other) noexcept:
     return i
 
 
-cdef inline int compare(const Bulk *one, const Bulk *other) noexcept:
-    """Return a number below, at or above 0, as memcmp does."""
-    cdef int order = memcmp(one.data, other.data, <size_t>min(one.size, other.size))
-    return order or <int>(one.size - other.size)
-
-
-cdef inline bint equals(const Bulk *one, const Bulk *other) noexcept:
-    """Compare hashed names. They differ early, so memcmp would be slower."""
-    return one.size == other.size and shared_size(one, other) == one.size
+cdef inline Py_ssize_t compare(const Bulk *one, const Bulk *other) noexcept:
+    """Return a number below, at or above 0. Names are short, so memcmp would be slower."""
+    cdef Py_ssize_t size = min(one.size, other.size), i = 0
+    cdef uint64_t word, other_word
+    if size < 8:
+        i = shared_size(one, other)
+        return one.size - other.size if i == size else <int>one.data[i] - <int>other.data[i]
+    while True:
+        word, other_word = read_big_endian(one.data + i, 8), read_big_endian(other.data + i, 8)
+        if word != other_word:
+            return -1 if word < other_word else 1
+        if i == size - 8:
+            return one.size - other.size
+        i = min(i + 8, size - 8)  # the last word overlaps the one before
 
 
 cdef inline bint is_sound(Bulk page, bint ordered) noexcept:
@@ -213,11 +223,11 @@ cdef inline bint seek_floor(Cursor *at, Bulk page, const Bulk *name) noexcept:
 
 cdef inline bint seek_name(Cursor *at, Bulk leaf, const Bulk *name, bint unordered) noexcept:
     """Go to where a name is or would be in a leaf; return whether it is there."""
-    cdef int order
+    cdef Py_ssize_t order
     if unordered:
         rewind(at, leaf)
         while advance(at):
-            if equals(&at.name, name):
+            if at.name.size == name.size and compare(&at.name, name) == 0:
                 return True
         return False
     order = compare(&at.name, name) if seek_floor(at, leaf, name) else 1
