@@ -10,9 +10,6 @@ cdef class Overlay(RowState):
     cdef public list _ranges
     cdef public bint partial, torn
 
-    @cython.locals(copied_bytes=int64_t)
-    cpdef int64_t work(self) except? -1
-
     cpdef add_work(self, int64_t work_bytes)
 
     @cython.locals(rows=dict)
@@ -35,3 +32,7 @@ cdef class Overlay(RowState):
 
     @cython.locals(paged=bint)
     cpdef index_key(self, key, row, expiry_ms)
+
+
+@cython.locals(copied_bytes=int64_t)
+cpdef int64_t work_of(Overlay rows) except? -1

@@ -54,12 +54,7 @@ class Overlay(RowState):
     @property
     def work_bytes(self) -> int:
         """The work done so far, as `limits.COMMAND_WORK_BYTES` counts it."""
-        return self.work()
-
-    def work(self) -> int:
-        """Return `work_bytes`; compiled code calls this without a lookup."""
-        copied_bytes = self.store.copied_bytes
-        return self._work_bytes + copied_bytes
+        return work_of(self)
 
     def add_work(self, work_bytes: int) -> None:
         """Count work that was not the reading or writing of a row."""
@@ -151,3 +146,9 @@ class Overlay(RowState):
     def _deleted(self, key: bytes) -> bool:
         """Whether an unwritten range deletion covers the key."""
         return covers(self._ranges, key)
+
+
+def work_of(rows: Overlay) -> int:
+    """Return `rows.work_bytes`. Compiled code calls this in C, but looks a property up by name."""
+    copied_bytes = rows.store.copied_bytes
+    return rows._work_bytes + copied_bytes
