@@ -31,10 +31,13 @@ PY = {"annotation_typing": False, "nonecheck": True, "binding": False}
 LIBRARY = {**PY, "binding": True, "auto_pickle": None}
 
 COLD_ERRORS = "eraft/_core/cold_errors.h"
-FLAGS = ["-g0", "-fno-plt", "-include", COLD_ERRORS]
+# Cython's own functions are compiled once, into this module, and not into each of the others.
+UTILITY = "eraft._core.cython_utility"
+FLAGS = ["-g0", "-fno-plt", "-Wno-misleading-indentation", "-include", COLD_ERRORS]
 # Python files have no inner loops in C, and these passes would be a third of their build. Lower
 # levels build as fast, but make a node up to a tenth slower: with -Os, each Py_DECREF is a call.
 PY_FLAGS = ["-fno-gcse", "-fno-tree-vrp", "-fno-schedule-insns2", "-fno-expensive-optimizations"]
+PY_FLAGS += ["-Wno-all"]  # the analysis for warnings is a tenth, and all of this C is generated
 # No runtime is linked: `make sanitize` preloads that of GCC, and `make fuzz` that of atheris.
 SANITIZER_FLAGS = [
     *("-O1", "-g1", "-fno-omit-frame-pointer"),
@@ -46,11 +49,13 @@ SANITIZER_FLAGS = [
 
 def extensions() -> list[Extension]:
     sources = [path.relative_to(ROOT) for path in SOURCES["sources"]()]
-    return [extension(path, sources) for path in sources if path.suffix in (".py", ".pyx")]
+    modules = [path for path in sources if path.suffix in (".py", ".pyx")]
+    modules.append(Path(*UTILITY.split(".")).with_suffix(".c"))
+    return [extension(path, sources) for path in modules]
 
 
 def directives(source: str) -> dict[str, bool]:
-    if source.endswith(".pyx"):
+    if not source.endswith(".py"):
         return PYX
     return LIBRARY if source.startswith(("eraft/raft/", "eraft/storage/overlay")) else PY
 
@@ -100,6 +105,7 @@ class CythonBuildExt(build_ext):
                 [it for it in self.extensions if directives(it.sources[0]) is kind],
                 nthreads=self.parallel or 1,
                 compiler_directives={**COMMON, **kind},
+                shared_utility_qualified_name=UTILITY,
             )
         ]
         if self.inplace and self.extensions:

@@ -14,7 +14,11 @@ import pytest
 import eraft
 from eraft._sources import PACKAGE
 from eraft.cli.local_cluster.free_ports import PORTS_VARIABLE, port_range
-from tests import forking, guard
+from tests import (
+    forking,
+    guard,
+    live_limits,  # noqa: F401
+)
 from tests.sim.internal_errors import raise_internal_errors
 
 pytest_plugins = [

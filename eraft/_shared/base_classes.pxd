@@ -29,6 +29,8 @@ cdef class ClockBase:
 cdef class SessionBase:
     cdef public double active_s
     cdef public int protocol
+    cdef public object account, blocked, database, last_command, reply_mode, socket, tracker
+    cdef public bint has_popped, input_ended
 
 
 cdef class MemoryBase:
@@ -37,6 +39,8 @@ cdef class MemoryBase:
 
 cdef class OwnershipBase:
     cdef public int64_t version
+    cdef public bytearray served
+    cdef public frozenset fenced
 
 
 cdef class ReadsBase:

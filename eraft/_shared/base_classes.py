@@ -60,13 +60,26 @@ class ClockBase:
 
 
 class SessionBase:
-    """The settings of a connection that each of its commands reads."""
+    """The settings of a connection that each of its commands reads; `Session` explains them."""
+
+    # The dataclass makes no slots of its own for these, which would hide the C fields.
+    __slots__ = (
+        *("account", "active_s", "blocked", "database", "has_popped", "input_ended"),
+        *("last_command", "protocol", "reply_mode", "socket", "tracker"),
+    )
 
     def __init__(self, now_s: float) -> None:
         self.active_s = now_s
         """When something came from the client last."""
         self.protocol = 2
         """The version of RESP that it speaks."""
+        self.account: Any
+
+    @property
+    def user(self) -> bytes:
+        """The name of the user; connections that have none yet are shown as the default one."""
+        name: bytes = b"default" if self.account is None else self.account.name
+        return name
 
 
 class MemoryBase:

@@ -95,6 +95,7 @@ cdef class Queue:
     @cython.locals(output=list, data=bytes)
     cpdef bytes take(self)
 
+    cpdef add_receipt(self, receipt)
     cpdef settle_receipts(self, bint is_sent)
 
 

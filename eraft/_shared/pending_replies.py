@@ -238,7 +238,8 @@ class Queue:
         kind: type[PendingReply] = PendingReply,
     ) -> PendingReply:
         """Return a new pending reply at the end of the queue."""
-        pending = PendingReply.__new__(kind)  # a call of the class would box the numbers
+        # A call of the class would box the numbers, and only a constant one is made in C.
+        pending = PendingReply.__new__(PendingReply) if kind is PendingReply else kind.__new__(kind)
         pending._begin(self, count, protocol, deadline_s, muted, name)
         self._pending.append(pending)
         return pending
@@ -333,9 +334,10 @@ class Queue:
         """Move the filled replies at the head of the queue to the output."""
         if self.first() is not filled:
             return
-        queued, output = self._pending, self.output
+        output = self.output
         if not output:
             self.on_output()
+        queued = self._pending
         while self._head < len(queued):
             pending = queued[self._head]
             if pending.data is None:
@@ -344,7 +346,7 @@ class Queue:
             queued[self._head] = None
             self._head += 1
         if self._head == len(queued) or self._head >= _SPARE_PLACES:
-            del queued[: self._head]
+            queued = self._pending = queued[self._head :]
             self._head = 0
         if not queued and self.on_answered is not None:
             on_answered, self.on_answered = self.on_answered, None
@@ -360,6 +362,12 @@ class Queue:
         if self.counts is not None:
             self.counts.output_bytes += len(data)
         return data
+
+    def add_receipt(self, receipt: Callable[[bool], None]) -> None:
+        """Call back with True once the kernel has the output so far, or else with False."""
+        self.receipts.append(receipt)
+        if self.closed:
+            self.settle_receipts(False)
 
     def settle_receipts(self, is_sent: bool) -> None:
         """Call all receipts, and forget them."""

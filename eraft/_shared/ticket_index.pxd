@@ -9,14 +9,22 @@ cdef class _Bucket
 
 
 @cython.final
+cdef class Call:
+    cdef readonly bytes encoded, tag, command
+    cdef readonly object args, request
+    cdef readonly tuple conditions, sources
+    cdef readonly int64_t keys
+    cdef readonly bint is_move
+
+
+@cython.final
 cdef class Ticket:
-    cdef readonly object bucket, slot, node, serial, call
+    cdef readonly object bucket, slot, node, serial
+    cdef readonly Call call
     cdef public uint64_t place, expiry_ms
     cdef public object state
     cdef readonly bytes key
-    cdef bytes _encoded
-    cdef tuple _conditions
-    cdef int64_t _keys
+    cdef dict _of_front
     cdef Ticket _earlier, _later
     cdef _Bucket _home
 
@@ -35,15 +43,18 @@ cdef class _Bucket:
 
 @cython.final
 cdef class TicketIndex:
-    cdef readonly object read_call, ending
+    cdef readonly object ending
     cdef readonly list filled
     cdef public uint64_t entry_index
     cdef public int64_t entry_bytes
     cdef readonly dict of_fronts
     cdef readonly int64_t waiting, keys
-    cdef object _rows, _put_row
+    cdef object _rows, _read_call, _put_row
+    cdef Call _last_call
     cdef bytes _prefix
-    cdef dict _buckets
+    cdef dict _buckets, _awaited
+
+    cpdef Call read(self, bytes encoded)
 
     @cython.locals(ticket=Ticket)
     cpdef list of_bucket(self, number)

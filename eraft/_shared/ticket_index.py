@@ -56,6 +56,7 @@ class Answer(NamedTuple):
 class Rows(Protocol):
     """This stands for `eraft.storage.replica_rows.ReplicaRows`, which this layer cannot import."""
 
+    data_prefix: bytes
     awaited: dict[bytes, Any]
     signalled: dict[bytes, None]
     key_index: Any
@@ -64,11 +65,37 @@ class Rows(Protocol):
     def delete(self, key: bytes) -> None: ...
 
 
+class Call:
+    """The command of a ticket, read for the rows of one replica; see `shardkv.tickets.calls`."""
+
+    def __init__(
+        self,
+        encoded: bytes,
+        tag: bytes,
+        args: list[bytes],
+        request: Any,
+        conditions: tuple[tuple[bytes, Any], ...],
+        sources: tuple[bytes, ...],
+        keys: int,
+        is_move: bool,
+    ) -> None:
+        self.encoded, self.tag, self.command = encoded, tag, encoded[len(tag) :]
+        self.args, self.is_move = args, is_move
+        self.request = request
+        """Its `BlockingRequest`, None if the command never waits."""
+        self.conditions = conditions
+        """Each `Condition` with its row key; each pair once."""
+        self.sources = sources
+        """The row keys from which the command pops elements that can be returned, in its order."""
+        self.keys = keys
+        """What it counts for limits.WAITED_KEYS."""
+
+
 class Ticket:
     """A ticket without its reply. It belongs to the start in the session of its node."""
 
     def __init__(
-        self, bucket: int, slot: int, node: int, serial: int, place: int, call: Any
+        self, bucket: int, slot: int, node: int, serial: int, place: int, call: Call
     ) -> None:
         self.bucket = bucket
         self.slot = slot
@@ -77,13 +104,12 @@ class Ticket:
         self.place = place
         """Higher than that of all tickets in its bucket when it was made, and again when filled."""
         self.call = call
-        """An `eraft.shardkv.tickets.calls.Call`."""
         self.state = _WAITING
         self.expiry_ms = 0
         """That of the key from which it has popped, 0 for none."""
         self.key = b""
         """That of its row, once an index has it."""
-        self._encoded, self._conditions, self._keys = call.encoded, call.conditions, call.keys
+        self._of_front: dict[int, Ticket]
         self._home: _Bucket | None = None
         self._earlier: Ticket | None = None
         self._later: Ticket | None = None
@@ -130,9 +156,14 @@ class TicketIndex:
     """
 
     def __init__(
-        self, rows: Rows, prefix: bytes, read_call: Callable[..., Any], put_row: Callable[..., None]
+        self,
+        rows: Rows,
+        prefix: bytes,
+        read_call: Callable[..., Call],
+        put_row: Callable[..., None],
     ) -> None:
-        self.read_call, self._put_row = read_call, put_row
+        self._read_call, self._put_row = read_call, put_row
+        self._last_call: Call | None = None
         self.filled: list[Ticket] = []
         """The tickets that were settled since the replica has cleared this."""
         self.entry_index = self.entry_bytes = 0
@@ -144,10 +175,16 @@ class TicketIndex:
         """The sum of `Call.keys` of the tickets that wait."""
         self.ending: OrderedDict[tuple[bytes, Any], Line] = OrderedDict()
         """The lines whose conditions `can_end`, with their row keys."""
-        self._rows = rows
+        self._rows, self._awaited = rows, rows.awaited
         self._prefix = prefix
         self._buckets: dict[int, _Bucket] = {}
         rows.awaited.clear()
+
+    def read(self, encoded: bytes) -> Call:
+        """Return the call of a new ticket. It is usually that of the last one."""
+        if self._last_call is None or self._last_call.encoded != encoded:
+            self._last_call = self._read_call(encoded, self._rows.data_prefix)
+        return self._last_call
 
     def buckets(self) -> list[int]:
         """Return the buckets that have tickets, in their order."""
@@ -175,9 +212,10 @@ class TicketIndex:
             if ticket.state is _WAITING:
                 self.enter_lines(ticket)
 
-    def issue(self, number: int, node: int, serial: int, call: Any) -> Ticket | None:
+    def issue(self, number: int, node: int, serial: int, call: Call) -> Ticket | None:
         """Return a new ticket, for `wait` or `settle`; None if its serial number is taken."""
-        tickets = self.of_fronts.setdefault((number, node), {})
+        front = number, node
+        tickets = self.of_fronts.get(front) or self.of_fronts.setdefault(front, {})
         if serial in tickets:
             return None
         bucket = self._buckets.get(number) or self._buckets.setdefault(number, _Bucket())
@@ -189,7 +227,7 @@ class TicketIndex:
     def _add(self, bucket: _Bucket, of_front: dict[int, Ticket], ticket: Ticket) -> None:
         if (key := bucket.row_keys.get(ticket.slot)) is None:
             key = bucket.row_keys[ticket.slot] = self._prefix + KEY.pack(ticket.bucket, ticket.slot)
-        ticket.key = key
+        ticket.key, ticket._of_front = key, of_front
         bucket.append(ticket)
         of_front[ticket.serial] = ticket
 
@@ -200,10 +238,10 @@ class TicketIndex:
 
     def enter_lines(self, ticket: Ticket) -> None:
         """Do the part of `wait` that changes no row."""
-        awaited = self._rows.awaited
+        awaited = self._awaited
         self.waiting += 1
-        self.keys += ticket._keys
-        for row_key, condition in ticket._conditions:
+        self.keys += ticket.call.keys
+        for row_key, condition in ticket.call.conditions:
             lines = awaited.get(row_key) or awaited.setdefault(row_key, {})
             if (line := lines.get(condition)) is None:
                 line = lines[condition] = OrderedDict()
@@ -213,16 +251,17 @@ class TicketIndex:
 
     def leave_lines(self, ticket: Ticket) -> None:
         """Take a waiting ticket out of its lines, before `settle`."""
-        awaited = self._rows.awaited
+        awaited = self._awaited
         self.waiting -= 1
-        self.keys -= ticket._keys
-        for row_key, condition in ticket._conditions:
+        self.keys -= ticket.call.keys
+        for row_key, condition in ticket.call.conditions:
             lines = awaited[row_key]
             line = lines[condition]
             del line[ticket]
             if not line:
                 del lines[condition]
-                self.ending.pop((row_key, condition), None)
+                if condition.can_end:
+                    self.ending.pop((row_key, condition), None)
                 if not lines:
                     del awaited[row_key]
 
@@ -249,7 +288,7 @@ class TicketIndex:
         """Return the reply of a ticket that does not wait."""
         row = self._rows.get(ticket.key)
         assert row is not None, "each ticket has a row"
-        return row[_HEAD_BYTES + len(ticket._encoded) :]
+        return row[_HEAD_BYTES + len(ticket.call.encoded) :]
 
     def delete(self, ticket: Ticket) -> None:
         """Delete a ticket with its row."""
@@ -258,21 +297,20 @@ class TicketIndex:
 
     def forget(self, ticket: Ticket) -> None:
         """Drop a ticket from memory."""
-        bucket, front = ticket._home, (ticket.bucket, ticket.node)
+        bucket, tickets = ticket._home, ticket._of_front
         assert bucket is not None, "the index holds it"
         if ticket.state is _WAITING:
             self.leave_lines(ticket)
-        tickets = self.of_fronts[front]
         del tickets[ticket.serial]
         bucket.unlink(ticket)
         heappush(bucket.free_slots, ticket.slot)
         if not bucket.count:
             del self._buckets[ticket.bucket]
         if not tickets:
-            del self.of_fronts[front]
+            del self.of_fronts[ticket.bucket, ticket.node]
 
     def _put(self, ticket: Ticket, reply: bytes) -> None:
-        call = ticket._encoded
+        call = ticket.call.encoded
         head = HEAD.pack(
             ticket.state, ticket.node, ticket.serial, ticket.place, ticket.expiry_ms, len(call)
         )

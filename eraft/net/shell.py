@@ -88,6 +88,7 @@ class Shell:
         self._journal = node.journal
         self._outbox = node.outbox
         self._clients = traffic.sockets
+        self._unflushed, self._waiting_to_read = traffic.sockets.unflushed, traffic.waiting_to_read
         self._clock = clock
         self._written: object = None
         """The segment of the last record."""
@@ -235,7 +236,7 @@ class Shell:
         if record is None or flight is None:
             return
         answers = []
-        for node_id in list(flight.answers)[:_ANSWERS]:
+        for node_id in list(flight.answers)[:_ANSWERS] if flight.answers else ():
             wire = self.wires.get(node_id)
             if wire is not None and wire.lend():
                 answers.append((wire, b"".join(flight.answers.pop(node_id))))
@@ -290,14 +291,7 @@ class Shell:
         """Let the node have a turn if there is work for one."""
         if self._scheduled:
             return
-        node, traffic = self.node, self.traffic
-        if (
-            self._node_turn.to_drain
-            or node.has_work
-            or traffic.sockets.unflushed
-            or traffic.waiting_to_read
-            or self.log_writer.quiet
-        ):
+        if self._unflushed or self._waiting_to_read or self.log_writer.quiet or self.node.has_work:
             self.schedule()
         if self._node_turn.linger_until_s < self._linger_until_s:
             self._set_linger_timer()

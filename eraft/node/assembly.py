@@ -202,6 +202,7 @@ def _add_clients(node: Node, pid: int) -> None:
         cluster_id=node.identity.cluster_id,
         pid=pid,
     )
+    node.waiting = service.waiting
     node.events = service.events
     context, wait_for_batch = service.context, service.waiting.wait_for_batch
     leader = LeaderContext(context, node.relays, service.monitors, wait_for_batch)

@@ -5,6 +5,7 @@ cdef double[15] _bounds_s
 cdef int _last
 
 
+@cython.final
 cdef class Histogram:
     cdef readonly long long[16] counts
     cdef readonly double sum_s

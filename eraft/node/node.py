@@ -19,6 +19,7 @@ from eraft.node.auth.authenticator import Authenticator
 from eraft.node.clients import command_handlers
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.service import Service
+from eraft.node.clients.waiting_clients import WaitingClients
 from eraft.node.disk.disk_speed import DiskSpeed
 from eraft.node.disk.flushing import Flushing
 from eraft.node.disk.generations import Generations
@@ -121,6 +122,8 @@ class Node:
 
     relays: Relays
     service: Service
+    waiting: WaitingClients
+    """That of `service`, which each turn asks."""
     events: NodeEvents
     batch_server: BatchServer
     older_fronts: OlderFronts
@@ -214,7 +217,7 @@ class Node:
         if self.availability.refuses_clients:
             self.service.dismiss_clients()
         self.service.tick_blocked()
-        self.service.waiting.route_again()
+        self.waiting.route_again()
         self.service.masters.check()
         self.batch_server.tick()
         self.older_fronts.tick()
@@ -336,7 +339,7 @@ class Node:
         self.service.tickets.graces.on_hang_up(client.session.id)
         if client.session.monitor:
             self.service.monitors.update()
-        self.service.waiting.forget(client)
+        self.waiting.forget(client)
 
     # One turn
 
@@ -344,7 +347,7 @@ class Node:
     def has_work(self) -> bool:
         """Whether a turn has work to do; the shell then schedules one."""
         # Attributes, not properties: this is asked after nearly every event, when code is cold.
-        turn, outbox, waiting = self.turn, self.outbox, self.service.waiting
+        turn, outbox, waiting = self.turn, self.outbox, self.waiting
         return bool(
             turn.to_drain
             or turn.to_apply
@@ -373,7 +376,7 @@ class Node:
 
         The shell flushes these outputs, and then calls `apply`.
         """
-        turn, waiting = self.turn, self.service.waiting
+        turn, waiting = self.turn, self.waiting
         turn.answer_budget.left_bytes = limits.ANSWER_WORK_BYTES
         turn.scripts_s = 0.0
         if turn.jobs:
@@ -424,10 +427,10 @@ class Node:
             except BaseException as error:
                 self.on_torn(error)
                 raise
-        service = self.service
-        if service.waiting.next_turn:
-            service.waiting.end_turn()
-        service.context.answers.clear()
+        if self.waiting.next_turn:
+            self.waiting.end_turn()
+        if answers := self.service.context.answers:
+            answers.clear()
         turn.answer_budget.left_bytes = limits.ANSWER_WORK_BYTES
         turn.scripts_s = limits.TURN_SCRIPTS_S  # scripts that arrive now wait for the next turn
 
@@ -490,7 +493,7 @@ class Node:
         self.events.fetcher.ask_again()
         if self.leader_of(METASERVER_GID) != before:
             self.meta.on_leader_changed()
-        self.service.waiting.route_again()
+        self.waiting.route_again()
         self.relays.route_again()
         self.service.tickets.route_again()
 

@@ -61,4 +61,5 @@ class Durability:
         if token > self.token:
             raise InvariantViolation(f"token {token} is durable, but only {self.token} were issued")
         while self._in_progress and self._in_progress[0][0] <= token:
-            _, self.durable_index, self.durable_term, self.durable_commit = self._in_progress.pop(0)
+            _, self.durable_index, self.durable_term, self.durable_commit = self._in_progress[0]
+            del self._in_progress[0]

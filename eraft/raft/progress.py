@@ -67,8 +67,8 @@ class Progress:
         """Called when the peer has everything up to `index`, durably."""
         in_flight = self.in_flight
         while in_flight and in_flight[0] <= index:
-            del in_flight[0]
-            self.bytes_in_flight -= self._sizes.pop(0)
+            self.bytes_in_flight -= self._sizes[0]
+            del in_flight[0], self._sizes[0]
         self.waiting_since = tick
         if index < self.match:
             return

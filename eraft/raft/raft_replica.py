@@ -9,7 +9,7 @@ from eraft.errors import (
 )
 from eraft.raft import confchange, fast_path
 from eraft.raft.config import Config
-from eraft.raft.kinds import APPEND_REPLY, CONF_CHANGE, INDEX_LIMIT, READ_INDEX
+from eraft.raft.kinds import APPEND_REPLY, INDEX_LIMIT, READ_INDEX
 from eraft.raft.leader import NO_RUN, Leadership, Run
 from eraft.raft.read_index import FollowerReads
 from eraft.raft.ready import Fetch, Ready, Restored
@@ -80,11 +80,6 @@ class RaftReplica(ReplicaRules):
             )
         confchange.changed(self.conf, change)
         return self._append_change(confchange.encode(change))
-
-    def _append_change(self, payload: bytes) -> int:
-        self._dirty = True
-        self._pending_change = self.log.append(self.term, CONF_CHANGE, payload)
-        return self._pending_change
 
     # Leading and reading
 
@@ -161,24 +156,6 @@ class RaftReplica(ReplicaRules):
             return self.conf
         self._reconfigure(conf)
         return conf
-
-    def on_applied(self, index: int) -> None:
-        """Called when the host has applied everything up to `index` of what was handed out."""
-        if not self.applied <= index <= self._handed_apply:
-            raise InvariantViolation(
-                f"applied in order: {index} is reported, {self.applied} was applied and"
-                f" {self._handed_apply} handed out"
-            )
-        self.applied = index
-        if self.conf.auto_leave and self.role is LEADER and index >= self._pending_change:
-            # A new leader gets here with the first entry of its term.
-            self._append_change(confchange.encode(confchange.LEAVE_JOINT))
-        while self.log.size_bytes > self.config.tail_bytes and self.log.base_index < index:
-            self.shorten()
-
-    def shorten(self) -> None:
-        """Drop the older half of the applied entries from memory."""
-        self.log.compact((self.log.base_index + self.applied + 1) // 2)
 
     def compact(self, index: int) -> None:
         """Drop entries up to `index`, which must be applied, from memory.

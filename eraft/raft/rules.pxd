@@ -9,6 +9,7 @@ from eraft.raft.state cimport ReplicaState
 cdef class ReplicaRules(ReplicaState):
     cpdef step(self, CMessage message)
     cpdef on_persisted(self, token)
+    cpdef on_applied(self, int64_t index)
     cpdef _follow_sender(self, CMessage message)
 
     @cython.locals(matched=int64_t)

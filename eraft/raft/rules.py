@@ -6,8 +6,8 @@ dissertation. `leader` and `follower` have the two sides of log replication.
 
 from collections.abc import Iterable
 
-from eraft.errors import LogCorrupt, ProtocolError
-from eraft.raft import follower
+from eraft.errors import InvariantViolation, LogCorrupt, ProtocolError
+from eraft.raft import confchange, follower
 from eraft.raft.confchange import describe
 from eraft.raft.kinds import (
     APPEND,
@@ -144,6 +144,29 @@ class ReplicaRules(ReplicaState):
         elif self.role is CANDIDATE and durability.durable_term == self.term:
             # A candidate's own vote is a vote like any other: durable first, then counted.
             self._count_vote(self.replica_id, True)
+
+    def on_applied(self, index: int) -> None:
+        """Called when the host has applied everything up to `index` of what was handed out."""
+        if not self.applied <= index <= self._handed_apply:
+            raise InvariantViolation(
+                f"applied in order: {index} is reported, {self.applied} was applied and"
+                f" {self._handed_apply} handed out"
+            )
+        self.applied = index
+        if self.conf.auto_leave and self.role is LEADER and index >= self._pending_change:
+            # A new leader gets here with the first entry of its term.
+            self._append_change(confchange.encode(confchange.LEAVE_JOINT))
+        while self.log.size_bytes > self.config.tail_bytes and self.log.base_index < index:
+            self.shorten()
+
+    def shorten(self) -> None:
+        """Drop the older half of the applied entries from memory."""
+        self.log.compact((self.log.base_index + self.applied + 1) // 2)
+
+    def _append_change(self, payload: bytes) -> int:
+        self._dirty = True
+        self._pending_change = self.log.append(self.term, CONF_CHANGE, payload)
+        return self._pending_change
 
     def _note_earlier_term(self, leadership: Leadership) -> None:
         """Note for people if a quorum has an entry that is not committed yet: see `Leadership`."""

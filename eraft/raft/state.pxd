@@ -1,7 +1,8 @@
+cimport cython
 from libc.stdint cimport int64_t
 
-cimport eraft._core.wire.raft_message as raft_message
 from eraft._core.log.entry_log cimport EntryLog
+cimport eraft._core.wire.raft_message as raft_message
 from eraft._core.wire.raft_message cimport Message as CMessage
 from eraft.raft.durability cimport Durability
 from eraft.raft.leader cimport Leadership
@@ -19,8 +20,13 @@ cdef class ReplicaState:
     cdef public object _offer, _follower_reads, _read_id, _told_index, _timeout, _promise
     cdef public list _messages, _persisted_messages, _lost_reads, _role_changes, _refusals
 
+    cpdef propose(self, payload, kind=*)
+
+    @cython.locals(change=int64_t)
     cpdef int64_t _effective_commit(self) except? -1
     cpdef bint has_committed(self) except -1
+
+    @cython.locals(last=int64_t)
     cpdef int64_t take_committed(self) except -1
     cpdef read_index(self)
     cpdef list take_reads(self)

@@ -1,5 +1,7 @@
 cimport cython
 
+cimport eraft._core.constants as limits
+
 
 cdef Py_ssize_t _PART, _SMALL_BYTES
 cdef object _EXACT
@@ -8,13 +10,16 @@ cdef object _EXACT
 @cython.final
 cdef class Runtime:
     cdef object guard, _error, _lua, _compiled, _libraries, _calls, _authorize, _failure, _pace
-    cdef object memory_bytes, _reply_items
+    cdef object _reply_items, _last_script
+    cdef Py_ssize_t memory_bytes
     cdef dict _box
     cdef list _words, _parts
     cdef int _protocol
     cdef Py_ssize_t _logged
 
+    @cython.locals(half=Py_ssize_t)
     cdef bint is_full(self) except -1
+
     cdef list _begin(self, list values, call, authorize)
     cdef _reply(self, result, name)
     cdef _enter(self, bytes name, tuple args)

@@ -218,6 +218,8 @@ class Runtime:
         self.guard: Any = guard
         self._compiled: Final[OrderedDict[bytes, None]] = OrderedDict()
         """The SHA1 of the scripts that Lua has in compiled form."""
+        self._last_script: Script | None = None
+        """The most recently used one of these."""
         self._libraries: Final[OrderedDict[bytes, list[Function]]] = OrderedDict()
         self._calls: Any = calls
         self._authorize: Authorize = _no_call
@@ -270,12 +272,14 @@ class Runtime:
                 self._enter(b"forget_script", (compiled.popitem(last=False)[0],))
         else:
             compiled.move_to_end(script.sha1)
+        self._last_script = script
 
     def run(
         self, script: Script, keys: list[bytes], args: list[bytes], call: Call, authorize: Authorize
     ) -> resp.Reply:
         """Return the script's reply; `Interrupted` or `Stopped` at a limit."""
-        self.compile(script)
+        if script is not self._last_script:
+            self.compile(script)
         values = self._begin(keys + args, call, authorize)
         sha1 = script.sha1
         return self._reply(self._enter(b"run", (sha1, len(keys), *values)), sha1)

@@ -1,6 +1,5 @@
 """The write set of the next entry: its changes to the rows, while the leader still makes it."""
 
-from collections.abc import Sequence
 from typing import cast
 
 from eraft import limits
@@ -14,7 +13,6 @@ from eraft.shardkv.tickets.ticket_table import encode_reply
 from eraft.shardkv.types.keyspace import Data, Reply, TurnOver
 from eraft.shardkv.types.value_types import extent_of
 from eraft.storage import rows as layout
-from eraft.storage.cache import Head
 from eraft.storage.replica_rows import ReplicaRows, StateStore
 
 SERVED_TICKETS = 256  # on one write set
@@ -136,20 +134,10 @@ class _Beneath:
     """The present rows, in the place of a store. Nothing is written to it."""
 
     def __init__(self, rows: ReplicaRows) -> None:
-        self._rows = rows
-        self.get = rows.get
+        self.overlay = rows
+        self.get, self.get_many, self.head = rows.get, rows.get_many, rows.head
         self.sliced_scan = rows.sliced_scan
         self.cached = rows.rows
-
-    @property
-    def copied_bytes(self) -> int:
-        return self._rows.work_bytes
-
-    def head(self, key: bytes) -> Head | None:
-        return self._rows.head(key)
-
-    def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
-        return self._rows.get_many(keys)
 
 
 def new_write_set(rows: ReplicaRows, index: int, clock_ms: int) -> WriteSet:

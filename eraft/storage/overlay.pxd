@@ -7,6 +7,7 @@ from eraft._shared.row_state cimport RowState
 cdef class Overlay(RowState):
     cdef public object store, generation, staging, events
     cdef readonly bytes _applied_key
+    cdef Overlay _beneath
     cdef public list _ranges
     cdef public bint partial, torn
 

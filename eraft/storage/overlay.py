@@ -20,6 +20,8 @@ class Overlay(RowState):
 
     def __init__(self, store: RocksStore | MemoryStore, generation: int) -> None:
         self.store = store
+        self._beneath: Overlay | None = getattr(store, "overlay", None)
+        """The rows that stand in the place of the store, for a write set."""
         self.generation = generation
         self.data_prefix = layout.prefix(generation, layout.DATA)
         self.rows: dict[bytes, bytes | None] = {}
@@ -150,5 +152,5 @@ class Overlay(RowState):
 
 def work_of(rows: Overlay) -> int:
     """Return `rows.work_bytes`. Compiled code calls this in C, but looks a property up by name."""
-    copied_bytes = rows.store.copied_bytes
+    copied_bytes = rows.store.copied_bytes if rows._beneath is None else work_of(rows._beneath)
     return rows._work_bytes + copied_bytes

@@ -2,6 +2,7 @@ cimport cython
 from libc.stdint cimport uint64_t
 
 cimport eraft._core.log.wal as codec
+cimport eraft.storage.wal_tail as wal_tail
 
 
 @cython.final

@@ -1,8 +1,9 @@
 """The entries of tickets, for `record.py`."""
 
 from eraft._impl import resp
+from eraft.node.tickets import ticket_frames
 from eraft.shardkv.tickets import calls, messages, takes
-from eraft.shardkv.tickets.messages import Extent, Head, Message
+from eraft.shardkv.tickets.messages import Extent, Head
 from tests.compat.entries import Entry
 from tests.compat.record_batches import BUCKET, TAG, batch, encoded
 from tests.compat.recorded import Recorded
@@ -19,7 +20,7 @@ WRITES = "RPUSH #l a b c d e f | PEXPIRE #l 9000 | ZADD #z 1 a 2.5 b | XADD #s 1
 def message(head: Head, line: str = "", done=(), back=(), leave=()) -> list[bytes]:
     commands = [it.encode().replace(b"#", TAG).split() for it in line.split("|") if it]
     new = [(100 * head.number + at, calls.encode(TAG, it)) for at, it in enumerate(commands)]
-    return Message(head, new, done, back, leave).command()
+    return ticket_frames.command(head, new, done, back, leave)
 
 
 def tickets() -> list[Entry]:

@@ -8,8 +8,6 @@ from dataclasses import replace
 import pytest
 
 from eraft.node.replica.group_members import Members
-from eraft.node.shards.shard_replica import ShardReplica
-from eraft.node.table.meta_replica import MetaReplica
 from tests.sim.conditions import Conditions
 from tests.sim.opening import opened
 from tests.sim.world import World
@@ -32,8 +30,8 @@ def test_a_few_replicas_are_ticked_in_a_turn_and_all_in_a_tick(
     world = with_groups()
     ticked: Counter[int] = Counter()
     monkeypatch.setattr("eraft.node.ticking.TICK_REPLICAS", 2)
-    for kind in (MetaReplica, ShardReplica):
-        monkeypatch.setattr(kind, "tick", lambda replica: ticked.update([replica.gid]))
+    for gid, replica in world.nodes[1].replicas.items():
+        replica.tick = lambda gid=gid: ticked.update([gid])
     with world.acting(1):
         world.nodes[1].tick()
         assert len(ticked) == 2
@@ -48,8 +46,8 @@ def test_a_tick_is_left_out_while_some_replicas_wait_for_the_last_one(
     world = with_groups()
     ticked: Counter[int] = Counter()
     monkeypatch.setattr("eraft.node.ticking.TICK_REPLICAS", 2)
-    for kind in (MetaReplica, ShardReplica):
-        monkeypatch.setattr(kind, "tick", lambda replica: ticked.update([replica.gid]))
+    for gid, replica in world.nodes[1].replicas.items():
+        replica.tick = lambda gid=gid: ticked.update([gid])
     with world.acting(1) as node:
         for _ in range(GROUPS + 1):
             node.ticking.tick()

@@ -2,9 +2,10 @@
 
 from eraft import databases
 from eraft._impl import hashing, reply_codec, resp
+from eraft.node.tickets import ticket_frames
 from eraft.shardkv import batches
 from eraft.shardkv.tickets import calls, messages, takes
-from eraft.shardkv.tickets.messages import Head, Message
+from eraft.shardkv.tickets.messages import Head
 from eraft.shardkv.tickets.records import State
 from tests.shardkv.group import Group
 
@@ -31,7 +32,7 @@ class Front(Group):
             (self.serial + at, calls.encode(TAG, words(it))) for at, it in enumerate(commands, 1)
         ]
         self.serial += len(new)
-        return Message(self.head, new, done, back, leave).command()
+        return ticket_frames.command(self.head, new, done, back, leave)
 
     def send(self, *commands, **lists):
         return self.entry(self.message(*commands, **lists))[0]

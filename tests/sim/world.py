@@ -31,6 +31,7 @@ from eraft.storage.directory import Identity
 from eraft.storage.state_machine import StateMachineFactory
 from eraft.storage.write_ahead_log import WriteAheadLog
 from eraft.types import PROTOCOL, NodeAddress
+from tests import live_limits  # noqa: F401
 from tests.sim.acting import Acting
 from tests.sim.check_keys import check_keys
 from tests.sim.checks import Checks

@@ -1,6 +1,5 @@
 """Compiled twin of `eraft._pure.client.relayed`, which has the documentation."""
 
-cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING
 from libc.stdint cimport int64_t, uint64_t
 from libc.string cimport memcmp
@@ -48,13 +47,7 @@ cdef FastCommand _inspected
 cdef object _syntax
 
 
-@cython.final
 cdef class Scanner:
-    cdef public Py_ssize_t offset, count
-    cdef Py_ssize_t _inspections
-    cdef CommandTable _table
-    cdef bytes _tag, _commands
-
     def __cinit__(
         self, CommandTable table not None, bytes tag not None, bytes commands not None,
         Py_ssize_t inspections=0,
@@ -64,7 +57,9 @@ cdef class Scanner:
         self._tag = tag
         self._commands = commands
 
-    def skip_cheap(self, WriteBatch batch not None, Py_ssize_t max_values, bint only_bounded=False):
+    cpdef Py_ssize_t skip_cheap(
+        self, WriteBatch batch, Py_ssize_t max_values, bint only_bounded=False
+    ) except -1:
         cdef Py_ssize_t values = 0, own
         cdef int bucket = eraft_bucket(self._tag, <size_t>len(self._tag))
         while self._read():

@@ -1,6 +1,10 @@
 """The write batch that the parser appends fast-path writes to."""
 
+cimport cython
+from libc.stdint cimport uint64_t
 
+
+@cython.final
 cdef class WriteBatch:
     cdef readonly bytes prefix
     cdef public set large_rows
@@ -22,6 +26,9 @@ cdef class WriteBatch:
     cdef bint is_full(self) noexcept
     cdef bint has_room(self, Py_ssize_t size_bytes) noexcept
     cpdef add(self, args)
+    cpdef charge(self, Py_ssize_t size_bytes)
+    cpdef list take_waiters(self)
+    cpdef bytes take(self, uint64_t ts_ms)
     cpdef clear(self)
     cpdef int enqueue(self, waiter) except -1
     cpdef rearm(self, Py_ssize_t size_bytes)

@@ -74,7 +74,7 @@ cdef class WriteBatch:
     cdef bint is_full(self) noexcept:
         return self.size_bytes + self._charged_bytes >= self._limit_bytes
 
-    def charge(self, Py_ssize_t size_bytes):
+    cpdef charge(self, Py_ssize_t size_bytes):
         self._charged_bytes += size_bytes
 
     cdef const unsigned char *data(self) noexcept:
@@ -133,7 +133,8 @@ cdef class WriteBatch:
             self._on_waiter()
         self.waiters.append(waiter)
         deadline_s = (
-            (<PendingReply>waiter).deadline_s if type(waiter) is PendingReply else waiter.deadline_s
+            (<PendingReply>waiter).deadline_s if isinstance(waiter, PendingReply)
+            else waiter.deadline_s
         )
         if deadline_s < self.deadline_s:
             self.deadline_s = deadline_s
@@ -143,14 +144,14 @@ cdef class WriteBatch:
         self._armed = self._on_waiter is not None
         self._wake_bytes = size_bytes
 
-    def take_waiters(self):
+    cpdef list take_waiters(self):
         cdef list waiters = self.waiters
         self.waiters = []
         self.deadline_s = INFINITY
         self.rearm(0)
         return waiters
 
-    def take(self, uint64_t ts_ms):
+    cpdef bytes take(self, uint64_t ts_ms):
         cdef bytes payload = PyBytes_FromStringAndSize(NULL, TIMESTAMP_BYTES + self.size_bytes)
         cdef char *pos = PyBytes_AS_STRING(payload)
         memcpy(pos, &ts_ms, TIMESTAMP_BYTES)

@@ -177,7 +177,7 @@ cdef tuple _read_command(const unsigned char *start, Py_ssize_t size, Py_ssize_t
     return args, pos - start
 
 
-def read_command(payload, Py_ssize_t offset):
+cpdef tuple read_command(payload, Py_ssize_t offset):
     cdef Py_buffer view
     PyObject_GetBuffer(payload, &view, PyBUF_SIMPLE)
     try:

@@ -5,6 +5,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes
 from libc.stdint cimport int64_t, uint32_t, uint64_t
 from libc.string cimport memcpy
 
+cimport eraft._core.constants as limits
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 from eraft._core.wire.reply cimport encode
 from eraft._core.wire.reply_codec cimport encode as encode_kept, weight

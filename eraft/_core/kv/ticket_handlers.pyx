@@ -7,11 +7,12 @@ Python goes on behind the last one.
 from libc.stdint cimport uint32_t, uint64_t
 from libc.string cimport memcmp
 
+cimport eraft._core.constants as limits
 from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args, register
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, digest_row, read_big_endian, write_big_endian
 from eraft._core.kv.stream_handlers cimport has_new_entry
-from eraft._shared.ticket_index cimport Ticket, TicketIndex
+from eraft._shared.ticket_index cimport Call, Ticket, TicketIndex
 from eraft._core.wire.checksum_h cimport eraft_checksum_init
 from eraft._core.wire.reply_codec cimport encode as encode_kept
 
@@ -87,13 +88,13 @@ cdef int _put(Key key, Ticket ticket, bytes reply) except -1:
     cdef unsigned char[ROW_HEAD_BYTES] head
     cdef uint32_t digest
     cdef bytes covered
-    head[0] = ticket.state
+    head[0] = ticket.state is _FILLED  # or else it waits, which is 0
     write_big_endian(head + 1, ticket.node, 8)
     write_big_endian(head + 9, ticket.serial, 8)
     write_big_endian(head + 17, ticket.place, 8)
     write_big_endian(head + 25, ticket.expiry_ms, 8)
-    write_big_endian(head + 33, <uint64_t>len(ticket._encoded), 4)
-    covered = (<const char *>head)[:ROW_HEAD_BYTES] + ticket._encoded
+    write_big_endian(head + 33, <uint64_t>len(ticket.call.encoded), 4)
+    covered = (<const char *>head)[:ROW_HEAD_BYTES] + ticket.call.encoded
     digest = digest_row(key._digest, ticket.key, covered)
     key._change(ticket.key, covered + reply if reply else covered)
     key._digest = digest
@@ -108,7 +109,7 @@ cdef uint64_t _expiry_of_first(Key key, tuple row_keys) except? 0:
     return 0
 
 
-cdef bytes _execute(Key key, TicketIndex index, call):
+cdef bytes _execute(Key key, TicketIndex index, Call call):
     """Execute the command of a ticket, and return its encoded reply."""
     cdef Bulk command = bulk_of(call.command)
     cdef Bulk[MAX_ARGS] args
@@ -175,7 +176,7 @@ cdef bint serve(Key key) except -1:
         return False
     try:
         while (ticket := _oldest_ready(key, signalled, key._awaited)) is not None:
-            _begin_step(key, ticket._conditions)
+            _begin_step(key, ticket.call.conditions)
             expiry_ms = _expiry_of_first(key, ticket.call.sources)
             reply = _execute(key, index, ticket.call)
             index.leave_lines(ticket)
@@ -186,8 +187,7 @@ cdef bint serve(Key key) except -1:
     return True
 
 
-cdef bint _has_to_wait(Key key, tuple conditions) except -1:
-    cdef dict awaited = key._rows.awaited
+cdef bint _has_to_wait(Key key, dict awaited, tuple conditions) except -1:
     for row_key, condition in conditions:
         is_awaited = isinstance(condition, tuple) and condition in awaited.get(row_key, ())
         if not (is_awaited and condition.group is not None) and _holds(key, row_key, condition):
@@ -195,7 +195,7 @@ cdef bint _has_to_wait(Key key, tuple conditions) except -1:
     return True
 
 
-cdef int _issue(Key key, TicketIndex index, tuple front, serial, call) except -1:
+cdef int _issue(Key key, TicketIndex index, tuple front, serial, Call call) except -1:
     cdef tuple conditions = call.conditions
     cdef uint64_t expiry_ms
     cdef Ticket ticket
@@ -207,7 +207,7 @@ cdef int _issue(Key key, TicketIndex index, tuple front, serial, call) except -1
     _begin_step(key, conditions)
     if serial in index.of_fronts.get(front, ()):
         raise SlowPath
-    if not conditions or not (runs_first or _has_to_wait(key, conditions)):
+    if not conditions or not (runs_first or _has_to_wait(key, index._awaited, conditions)):
         expiry_ms = _expiry_of_first(key, call.sources)
         reply = _execute(key, index, call)
         return _settle(key, index, index.issue(front[0], front[1], serial, call), expiry_ms, reply)
@@ -236,7 +236,7 @@ cdef list _delete(Key key, TicketIndex index, tuple front, const Bulk *serials, 
         if spares_filled and ticket.state is not _WAITING:
             spared.append(ticket.serial)
         else:
-            _begin_step(key, ticket._conditions)
+            _begin_step(key, ticket.call.conditions)
             key._change(ticket.key, None)
             index.forget(ticket)
     return spared
@@ -276,7 +276,7 @@ cdef object _tickets(Key key, const Bulk *args, int count):
     if not key.owned:
         raise SlowPath
     front = read_big_endian(args[HEAD].data, 2), read_big_endian(args[HEAD].data + NODE_AT, 8)
-    calls = [index.read_call(it.data[:it.size], key._prefix) for it in args[CALLS:count]]
+    calls = [index.read(it.data[:it.size]) for it in args[CALLS:count]]
     evictions = _advance_session(key, &args[HEAD])
     try:
         while issued < args[NEW].size // NEW_BYTES:
@@ -294,6 +294,7 @@ cdef object _tickets(Key key, const Bulk *args, int count):
     except SlowPath:
         key.begun = issued, None, None  # Python repeats the deletions, which changes nothing
         raise
-    return Answer(evictions, kept, evictions) if key.answers else None
+    # The constructor of a named tuple is interpreted.
+    return tuple.__new__(Answer, (evictions, kept, evictions)) if key.answers else None
 
 register(b"_TICKETS", CALLS, MAX_ARGS, _tickets, keyed=False)

@@ -5,6 +5,7 @@ cdef enum:
     _HEAD = 9  # length, checksum and kind of a frame
 
 
+cpdef bytes encode_frame(kind, body)
 cpdef bytes encode_messages(table_version, messages)
 cpdef tuple decode_messages(body)
 

@@ -75,7 +75,7 @@ cdef Message _checked(object message):
     return <Message>message
 
 
-def encode_frame(kind, body):
+cpdef bytes encode_frame(kind, body):
     if not 0 <= kind <= 0xFF:
         raise ValueError(f"frame kind {kind} does not fit its field")
     cdef Py_buffer view

@@ -235,7 +235,7 @@ cdef int _check(int protocol) except -1:
     return 0
 
 
-def encode_command(args):
+cpdef bytes encode_command(args):
     return encode([args], 0, 1, 2)
 
 

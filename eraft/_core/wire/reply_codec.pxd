@@ -2,3 +2,4 @@
 
 cpdef bytes encode(reply)
 cpdef Py_ssize_t weight(reply) except -1
+cpdef decode(bytes kept)

@@ -123,9 +123,9 @@ cdef class _Reader:
         return (Pairs if mark == b"&" else NamedPairs)([(one, other) for one, other in items])
 
 
-def decode(bytes kept not None):
+cpdef decode(bytes kept):
     cdef _Reader reader = _Reader.__new__(_Reader)
-    reader.pos = <const unsigned char *>PyBytes_AS_STRING(kept)
+    reader.pos = kept
     reader.end = reader.pos + len(kept)
     try:
         reply = reader.read(0)

@@ -1,8 +1,12 @@
 cimport cython
 
 cimport eraft._core.client.connection_input as connection_input
-from eraft._shared.pending_replies cimport Queue
 from eraft._core.client.resp cimport Parser
+cimport eraft._core.constants as limits
+from eraft._shared.pending_replies cimport PendingReply as CPendingReply, Queue
+from eraft.node.relay.relays cimport Relays
+from eraft.node.routing.router cimport Router
+from eraft.node.scripts.script_cache cimport Scripts
 from eraft.node.turn cimport Turn
 
 
@@ -13,6 +17,9 @@ cdef class Connection(connection_input.ConnectionInput):
     cdef public object service, caller, hung_up, has_eof, editor, repeated
     cdef readonly double unblocked_s
     cdef public Turn turn
+    cdef readonly Router router
+    cdef readonly Relays relays
+    cdef readonly Scripts scripts
     cdef public tuple held
     cdef public frozenset allowed
     cdef public bint watch_pending, provisional, has_subscribed
@@ -32,4 +39,4 @@ cdef class Connection(connection_input.ConnectionInput):
     cdef bint _end_hold(self) except -1
 
     @cython.locals(muted=bint, deadline_s=double)
-    cpdef open_reply(self, double since_s, kind=*)
+    cpdef CPendingReply open_reply(self, double since_s, kind=*)

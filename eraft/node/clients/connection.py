@@ -107,7 +107,8 @@ class Connection(connection_input.ConnectionInput):
             parser, replies, batches, session, turn, memory, turn.counts, FastPathReads, callbacks
         )
         self.service = service
-        self.turn = turn
+        self.turn, self.router, self.relays = turn, service.router, service.relays
+        self.scripts = service.context.scripts
         self.caller = Caller(service.context, service.monitors, session)
         self.held: Held | None = None
         """The command that waits. Nothing behind it is parsed."""
@@ -315,7 +316,7 @@ class Connection(connection_input.ConnectionInput):
         if self.awaits_reader:
             return
         if self.replies.writing >= _RELAYED:  # its commands may have waited for room
-            self.service.relays.wake(self.session.database)
+            self.relays.wake(self.session.database)
         # Only the reads that are answered next: any others would be postponed again.
         for shard, read in self.postponed.pop(self.replies.head, ()):
             read.deadline_s = self.turn.now_s + self.turn.answer_s
@@ -515,7 +516,7 @@ class Connection(connection_input.ConnectionInput):
         for shard in self.service.batches.shards:
             if shard is not None:
                 shard.await_abandoned()
-        for queue in self.service.relays.queues.values():
+        for queue in self.relays.queues.values():
             queue.await_abandoned(self.replies)
         self.replies.close_on_error(error)
 

@@ -1,9 +1,10 @@
 cimport cython
 from libc.stdint cimport int64_t
 
+from eraft._core.client.resp cimport Parser
+cimport eraft._core.constants as limits
 from eraft._shared.base_classes cimport Budget
 from eraft._shared.pending_replies cimport Queue
-from eraft._core.client.resp cimport Parser
 from eraft.node.clients.connection cimport Connection
 
 

@@ -55,7 +55,7 @@ def parse_input(connection: Connection) -> None:
 
 def _on_batch_full(connection: Connection) -> None:
     """Wait for space. In an outage, let the slow path do that: its wait has a deadline."""
-    if connection.parser.tag and connection.service.relays.is_stuck(connection.session.database):
+    if connection.parser.tag and connection.relays.is_stuck(connection.session.database):
         connection.admit(_parse_slowly(connection))
     else:
         connection.pause()

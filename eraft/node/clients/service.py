@@ -38,6 +38,8 @@ from eraft.shardkv import pubsub, scan
 from eraft.shardkv.command_table.specs import COMMANDS
 from eraft.shardkv.errors import CommandError
 
+_NEVER = Redeliver.NEVER  # the members of an enum are slow to look up
+
 
 class Service:
     """The write batches, routes, limits and statistics of a node's client connections."""
@@ -130,14 +132,14 @@ class Service:
             router,
             relays,
             Graces(turn, self.clients, self._verdicts.give),
-            lambda: context.redeliver is Redeliver.NEVER,
+            lambda: context.redeliver is _NEVER,
         )
         notes = self.tickets.graces.notes
         relays.awaited_notes, relays.on_written = notes.awaited, notes.on_written
         self.ticket_server = TicketServer(
             turn,
             router,
-            relays.channel,
+            self.tickets.channel,
             self.tickets.looks_after,
             availability.is_connected,
             self.waiting.wait_for_batch,

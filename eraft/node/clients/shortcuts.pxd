@@ -1,11 +1,17 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-cimport eraft.node.clients.cluster.script_commands as script_commands
-cimport eraft.node.clients.standalone.relayed_commands as relayed_commands
+cimport eraft._core.constants as limits
 from eraft._shared.pending_replies cimport Calls
 from eraft.node.clients.blocking.blocked_command cimport Blocked
+cimport eraft.node.clients.cluster.script_commands as script_commands
 from eraft.node.clients.connection cimport Connection
+cimport eraft.node.clients.standalone.relayed_commands as relayed_commands
+
+
+cdef Py_ssize_t KEYS_AT
+cdef dict SCRIPTS
+cdef frozenset BY_TEXT
 
 
 cpdef admit(dispatch, Connection connection, list args)

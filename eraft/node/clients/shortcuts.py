@@ -38,11 +38,12 @@ def _take_shortcut(connection: Connection, args: list[bytes]) -> bool:
     blocked = connection.repeated
     if blocked is not None and args is blocked.sent:
         return _repeat(connection, blocked)
-    name = args[0] if args[0] in SHORTCUTS else args[0].upper()
+    name = args[0]
+    if (shortcut := SHORTCUTS.get(name)) is None:
+        shortcut = SHORTCUTS.get(name := name.upper())
     if blocked is not None and name == blocked.name and args[1:] == blocked.args[1:]:
         blocked.remember(args)  # dispatch has put the name into upper case
         return _repeat(connection, blocked)
-    shortcut = SHORTCUTS.get(name)
     return shortcut is not None and shortcut(connection, name, args)
 
 
@@ -68,8 +69,8 @@ def _run_script(connection: Connection, name: bytes, args: list[bytes]) -> bool:
     if (
         not (name in connection.allowed or _allows_only_key(connection, spec, args))
         or service.authenticator.behind
-        or spec.protocol > service.router.table.protocol
-        or (name in BY_TEXT and not service.context.scripts.has(args[1]))
+        or spec.protocol > connection.router.table.protocol
+        or (name in BY_TEXT and not connection.scripts.has(args[1]))
     ):
         return False
     _count_call(connection, name, limits.REQUEST_WORK_BYTES)
@@ -109,7 +110,7 @@ def _publish(connection: Connection, name: bytes, args: list[bytes]) -> bool:
         service.router.table.protocol < features.RELAY or relayed_commands.has_unrelayed(connection)
     ):
         return False
-    queue = service.relays.queue(connection.session.database, WRITES)
+    queue = connection.relays.queue(connection.session.database, WRITES)
     batch = queue.batch
     if connection.replies.writing not in (0, queue.mark) or batch.full:
         return False

@@ -2,6 +2,7 @@ cimport cython
 from libc.stdint cimport int64_t
 
 from eraft.node.histogram cimport Histogram
+from eraft.node.peers.outbox cimport Outbox
 from eraft.node.turn cimport Turn
 from eraft.storage.write_ahead_log cimport WriteAheadLog as CWriteAheadLog
 
@@ -24,7 +25,7 @@ cdef class Journal:
     cdef public int64_t appends
     cdef Turn _turn
     cdef CWriteAheadLog _log
-    cdef object _outbox
+    cdef Outbox _outbox
     cdef Histogram _syncs
 
     cdef CWriteAheadLog _usable_log(self)

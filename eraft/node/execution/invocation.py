@@ -21,6 +21,7 @@ from eraft.shardkv.idempotency import without_sets
 SCRIPTS: Final = {name: spec for name, spec in COMMANDS.items() if spec.kind is Kind.SCRIPT}
 """The commands that run a script or function, by name."""
 KEYS_AT: Final = 3
+_KEYS_AT: Final = KEYS_AT  # a C variable, which other modules cannot import
 _FEW_KEYS: Final = {b"%d" % count: count for count in range(100)}
 _WRITES: Final = resp.ReplyError(
     b"ERR Can not execute a script with write flag using *_ro command."
@@ -32,8 +33,8 @@ _NO_CLUSTER: Final = resp.ReplyError(
 
 def count_keys(args: list[bytes]) -> int:
     """Return the number of keys in a command that runs a script; CommandError if it is wrong."""
-    count = _FEW_KEYS.get(args[KEYS_AT - 1])
-    if count is not None and KEYS_AT + count <= len(args):
+    count = _FEW_KEYS.get(args[_KEYS_AT - 1], -1)
+    if 0 <= count <= len(args) - _KEYS_AT:
         return count
     return validation.count_script_keys(args)
 
@@ -48,7 +49,7 @@ class Invocation:
         self._script = spec.function(self._scripts, args)
         if caller.on_found and spec.name in BY_SHA1:
             caller.on_found(self._script)
-        self._args, self.keys = args, args[KEYS_AT : KEYS_AT + count_keys(args)]
+        self._args, self.keys = args, args[_KEYS_AT : _KEYS_AT + count_keys(args)]
         self._reads_only = _reads_only(caller, self._script, spec)
 
     def take(self, args: list[bytes]) -> bool:
@@ -56,7 +57,7 @@ class Invocation:
         if args is not self._args:
             if args[0] != self._args[0] or args[1] != self._args[1]:
                 return False
-            self._args, self.keys = args, args[KEYS_AT : KEYS_AT + count_keys(args)]
+            self._args, self.keys = args, args[_KEYS_AT : _KEYS_AT + count_keys(args)]
         return True
 
     def run(self, calls: ScriptCalls) -> Any:
@@ -68,7 +69,7 @@ class Invocation:
 
     def _run(self, calls: ScriptCalls, lua: Lua) -> Any:
         caller, script, keys, monitors = self._caller, self._script, self.keys, self._monitors
-        rest = self._args[KEYS_AT + len(keys) :]
+        rest = self._args[_KEYS_AT + len(keys) :]
         calls.reads_only = self._reads_only
         if (account := self._session.account) is not None:
             calls.fast_path_commands = account.permissions.fast_commands

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from eraft import limits
-from eraft._impl import fast_calls, resp
+from eraft._impl import apply, fast_calls, resp
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.invocation import Invocation
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
@@ -14,7 +14,7 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.fast_commands import all_commands
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, spec_of
 from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted
-from eraft.shardkv.transactions import KEYLESS, ORIGIN, split
+from eraft.shardkv.transactions import KEYLESS, ORIGIN
 
 _TOO_LONG = b"the scripts of the transaction take too long together (%g ms)"
 _WORK_PER_COST = 4
@@ -28,7 +28,9 @@ def run_transaction(caller: Caller, commands: bytes, watched: bytes, calls: Scri
         return resp.NO_ARRAY
     replies: list[Any] = []
     size_bytes, call = 0, AdmittedCalls(caller, calls)
-    for part in split(commands):
+    offset = 0
+    while offset < len(commands):
+        part, offset = apply.read_command(commands, offset)
         if calls.fast is not None:  # or cheap commands would never end the turn
             calls.fast.left_bytes -= limits.PART_WORK_BYTES
         replies.append(call(part))
@@ -46,11 +48,10 @@ class AdmittedCalls(fast_calls.CallsBase):
     """
 
     def __init__(self, caller: Caller, calls: ScriptCalls) -> None:
+        self._caller, self._calls = caller, calls
         self.fast, self.bucket, self.writes = calls.fast, calls.bucket, calls.writes
         self.fast_path_commands = all_commands()
         self.key, self.tag, self.reads_only = b"", b"", False
-        self._caller = caller
-        self._calls = calls
 
     def call_declared(self, args: list[bytes]) -> Any:
         calls = self._calls

@@ -1,8 +1,10 @@
 cimport cython
 
 from eraft.node.execution.invocation cimport Invocation
+from eraft.node.routing.router cimport Router
 from eraft.node.shards.script_calls cimport ScriptCalls
 from eraft.node.shards.script_queue cimport Outcome, QueuedRequest
+from eraft.node.shards.shard_replica cimport ShardReplica
 from eraft.node.turn cimport Turn
 
 
@@ -15,7 +17,7 @@ cdef class WriteSetRequest:
     cdef public list args
     cdef public Invocation invocation
     cdef Turn _turn
-    cdef object _router
+    cdef Router _router
     cdef bint _is_timed
     cdef double _began_s, _scripts_s
 
@@ -28,7 +30,7 @@ cdef class WriteSetRequest:
     cpdef run(self, ScriptCalls calls)
 
     cdef _run(self, ScriptCalls calls)
-    cpdef Outcome execute(self, shard, QueuedRequest script, ScriptCalls calls, data)
+    cpdef Outcome execute(self, ShardReplica shard, QueuedRequest script, ScriptCalls calls, data)
     cdef list _pop(self, ScriptCalls calls, reply)
     cdef Outcome _with_ticket(self, shard, ScriptCalls calls, list pop, reply)
     cdef list _command(self, bytes writes, key, reply)

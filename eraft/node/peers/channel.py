@@ -13,7 +13,7 @@ class Channel:
     def __init__(self, node_id: int, outbox: Outbox) -> None:
         self.handlers: dict[int, Callable[[int, bytes], None]] = {}
         """By frame kind. A handler gets the sender's node id and the body."""
-        self._node_id = node_id
+        self.node_id = node_id
         self._outbox = outbox
 
     def sender(self, kind: int) -> Callable[[int, bytes], None]:
@@ -22,7 +22,7 @@ class Channel:
 
     def send(self, node_id: int, kind: int, body: bytes) -> None:
         """Send a frame. A large one takes the bulk connection, so that no heartbeat waits."""
-        if node_id == self._node_id:
+        if node_id == self.node_id:
             self.handlers[kind](node_id, body)
         elif len(body) > limits.PEER_BULK_BYTES:
             self._outbox.send_bulk(node_id, frames.encode_frame(kind, body))

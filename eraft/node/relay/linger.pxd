@@ -3,6 +3,11 @@ cimport cython
 from eraft.node.turn cimport Turn
 
 
+cdef class Lingering:
+    cpdef double count_waiting(self) except -1
+    cpdef send(self, bint may_begin)
+
+
 @cython.final
 cdef class Linger:
     cdef readonly object gid
@@ -13,11 +18,13 @@ cdef class Linger:
     @cython.locals(now_s=double)
     cpdef on_answered(self, Py_ssize_t clients)
 
-    @cython.locals(until_s=double, is_held=bint)
+    cdef touch(self)
+
+    @cython.locals(until_s=double, is_held=bint, sender=Lingering)
     cpdef drain(self)
 
     @cython.locals(now_s=double, waiting=double, expected_s=double, is_over=bint)
     cdef double _find_end_s(self) except? -1
 
-    @cython.locals(waiting=double)
+    @cython.locals(waiting=double, sender=Lingering)
     cdef double _count_waiting(self) except -1

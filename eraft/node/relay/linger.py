@@ -8,7 +8,6 @@ these clients would leave alone, and all others wait for a whole round.
 from __future__ import annotations
 
 from math import inf
-from typing import Protocol
 
 from eraft.node.turn import Turn
 
@@ -20,14 +19,16 @@ GATHER_S = 0.003  # in all; for so long clients count as recent
 PROMPT_S = 0.005  # senders linger for a worker only if it has come back so soon for its last job
 
 
-class Sender(Protocol):
-    """A queue of the relay, or the session of a bucket's tickets."""
+class Lingering:
+    """A sender: a queue of the relay, or the session of a bucket's tickets."""
 
     def count_waiting(self) -> float:
         """Return how many clients have something to send next, inf if that may not linger."""
+        raise NotImplementedError
 
     def send(self, may_begin: bool) -> None:
         """Repeat what is under way if that is due. Otherwise begin the next, if it may."""
+        raise NotImplementedError
 
 
 class Linger:
@@ -35,7 +36,7 @@ class Linger:
 
     def __init__(self, turn: Turn) -> None:
         self.gid = turn.new_gid()
-        self.senders: list[Sender] = []
+        self.senders: list[Lingering] = []
         self._turn = turn
         self._clients = 0.0
         """How many have been answered since the senders last left, or were waiting by then."""
@@ -52,6 +53,10 @@ class Linger:
             self._clients = self._count_waiting()
         self._clients += clients
         self._answered_s = now_s
+
+    def touch(self) -> None:
+        """Let the senders send in this turn."""
+        self._turn.to_drain[self.gid] = self
 
     def drain(self) -> None:
         """Let the senders send."""

@@ -23,7 +23,6 @@ from eraft import limits
 from eraft._impl import apply, reply_codec, resp
 from eraft.databases import DATABASES
 from eraft.errors import InvariantViolation, ProtocolError
-from eraft.shardkv import transactions
 
 WRITES: Final = 0
 READS: Final = 1
@@ -153,12 +152,17 @@ def _check_head(body: bytes, size_bytes: int) -> None:
         raise ProtocolError(f"relay: no frame begins with {body[:size_bytes].hex()!r}")
 
 
-def decode_command(data: bytes) -> list[bytes]:
-    """Return the argument of `resp.encode_command`; ProtocolError if there is none."""
+def read_command(data: bytes, offset: int) -> tuple[list[bytes], int]:
+    """Return the command at an offset, and its end; ProtocolError if it is malformed."""
     try:
-        args, end = apply.read_command(data, 0)
+        return apply.read_command(data, offset)
     except InvariantViolation as error:
         raise ProtocolError(f"relay: {error}") from None
+
+
+def decode_command(data: bytes) -> list[bytes]:
+    """Return the argument of `resp.encode_command`; ProtocolError if there is none."""
+    args, end = read_command(data, 0)
     if end != len(data):
         raise ProtocolError(f"relay: {data[:40]!r} is not one command")
     return args
@@ -166,7 +170,7 @@ def decode_command(data: bytes) -> list[bytes]:
 
 def split(data: bytes) -> Iterator[list[bytes]]:
     """Yield the commands of a frame; ProtocolError at one that is malformed."""
-    try:
-        yield from transactions.split(data)
-    except InvariantViolation as error:
-        raise ProtocolError(f"relay: {error}") from None
+    offset = 0
+    while offset < len(data):
+        args, offset = read_command(data, offset)
+        yield args

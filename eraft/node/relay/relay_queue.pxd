@@ -2,7 +2,11 @@ cimport cython
 from libc.stdint cimport int64_t
 
 from eraft._core.client.write_batch cimport WriteBatch
-from eraft.node.relay.linger cimport Linger
+cimport eraft._core.constants as limits
+cimport eraft._core.wire.reply_codec as reply_codec
+cimport eraft._shared.pending_replies as pending_replies
+from eraft.node.relay.leader_route cimport DatabaseRoute
+from eraft.node.relay.linger cimport Linger, Lingering
 from eraft.node.turn cimport Turn
 
 
@@ -17,13 +21,15 @@ cdef class _Flight:
     cdef public object pieces
 
     cdef drop_pieces(self)
+    cdef list decode(self, bytes data)
 
 
-@cython.final
-cdef class RelayQueue:
+cdef class RelayQueue(Lingering):
     cdef readonly object mark
     cdef readonly WriteBatch batch
-    cdef object _front, _route, _kind, _start, _number, _served
+    cdef object _front, _start, _number, _served
+    cdef DatabaseRoute _route
+    cdef int _kind
     cdef double _delay_s
     cdef Linger _linger
     cdef Turn _turn
@@ -33,6 +39,7 @@ cdef class RelayQueue:
 
     cpdef add(self, list args, waiter)
     cpdef wake(self)
+    cpdef double count_waiting(self) except -1
 
     @cython.locals(flight=_Flight)
     cdef _Flight _take(self)
@@ -50,7 +57,13 @@ cdef class RelayQueue:
     cdef _ask_for_piece(self, _Flight flight)
     cdef _on_long(self, _Flight flight)
     cdef _on_piece(self, _Flight flight, bytes data)
+
+    @cython.locals(size_bytes=Py_ssize_t, silent_s=double)
     cdef _send(self, _Flight flight, leader)
+
+    cpdef on_answer(self, start, number, attempt, answer, bytes data)
     cdef _expire(self, _Flight flight, double deadline_s)
     cdef _on_newest(self, _Flight flight, answer, data)
+
+    @cython.locals(ridden=int64_t)
     cpdef _finish(self, _Flight flight, list replies)

@@ -17,17 +17,17 @@ from __future__ import annotations
 from collections.abc import Callable, Sized
 from functools import partial
 from math import inf
-from typing import Any, Final, Protocol, cast
+from typing import Any, Final, Protocol
 
 from eraft import limits
-from eraft._impl import apply, frames, reply_codec, resp
+from eraft._impl import frames, reply_codec, resp
 from eraft._shared import pending_replies
 from eraft.errors import ProtocolError
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import backlog, relay_frames, repeated_pushes
 from eraft.node.relay.backlog import Run, Sender
 from eraft.node.relay.leader_route import DatabaseRoute
-from eraft.node.relay.linger import Linger
+from eraft.node.relay.linger import Linger, Lingering
 from eraft.node.relay.relay_frames import LONG_READS, WRITES, Answer, AttemptId
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.session.large_reply import LargeReply
@@ -105,7 +105,7 @@ class _Flight:
         return replies
 
 
-class RelayQueue:
+class RelayQueue(Lingering):
     """The next batch, which parsers fill, and the one that is under way."""
 
     def __init__(self, front: Front, route: DatabaseRoute, kind: int, linger: Linger) -> None:
@@ -195,10 +195,9 @@ class RelayQueue:
     def wake(self) -> None:
         """Let the next batch leave in this turn, if it can."""
         if self._flight is None and (self.batch.count or self._backlog):
-            self._turn.touch(self._linger)
+            self._linger.touch()
 
     def count_waiting(self) -> float:
-        """See `linger.Sender`."""
         return inf if self._backlog or self.batch.full else len(self.batch.waiters)
 
     def send(self, may_begin: bool) -> None:
@@ -238,11 +237,13 @@ class RelayQueue:
         flight.runs = runs
         return flight
 
-    def _take_batch(self) -> tuple[list[Sender], bytes]:
+    def _take_batch(self) -> tuple[list[Any], bytes]:
         batch = self.batch
         if batch.full:
             self._front.on_batch_drained()
-        return cast("list[Sender]", batch.take_waiters()), batch.take(0)[apply.COMMANDS_OFFSET :]
+        commands = batch.commands
+        batch.clear()
+        return batch.take_waiters(), commands
 
     def _spill(self) -> None:
         """Move the batch to the backlog, and take the commands out that nobody wants."""
@@ -304,7 +305,7 @@ class RelayQueue:
             return
         if self._flight.leader == reconnected:
             self._flight.leader = 0
-        self._turn.touch(self._linger)
+        self._linger.touch()
 
     def tick(self) -> None:
         """Answer the commands that have waited too long, and repeat an unanswered batch."""
@@ -374,14 +375,14 @@ class RelayQueue:
             elif answer is Answer.NO_SCRIPT and not flight.scripts:
                 running = [it for it in flight.waiters if isinstance(it, PendingScripts)]
                 flight.scripts = list({text: None for it in running for text in it.texts})
-                self._turn.touch(self._linger)
+                self._linger.touch()
 
     def _on_long(self, flight: _Flight) -> None:
         """Called when a long command is known to delay a batch. Only its first one can be long."""
         flight.alive_s = self._turn.now_s
         if not flight.is_emptied and self._is_abandoned(flight.waiters[0]):
             flight.is_emptied, flight.leader = True, 0
-            self._turn.touch(self._linger)
+            self._linger.touch()
 
     def _on_piece(self, flight: _Flight, data: bytes) -> None:
         offset, left_bytes, piece = relay_frames.decode_piece(data)
@@ -395,7 +396,7 @@ class RelayQueue:
         if left_bytes:
             silent_s = limits.RELAY_SILENT_S + len(piece) / RELAY_BYTES_PER_S
             flight.wants_piece, flight.resend_s = True, self._turn.now_s + silent_s
-            self._turn.touch(self._linger)
+            self._linger.touch()
             self._on_long(flight)
             return
         self._note_slow(flight, 1)

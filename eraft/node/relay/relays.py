@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sized
-from functools import cached_property
 from itertools import islice
 from math import inf
 from random import Random
@@ -53,22 +52,24 @@ class Relays:
         self.routes = [DatabaseRoute(turn, router, it) for it in range(databases.DATABASES)]
         self.queues: dict[tuple[int, int], RelayQueue] = {}
         """By database and kind."""
-        self._by_database: list[list[RelayQueue]] = [[] for _ in self.routes]
+        self._by_database: list[dict[int, RelayQueue]] = [{} for _ in self.routes]
+        """The same queues, which a command finds without hashing a tuple."""
         self._lingers: dict[int, Linger] = {}
         self._router = router
-        self._node_id = router.node_id
         self.start = start
         self._random = random
+        self._nonce = 0
         channel.handlers[frames.RELAYED] = self._on_frame
 
     def queue(self, database: int, kind: int) -> RelayQueue:
         """Return the queue for the commands of this kind."""
-        queue = self.queues.get((database, kind))
+        by_kind = self._by_database[database]
+        queue = by_kind.get(kind)
         if queue is None:
             route, bucket = self.routes[database], databases.BUCKET_OF[database]
             linger = self.linger_of(bucket) if kind == WRITES else Linger(self.turn)
             queue = self.queues[database, kind] = RelayQueue(self, route, kind, linger)
-            self._by_database[database].append(queue)
+            by_kind[kind] = queue
         return queue
 
     def linger_of(self, bucket: int) -> Linger:
@@ -92,12 +93,12 @@ class Relays:
 
     def wake(self, database: int) -> None:
         """Let the next batches of a database leave, if they can."""
-        for queue in self._by_database[database]:
+        for queue in self._by_database[database].values():
             queue.wake()
 
     def is_stuck(self, database: int) -> bool:
         """Return whether a batch of a database has had no answer for as long as clients wait."""
-        return any(queue.is_stuck for queue in self._by_database[database])
+        return any(queue.is_stuck for queue in self._by_database[database].values())
 
     def busy_since_s(self, database: int) -> float:
         """Return when the oldest unanswered batch of a database began, long reads aside."""
@@ -114,10 +115,11 @@ class Relays:
     def _short_queues(self, database: int) -> list[RelayQueue]:
         return [it for kind in (WRITES, READS) if (it := self.queues.get((database, kind)))]
 
-    @cached_property
+    @property
     def nonce(self) -> int:
         """A number that tells this start from the others, and needs no disk."""
-        return 1 + self._random.getrandbits(63)
+        self._nonce = self._nonce or 1 + self._random.getrandbits(63)
+        return self._nonce
 
     def start_of(self, kind: int) -> int:
         """Return the start that batches of this kind name, 0 while it is not durable."""
@@ -155,7 +157,7 @@ class Relays:
     def send(self, leader: int, attempt: AttemptId, commands: bytes, scripts: list[bytes]) -> None:
         """Send an attempt at a batch."""
         users = self._authenticator.revision
-        if leader == self._node_id:
+        if leader == self.channel.node_id:
             self.serve(leader, attempt, users, commands, scripts)
         else:
             body = relay_frames.encode_request(attempt, users, commands, scripts)
@@ -171,17 +173,18 @@ class Relays:
         events_index: int = 0,
     ) -> None:
         """Answer an attempt, as its leader."""
-        if front == self._node_id:
+        if front == self.channel.node_id:
             self._on_answer(attempt, answer, data)
         else:
             body = relay_frames.encode_answer(attempt, answer, data, gid, events_index)
             self.channel.send(front, frames.RELAYED, body)
 
     def _on_frame(self, _node_id: int, body: bytes) -> None:
-        self._on_answer(*relay_frames.decode_answer(body))
+        attempt, answer, data = relay_frames.decode_answer(body)
+        self._on_answer(attempt, answer, data)
 
     def _on_answer(self, head: AttemptId, answer: Answer, data: bytes) -> None:
         kind, database, start, number, attempt = head
-        queue = self.queues.get((database, kind))
+        queue = self._by_database[database].get(kind)
         if queue is not None:
             queue.on_answer(start, number, attempt, answer, data)

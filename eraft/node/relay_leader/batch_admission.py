@@ -10,18 +10,19 @@ from __future__ import annotations
 from typing import Final
 
 from eraft import features, limits
-from eraft._impl import relayed
+from eraft._impl import relayed, resp
 from eraft.node.execution.admission import WritePath, book, classify
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader import checks
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import flushes, transactions
+from eraft.shardkv.command_table.bounded import BOUNDED
 from eraft.shardkv.command_table.specs import Kind, spec_of
 from eraft.shardkv.entry_executor import returns_values
 from eraft.shardkv.handlers import WRITES
 
 _KINDS: Final = (Kind.READ, Kind.WRITE)
-_AS: Final = relay_frames.AS
+_AS, _EXEC, _FLUSHDB = relay_frames.AS, transactions.EXEC, flushes.FLUSHDB
 _AS_ARGS: Final = 4
 _AS_START: Final = b"*%d\r\n$%d\r\n%b\r\n" % (_AS_ARGS, len(_AS), _AS)
 _EXEC_ARGS: Final = 4
@@ -32,7 +33,6 @@ class Admission:
     """The first commands of a batch, at least one; ProtocolError if one of them is malformed."""
 
     def __init__(self, shard: ShardReplica, tag: bytes, commands: bytes) -> None:
-        self.count = 0
         self.cost_bytes = 0
         self.needs_write_set = False
         self.commands = commands
@@ -41,50 +41,65 @@ class Admission:
         self._left_bytes = limits.RELAY_RESERVED_BYTES
         self._reply_bytes = 0
         """The estimated size of the large values that the commands so far return."""
-        self._is_weighed = shard.rows.protocol >= features.WEIGHED_REPLIES
+        self._is_weighed = self._shard.rows.protocol >= features.WEIGHED_REPLIES
         self._is_expensive = False
-        scanner = relayed.Scanner(checks.batch_commands(), tag, commands, limits.RELAY_INSPECTIONS)
-        self._skip_cheap(scanner)
-        end = scanner.offset if scanner.offset == len(commands) else self._admit(scanner, commands)
-        self.count += scanner.count
-        self.commands = commands[:end]
+        self._read: list[list[bytes]] = []
+        """The admitted commands that were not skipped."""
+        self._table = checks.batch_commands()
+        self._scanner = relayed.Scanner(self._table, tag, commands, limits.RELAY_INSPECTIONS)
+        self._skip_cheap()
+        if self._scanner.offset < len(commands):
+            self.commands = commands[: self._admit(commands)]
+        self.count = self._scanner.count + len(self._read)
 
-    def _skip_cheap(self, scanner: relayed.Scanner) -> None:
+    def split(self) -> list[list[bytes]]:
+        """Return the admitted commands one by one."""
+        return [*relay_frames.split(self.commands)] if self._scanner.count else self._read
+
+    def replace(self, commands: list[list[bytes]]) -> None:
+        """Put as many other commands in the place of the admitted ones."""
+        self.commands, self._read = resp.encode(commands, 0, len(commands), 2), commands
+
+    def _skip_cheap(self) -> None:
         takes_values = self._is_weighed or self.needs_write_set
         max_values = self._left_bytes // _VALUE_BYTES if takes_values else 0
-        self._left_bytes -= scanner.skip_cheap(self._shard.batch, max_values) * _VALUE_BYTES
+        self._left_bytes -= self._scanner.skip_cheap(self._shard.batch, max_values) * _VALUE_BYTES
 
-    def _admit(self, scanner: relayed.Scanner, commands: bytes) -> int:
+    def _admit(self, commands: bytes) -> int:
         """Go on from a command that is not cheap; return where the admitted ones end."""
-        checker = checks.Checker(self._tag, _KINDS)
+        scanner, checker = self._scanner, checks.Checker(self._tag, _KINDS)
         while (end := scanner.offset) < len(commands):
             is_full = self._left_bytes <= 0 or checker.arguments >= limits.RELAY_CHECKED_ARGS
             if is_full:
                 break
-            args = checks.read_next(scanner, commands)
+            args, scanner.offset = relay_frames.read_command(commands, end)
             if not self._add(args, checker, end):
                 break
-            self.count += 1
+            self._read.append(args)
             if not commands.startswith(_AS_START, scanner.offset):  # scripts come in crowds
-                self._skip_cheap(scanner)
+                self._skip_cheap()
         return end
 
     def _add(self, args: list[bytes], checker: checks.Checker, offset: int) -> bool:
         """Admit the command at an offset of the batch, or return False."""
         if args[0] == _AS and len(args) != _AS_ARGS:
             relay_frames.check_serial(args)
-        if args[0] == _AS or args == [b"FLUSHDB"]:
+        if args[0] == _AS or (len(args) == 1 and args[0] == _FLUSHDB):
             return self._use_write_set()  # it may be long, so it is checked then
-        if args[0] == flushes.FLUSHDB and flushes.sender_of(args):
+        if args[0] == _FLUSHDB and flushes.sender_of(args):
             # On no write set, the log keeps its sender. It begins a batch, so it is never logged
             # behind the command at which replicas stop: an archive would be cut too early.
             self._is_expensive = not offset
             return self._is_expensive
-        is_cheap = self._is_cheap_transaction(args)
-        if is_cheap and not args[2]:
-            return True
+        if args[0] == _EXEC and len(args) == _EXEC_ARGS and args[1].startswith(self._tag):
+            args = [_EXEC, args[1], args[2], self._without_bounded(args[3])]
+            if not (args[2] or args[3]):
+                return True
+            if not args[2] and self._is_cheap_but_unbounded(args[3]):
+                return self._use_write_set()
         checker.check(args)
-        path, cost_bytes, values = estimate = classify(self._shard, args, is_cheap)
+        is_small = args[0] == _EXEC and not args[3]
+        path, cost_bytes, values = estimate = classify(self._shard, args, is_small)
         is_unsafe = not self._is_weighed and (returns_values(args) if args[0] in WRITES else values)
         if path is WritePath.WRITE_SET or is_unsafe:
             return self._use_write_set()
@@ -102,14 +117,22 @@ class Admission:
             book(self._shard, args, estimate)
         return True
 
-    def _is_cheap_transaction(self, args: list[bytes]) -> bool:
-        """Return whether it is bounded, and needs no estimate and no check but of watched keys."""
-        is_transaction = args[0] == transactions.EXEC and len(args) == _EXEC_ARGS
-        if not (is_transaction and args[1].startswith(self._tag)):
-            return False
-        scanner = relayed.Scanner(checks.batch_commands(), self._tag, args[3])
-        scanner.skip_cheap(self._shard.batch, len(args[3]), only_bounded=True)
-        return scanner.offset == len(args[3])
+    def _without_bounded(self, commands: bytes) -> bytes:
+        """Leave out a transaction's cheap and bounded commands: they need no check or estimate."""
+        scanner, others = relayed.Scanner(self._table, self._tag, commands), []
+        while True:
+            scanner.skip_cheap(self._shard.batch, len(commands), only_bounded=True)
+            if (start := scanner.offset) == len(commands):
+                return b"".join(others)
+            scanner.offset = relay_frames.read_command(commands, start)[1]
+            others.append(commands[start : scanner.offset])
+
+    def _is_cheap_but_unbounded(self, commands: bytes) -> bool:
+        """Return whether commands need no check, and the name of the first rules out a bound."""
+        scanner = relayed.Scanner(self._table, self._tag, commands)
+        scanner.skip_cheap(self._shard.batch, len(commands))
+        name = relay_frames.read_command(commands, 0)[0][0]
+        return scanner.offset == len(commands) and name not in BOUNDED
 
     def _use_write_set(self) -> bool:
         """Let the batch run on a write set, unless an expensive write would run twice for that."""

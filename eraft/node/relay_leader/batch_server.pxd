@@ -1,16 +1,24 @@
 cimport cython
 
+cimport eraft._core.constants as features
+cimport eraft.node.relay.relay_frames as relay_frames
 from eraft.node.relay_leader.batch_admission cimport Admission
+from eraft.node.relay_leader.logged_batch cimport LoggedBatch
 from eraft.node.relay_leader.request cimport Request
+from eraft.node.routing.router cimport Router
 
 
 @cython.final
 cdef class BatchServer:
-    cdef object _context, _router
+    cdef object _context
+    cdef Router _router
     cdef readonly dict _newest, _requests
+
+    @cython.locals(batch=LoggedBatch)
+    cpdef _serve(self, front, tuple attempt, users, bytes commands, list texts)
 
     @cython.locals(before=Request, newest=tuple)
     cdef bint _is_new(self, tuple key, tuple attempt, bytes commands) except -1
 
     @cython.locals(admission=Admission)
-    cpdef _write(self, Request batch, users, list texts)
+    cpdef _write(self, LoggedBatch batch, users, list texts)

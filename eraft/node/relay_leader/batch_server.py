@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from eraft import databases, features
-from eraft._impl import frames, resp
+from eraft._impl import frames
 from eraft.errors import ProtocolError
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import WRITES, Answer, AttemptId
@@ -46,7 +46,8 @@ class BatchServer:
                 request.answer(Answer.AGAIN)
 
     def _on_frame(self, front: int, body: bytes) -> None:
-        self._serve(front, *relay_frames.decode_request(body))
+        attempt, users, commands, texts = relay_frames.decode_request(body)
+        self._serve(front, attempt, users, commands, texts)
 
     def _serve(
         self, front: int, attempt: AttemptId, users: int, commands: bytes, texts: list[bytes]
@@ -110,24 +111,20 @@ class BatchServer:
         shard.loads.add(batch.bucket, admission.count, batch.turn.now_s)
         shard.proposing.proposed += admission.count
         is_fenced = shard.is_fenced(batch.bucket)
-        commands = _without_refused(shard, admission.commands, is_fenced)
+        if is_fenced or shard.refusal is not None:
+            admission.replace([_unless_refused(shard, it, is_fenced) for it in admission.split()])
         if is_fenced or not admission.needs_write_set:  # the log knows if it is a repeat
-            shard.add(batch.command(commands), batch, admission.cost_bytes)
+            shard.add(batch.command(admission.commands), batch, admission.cost_bytes)
         elif users > self._context.server.authenticator.revision:
             batch.answer(Answer.AGAIN)
-        elif (script := WriteSetBatch(batch, commands, texts)).lacks_scripts:
+        elif (script := WriteSetBatch(batch, admission.split(), texts)).lacks_scripts:
             batch.answer(Answer.NO_SCRIPT)
         else:
             shard.scripts.add(script)
 
 
-def _without_refused(shard: ShardReplica, commands: bytes, is_fenced: bool) -> bytes:
-    """Return the commands, with its error in place of each that a fence or full disks refuse."""
-    if shard.refusal is None and not is_fenced:
-        return commands
-    kept = []
-    for args in transactions.split(commands):
-        is_loading = is_fenced and args[0] not in pubsub.LOGGED
-        refusal = fence.LOADING if is_loading else shard.refusal_of(args)
-        kept.append([transactions.ERROR, bytes(refusal)] if refusal else args)
-    return resp.encode(kept, 0, len(kept), 2)
+def _unless_refused(shard: ShardReplica, args: list[bytes], is_fenced: bool) -> list[bytes]:
+    """Return a command, or its error if a fence or full disks refuse it."""
+    is_loading = is_fenced and args[0] not in pubsub.LOGGED
+    refusal = fence.LOADING if is_loading else shard.refusal_of(args)
+    return [transactions.ERROR, bytes(refusal)] if refusal else args

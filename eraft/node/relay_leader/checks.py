@@ -6,10 +6,10 @@ from collections.abc import Callable
 from functools import cache, lru_cache
 
 from eraft import limits
-from eraft._impl import apply, relayed, reply_codec, resp
+from eraft._impl import relayed, reply_codec, resp
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.fast_syntax import FastSyntax
-from eraft.node.relay.relay_frames import decode_command
+from eraft.node.relay.relay_frames import decode_command, read_command
 from eraft.shardkv import flushes, idempotency, pubsub, scan, transactions, watching
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
@@ -35,10 +35,7 @@ def batch_commands() -> resp.CommandTable:
 
 def read_next(scanner: relayed.Scanner, commands: bytes) -> list[bytes]:
     """Return the command at which a scanner has stopped, and pass over it."""
-    try:
-        args, scanner.offset = apply.read_command(commands, scanner.offset)
-    except InvariantViolation as error:
-        raise ProtocolError(f"relay: {error}") from None
+    args, scanner.offset = read_command(commands, scanner.offset)
     return args
 
 

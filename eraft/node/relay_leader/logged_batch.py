@@ -10,6 +10,8 @@ from eraft.node.relay.relay_frames import Answer
 from eraft.node.relay_leader.request import Request
 from eraft.shardkv import batches
 
+_BATCH, _DONE, _pack_id = batches.BATCH, Answer.DONE, batches.ID.pack
+
 
 class LoggedBatch(Request):
     """The waiter for `_BATCH`, and the client of its script if it needs a write set."""
@@ -21,7 +23,7 @@ class LoggedBatch(Request):
     @property
     def id(self) -> bytes:
         """Its name in the log."""
-        return batches.ID.pack(self.front, self.start, self.batch_number)
+        return _pack_id(self.front, self.start, self.batch_number)
 
     @property
     def is_first(self) -> bool:
@@ -30,7 +32,7 @@ class LoggedBatch(Request):
 
     def command(self, commands: bytes, replies: bytes = b"") -> list[bytes]:
         """Return its command for the log."""
-        return [batches.BATCH, self.tag, self.id, replies, commands]
+        return [_BATCH, self.tag, self.id, replies, commands]
 
     def wait_for_room(self, admit: Callable[[], None]) -> None:
         """Call back when the group's write batch has been proposed."""
@@ -51,7 +53,7 @@ class LoggedBatch(Request):
     def resolve(self, replies: list[Any], start: int) -> None:
         """Answer with the replies that the log has kept."""
         if type(replies[start]) is bytes:
-            self.answer(Answer.DONE, replies[start])
+            self.answer(_DONE, replies[start])
         else:
             self.answer(Answer.AGAIN)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from eraft import databases, limits
+from eraft import databases, features, limits
 from eraft.errors import stops_node
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import Answer, AttemptId
@@ -15,6 +15,7 @@ from eraft.shardkv import internal_errors
 
 logger = logging.getLogger("eraft.node")
 
+_TAGS, _BUCKET_OF = databases.TAGS, databases.BUCKET_OF
 _DONE: Final = Answer.DONE
 _FAILED: Final = b"ERR the leader has refused the command as malformed: see its log"
 
@@ -32,18 +33,18 @@ class Request:
     ) -> None:
         self.context = context
         self.shard = shard
-        self.turn = turn = context.turn
+        self.turn = turn = self.shard.turn
         self.front = front
         self.attempt = self.newest = attempt
         """A newer attempt at the same batch does not begin: a long script would never end."""
         self.kind, self.database, self.start, self.batch_number, self.attempt_number = attempt
         self.commands = commands
-        self.tag = databases.TAGS[self.database]
-        self.bucket = databases.BUCKET_OF[self.database]
+        self.tag = _TAGS[self.database]
+        self.bucket = _BUCKET_OF[self.database]
         self.closed = False
         """Whether it is answered, or its front wants no answer any longer."""
         self.deadline_s = turn.now_s + turn.answer_s
-        self._term = shard.raft.term
+        self._term = self.shard.raft.term
         self._told_s = turn.now_s
 
     @property
@@ -92,7 +93,7 @@ class Request:
         self.answer(Answer.REFUSED, _FAILED)
 
     def _send(self, answer: Answer, data: bytes) -> None:
-        events_index = self.shard.ring.last_index if self.kind == relay_frames.WRITES else 0
-        self.context.relays.answer(
-            self.front, self.newest, answer, data, self.shard.gid, events_index
-        )
+        shard, relays = self.shard, self.context.relays
+        tells_events = shard.rows.protocol < features.BARRIERS and self.kind == relay_frames.WRITES
+        events_index = shard.ring.last_index if tells_events else 0
+        relays.answer(self.front, self.newest, answer, data, shard.gid, events_index)

@@ -35,6 +35,7 @@ from eraft.shardkv.tickets import takes
 from eraft.shardkv.types.keyspace import TurnOver
 from eraft.shardkv.watching import Watched, has_absent_key
 from eraft.shardkv.write_set import WriteSet
+from eraft.storage import overlay
 
 _AS, _EXEC, _TAKE = relay_frames.AS, transactions.EXEC, takes.TAKE
 _SERIAL_AT: Final = relay_frames.SERIAL_AT
@@ -49,11 +50,11 @@ _TOO_LARGE: Final = (
 class WriteSetBatch(QueuedRequest):
     """The admitted commands of a batch; `texts` are those of scripts that this node may lack."""
 
-    def __init__(self, batch: LoggedBatch, commands: bytes, texts: list[bytes]) -> None:
+    def __init__(self, batch: LoggedBatch, commands: list[list[bytes]], texts: list[bytes]) -> None:
         context, now_s = batch.context, batch.turn.now_s
         super().__init__(batch, batch.bucket, now_s + batch.turn.hold_s)
         self._batch = batch
-        self._commands = list(transactions.split(commands))
+        self._commands = commands
         session = Session(0, "relay:0", "relay:0", now_s, database=batch.database, standalone=True)
         self._named = {it[2] for it in self._commands if it[0] == _AS}
         """For each command, the joined SHA1s of the scripts that the front has."""
@@ -108,7 +109,7 @@ class WriteSetBatch(QueuedRequest):
         self.used_bytes = self.earlier_writes = self.earlier_work_bytes = 0
         shard, turn, budget = self._batch.shard, self._batch.turn, self._batch.turn.answer_budget
         rows, request = data.rows, WriteSetRequest(self._caller, self._commands[0])
-        stop_bytes, self._user = rows.work_bytes + limits.APPLY_WORK_BYTES, None
+        stop_bytes, self._user = overlay.work_of(rows) + limits.APPLY_WORK_BYTES, None
         for args in self._commands:
             try:
                 self._prepare(request, args, calls, data)
@@ -128,7 +129,8 @@ class WriteSetBatch(QueuedRequest):
             replies.append(reply)
             writes.append(_in_batch(outcome.command, self._batch.tag, bool(rows.signalled)))
             self.used_bytes += len(reply) + len(writes[-1])
-            is_enough = self.used_bytes >= limits.RELAY_BATCH_BYTES or rows.work_bytes >= stop_bytes
+            is_large = self.used_bytes >= limits.RELAY_BATCH_BYTES
+            is_enough = is_large or overlay.work_of(rows) >= stop_bytes
             if is_dropped or is_enough or self.is_long or turn.scripts_wait or budget.spent:
                 break
             if len(replies) == len(self._commands) or (rows.signalled and not data.serve()):

@@ -1,15 +1,22 @@
 cimport cython
 from libc.stdint cimport int64_t
 
+cimport eraft._core.constants as limits
 from eraft._core.log.entry_log cimport EntryLog
 from eraft.node.replica.proposals cimport Proposal, Proposals
 from eraft.node.turn cimport Turn
+cimport eraft.storage.overlay as overlay
+from eraft.storage.overlay cimport Overlay
+
+
+cdef int64_t _HEADER_BYTES
 
 
 @cython.final
 cdef class Applying:
-    cdef object _replica, _rows, _members, _read_times, _skipping
+    cdef object _replica, _members, _read_times, _skipping
     cdef Turn _turn
+    cdef Overlay _rows
     cdef EntryLog _entries
     cdef Proposals _proposals
     cdef public int64_t applied, applied_term, up_to
@@ -26,6 +33,7 @@ cdef class Applying:
     )
     cdef int64_t _apply_fast(self, int64_t last, int64_t limit_bytes) except -1
 
+    @cython.locals(ridden=int64_t, reads=int64_t)
     cdef _answer(self, Proposal proposal, list replies)
 
     @cython.locals(slice_bytes=int64_t, run_bytes=int64_t, done_bytes=int64_t, last=int64_t)

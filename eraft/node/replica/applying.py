@@ -19,10 +19,13 @@ from eraft.node.replica.skipping import Skipping
 from eraft.node.turn import LocalReplica
 from eraft.raft.kinds import CHECK, COMMANDS, CONF_CHANGE
 from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.storage import overlay
 from eraft.storage.state_machine import StateMachine
 from eraft.types import METASERVER_GID
 
 logger = logging.getLogger("eraft.replica")
+
+_HEADER_BYTES = entry_log.ENTRY_HEADER_BYTES
 
 
 class Executor(LocalReplica, Protocol):
@@ -122,7 +125,7 @@ class Applying:
             if proposal is not None and proposal.waiters:
                 replies = []
         run, _ = entries.slice(first, last, limit_bytes)
-        budget, before_bytes = self._turn.apply_budget, rows.work_bytes
+        budget, before_bytes = self._turn.apply_budget, overlay.work_of(rows)
         try:
             index, size_bytes, clock_ms = self.execute_fast_path(
                 first, run, replies, budget.left_bytes
@@ -138,8 +141,8 @@ class Applying:
         elif proposal is not None:
             self._replies = replies
             proposals.put_back(proposal)
-        size_bytes -= (index - first) * entry_log.ENTRY_HEADER_BYTES
-        budget.left_bytes -= rows.work_bytes - before_bytes + size_bytes
+        size_bytes -= (index - first) * _HEADER_BYTES
+        budget.left_bytes -= overlay.work_of(rows) - before_bytes + size_bytes
         return size_bytes
 
     def _answer(self, proposal: Proposal, replies: list[Any]) -> None:
@@ -185,14 +188,14 @@ class Applying:
                 if done_bytes or budget.spent:
                     continue
             run_bytes = 1  # one at a time: otherwise those that follow are copied again and again
-            before_bytes, index = rows.work_bytes, self.applied + 1
+            before_bytes, index = overlay.work_of(rows), self.applied + 1
             if index <= self._skips_up_to and self._is_ahead_of_skips(index):
                 return
             term, kind, payload = self.entry(index)
             slice_bytes -= len(payload)
             if not self._apply(index, term, kind, payload):
                 return
-            budget.left_bytes -= rows.work_bytes - before_bytes + len(payload)
+            budget.left_bytes -= overlay.work_of(rows) - before_bytes + len(payload)
             if rows.partial:
                 break
             self.applied, self.applied_term = index, term

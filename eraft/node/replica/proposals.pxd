@@ -1,12 +1,24 @@
 cimport cython
 from libc.stdint cimport int64_t
 
+cimport eraft._core.constants as limits
+cimport eraft._shared.pending_replies as pending_replies
 
+
+cdef class Proposer:
+    cpdef bint is_waiting(self) except -1
+    cpdef bint lingers(self) except -1
+    cpdef propose(self)
+
+
+@cython.final
 cdef class Proposal:
     cdef readonly int64_t index, term, size_bytes
     cdef readonly double proposed_s
     cdef public double deadline_s
     cdef public object waiters
+
+    cpdef resolve(self, list replies)
 
 
 cdef class Proposals:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from typing import Any, Final, Protocol, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from eraft import limits
 from eraft._impl import resp
@@ -24,21 +24,20 @@ PROPOSED_S: Final = limits.ANSWER_DEADLINE_S - limits.HOLD_NO_LEADER_S
 Waiter: TypeAlias = pending_replies.Waiter
 
 
-class Proposer(Protocol):
+class Proposer:
     """Batches the writes of clients into entries, for the kinds of replicas that have clients."""
 
-    @property
-    def waiting(self) -> bool:
-        """Whether there is something for the next entry."""
+    def is_waiting(self) -> bool:
+        """Return whether there is something for the next entry."""
+        raise NotImplementedError
 
     def lingers(self) -> bool:
-        """Return whether the next entry lingers for more commands, while others are in flight."""
-
-    def lingers_for_share(self) -> bool:
-        """Return whether the next entry lingers for more commands, while other groups are busy."""
+        """Return whether the next entry lingers for more commands."""
+        raise NotImplementedError
 
     def propose(self) -> None:
         """Make the next entry."""
+        raise NotImplementedError
 
 
 class Proposal:

@@ -1,5 +1,6 @@
 cimport cython
 
+cimport eraft._core.constants as limits
 cimport eraft._shared.base_classes as base_classes
 from eraft.node.turn cimport Turn
 cimport eraft.raft.fast_path as fast_path

@@ -56,7 +56,7 @@ class Replica:
         state_machine: StateMachine,
     ) -> None:
         self.host = host
-        self.turn = host.turn
+        self.turn, self._journal, self._outbox = host.turn, host.journal, host.outbox
         self.gid = state.gid
         self.entries = entries
         self.rows = rows
@@ -82,7 +82,7 @@ class Replica:
         self.reserved = False
         """Whether the next entry is being made over several turns, so that no other may be."""
         self._extended_until_s = 0.0
-        self.proposing: Proposer | None = None
+        self.proposer: Proposer | None = None
         """The batcher of writes, None if each write is an entry of its own."""
         self.reads = ReadQueue(self)
         self.installer = Installer(host, state.gid, state.replica_id)
@@ -271,7 +271,7 @@ class Replica:
     @property
     def batching(self) -> bool:
         """Whether commands wait for the next entry."""
-        return self.proposing is not None and self.proposing.waiting
+        return self.proposer is not None and self.proposer.is_waiting()
 
     @property
     def has_work(self) -> bool:
@@ -315,13 +315,13 @@ class Replica:
         """Propose the batched commands, and queue the core's log items and messages."""
         if self.retired:
             return
-        raft, journal, proposing = self.raft, self.host.journal, self.proposing
+        raft, journal, proposer = self.raft, self._journal, self.proposer
         raft.applies_soon = False
-        if proposing is not None and proposing.waiting and raft.takes_proposals:
+        if proposer is not None and proposer.is_waiting() and raft.takes_proposals:
             if journal.flight is not None:
                 journal.touch_idle(self)
-            elif not (self._lingers(proposing) or self.saturated):
-                proposing.propose()
+            elif not (proposer.lingers() or self.saturated):
+                proposer.propose()
         if self.reads.collecting:
             self.reads.ask(self.led)
         if self.led:
@@ -332,14 +332,9 @@ class Replica:
         if self.applying.is_behind() or self.reads.is_ready():
             self.turn.apply_later(self)
 
-    def _lingers(self, proposing: Proposer) -> bool:
-        if self.proposals.pending and proposing.lingers():
-            return True
-        return proposing.lingers_for_share()
-
     def replicate(self, journal: Journal) -> None:
         """As leader, log and send the newest entries and begin a round of reads: the fast path."""
-        outbox = self.host.outbox
+        outbox = self._outbox
         if self.bulk.until or outbox.messages:  # an append among those would arrive after these
             return
         messages: list[Message] = []
@@ -385,8 +380,8 @@ class Replica:
             self.reads.serve_applied(self.applying.applied)
 
     def _has_next_entry(self) -> bool:
-        proposing = self.proposing
-        return proposing is not None and proposing.waiting and not self._lingers(proposing)
+        proposer = self.proposer
+        return proposer is not None and proposer.is_waiting() and not proposer.lingers()
 
     def _report_applied(self) -> None:
         """Report the applied index to the core and to the kind of replica."""
@@ -406,7 +401,7 @@ class Replica:
             self._handle(self.raft.ready())
 
     def _handle(self, ready: Ready) -> None:
-        host, journal = self.host, self.host.journal
+        host, journal = self.host, self._journal
         if ready.token:
             if ready.restored is not None:
                 assert ready.hard_state is not None, "it goes with the switch"
@@ -453,7 +448,7 @@ class Replica:
         bulk = self.bulk.takes(message)
         node_id = self.members.node_of(message.to)
         if node_id:
-            self.host.outbox.send(node_id, message, bulk)
+            self._outbox.send(node_id, message, bulk)
 
     def send_released(self, messages: Sequence[Message]) -> None:
         """Send messages that had to wait until the log was durable."""

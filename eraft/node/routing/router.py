@@ -86,6 +86,9 @@ class Router:
     def __init__(self, node_id: int) -> None:
         self.node_id = node_id
         self.table = ConfigTable()
+        self.protocol = PROTOCOL
+        """The version that the cluster uses. A node that has just started may not know it yet: then
+        its newest one, as routing decides."""
         self.groups: dict[int, ShardReplica] = {}
         self.leads: dict[int, LeadClaim] = {}
         """By group; only claims from the nodes of its replicas."""
@@ -108,6 +111,7 @@ class Router:
     def set_table(self, table: ConfigTable) -> None:
         """Route by this version of the config table from now on."""
         before, self.table = self.table, table
+        self.protocol = table.protocol if table.opened else PROTOCOL
         if table.buckets is not before.buckets:
             for start, end, gid in differences(before.buckets, table.buckets):
                 self._owners[start : end + 1] = [gid] * (end - start + 1)
@@ -171,14 +175,6 @@ class Router:
         self._down.discard(node_id)
 
     @property
-    def protocol(self) -> int:
-        """The version that the cluster uses.
-
-        A node that has just started may not know it yet: then its newest one, as routing decides.
-        """
-        return self.table.protocol if self.table.opened else PROTOCOL
-
-    @property
     def standalone(self) -> bool:
         """Whether the cluster is known to be in standalone mode."""
         return self.table.mode == STANDALONE
@@ -191,7 +187,7 @@ class Router:
     @property
     def has_buckets(self) -> bool:
         """Whether a replica here has buckets. Then the cluster is open, whatever the table says."""
-        return any(1 in group.state_machine.ownership.served for group in self.groups.values())
+        return any(1 in group.ownership.served for group in self.groups.values())
 
     def reachable(self, node_id: int) -> bool:
         """Whether no connection to the node is known to be gone."""
@@ -253,11 +249,7 @@ class Router:
             return FROZEN
         if readonly and not write:
             group = self.groups.get(owner)
-            if (
-                group is not None
-                and group.following
-                and group.state_machine.ownership.served[bucket]
-            ):
+            if group is not None and group.following and group.ownership.served[bucket]:
                 return Serve(owner)
         moved = self._moved(bucket, self.leader(owner, now_s), encrypted)
         if moved is None:
@@ -279,10 +271,10 @@ class Router:
     def leader_here(self, bucket: int) -> ShardReplica | None:
         """Return the replica on this node that serves a bucket as leader, if there is one."""
         group = self.groups.get(self._owners[bucket])
-        if group is not None and group.serving and group.state_machine.ownership.served[bucket]:
+        if group is not None and group.serving and group.ownership.served[bucket]:
             return group
         for group in self.groups.values():
-            if group.serving and group.state_machine.ownership.served[bucket]:
+            if group.serving and group.ownership.served[bucket]:
                 return group
         return None
 
@@ -291,12 +283,12 @@ class Router:
         owner = self._owners[bucket]
         if owner == UNOWNED:  # the table may be old: a group may already own the bucket
             groups = self.groups.values()
-            owning = (it.gid for it in groups if it.state_machine.ownership.served[bucket])
+            owning = (it.gid for it in groups if it.ownership.served[bucket])
             owner = next(owning, UNOWNED)
         group = self.groups.get(owner)
         if group is None:
             return owner
-        state, epoch, peer = group.state_machine.ownership.within(bucket, bucket)[0][2:]
+        state, epoch, peer = group.ownership.within(bucket, bucket)[0][2:]
         left = state == State.GONE or (state == State.FROZEN and epoch in self.activated)
         if left and not self.closed(epoch):
             return peer
@@ -344,7 +336,7 @@ class Router:
         if admits and group.serving:
             # All buckets at once, as digits of large numbers: a loop over scattered buckets would
             # delay the node by milliseconds.
-            mask = int.from_bytes(group.state_machine.ownership.open.translate(_SERVED_MASK), "big")
+            mask = int.from_bytes(group.ownership.open.translate(_SERVED_MASK), "big")
             others = int.from_bytes(batches, "big")
             mine = int.from_bytes(bytes((number,)) * BUCKETS, "big")
             batches[:] = (others ^ ((others ^ mine) & mask)).to_bytes(BUCKETS, "big")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final
 
@@ -116,8 +116,10 @@ class Scripts:
 
     def try_add(self, source: bytes) -> None:
         """Cache a script if it compiles. Otherwise the command that runs it gets an error."""
-        with suppress(CommandError):
+        try:  # noqa: SIM105  # `suppress` would cost more than all the rest
             self.add(source)
+        except CommandError:
+            pass
 
     def add_copy(self, source: bytes, node_id: int) -> None:
         """Cache a script that another node has loaded; raises as `add`."""
@@ -166,10 +168,15 @@ class Scripts:
 
     def find(self, sha1: bytes) -> Script:
         """Return the script with this SHA1; CommandError if it is not cached."""
-        script = self.cache.pop(sha1.lower(), None)
-        if script is None:
+        if (script := self.get(sha1)) is None:
             raise CommandError(_NO_SCRIPT)
-        self.cache[script.sha1] = script
+        return script
+
+    def get(self, sha1: bytes) -> Script | None:
+        """Return the script with this SHA1, None if it is not cached. That counts as a use."""
+        script = self.cache.pop(sha1, None) or self.cache.pop(sha1.lower(), None)
+        if script is not None:
+            self.cache[script.sha1] = script
         return script
 
     def clear(self) -> None:

@@ -121,12 +121,6 @@ class ReplyQueue(pending_replies.Queue):
             self.add_before(pending, part)
             part.fill(piece)
 
-    def add_receipt(self, receipt: Callable[[bool], None]) -> None:
-        """Call back with True once the kernel has the output so far, or else with False."""
-        self.receipts.append(receipt)
-        if self.closed:
-            self.settle_receipts(is_sent=False)
-
     def confirm(self) -> None:
         """Called when the kernel has all output that the shell has taken."""
         if not self.output:

@@ -8,7 +8,6 @@ from eraft import limits
 from eraft._impl import resp
 from eraft._shared import base_classes
 from eraft.databases import CLUSTER, STANDALONE
-from eraft.metaserver.users import DEFAULT
 from eraft.node.auth.authenticator import Account
 from eraft.node.session.client_socket import NO_SOCKET, ClientSocket
 from eraft.node.session.tracker import Tracker
@@ -185,8 +184,3 @@ class Session(base_classes.SessionBase):
         if self.port is Port.SENTINEL:
             return "sentinel"
         return STANDALONE if self.standalone else CLUSTER
-
-    @property
-    def user(self) -> bytes:
-        """The name of the user; connections that have none yet are shown as the default one."""
-        return DEFAULT.encode() if self.account is None else self.account.name

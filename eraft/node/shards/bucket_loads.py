@@ -14,6 +14,8 @@ PERIOD_S: Final = 60.0
 _HEAD_BYTES = 512
 """Where the first key of an entry is looked for; an entry with a longer one is not counted."""
 _TIMESTAMP_BYTES = 8
+_NAME_BYTES = 24
+"""The name of the first command begins before this offset, and its first argument behind it."""
 _BUCKET = 5
 """Where the key of a DATA row has its bucket."""
 _RANGE_BUCKETS = BUCKETS // limits.LOAD_RANGES
@@ -38,8 +40,11 @@ class Loads:
 
     def on_entry(self, payload: bytes, count: int, now_s: float) -> None:
         """Called with a new entry and the number of its commands."""
+        for offset in range(_TIMESTAMP_BYTES, _NAME_BYTES):  # `find` parses its arguments slowly
+            if payload.startswith(b"\n_", offset):
+                return  # one of the group's own commands
         lines = payload[_TIMESTAMP_BYTES:_HEAD_BYTES].split(b"\r\n", 5)
-        if len(lines) == 6 and not lines[2].startswith(b"_"):  # not one of the group's own
+        if len(lines) == 6:
             self.add(hashing.bucket_of(lines[4]), count, now_s)
 
     def on_reads(self, reads: Sequence[object], now_s: float) -> None:

@@ -2,8 +2,10 @@ cimport cython
 from libc.stdint cimport int64_t
 
 from eraft._core.client.write_batch cimport WriteBatch
+cimport eraft._core.constants as limits
 from eraft.node.disk.journal cimport Journal
 from eraft.node.turn cimport Turn
+
 
 cdef double _HEADROOM
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from eraft import features, limits
 from eraft._impl import apply, resp
-from eraft.node.replica.proposals import PROPOSED_S
+from eraft.node.replica.proposals import PROPOSED_S, Proposer
 from eraft.node.session.patience import postponed
 from eraft.node.shards.expensive_writes import ExpensiveWrites
 from eraft.node.shards.group_clock import GroupClock
@@ -21,7 +21,7 @@ EXPIRE_AT_ONCE = 64  # expired keys in an entry: takes each replica less than 1 
 UNHURRIED_S = 0.001  # for which a command that nobody waits for lingers
 
 
-class Proposing:
+class Proposing(Proposer):
     """Makes one entry of the write batch, and of the scripts and expensive writes that wait."""
 
     def __init__(self, shard: ShardBase, clock: GroupClock) -> None:
@@ -46,9 +46,7 @@ class Proposing:
         self._expensive_first = False
         """Whether scripts have left no room for expensive writes in their last entry."""
 
-    @property
-    def waiting(self) -> bool:
-        """Whether there is something for the next entry."""
+    def is_waiting(self) -> bool:
         batch, expensive, scripts = self.replica.batch, self.expensive, self.scripts
         return bool(
             batch.count
@@ -58,6 +56,11 @@ class Proposing:
         )
 
     def lingers(self) -> bool:
+        if self.replica.proposals.pending and self._lingers_for_half():
+            return True
+        return self._lingers_for_share()
+
+    def _lingers_for_half(self) -> bool:
         """Return whether the next entry lingers for more commands, while others are in flight.
 
         An entry costs the nodes as much as dozens of commands. So the next one waits until it has
@@ -91,7 +94,7 @@ class Proposing:
         """Let the only command of the write batch linger for another one: it is in no hurry."""
         self._unhurried_until_s = self.replica.turn.now_s + UNHURRIED_S
 
-    def lingers_for_share(self) -> bool:
+    def _lingers_for_share(self) -> bool:
         """Return whether the next entry lingers, for a second command or for its group's share."""
         replica, turn, batch = self.replica, self.replica.turn, self.replica.batch
         is_unhurried = batch.count == 1 and turn.now_s < self._unhurried_until_s
@@ -136,8 +139,7 @@ class Proposing:
             count += written.count
             waiters = written.take_waiters() + waiters
             payload = written.take(clock_ms) + payload[apply.COMMANDS_OFFSET :]
-        loads = replica.loads
-        loads.on_entry(payload, count, now_s)
+        replica.loads.on_entry(payload, count, now_s)
         self.proposed += count
         if len(waiters) != 1 or waiters[0] is not self.maintenance:  # maintenance delays no client
             self._linger_until_s = now_s + limits.BATCH_LINGER_S
@@ -251,9 +253,11 @@ class Proposing:
         """Called when entries are applied: the next keys can be removed."""
         if self.expensive.sizes:
             self.expensive.on_applied()
+        if not self.replica.serving:
+            return
         machine = self.replica.state_machine
         has_more = self._removals or machine.garbage.allowance > 0 or machine.unmeasured.due
-        if has_more and self.replica.serving and not self.maintenance.waiting:
+        if has_more and not self.maintenance.waiting:
             self._clean_up()
 
     def _clean_up(self) -> None:

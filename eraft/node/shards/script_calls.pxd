@@ -1,5 +1,6 @@
 from libc.stdint cimport int64_t
 
+cimport eraft._core.constants as limits
 cimport eraft._core.lua.fast_calls as fast_calls
 
 

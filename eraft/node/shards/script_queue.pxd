@@ -1,11 +1,10 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft._shared.base_classes cimport Budget
 from eraft._core.client.write_batch cimport WriteBatch
-from eraft.node.replica.replica cimport Replica
-from eraft.node.turn cimport Turn
+cimport eraft._core.constants as limits
 from eraft.node.shards.script_calls cimport ScriptCalls
+from eraft.node.shards.shard_base cimport ShardBase
 
 
 @cython.final
@@ -30,7 +29,7 @@ cdef class QueuedRequest:
 
 @cython.final
 cdef class ScriptQueue:
-    cdef Replica _shard
+    cdef ShardBase _shard
     cdef object _expensive
     cdef readonly object waiting
     cdef dict _parked
@@ -43,8 +42,7 @@ cdef class ScriptQueue:
     cpdef on_answered(self)
 
     @cython.locals(
-        shard=Replica, turn=Turn, budget=Budget, script=QueuedRequest, usable=bint, has_room=bint,
-        calls=ScriptCalls,
+        script=QueuedRequest, usable=bint, has_room=bint, calls=ScriptCalls,
     )
     cpdef take(self, WriteBatch batch, index, clock_ms)
 
@@ -53,7 +51,7 @@ cdef class ScriptQueue:
         self, QueuedRequest script, ScriptCalls calls, data, WriteBatch batch, index
     ) except -1
 
-    @cython.locals(shard=Replica, reply=bytes, is_dropped=bint, writes=int64_t, work_bytes=int64_t)
+    @cython.locals(reply=bytes, is_dropped=bint, writes=int64_t, work_bytes=int64_t)
     cpdef bint conclude(
         self, QueuedRequest script, ScriptCalls calls, Outcome outcome, data, WriteBatch batch,
         index,

@@ -145,7 +145,7 @@ class ScriptQueue:
     def ready(self) -> bool:
         """Whether the next entry may have scripts."""
         shard = self._shard
-        is_applied = shard.applied == shard.entries.last_index
+        is_applied = shard.applying.applied == shard.entries.last_index
         return bool(self.waiting) and is_applied and self.long is None
 
     def take(self, batch: resp.WriteBatch, index: int, clock_ms: int) -> None:
@@ -157,7 +157,7 @@ class ScriptQueue:
         shard, turn = self._shard, self._shard.turn
         budget = turn.answer_budget
         data = new_write_set(shard.rows, index, clock_ms)
-        calls = ScriptCalls(data, -1, shard.state_machine.ownership.epoch_of)
+        calls = ScriptCalls(data, -1, shard.ownership.epoch_of)
         later: deque[QueuedRequest] = deque()
         usable = True
         self.running, self.runs = True, self.runs + 1
@@ -168,7 +168,7 @@ class ScriptQueue:
             has_room = not (batch.full or shard.batch_overfull or budget.spent or turn.scripts_wait)
             if not (usable and has_room and data.serve()) or (script.is_long and batch.count):
                 later.append(script)
-            elif not shard.state_machine.ownership.open[script.bucket]:
+            elif not shard.ownership.open[script.bucket]:
                 script.client.route_held()
             elif script.is_long:
                 self.long, usable = script, False

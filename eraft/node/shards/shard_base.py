@@ -87,7 +87,7 @@ class ShardBase(Replica):
     def __init__(self, host: ShardHost, stored: StoredReplica) -> None:
         rows = stored.rows
         super().__init__(host, *stored, _state_machine_of(rows))
-        self.reads.ownership = self.state_machine.ownership
+        self.ownership = self.reads.ownership = self.state_machine.ownership
         self.batch = self._new_batch()
         self._clock = GroupClock(self.turn.now_s)
         self.refusal: Refusal | None = None
@@ -120,7 +120,7 @@ class ShardBase(Replica):
         self.sync_notifier()
         # Reads that were admitted before have row keys of the old generation.
         self.state_machine.ownership.version = version + 1
-        self.reads.ownership = self.state_machine.ownership
+        self.ownership = self.reads.ownership = self.state_machine.ownership
         self._equip_applying()
         self._load_keys()
         self.batch = self._new_batch()
@@ -180,11 +180,11 @@ class ShardBase(Replica):
 
     def serves(self, bucket: int) -> bool:
         """Return whether the group executes the commands of a bucket, by its applied state."""
-        return bool(self.state_machine.ownership.open[bucket])
+        return bool(self.ownership.open[bucket])
 
     def is_fenced(self, bucket: int) -> bool:
         """Return whether the group has a bucket, but refuses its commands for a restore."""
-        return bucket in self.state_machine.ownership.fenced
+        return bucket in self.ownership.fenced
 
     def prefetch(
         self, row_keys: list[bytes], is_wanted: Callable[[], bool], on_done: Callable[[], None]

@@ -27,11 +27,9 @@ from eraft.types import Message
 class ShardReplica(ShardBase):
     """Answers clients of its group; `proposing` makes entries of their writes."""
 
-    proposing: Proposing
-
     def __init__(self, host: ShardHost, stored: StoredReplica) -> None:
         super().__init__(host, stored)
-        self.proposing = Proposing(self, self._clock)
+        self.proposer = self.proposing = Proposing(self, self._clock)
         self.expensive, self.scripts = self.proposing.expensive, self.proposing.scripts
         self.refusal_of = self.expensive.refusal_of
         self.confirmed_s = -NEVER
@@ -95,7 +93,7 @@ class ShardReplica(ShardBase):
     @property
     def has_long_work(self) -> bool:
         """Whether a long command or a staged write delays all others, or has just done so."""
-        return super().has_extended_deadlines
+        return self.turn.now_s < self._extended_until_s
 
     @property
     def has_extended_deadlines(self) -> bool:
@@ -141,7 +139,7 @@ class ShardReplica(ShardBase):
         return connection_input.serve(
             reads,
             self.applying.applied,
-            state_machine.ownership.version,
+            self.ownership.version,
             self.rows,
             state_machine.clock_ms,
             self._clock.read(turn.now_s),
@@ -202,8 +200,8 @@ class ShardReplica(ShardBase):
     def on_applied(self) -> None:
         if self.rows.events:
             self.ring.collect(self.applied, self.turn.now_s)
-        if self.state_machine.ownership.version != self._ownership:
-            self._ownership = self.state_machine.ownership.version
+        if self.ownership.version != self._ownership:
+            self._ownership = self.ownership.version
             self.proposing.on_ownership_changed()
             self.host.listener.on_ownership_changed(self.gid)
             if self.rows.changed is not None:  # keys may change in another group from now on
@@ -214,7 +212,7 @@ class ShardReplica(ShardBase):
         tickets = self.state_machine.tickets
         if tickets.filled or tickets.returned:
             self.host.listener.on_tickets_changed(self.gid)
-        if self.applied >= self.wake_at:
+        if self.applying.applied >= self.wake_at:
             self.wake_at = NEVER
             self.host.listener.on_move_due()
 
@@ -240,7 +238,7 @@ class ShardReplica(ShardBase):
         start = 0
         for waiter in proposal.waiters:
             end = start + waiter.count
-            rejected = any(type(reply) is NotOwned for reply in replies[start:end])
+            rejected = NotOwned in map(type, replies[start:end])
             if rejected and not getattr(waiter, "routes_itself", False):
                 self.host.listener.on_rejected(waiter, replies[start:end])
             else:

@@ -1,15 +1,21 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-cimport eraft.node.tickets.ticket_frames as ticket_frames
-from eraft.node.relay.linger cimport Linger
+cimport eraft._core.constants as limits
+cimport eraft._core.wire.reply_codec as reply_codec
+from eraft.node.relay.leader_route cimport LeaderRoute
+from eraft.node.relay.linger cimport Linger, Lingering
+from eraft.node.routing.router cimport Router
+from eraft.node.shards.shard_replica cimport ShardReplica
 from eraft.node.tickets.graces cimport Graces
+cimport eraft.node.tickets.ticket_frames as ticket_frames
+from eraft.node.tickets.ticket_frames cimport TicketChannel
 from eraft.node.turn cimport Turn
 
 
 cdef object _ANSWER, _OUTCOMES, _FILLED
 
-cdef class BucketSession
+cdef class BucketSession(Lingering)
 
 
 @cython.final
@@ -22,8 +28,9 @@ cdef class Claim:
 
 @cython.final
 cdef class _Flight:
-    cdef readonly object message, body, leader
-    cdef readonly double began_s, alive_s, resend_s
+    cdef object evictions, leader
+    cdef list new, done, back, leave
+    cdef double began_s, alive_s, resend_s
 
 
 @cython.final
@@ -33,11 +40,14 @@ cdef class _Next:
     cdef bint is_due
 
 
-@cython.final
-cdef class BucketSession:
-    cdef object _host, _bucket, _route, _serials, _start, _number, _evictions
+cdef class BucketSession(Lingering):
+    cdef object _host, _bucket, _serials, _start, _number, _evictions
     cdef object _local_leadership
+    cdef public bint is_ticking
     cdef Turn _turn
+    cdef Router _router
+    cdef LeaderRoute _route
+    cdef TicketChannel _channel
     cdef Linger _linger
     cdef Graces _graces
     cdef dict _claims, _held, _confirming
@@ -57,32 +67,35 @@ cdef class BucketSession:
     cpdef bint cancel(self, Claim claim) except -1
     cpdef bint is_confirming(self, Claim claim) except -1
     cpdef report(self, serial, bint is_done)
+    cpdef double count_waiting(self) except -1
 
     @cython.locals(flight=_Flight, now_s=double)
     cpdef send(self, bint may_begin)
 
-    @cython.locals(lists=_Next, claim=Claim, new=list, leave=list, keys=int64_t, size_bytes=int64_t)
-    cdef _take(self)
+    @cython.locals(claim=Claim, keys=int64_t, size_bytes=int64_t)
+    cdef _Flight _take(self)
 
     cdef _want_message(self)
     cdef _wake(self)
+    cdef list _find_late(self, _Flight flight)
     cdef _find_local_leadership(self)
 
     @cython.locals(claim=Claim)
     cdef _revalidate(self, list claims)
 
     cdef _fail(self, list claims, error)
+    cdef on_notice(self, node_id, notice, tuple head, content)
 
     @cython.locals(claim=Claim, held=dict)
-    cdef _on_answer(self, _Flight flight, evictions, data)
+    cdef _on_answer(self, _Flight flight, evictions, numbers)
 
     cdef _note_evictions(self, evictions)
 
-    @cython.locals(claim=Claim)
-    cdef _on_outcomes(self, node_id, evictions, data)
+    @cython.locals(claim=Claim, shard=ShardReplica)
+    cdef _on_outcomes(self, node_id, evictions, list outcomes)
 
     cdef _deliver(self, Claim claim, reply, bint confirms_first)
     cdef _fill(self, holder, reply, receipt)
 
 
-cdef list _take_serials(list serials)
+cdef tuple _split(list serials)

@@ -11,28 +11,25 @@
 
 from __future__ import annotations
 
-import struct
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from itertools import count
 from math import inf
 from typing import Any, Protocol
 
 from eraft import limits
-from eraft._impl import frames, reply_codec, resp
-from eraft.errors import ProtocolError
-from eraft.node.peers.channel import Channel
+from eraft._impl import reply_codec, resp
 from eraft.node.relay.leader_route import LeaderRoute
-from eraft.node.relay.linger import Linger
+from eraft.node.relay.linger import Linger, Lingering
 from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.tickets import ticket_frames
 from eraft.node.tickets.graces import Graces
-from eraft.node.tickets.ticket_frames import Notice, Outcome
+from eraft.node.tickets.ticket_frames import Head, Notice, Outcome, TicketChannel
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
-from eraft.shardkv.tickets import calls, messages
-from eraft.shardkv.tickets.messages import RETURN, Head, Message
+from eraft.shardkv.tickets import calls
+from eraft.shardkv.tickets.messages import RETURN
 
 MESSAGE_KEYS = 2048  # of the new tickets in a message, which the leader checks: takes 10 ms
 MESSAGE_SERIALS = 4096  # in each of its other lists
@@ -84,7 +81,7 @@ class SessionHost(Protocol):
 
     turn: Turn
     router: Router
-    channel: Channel
+    channel: TicketChannel
     graces: Graces
     confirms_first: Callable[[], bool]
 
@@ -121,11 +118,15 @@ class Claim:
 class _Flight:
     """The message that is under way."""
 
-    def __init__(self, message: Message, now_s: float) -> None:
-        self.message = message
+    def __init__(self, evictions: int, now_s: float) -> None:
+        self.evictions = evictions
+        """How many the front knew of when it made the message."""
+        self.new: list[tuple[int, bytes]] = []
+        self.done: list[int]
+        self.back: list[int]
+        self.leave: list[int]
         self.began_s = self.alive_s = now_s
         """`alive_s` is also the last time at which a long command was known to delay it."""
-        self.body = b""
         self.leader = 0
         """The node that has got it last."""
         self.resend_s = 0.0
@@ -146,7 +147,7 @@ class _Next:
         return bool(self.new or self.done or self.back or self.leave or self.is_due)
 
 
-class BucketSession:
+class BucketSession(Lingering):
     """A front's tickets in one bucket.
 
     It lives until the node stops, because the numbers of its messages must rise.
@@ -156,7 +157,9 @@ class BucketSession:
         self._host, self._graces = host, host.graces
         self._linger = linger
         linger.senders.append(self)
-        self._turn = host.turn
+        self._turn, self._router, self._channel = host.turn, host.router, host.channel
+        self.is_ticking = False
+        """Whether its host has been activated, and has not dropped it since."""
         self._bucket = bucket
         self.delayed_s = -inf
         """When a long command was last known to delay its message."""
@@ -195,8 +198,8 @@ class BucketSession:
     @property
     def waiting(self) -> int:
         """How many claims are known to be in the log."""
-        new = self._flight.message.new if self._flight else ()
-        return len(self._claims) - len(self._next.new) - sum(it in self._claims for it, _ in new)
+        new = self._flight.new if self._flight else ()
+        return len(self._claims) - len(self._next.new) - sum([it in self._claims for it, _ in new])
 
     @property
     def has_tickets(self) -> bool:
@@ -281,56 +284,54 @@ class BucketSession:
     # Sending
 
     def count_waiting(self) -> float:
-        """See `linger.Sender`."""
         return len(self._next.new)
 
     def send(self, may_begin: bool) -> None:
         """Begin the next message if it may, or repeat the present one if that is due."""
-        now_s, host = self._turn.now_s, self._host
+        now_s = self._turn.now_s
         if self._flight is None:
             if not (may_begin and self._next):
                 return
-            self._flight = _Flight(self._take(), now_s)
+            self._flight = self._take()
             self._sent_s = now_s
         flight, leader = self._flight, self._route.find()
         if not leader or (leader == flight.leader and now_s < flight.resend_s):
             return
-        if not flight.body:
-            if not (start := host.start_number()):
-                return
-            if start != (head := flight.message.head).start:
-                flight.message = flight.message._replace(head=head._replace(start=start))
-            self._start = start
-            flight.body = resp.encode_command(flight.message.command())
+        self._start = self._start or self._host.start_number()
+        if not self._start:
+            return
+        head = self._bucket, self._router.node_id, self._start, self._number, flight.evictions
+        args = ticket_frames.command(head, flight.new, flight.done, flight.back, flight.leave)
         flight.leader, flight.resend_s = leader, now_s + limits.RELAY_SILENT_S
-        host.channel.send(leader, frames.TICKETS, flight.body)
+        self._channel.send(leader, head, args)
 
-    def _take(self) -> Message:
-        lists, new, keys, size_bytes = self._next, [], 0, 0
-        done, back = _take_serials(lists.done), _take_serials(lists.back)
-        leave = _take_serials(lists.leave)
+    def _take(self) -> _Flight:
+        flight, lists = _Flight(self._evictions, self._turn.now_s), self._next
+        flight.done, lists.done = _split(lists.done)
+        flight.back, lists.back = _split(lists.back)
+        flight.leave, lists.leave = _split(lists.leave)
+        keys = size_bytes = 0
         for claim in lists.new.values():
             if keys >= MESSAGE_KEYS or size_bytes >= limits.PEER_BULK_BYTES // 2:
                 break
             keys += max(claim.holder.keys, _SMALLEST_CALL_KEYS)
             size_bytes += len(claim.call)
-            new.append((claim.serial, claim.call))
+            flight.new.append((claim.serial, claim.call))
             if claim.is_leaving:
-                leave.append(claim.serial)
-        for serial, _ in new:
+                flight.leave.append(claim.serial)
+        for serial, _ in flight.new:
             del lists.new[serial]
         lists.is_due, self._number = False, self._number + 1
-        node_id = self._host.router.node_id
-        head = Head(self._bucket, node_id, self._start, self._number, self._evictions)
-        return Message(head, new, done, back, leave)
+        return flight
 
     def _want_message(self) -> None:
         self._next.is_due = True
         self._wake()
 
     def _wake(self) -> None:
-        self._host.activate(self)
-        self._turn.touch(self._linger)
+        if not self.is_ticking:
+            self._host.activate(self)
+        self._linger.touch()
 
     def tick(self) -> None:
         """Repeat the message, or send a heartbeat; end the claims that cannot wait for it."""
@@ -376,10 +377,10 @@ class BucketSession:
             self._revalidate([it for it in self._claims.values() if not it.holder.follows_leader])
 
     def _find_local_leadership(self) -> object:
-        shard = self._host.router.leader_here(self._bucket)
+        shard = self._router.leader_here(self._bucket)
         if shard is None:
             return None
-        return shard.gid, shard.raft.term, shard.state_machine.ownership.fencings
+        return shard.gid, shard.raft.term, shard.ownership.fencings
 
     def _revalidate(self, claims: list[Claim]) -> None:
         for claim in claims:
@@ -393,40 +394,36 @@ class BucketSession:
 
     # From the leader
 
-    def on_notice(self, node_id: int, notice: Notice, head: Head, data: bytes) -> None:
-        """Called with a TICKETED frame for this start; ProtocolError if it is malformed."""
-        flight = self._flight
+    def on_notice(self, node_id: int, notice: Notice, head: Head, content: Any) -> None:
+        """Called with a notice for this start; ProtocolError if a reply or a call is malformed."""
+        flight, (_, _, _, number, evictions) = self._flight, head
         if notice is _OUTCOMES:
-            self._on_outcomes(node_id, head.evictions, data)
-        elif flight is None or head.number != self._number:
+            self._on_outcomes(node_id, evictions, content)
+        elif flight is None or number != self._number:
             pass
         elif notice is _ANSWER:
-            self._on_answer(flight, head.evictions, data)
+            self._on_answer(flight, evictions, content)
         elif notice is Notice.BUSY:
             flight.alive_s = self.delayed_s = self._turn.now_s
         elif notice is Notice.REFUSED:
-            new = {*self._next.new, *(serial for serial, _ in flight.message.new)}
+            new = {*self._next.new, *dict(flight.new)}
             refused = [it for it in self._claims.values() if it.is_leaving or it.serial in new]
             # Its repeats must not execute what was refused: a read of a group cannot be undone.
-            flight.message, flight.body = flight.message._replace(new=()), b""
-            self._fail(refused, resp.ReplyError(data))
+            flight.new = []
+            self._fail(refused, resp.ReplyError(content))
         elif node_id == flight.leader:
             flight.leader = 0
-            self._route.redirect(parse_int(data) or 0)
+            self._route.redirect(parse_int(content) or 0)
 
-    def _on_answer(self, flight: _Flight, evictions: int, data: bytes) -> None:
-        try:
-            evictions_before, *serials = messages.decode_serials(data)
-        except (struct.error, ValueError) as error:
-            raise ProtocolError(f"tickets: the answer: {error}") from None
+    def _on_answer(self, flight: _Flight, evictions: int, numbers: Sequence[int]) -> None:
         self._flight, self._leased_s = None, max(self._leased_s, flight.began_s)
         self._note_evictions(evictions)
-        kept = set(serials)
-        for serial in flight.message.leave:
+        evictions_before, kept = numbers[0], set(numbers[1:]) if flight.leave else ()
+        for serial in flight.leave:
             if serial not in kept and (claim := self._claims.pop(serial, None)) is not None:
                 self._held.pop(serial, None)
                 (claim.holder.on_gone if claim.is_doubted else claim.holder.on_left)()
-        for serial in flight.message.done if self._confirming else ():
+        for serial in flight.done if self._confirming else ():
             if serial in self._confirming:
                 holder, reply, evictions_then = self._confirming.pop(serial)
                 if evictions_before // RETURN == evictions_then // RETURN:
@@ -450,15 +447,17 @@ class BucketSession:
                 [it for it in self._claims.values() if it.serial not in self._next.new]
             )
 
-    def _on_outcomes(self, node_id: int, evictions: int, data: bytes) -> None:
+    def _on_outcomes(
+        self, node_id: int, evictions: int, outcomes: list[tuple[int, Outcome, bytes]]
+    ) -> None:
         if evictions < self._evictions:
             return
         self._note_evictions(evictions)
-        router = self._host.router
+        router = self._router
         if node_id == router.node_id and (shard := router.leader_here(self._bucket)):
             self._leased_s = max(self._leased_s, shard.confirmed_s)
         confirms_first = self._host.confirms_first()
-        for serial, outcome, body in ticket_frames.decode_outcomes(data):
+        for serial, outcome, body in outcomes:
             if (claim := self._claims.get(serial)) is None:
                 pass
             elif outcome is _FILLED:
@@ -494,7 +493,6 @@ class BucketSession:
         holder.on_filled(reply, receipt)
 
 
-def _take_serials(serials: list[int]) -> list[int]:
-    taken = serials[:MESSAGE_SERIALS]
-    del serials[:MESSAGE_SERIALS]
-    return taken
+def _split(serials: list[int]) -> tuple[list[int], list[int]]:
+    """Return the serial numbers for one message, and the rest."""
+    return serials[:MESSAGE_SERIALS], serials[MESSAGE_SERIALS:]

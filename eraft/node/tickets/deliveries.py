@@ -5,39 +5,44 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from eraft import limits
-from eraft._impl import frames
-from eraft.node.peers.channel import Channel
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.node.tickets import ticket_frames
-from eraft.node.tickets.ticket_frames import Notice, Outcome
-from eraft.shardkv.tickets.messages import Head
+from eraft.node.tickets.ticket_frames import Notice, Outcome, TicketChannel
 from eraft.shardkv.tickets.records import State, Ticket
 
 RESEND_S = 1.0  # it doubles: a client that reads slowly keeps its ticket for long
 RESEND_LONGEST_S = 8.0
 RESENT_BYTES = 4 * limits.MIB  # in a tick, and one more reply
-_AGAIN, _FILLED = State.AGAIN, Outcome.FILLED
+_AGAIN, _FILLED, _OUTCOMES = State.AGAIN, Outcome.FILLED, Notice.OUTCOMES
+_OUTCOME_BYTES = 13  # in a frame, without its data
+
+
+class _Parcel:
+    """The outcomes that leave next for one front and bucket."""
+
+    def __init__(self) -> None:
+        self.outcomes: list[tuple[int, Outcome, bytes]] = []
+        self.size_bytes = 0
 
 
 class Deliveries:
     """The filled tickets of a group, while its replica here is `serving`."""
 
-    def __init__(self, shard: ShardReplica, channel: Channel) -> None:
+    def __init__(self, shard: ShardReplica, channel: TicketChannel) -> None:
         self._shard = shard
         self._channel = channel
         self._table = shard.state_machine.tickets
+        self._index = self._table.index
         self._due: dict[Ticket, tuple[float, float]] = {}
         """When each is sent next, and the pause after that."""
-        self._bodies: dict[tuple[int, int], bytearray] = {}
-        """By bucket and front: the outcomes that leave next."""
+        self._parcels: dict[tuple[int, int], _Parcel] = {}
+        """By bucket and front."""
         self._ownership = -1
 
     def on_filled(self) -> None:
         """Send the tickets that entries have filled."""
-        table = self._table
         if not self._shard.rows.torn:  # an eviction may have raised its count, but not be done
-            filled = dict.fromkeys(table.filled)
-            table.filled.clear()
+            filled = dict.fromkeys(self._index.filled)  # `fromkeys` is slower
+            self._index.filled.clear()
             self._send_filled(filled, limits.COUNT_LIMIT)
 
     def tick(self) -> None:
@@ -45,20 +50,20 @@ class Deliveries:
         shard, table, now_s = self._shard, self._table, self._shard.turn.now_s
         if shard.rows.torn:
             return
-        if self._ownership != shard.state_machine.ownership.version:
-            self._ownership = shard.state_machine.ownership.version
+        if self._ownership != shard.ownership.version:
+            self._ownership = shard.ownership.version
             for tickets in table.of_fronts.values():
                 for ticket in tickets.values():
                     if ticket.state != State.WAITING:
                         self._due.setdefault(ticket, (now_s, RESEND_S))
-        self._due = {ticket: it for ticket, it in self._due.items() if table.index.holds(ticket)}
+        self._due = {ticket: it for ticket, it in self._due.items() if self._index.holds(ticket)}
         self._send_filled([it for it, due in self._due.items() if due[0] <= now_s], RESENT_BYTES)
         for ticket, error in table.find_ended(shard.clock_ms):
             self._add(ticket, Outcome.ENDED, bytes(error))
         self._flush()
 
     def _send_filled(self, tickets: Iterable[Ticket], left_bytes: int) -> None:
-        index, now_s = self._table.index, self._shard.turn.now_s
+        index, now_s = self._index, self._shard.turn.now_s
         first = now_s + RESEND_S, min(2 * RESEND_S, RESEND_LONGEST_S)
         for ticket in tickets:
             if left_bytes > 0 and index.holds(ticket):
@@ -72,19 +77,20 @@ class Deliveries:
     def _add(self, ticket: Ticket, outcome: Outcome, data: bytes) -> None:
         """Add an outcome to the next frame for its front."""
         front = ticket.bucket, ticket.node
-        body = self._bodies.get(front)
-        if body is None or len(body) + len(data) > limits.PEER_BULK_BYTES // 2:
-            if body is not None:
-                self._send_frame(front, body)
-            body = self._bodies[front] = bytearray()
-        body += ticket_frames.encode_outcome(ticket.serial, outcome, data)
+        parcel = self._parcels.get(front)
+        if parcel is None or parcel.size_bytes + len(data) > limits.PEER_BULK_BYTES // 2:
+            if parcel is not None:
+                self._send(front, parcel)
+            parcel = self._parcels[front] = _Parcel()
+        parcel.outcomes.append((ticket.serial, outcome, data))
+        parcel.size_bytes += _OUTCOME_BYTES + len(data)
 
     def _flush(self) -> None:
-        bodies, self._bodies = self._bodies, {}
-        for front, body in bodies.items():
-            self._send_frame(front, body)
+        parcels, self._parcels = self._parcels, {}
+        for front, parcel in parcels.items():
+            self._send(front, parcel)
 
-    def _send_frame(self, front: tuple[int, int], data: bytearray) -> None:
-        head = Head(*front, *self._table.records.session(*front)[:3])
-        body = ticket_frames.encode(Notice.OUTCOMES, head, bytes(data))
-        self._channel.send(head.node, frames.TICKETED, body)
+    def _send(self, front: tuple[int, int], parcel: _Parcel) -> None:
+        bucket, node = front
+        start, number, evictions, _ = self._table.records.session(bucket, node)
+        self._channel.notify(_OUTCOMES, (bucket, node, start, number, evictions), parcel.outcomes)

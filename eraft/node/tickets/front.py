@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from itertools import count
+from typing import Any
 
-from eraft._impl import frames
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.router import Router
-from eraft.node.tickets import ticket_frames
 from eraft.node.tickets.bucket_session import BucketSession, Claim, Holder
 from eraft.node.tickets.graces import Graces
+from eraft.node.tickets.ticket_frames import Head, Notice, TicketChannel
 
 FIRST_RESERVED = 1 << 62  # of the serial numbers for scripts; sessions count their own from 1
 
@@ -23,7 +23,7 @@ class Front:
     ) -> None:
         self.turn = relays.turn
         self.router = router
-        self.channel = relays.channel
+        self.channel = TicketChannel(relays.channel)
         self.confirms_first = confirms_first
         self.graces = graces
         self.sessions: dict[int, BucketSession] = {}
@@ -34,7 +34,7 @@ class Front:
         self._active: dict[BucketSession, None] = {}
         """The sessions that have tickets or messages."""
         self._ticking: dict[BucketSession, None] = {}
-        self.channel.handlers[frames.TICKETED] = self._on_frame
+        self.channel.on_notice = self._on_notice
 
     @property
     def waiting(self) -> int:
@@ -61,9 +61,10 @@ class Front:
         return self._session(bucket).adopt(holder, serial)
 
     def _session(self, bucket: int) -> BucketSession:
-        if bucket not in self.sessions:
-            self.sessions[bucket] = BucketSession(self, bucket, self._relays.linger_of(bucket))
-        return self.sessions[bucket]
+        if (session := self.sessions.get(bucket)) is None:
+            linger = self._relays.linger_of(bucket)
+            session = self.sessions[bucket] = BucketSession(self, bucket, linger)
+        return session
 
     def looks_after(self, bucket: int, start: int) -> bool:
         """Return whether it ends the tickets that a start of this node has in a bucket."""
@@ -78,6 +79,7 @@ class Front:
     def activate(self, session: BucketSession) -> None:
         """Called when a session has something to send."""
         self._active[session] = self._ticking[session] = None
+        session.is_ticking = True
 
     def tick(self) -> None:
         """Repeat messages, and send heartbeats."""
@@ -87,6 +89,7 @@ class Front:
                 session.tick()
             else:
                 del self._ticking[session]
+                session.is_ticking = False
                 if not session.has_tickets:
                     del self._active[session]
 
@@ -100,7 +103,7 @@ class Front:
         for session in self._active:
             session.on_ownership_changed()
 
-    def _on_frame(self, node_id: int, body: bytes) -> None:
-        notice, head, data = ticket_frames.decode(body)
-        if head.start == self._start.number and head.bucket in self.sessions:
-            self.sessions[head.bucket].on_notice(node_id, notice, head, data)
+    def _on_notice(self, node_id: int, notice: Notice, head: Head, content: Any) -> None:
+        bucket, _, start, _, _ = head
+        if start == self._start.number and (session := self.sessions.get(bucket)) is not None:
+            session.on_notice(node_id, notice, head, content)

@@ -1,6 +1,9 @@
 cimport cython
 from libc.stdint cimport int64_t
 
+cimport eraft._core.constants as limits
+from eraft._shared.base_classes cimport SessionBase
+from eraft.node.tickets.notes cimport Notes
 from eraft.node.turn cimport Turn
 
 
@@ -11,7 +14,8 @@ cdef class Graces
 
 @cython.final
 cdef class Grace:
-    cdef readonly object session, serial, client, database, note
+    cdef readonly object session, serial, database, note
+    cdef readonly SessionBase client
     cdef readonly bint has_elements
     cdef readonly double due_s, hung_up_s, followed_s
     cdef readonly int64_t end_bytes
@@ -28,12 +32,13 @@ cdef class Grace:
 @cython.final
 cdef class Graces:
     cdef readonly Turn turn
-    cdef readonly object clients, notes
+    cdef readonly dict clients
+    cdef readonly Notes notes
     cdef public double refused_s
-    cdef object _judge, _open
-    cdef dict _followed
+    cdef object _judge
+    cdef dict _open, _followed
 
-    @cython.locals(grace=Grace)
+    @cython.locals(grace=Grace, element=bytes)
     cpdef Grace begin(self, session, serial, holder, reply)
     cpdef forget(self, Grace grace)
 

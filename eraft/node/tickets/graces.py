@@ -8,7 +8,7 @@ nothing. Any other end needs a verdict: see `verdicts`.
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import Callable, Mapping
 from enum import Enum, auto
 from math import inf
@@ -58,12 +58,13 @@ class Grace:
     def __init__(
         self, graces: Graces, session: TicketSession, serial: int, holder: Recipient, reply: Any
     ) -> None:
+        self._graces = graces
         self.session, self.serial, self._client_id = session, serial, holder.client_id
-        self.client = graces.clients[self._client_id].session
+        self.client = self._graces.clients[self._client_id].session
         self.database = self.client.database
         self.has_elements = holder.takes_elements and _has_elements(reply)
         """Whether `back` would return anything."""
-        self.began_s = graces.turn.now_s
+        self.began_s = self._graces.turn.now_s
         """When the kernel got the reply, or when the reply was given another grace."""
         self.due_s = self.began_s + limits.TICKET_GRACE_S
         """From when on each tick asks for a verdict."""
@@ -75,7 +76,6 @@ class Grace:
         self.note: Note | None = None
         self.evidence: Any = None
         """What `Verdicts` has found out so far."""
-        self._graces = graces
         self._is_closed = False
 
     @property
@@ -117,8 +117,8 @@ class Graces:
         """When this node last turned any client away. Later replies need no verdict for that."""
         self.notes = Notes()
         self._judge = judge
-        self._open: OrderedDict[int, Grace] = OrderedDict()
-        """The newest one of each client, by its id, in the order of `due_s`."""
+        self._open: dict[int, Grace] = {}
+        """The newest one of each client, by its id."""
         self._followed: dict[int, deque[Grace]] = {}
         """By the id of the client: earlier ones, which wait only for TCP, oldest first."""
 
@@ -135,8 +135,9 @@ class Graces:
             # a delayed acknowledgement, so its job would return for ever.
             grace.client.has_popped = True
             grace.client.socket.prompt_acknowledgement()
-        element = reply[-1] if type(reply) is list and len(reply) == _KEY_AND_ELEMENT else None
-        if type(element) is bytes and element.startswith(JOB_START) and grace.has_elements:
+        is_pair = type(reply) is list and len(reply) == _KEY_AND_ELEMENT
+        element = reply[1] if is_pair and type(reply[1]) is bytes else b""
+        if element.startswith(JOB_START) and grace.has_elements:
             grace.note = self.notes.expect(grace.client, reply[0], element)
         return grace
 
@@ -169,8 +170,6 @@ class Graces:
 
     def on_hang_up(self, client_id: int) -> None:
         """Called when the connection of a client is gone."""
-        if client_id in self._open:
-            self._open.move_to_end(client_id, last=False)
         for grace in self._of(client_id):
             grace.hung_up_s = grace.due_s = self.turn.now_s
             self._decide(grace)
@@ -189,10 +188,7 @@ class Graces:
         for client_id in list(self._followed):
             self._confirm_arrived(client_id)
         due = [it[0] for it in self._followed.values()]  # the later ones cannot arrive before it
-        for grace in self._open.values():
-            if grace.due_s > self.turn.now_s:
-                break
-            due.append(grace)
+        due += [it for it in self._open.values() if it.due_s <= self.turn.now_s]
         for grace in due:
             self._decide(grace)
 

@@ -7,13 +7,26 @@ The head has the bucket's count of evictions in an ANSWER and in OUTCOMES.
 """
 
 import struct
+from collections.abc import Callable, Sequence
 from enum import IntEnum
-from typing import Final
+from functools import lru_cache
+from typing import Any, Final, TypeAlias
 
+from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
-from eraft.shardkv.tickets.messages import HEAD_BYTES, Head
+from eraft.node.peers.channel import Channel
+from eraft.node.relay import relay_frames
+from eraft.shardkv.tickets import calls, messages
+from eraft.shardkv.tickets.messages import CALLS_AT, HEAD, NEW, SERIAL_BYTES, TICKETS
+from eraft.types import BUCKETS
 
+Head: TypeAlias = tuple[int, int, int, int, int]
+"""The fields of `messages.Head`: bucket, node, start, number and evictions. It is cheap to make."""
+
+_NOTICE: Final = struct.Struct(">BHQQQQ")
+_SERIAL: Final = struct.Struct(">Q")
 _OUTCOME: Final = struct.Struct(">QBI")
+_pack_head = HEAD.pack
 _pack_outcome, _unpack_outcome, _OUTCOME_BYTES = _OUTCOME.pack, _OUTCOME.unpack_from, _OUTCOME.size
 
 
@@ -45,27 +58,116 @@ class Outcome(IntEnum):
 
 _NOTICES: Final = tuple(Notice)
 _OUTCOMES: Final = tuple(Outcome)
+_ANSWER, _DELIVERY = Notice.ANSWER, Notice.OUTCOMES
 
 
-def encode(notice: Notice, head: Head, data: bytes = b"") -> bytes:
-    """Return the body of a TICKETED frame."""
-    return b"%c%b%b" % (notice, head.encode(), data)
+class TicketChannel:
+    """Carries messages to leaders, and notices to fronts. A front that leads makes no frames.
+
+    The content of an ANSWER is a sequence of numbers, and that of OUTCOMES a list of serial
+    numbers with their outcome and data. Other notices have bytes.
+    """
+
+    on_message: Callable[[Head, list[bytes]], None]
+    """Takes a `_TICKETS` as its leader."""
+    on_notice: Callable[[int, Notice, Head, Any], None]
+    """Takes a notice of some node as its front."""
+
+    def __init__(self, channel: Channel) -> None:
+        self._channel = channel
+        channel.handlers[frames.TICKETS] = self._on_message_frame
+        channel.handlers[frames.TICKETED] = self._on_notice_frame
+
+    def send(self, leader: int, head: Head, args: list[bytes]) -> None:
+        """Send a `_TICKETS` that has this head."""
+        if leader == self._channel.node_id:
+            self._deliver(head, args)
+        else:
+            self._channel.send(leader, frames.TICKETS, resp.encode_command(args))
+
+    def notify(self, notice: Notice, head: Head, content: Any) -> None:
+        """Send a notice to the front that the head names."""
+        front = head[1]
+        if front == self._channel.node_id:
+            self.on_notice(front, notice, head, content)
+            return
+        if notice is _ANSWER:
+            content = _encode_serials(content)
+        elif notice is _DELIVERY:
+            parts = [_pack_outcome(it, outcome, len(data)) + data for it, outcome, data in content]
+            content = b"".join(parts)
+        self._channel.send(front, frames.TICKETED, _NOTICE.pack(notice, *head) + content)
+
+    def _on_message_frame(self, front: int, body: bytes) -> None:
+        args = relay_frames.decode_command(body)
+        if not _is_message(args):
+            raise ProtocolError(f"tickets: this {args[0][:20]!r} is malformed")
+        head = bucket, node, start, number, _ = HEAD.unpack(args[1])
+        if node != front or bucket >= BUCKETS or not (start and number):
+            raise ProtocolError(f"tickets: node {front} has sent {messages.Head(*head)}")
+        self._deliver(head, args)
+
+    def _deliver(self, head: Head, args: list[bytes]) -> None:
+        for call in args[CALLS_AT:]:  # also this node's own: a wrong one would stop all replicas
+            calls.check(call, head[0])
+        self.on_message(head, args)
+
+    def _on_notice_frame(self, node_id: int, body: bytes) -> None:
+        if len(body) < _NOTICE.size or body[0] >= len(_NOTICES):
+            raise ProtocolError(f"tickets: no frame begins with {body[: _NOTICE.size].hex()!r}")
+        notice = _NOTICES[body[0]]
+        content: Any = body[_NOTICE.size :]
+        if notice is _ANSWER:
+            if not content or len(content) % SERIAL_BYTES:
+                raise ProtocolError(f"tickets: an answer of {len(content)} bytes")
+            content = messages.decode_serials(content)
+        elif notice is _DELIVERY:
+            content = _decode_outcomes(content)
+        self.on_notice(node_id, notice, HEAD.unpack_from(body, 1), content)
 
 
-def decode(body: bytes) -> tuple[Notice, Head, bytes]:
-    """Return the arguments of `encode`; ProtocolError if there are none."""
-    if len(body) <= HEAD_BYTES or body[0] >= len(_NOTICES):
-        raise ProtocolError(f"tickets: no frame begins with {body[: 1 + HEAD_BYTES].hex()!r}")
-    return _NOTICES[body[0]], Head.decode(body[1 : 1 + HEAD_BYTES]), body[1 + HEAD_BYTES :]
+def command(
+    head: Head,
+    new: Sequence[tuple[int, bytes]],
+    done: Sequence[int],
+    back: Sequence[int],
+    leave: Sequence[int],
+) -> list[bytes]:
+    """Return the `_TICKETS` for the fields of a `messages.Message`. It has equal calls once."""
+    indexes: dict[bytes, int] = {}
+    fields = []
+    for serial, call in new:
+        fields.append(serial)
+        fields.append(indexes.setdefault(call, len(indexes)))
+    tickets = _packer(len(new), NEW)(*fields)
+    lists = _encode_serials(done), _encode_serials(back), _encode_serials(leave)
+    return [TICKETS, _pack_head(*head), tickets, *lists, *indexes]
 
 
-def encode_outcome(serial: int, outcome: Outcome, data: bytes) -> bytes:
-    """Return a part of the data of `Notice.OUTCOMES`."""
-    return _pack_outcome(serial, outcome, len(data)) + data
+def _encode_serials(serials: Sequence[int]) -> bytes:
+    return _packer(len(serials), _SERIAL)(*serials) if serials else b""
 
 
-def decode_outcomes(data: bytes) -> list[tuple[int, Outcome, bytes]]:
-    """Return the arguments of each `encode_outcome`; ProtocolError if a part is malformed."""
+@lru_cache(64)
+def _packer(count: int, item: struct.Struct) -> Callable[..., bytes]:
+    """Return the function that packs so many items at once."""
+    return struct.Struct(">" + item.format[1:] * count).pack
+
+
+def _is_message(args: list[bytes]) -> bool:
+    """Return whether `messages.Message.read` can read a command."""
+    if len(args) < CALLS_AT or args[0] != TICKETS:
+        return False
+    head, new, done, back, leave = args[1:CALLS_AT]
+    if len(head) != HEAD.size or len(new) % NEW.size:
+        return False
+    for _, index in NEW.iter_unpack(new):
+        if CALLS_AT + index >= len(args):
+            return False
+    return not (len(done) % SERIAL_BYTES or len(back) % SERIAL_BYTES or len(leave) % SERIAL_BYTES)
+
+
+def _decode_outcomes(data: bytes) -> list[tuple[int, Outcome, bytes]]:
     outcomes, end = [], 0
     while end < len(data):
         if (start := end + _OUTCOME_BYTES) > len(data):

@@ -3,34 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any
 
 from eraft import features
-from eraft._impl import frames, resp
-from eraft.errors import ProtocolError
+from eraft._impl import resp
 from eraft.node.commands.context import TicketCounts
-from eraft.node.peers.channel import Channel
-from eraft.node.relay import relay_frames
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.node.tickets import ticket_frames
 from eraft.node.tickets.deliveries import Deliveries
 from eraft.node.tickets.evictions import Evictions
-from eraft.node.tickets.ticket_frames import Notice
+from eraft.node.tickets.ticket_frames import Head, Notice, TicketChannel
 from eraft.node.turn import Turn
-from eraft.shardkv.tickets import calls, messages
-from eraft.shardkv.tickets.messages import Answer, Head
+from eraft.shardkv.tickets import calls
+from eraft.shardkv.tickets.messages import CALLS_AT, LEAVE_AT, Answer
 from eraft.shardkv.transactions import ERROR
 
 LINGERING_CALLS = 32  # different ones in a message; with more it is worth an entry of its own
+_ANSWER = Notice.ANSWER
 
 
-class _Led(NamedTuple):
+class _Led:
     """A group whose replica here is `serving`."""
 
-    shard: ShardReplica
-    deliveries: Deliveries
-    evictions: Evictions
+    def __init__(self, shard: ShardReplica, deliveries: Deliveries, evictions: Evictions) -> None:
+        self.shard, self.deliveries, self.evictions = shard, deliveries, evictions
 
 
 class TicketServer:
@@ -44,29 +40,29 @@ class TicketServer:
         self,
         turn: Turn,
         router: Router,
-        channel: Channel,
+        channel: TicketChannel,
         is_own: Callable[[int, int], bool],
         is_connected: Callable[[int], bool],
         wait_for_batch: Callable[[Request, bool], None],
     ) -> None:
         self.turn = turn
+        self.channel = channel
         self.wait_for_batch = wait_for_batch
         self.requests: dict[tuple[int, int], Request] = {}
         """By bucket and front."""
         self._returned = 0
         """How many elements the groups have returned while they were led here."""
         self._router = router
-        self._channel = channel
         self._is_own = is_own
         self._is_connected = is_connected
         self._led: dict[int, _Led] = {}
-        channel.handlers[frames.TICKETS] = self._on_frame
+        self.channel.on_message = self._on_message
 
     def count(self) -> TicketCounts:
         """Return the counts of the groups led here."""
         counts = [it.shard.state_machine.tickets.count() for it in self._led.values()]
         return TicketCounts(
-            sum(it[0] for it in counts), sum(it[1] for it in counts), self._returned
+            sum([it[0] for it in counts]), sum([it[1] for it in counts]), self._returned
         )
 
     def on_ownership_changed(self, shard: ShardReplica) -> None:
@@ -76,7 +72,7 @@ class TicketServer:
             return
         if shard.gid not in self._led:
             evictions = Evictions(shard, self._is_own, self.requests, self._is_connected)
-            self._led[shard.gid] = _Led(shard, Deliveries(shard, self._channel), evictions)
+            self._led[shard.gid] = _Led(shard, Deliveries(shard, self.channel), evictions)
         self._led[shard.gid].evictions.check()
 
     def on_front_lost(self) -> None:
@@ -100,21 +96,13 @@ class TicketServer:
             led.deliveries.tick()
             led.evictions.tick()
 
-    def notify(self, notice: Notice, head: Head, data: bytes = b"") -> None:
-        """Answer a message."""
-        self._channel.send(head.node, frames.TICKETED, ticket_frames.encode(notice, head, data))
-
     def redirect(self, head: Head) -> None:
         """Let a front find out by another attempt whether its message was executed."""
-        leader = self._router.server_of(head.bucket, self.turn.now_s)
-        self.notify(Notice.REDIRECT, head, b"%d" % leader)
+        leader = self._router.server_of(head[0], self.turn.now_s)
+        self.channel.notify(Notice.REDIRECT, head, b"%d" % leader)
 
-    def _on_frame(self, front: int, body: bytes) -> None:
-        args = relay_frames.decode_command(body)
-        head = messages.check(args)
-        if head.node != front:
-            raise ProtocolError(f"tickets: a message of node {head.node}")
-        shard, before = self._router.leader_here(head.bucket), self.requests.get(head[:2])
+    def _on_message(self, head: Head, args: list[bytes]) -> None:
+        shard, before = self._router.leader_here(head[0]), self.requests.get(head[:2])
         if shard is None or self._router.protocol < features.TICKETS:
             self.redirect(head)
             return
@@ -122,7 +110,7 @@ class TicketServer:
             request = self.requests[head[:2]] = Request(self, shard, head, args)
             request.resume()
         if shard.has_extended_deadlines:
-            self.notify(Notice.BUSY, head)
+            self.channel.notify(Notice.BUSY, head, b"")
 
 
 class Request:
@@ -138,7 +126,7 @@ class Request:
         self._server = server
         self._shard = shard
         self._args = args
-        self._term = shard.raft.term
+        self._term = self._shard.raft.term
 
     @property
     def is_led(self) -> bool:
@@ -153,12 +141,12 @@ class Request:
             self._redirect()
         elif refusal := shard.refusal_of_all:
             self._close()
-            server.notify(Notice.REFUSED, self.head, bytes(refusal))
+            server.channel.notify(Notice.REFUSED, self.head, bytes(refusal))
         elif shard.batch.full:
             server.wait_for_batch(self, True)
         else:
             if shard.refusal is not None:
-                args[messages.CALLS_AT :] = map(self._unless_refused, args[messages.CALLS_AT :])
+                args[CALLS_AT:] = map(self._unless_refused, args[CALLS_AT:])
             self.deadline_s = server.turn.now_s + server.turn.answer_s
             shard.add(args, self)
             if shard.batch.count == 1 and self._only_waits():
@@ -169,11 +157,14 @@ class Request:
 
         They would all wait for a push. If that comes soon, both share an entry.
         """
-        rows, new = self._shard.rows, self._args[messages.CALLS_AT :]
-        if not 0 < len(new) <= LINGERING_CALLS or self._args[messages.LEAVE_AT] or rows.partial:
+        rows, new = self._shard.rows, self._args[CALLS_AT:]
+        if not 0 < len(new) <= LINGERING_CALLS or self._args[LEAVE_AT] or rows.partial:
             return False
         table = self._shard.state_machine.tickets
-        return all(table.has_to_wait(calls.read(call, rows.data_prefix)) for call in new)
+        for call in new:  # noqa: SIM110  # a generator would cost as much as one call
+            if not table.has_to_wait(table.index.read(call)):
+                return False
+        return True
 
     def _unless_refused(self, call: bytes) -> bytes:
         """Return a call, or its error if the disks are too full for it."""
@@ -182,17 +173,18 @@ class Request:
 
     def resolve(self, replies: list[Any], start: int) -> None:
         """Answer the front. It gets the tickets that could not leave again, as it may lack them."""
-        answer, table = replies[start], self._shard.state_machine.tickets
+        answer = replies[start]
         if type(answer) is not Answer:
             self._redirect()
             return
         self._close()
         if answer.kept:
+            table = self._shard.state_machine.tickets
             tickets = table.of_fronts.get(self.head[:2], {})
-            table.filled.extend(tickets[it] for it in answer.kept if it in tickets)
-        head = Head(*self.head[:4], answer.evictions)
-        data = messages.encode_serials([answer.evictions_before, *answer.kept])
-        self._server.notify(Notice.ANSWER, head, data)
+            table.filled.extend([tickets[it] for it in answer.kept if it in tickets])
+        bucket, node, node_start, number, _ = self.head
+        head = bucket, node, node_start, number, answer.evictions
+        self._server.channel.notify(_ANSWER, head, [answer.evictions_before, *answer.kept])
 
     def fail(self, error: resp.ReplyError) -> None:
         """Called if it is not executed, or if that is unknown."""

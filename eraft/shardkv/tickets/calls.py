@@ -7,42 +7,26 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, TypeAlias, TypeVar
 
 from eraft import databases, limits
 from eraft._impl import apply, resp
 from eraft._impl import row_codec as codec
+from eraft._shared import ticket_index
 from eraft.errors import InvariantViolation, ProtocolError
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.tickets.returns import RETURNED
 from eraft.shardkv.transactions import ERROR
-from eraft.shardkv.waits import BLOCKING_COMMANDS, MOVES, BlockingRequest, Condition
+from eraft.shardkv.waits import BLOCKING_COMMANDS, MOVES
 
 T = TypeVar("T")
+Call: TypeAlias = ticket_index.Call
 
 BYTES_PER_KEY: Final = 128  # of a long call, that count as a key; logs depend on it
 CACHED_CALLS: Final = 512  # a worker makes the same call for each job
 CACHED_CALL_BYTES: Final = 4 * limits.KIB
-
-
-class Call(NamedTuple):
-    """A call that is read for the rows of one replica."""
-
-    encoded: bytes
-    tag: bytes
-    command: bytes
-    args: list[bytes]
-    request: BlockingRequest | None
-    """None if the command never waits."""
-    conditions: tuple[tuple[bytes, Condition], ...]
-    """With their row keys; each pair once."""
-    sources: tuple[bytes, ...]
-    """The row keys from which the command pops elements that can be returned, in its order."""
-    keys: int
-    """What it counts for limits.WAITED_KEYS."""
-    is_move: bool
 
 
 def encode(tag: bytes, args: list[bytes]) -> bytes:
@@ -79,8 +63,7 @@ def read(call: bytes, prefix: bytes) -> Call:
         named = validation.keys_of(ALL_COMMANDS[args[0]], args)
         sources = tuple(codec.data_key(prefix, key) for key in named)
     keys = max(len(conditions), len(call) // BYTES_PER_KEY)
-    command, is_move = call[len(tag) :], args[0] in MOVES
-    return Call(call, tag, command, args, request, conditions, sources, keys, is_move)
+    return Call(call, tag, args, request, conditions, sources, keys, args[0] in MOVES)
 
 
 @_cached

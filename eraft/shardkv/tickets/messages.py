@@ -26,9 +26,6 @@ from enum import IntEnum
 from typing import Final, NamedTuple, TypeAlias
 
 from eraft._shared import ticket_index
-from eraft.errors import ProtocolError
-from eraft.shardkv.tickets import calls
-from eraft.types import BUCKETS
 
 Answer: TypeAlias = ticket_index.Answer
 
@@ -40,10 +37,9 @@ CALLS_AT: Final = 6
 RETURN: Final = 1 << 32
 """What an eviction counts that may return elements; others count 1. So a front can tell them."""
 
-_HEAD: Final = struct.Struct(">HQQQQ")
-HEAD_BYTES: Final = _HEAD.size
-_NEW: Final = struct.Struct(">QH")
-_SERIAL_BYTES: Final = 8
+HEAD: Final = struct.Struct(">HQQQQ")
+NEW: Final = struct.Struct(">QH")
+SERIAL_BYTES: Final = 8
 
 
 class Extent(IntEnum):
@@ -67,11 +63,11 @@ class Head(NamedTuple):
     @classmethod
     def decode(cls, data: bytes) -> Head:
         """Return the head that `encode` was called on."""
-        return cls._make(_HEAD.unpack(data))
+        return cls._make(HEAD.unpack(data))
 
     def encode(self) -> bytes:
         """Return the argument of a command."""
-        return _HEAD.pack(*self)
+        return HEAD.pack(*self)
 
 
 class Message(NamedTuple):
@@ -86,29 +82,9 @@ class Message(NamedTuple):
 
     @classmethod
     def read(cls, args: list[bytes]) -> Message:
-        """Return the message that `command` was called on."""
-        new = [(serial, args[CALLS_AT + index]) for serial, index in _NEW.iter_unpack(args[2])]
+        """Return the message of a command; `eraft.node.tickets.ticket_frames` has checked that."""
+        new = [(serial, args[CALLS_AT + index]) for serial, index in NEW.iter_unpack(args[2])]
         return cls(Head.decode(args[1]), new, *map(decode_serials, args[3:CALLS_AT]))
-
-    def command(self) -> list[bytes]:
-        """Return the command for the log, which has equal calls once."""
-        indexes: dict[bytes, int] = {}
-        new = [_NEW.pack(it, indexes.setdefault(call, len(indexes))) for it, call in self.new]
-        lists = map(encode_serials, (self.done, self.back, self.leave))
-        return [TICKETS, self.head.encode(), b"".join(new), *lists, *indexes]
-
-
-def check(args: list[bytes]) -> Head:
-    """Return the head of a `_TICKETS`; ProtocolError if it is malformed."""
-    try:
-        head = Message.read(args).head
-    except (struct.error, IndexError, TypeError) as error:
-        raise ProtocolError(f"tickets: {args[0][:20]!r}: {error}") from None
-    if args[0] != TICKETS or head.bucket >= BUCKETS or not (head.start and head.number):
-        raise ProtocolError(f"tickets: {args[0][:20]!r} with {head}")
-    for call in args[CALLS_AT:]:
-        calls.check(call, head.bucket)
-    return head
 
 
 def eviction(head: Head, extent: Extent) -> list[bytes]:
@@ -116,11 +92,6 @@ def eviction(head: Head, extent: Extent) -> list[bytes]:
     return [EVICT, head.encode(), b"%d" % extent]
 
 
-def encode_serials(serials: Sequence[int]) -> bytes:
-    """Return serial numbers as an argument."""
-    return struct.pack(f">{len(serials)}Q", *serials) if serials else b""
-
-
 def decode_serials(data: bytes) -> tuple[int, ...]:
-    """Return the argument of `encode_serials`; struct.error if there is none."""
-    return struct.unpack(f">{len(data) // _SERIAL_BYTES}Q", data) if data else ()
+    """Return the serial numbers in an argument; struct.error if it has a part of one."""
+    return struct.unpack(f">{len(data) // SERIAL_BYTES}Q", data) if data else ()

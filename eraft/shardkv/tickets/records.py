@@ -62,10 +62,9 @@ class Records:
 
     def session(self, bucket: int, node: int) -> FrontSession:
         """Return the session of a front, an empty one if it has none."""
-        row = self._rows.get(
-            _SESSION_KEY.pack(self._rows.generation, layout.SESSIONS, bucket, node)
-        )
-        return FrontSession() if row is None else FrontSession._make(_SESSION.unpack(row))
+        rows = self._rows
+        row = rows.get(_SESSION_KEY.pack(rows.generation, layout.SESSIONS, bucket, node))
+        return FrontSession() if row is None else tuple.__new__(FrontSession, _SESSION.unpack(row))
 
     def put_session(self, bucket: int, node: int, session: FrontSession) -> None:
         """Set the session of a front."""

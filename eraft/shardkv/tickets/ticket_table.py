@@ -128,7 +128,7 @@ class TicketTable:
         for serial, call in message.new:
             if rows.signalled:
                 yield from self._serve()
-            yield from self._issue(bucket, node, serial, calls.read(call, rows.data_prefix))
+            yield from self._issue(bucket, node, serial, self.index.read(call))
         if rows.signalled:
             yield from self._serve()
         tickets = self.of_fronts.get((bucket, node), {})
@@ -153,7 +153,7 @@ class TicketTable:
         if start < last_start:
             return LATE
         self._begin_work()
-        call = calls.read(takes.call_of(tag, write), self._rows.data_prefix)
+        call = self.index.read(takes.call_of(tag, write))
         expiry_ms = self._expiry_of_first(call.sources)
         if write[0] == takes.ZREM:
             reply = yield from self._remove_members(write)

@@ -43,7 +43,9 @@ async def test_between_turns_only_a_few_busy_senders_are_read_from(
         return turn(served)
 
     monkeypatch.setattr(RespConnection, "buffer_updated", count)
-    monkeypatch.setattr(ServedNode, "drain", count_turn)
+    monkeypatch.setattr(
+        "eraft.node.assembly.Node", type("Node", (ServedNode,), {"drain": count_turn})
+    )
     async with serving(node.options()) as server:
         streams = [await Stream.to(node.client) for _ in range(SENDERS)]
         for stream in streams:
@@ -119,7 +121,7 @@ async def test_the_values_that_many_clients_append_to_are_not_all_read_in_one_tu
         copied.append(served.store.copied_bytes)
         return turn(served)
 
-    monkeypatch.setattr(ServedNode, "drain", note)
+    monkeypatch.setattr("eraft.node.assembly.Node", type("Node", (ServedNode,), {"drain": note}))
     for name in ("HOLD_NO_LEADER_S", "ANSWER_DEADLINE_S"):  # a busy machine answers late
         monkeypatch.setattr(limits, name, WAIT_S)
     monkeypatch.setattr(proposals, "PROPOSED_S", WAIT_S)

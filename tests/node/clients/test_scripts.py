@@ -5,13 +5,13 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 from itertools import pairwise
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from eraft import limits
 from eraft.node.session.reply_queue import ReplyQueue
+from eraft.scripting import Lua
 from tests.node.clients.entries import one_entry
 from tests.node.clients.pipelines import END, pipeline, redis_says
 from tests.scripting.clock import RUNTIME_S, InstructionClock
@@ -224,15 +224,14 @@ def test_the_end_of_a_pipeline_is_answered(client: Conversation) -> None:
 def after_each(world: World, method: str, then: Callable[[], object]) -> None:
     """Have a function called after each call of a method of the leader's Lua."""
     scripts = world.nodes[world.leader(1)].service.context.scripts
-    methods = {"check": scripts.lua.check, "run": scripts.lua.run}
 
     def call(*args: Any) -> Any:
         try:
-            return methods[method](*args)
+            return getattr(Lua, method)(*args)
         finally:
             then()
 
-    scripts.lua = SimpleNamespace(**{**methods, method: call}, last_s=0.0)
+    scripts.lua = type("Watched", (Lua,), {method: call})(scripts._turn.count_script)
 
 
 @pytest.mark.slow

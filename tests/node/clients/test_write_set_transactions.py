@@ -7,7 +7,7 @@ import pytest
 import eraft
 from eraft import limits
 from eraft._impl import hashing
-from eraft.node.execution.transaction_calls import AdmittedCalls
+from eraft.node.execution import transaction_calls
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation
 from tests.sim.opening import opened
@@ -18,13 +18,13 @@ compiled = pytest.mark.skipif(eraft.IMPL != "cython", reason="only compiled code
 @pytest.fixture
 def declared(monkeypatch: pytest.MonkeyPatch) -> list[bytes]:
     """The names of the commands that were left to their declared functions."""
-    names, run = list[bytes](), AdmittedCalls.call_declared
+    names, spec_of = list[bytes](), transaction_calls.spec_of
 
-    def run_and_note(calls: Any, part: list[bytes]) -> Any:
+    def find_and_note(part: list[bytes]) -> Any:
         names.append(part[0])
-        return run(calls, part)
+        return spec_of(part)
 
-    monkeypatch.setattr(AdmittedCalls, "call_declared", run_and_note)
+    monkeypatch.setattr(transaction_calls, "spec_of", find_and_note)
     return names
 
 

@@ -48,11 +48,13 @@ def intercept(world: World, node_id: int, kind: int) -> list[tuple[int, bytes]]:
     """Keep a node's frames of a kind back from now on; return the list of receivers and bodies."""
     channel, kept = world.nodes[node_id].relays.channel, []
     send = channel.send
-    world.nodes[node_id].relays._node_id = 0  # so that it makes frames for itself too
+    channel.node_id = 0  # so that it makes frames for itself too
 
     def keep(to: int, sent: int, body: bytes) -> None:
         if sent == kind:
             kept.append((to, body))
+        elif to == node_id:
+            channel.handlers[sent](to, body)
         else:
             send(to, sent, body)
 

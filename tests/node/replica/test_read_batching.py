@@ -40,11 +40,8 @@ class Replica:
 
     def __init__(self) -> None:
         self.gid = 7
-        self.waits: list[tuple[float, int]] = []
         self.turn = Turn(0, 100.0)
         self.turn.answer_s = 2.0
-        histogram = SimpleNamespace(add=lambda *it: self.waits.append(it))
-        self.turn.timings = SimpleNamespace(reads=histogram)
         self.raft = Raft()
         self.served: list[Any] = []
         self.rerouted: list[str] = []
@@ -88,7 +85,8 @@ def test_reads_that_come_while_others_ask_share_the_next_position(replica: Repli
     reads.on_read_index(1, 0)
     reads.serve_applied(0)
     assert replica.names() == [["a"]]
-    assert replica.waits == [(0.5, 1)]
+    waits = replica.turn.timings.reads
+    assert (waits.sum_s, sum(waits.counts)) == (0.5, 1)
     assert turn.to_drain == {7: replica}
     reads.ask(led=True)
     reads.on_read_index(2, 0)

@@ -51,13 +51,13 @@ def replicas() -> dict[int, ShardReplica]:
     """Return the replicas of node 1 by group, as they were at first."""
     found = dict(cluster().nodes[ME].router.groups)
     for replica in found.values():
-        replica.state_machine.ownership = Ownership(ReplicaRows(MemoryStore(), generation=1))
+        replica.ownership = Ownership(ReplicaRows(MemoryStore(), generation=1))
         replica.serving = replica.led
     return found
 
 
 def own(replica: ShardReplica, start: int, end: int, state: State = State.OWNED) -> None:
-    replica.state_machine.ownership.set(Run(start, end, state))
+    replica.ownership.set(Run(start, end, state))
 
 
 def table(
@@ -413,8 +413,7 @@ def test_whatever_happens(events: list[tuple[object, ...]], bucket: int) -> None
         gid
         for gid in (1, 2)
         if router.groups[gid].serving
-        and router.groups[gid].state_machine.ownership.states[bucket]
-        in (State.OWNED, State.EXPORTING)
+        and router.groups[gid].ownership.states[bucket] in (State.OWNED, State.EXPORTING)
     }
     assert isinstance(decision, Serve) == bool(servers)
     match decision:
@@ -431,8 +430,7 @@ def test_whatever_happens(events: list[tuple[object, ...]], bucket: int) -> None
             assert any(now_s - lead.heard_s <= limits.LEAD_STALE_S for lead in newest)
         case Hold(reply):
             frozen = any(
-                router.groups[gid].state_machine.ownership.states[bucket] == State.FROZEN
-                for gid in (1, 2)
+                router.groups[gid].ownership.states[bucket] == State.FROZEN for gid in (1, 2)
             )
             assert reply is CLUSTER_DOWN or (frozen and reply is TRY_AGAIN)
         case Refuse(reply):

@@ -10,19 +10,20 @@ import pytest
 from eraft import limits
 from eraft._impl import entry_log, resp
 from eraft.node.disk.journal import Journal
+from eraft.node.replica.applying import Applying
 from eraft.node.replica.proposals import Proposals
 from eraft.node.replica.read_queue import ReadQueue
-from eraft.node.replica.replica import Replica
 from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.group_clock import GroupClock
 from eraft.node.shards.pacing import SHARE_COMMANDS, SHARE_LINGER_S
 from eraft.node.shards.proposing import Proposing
+from eraft.node.shards.shard_base import ShardBase
 from eraft.node.turn import Turn
 
 COMMAND = [b"SET", b"key", b"value"]
 
 
-class Shard(Replica):
+class Shard(ShardBase):
     """The replica of a data group that leads. `told` has what its proposer tells others."""
 
     def __init__(self) -> None:
@@ -51,7 +52,8 @@ class Shard(Replica):
             take=lambda: bool(self.expensive.waiting),
             on_proposed=lambda it: told.append(("expensive", it)),
         )
-        self.scripts = SimpleNamespace(waiting=[], ready=True, running=False, long=None)
+        self.applying = Applying.__new__(Applying)
+        self.applying.applied = self.entries.last_index
         self.written: Any = None
 
         class Proposer(Proposing):
@@ -60,7 +62,7 @@ class Shard(Replica):
                 return self.written
 
         self.proposing = Proposer(self, GroupClock(99.0))
-        self.proposing.expensive, self.proposing.scripts = self.expensive, self.scripts
+        self.proposing.expensive, self.scripts = self.expensive, self.proposing.scripts
         self.payloads: list[bytes] = []
         self.waiters: list[list[str]] = []
 
@@ -89,16 +91,16 @@ def commands(payload: bytes) -> int:
 
 
 def test_an_entry_has_the_time_and_all_that_waits(shard: Shard) -> None:
-    assert not shard.proposing.waiting
+    assert not shard.proposing.is_waiting()
     for name in "ab":
         shard.write(name)
-    assert shard.proposing.waiting
+    assert shard.proposing.is_waiting()
     shard.proposing.propose()
     (payload,) = shard.payloads
     assert int.from_bytes(payload[:8], "little") == 1000
     assert (commands(payload), shard.waiters, shard.told) == (2, [["a", "b"]], [])
     assert (shard.loads.total, shard.proposing.proposed) == (2, 2)
-    assert not shard.proposing.waiting
+    assert not shard.proposing.is_waiting()
 
 
 def test_what_scripts_have_written_comes_first(shard: Shard) -> None:
@@ -113,7 +115,7 @@ def test_what_scripts_have_written_comes_first(shard: Shard) -> None:
 
 def test_scripts_that_write_nothing_make_no_entry(shard: Shard) -> None:
     shard.scripts.waiting.append("script")
-    assert shard.proposing.waiting
+    assert shard.proposing.is_waiting()
     shard.proposing.propose()
     assert (shard.payloads, shard.told) == ([], [1000, 4])
 
@@ -136,7 +138,7 @@ def test_behind_another_entry_the_next_one_waits_for_half_of_all_commands(shard:
     waits = []
     for name in "def":
         shard.write(name)
-        waits.append(shard.proposing.lingers())
+        waits.append(shard.proposing._lingers_for_half())
     assert waits == [True, True, False]
     assert shard.turn.lingering == {7: shard}
     assert shard.turn.linger_until_s == 100.0 + limits.BATCH_LINGER_S
@@ -160,7 +162,7 @@ def test_it_does_not_wait_if_that_gains_nothing(shard: Shard, reason: str) -> No
         shard.batch.charge(1000)
     elif reason == "expensive":
         shard.expensive.waiting.append("expensive")
-    assert not shard.proposing.lingers()
+    assert not shard.proposing._lingers_for_half()
 
 
 def paced(shard: Shard, clients: int, *, shared: bool = True, apart_s: float = 1e-5) -> None:
@@ -179,7 +181,7 @@ def paced(shard: Shard, clients: int, *, shared: bool = True, apart_s: float = 1
 def lingers_with(shard: Shard, waiters: int) -> bool:
     for _ in range(waiters):
         shard.write("a")
-    return shard.proposing.lingers_for_share()
+    return shard.proposing._lingers_for_share()
 
 
 def test_beside_other_groups_an_entry_lingers_for_its_share_of_the_clients(shard: Shard) -> None:
@@ -228,7 +230,7 @@ def test_a_client_that_is_left_alone_lingers_only_a_few_times(shard: Shard) -> N
     lingered = 0
     while lingers_with(shard, 1):
         shard.turn.now_s += SHARE_LINGER_S
-        assert not shard.proposing.lingers_for_share()
+        assert not shard.proposing._lingers_for_share()
         shard.proposing.propose()
         lingered += 1
     assert 0 < lingered <= 4
@@ -236,11 +238,11 @@ def test_a_client_that_is_left_alone_lingers_only_a_few_times(shard: Shard) -> N
 
 def test_scripts_wait_until_all_is_applied_or_for_the_next_turn(shard: Shard) -> None:
     shard.scripts.waiting.append("script")
-    shard.scripts.ready = False
-    assert shard.proposing.lingers()
+    shard.applying.applied -= 1
+    assert shard.proposing._lingers_for_half()
     assert not shard.turn.to_drain
-    shard.scripts.ready = True
-    assert not shard.proposing.lingers()
+    shard.applying.applied += 1
+    assert not shard.proposing._lingers_for_half()
     shard.turn.scripts_s = limits.TURN_SCRIPTS_S
-    assert shard.proposing.lingers()
+    assert shard.proposing._lingers_for_half()
     assert shard.turn.to_drain == {7: shard}

@@ -8,7 +8,7 @@ from eraft.errors import ProtocolError
 from eraft.node.tickets import ticket_frames
 from eraft.node.tickets.ticket_frames import Notice
 from eraft.shardkv.tickets import calls
-from eraft.shardkv.tickets.messages import Head, Message
+from eraft.shardkv.tickets.messages import Head
 from tests.node.relay.fronts import (
     OK,
     answer,
@@ -553,14 +553,14 @@ def test_the_setting_counts_for_all_nodes_and_refuses_other_values(world, ask):
 )
 def test_a_message_that_no_front_can_have_made_ends_the_connection(world, node, call):
     head = Head(world.bucket_of(b"q"), node, 1, 1, 0)
-    message = Message(head, [(1, calls.encode(b"{db0}", call))], (), (), ())
+    message = ticket_frames.command(head, [(1, calls.encode(b"{db0}", call))], (), (), ())
     with pytest.raises(ProtocolError):
         deliver(
             world,
             FRONT,
             frames.TICKETS,
             leader_of(world),
-            resp.encode_command(message.command()),
+            resp.encode_command(message),
         )
 
 
@@ -569,4 +569,4 @@ def test_malformed_outcomes_end_the_connection(world, data):
     worker(world)
     head = Head(world.bucket_of(b"q"), FRONT, world.nodes[FRONT].relays.start.number, 1, 0)
     with pytest.raises(ProtocolError):
-        deliver(world, 1, frames.TICKETED, FRONT, ticket_frames.encode(Notice.OUTCOMES, head, data))
+        deliver(world, 1, frames.TICKETED, FRONT, bytes([Notice.OUTCOMES]) + head.encode() + data)

@@ -1,6 +1,8 @@
 cimport cython
 from libc.stdint cimport int64_t
 
+cimport eraft._core.constants as limits
+cimport eraft._core.wire.reply as resp
 from eraft._shared.pending_replies cimport PendingReply as CPendingReply
 from eraft.node.clients.blocking.blocked_clients cimport BlockedClients
 from eraft.node.clients.connection cimport Connection
@@ -25,6 +27,7 @@ cdef class Blocked:
     cdef Front _front
     cdef BlockedClients _others
     cdef object _spec, _service, _availability, _account, _admitted, _claim, _last_reply
+    cdef object _authenticator
     cdef bytes _call, _encoded
     cdef double _timeout_s, _renewal_s, _stuck_s, _end_s
     cdef list sent

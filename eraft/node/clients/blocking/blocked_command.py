@@ -114,6 +114,7 @@ class Blocked:
         self._service, self._turn = service, connection.turn
         self._front, self._others = service.tickets, service.blocked
         self._availability = service.context.availability
+        self._authenticator = service.authenticator
         self._has_tickets = service.router.protocol >= features.TICKETS
         self._account = session.account
         """The user that was authorized to call it."""
@@ -213,8 +214,7 @@ class Blocked:
     def takes_reply(self) -> bool:
         if self._close_if_gone(asks_kernel=True):
             return False
-        account = self.connection.session.account
-        if account is not self._account or not self._service.authenticator.admits(account):
+        if self.connection.session.account is not self._account or self._authenticator.only:
             try:
                 authorize(self.connection, self._spec, self.args)
             except CommandError as refusal:

@@ -13,10 +13,10 @@ from eraft import databases, limits
 from eraft._impl import resp
 from eraft.node.clients import flushes, script_tickets
 from eraft.node.clients.connection import Connection
-from eraft.node.execution.invocation import KEYS_AT, Invocation, count_keys
-from eraft.node.relay import relay_frames
+from eraft.node.execution import invocation
+from eraft.node.execution.invocation import KEYS_AT, Invocation
 from eraft.node.relay.backlog import Run
-from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES
+from eraft.node.relay.relay_frames import AS, KINDS, LONG_READS, READS, SERIAL_AT, WRITES
 from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing.router import HOLD, PAUSED
@@ -53,7 +53,7 @@ def reroute(connection: Connection, pending: PendingReply, commands: list[list[b
     """Relay a direct read that the replica of this node could not serve."""
     turn, (args,) = connection.turn, commands
     pending.names, waited_s = args[:1], turn.now_s + turn.answer_s - pending.deadline_s
-    queue = connection.service.relays.queue(connection.session.database, READS)
+    queue = connection.relays.queue(connection.session.database, READS)
     queue.adopt([Run(pending, [resp.encode_command(args)])], waited_s)
     connection.on_read_done()
 
@@ -78,7 +78,7 @@ def _flush(connection: Connection, pending: PendingReply, numbers: Sequence[int]
     waiter = flushes.Flushes(pending, len(numbers))
     command = flushes.logged(connection, FLUSHDB, FLUSHALL)
     for database in numbers:
-        connection.service.relays.queue(database, WRITES).add(command, waiter)
+        connection.relays.queue(database, WRITES).add(command, waiter)
 
 
 class _Callback(PendingReply):
@@ -99,13 +99,14 @@ def run_script(
     connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
 ) -> None:
     """Relay a script or function."""
-    if spec.name not in BY_SHA1:
+    name = spec.name
+    if name not in BY_SHA1:
         Invocation(connection.caller, spec, args)
-    keys = args[KEYS_AT : KEYS_AT + count_keys(args)]
-    if len(keys) > 1 or (keys and len(keys[0]) >= _SHORT_KEY_BYTES):
+    keys = args[KEYS_AT : KEYS_AT + invocation.count_keys(args)]
+    if len(keys) > limits.COMMAND_KEYS or [it for it in keys if len(it) >= _SHORT_KEY_BYTES]:
         validation.check_key_list(keys, connection.parser.tag)
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
-        command = args if args[0] == spec.name else [spec.name, *args[1:]]
+        command = args if args[0] == name else [name, *args[1:]]
         serial = script_tickets.reserve(connection, keys)
         send_to_write_set(connection, queue, command, [command], since_s, serial)
 
@@ -147,11 +148,11 @@ def enter(
     """Return the queue that takes a command now. Otherwise hold the command, or refuse it."""
     service, database = connection.service, connection.session.database
     if kind != LONG_READS:
-        queue = service.relays.queue(database, kind)
+        queue = connection.relays.queue(database, kind)
     elif LONG_READS <= (own := connection.replies.writing - resp.RELAYED_WRITES) < KINDS:
-        queue = service.relays.queue(database, own)
+        queue = connection.relays.queue(database, own)
     else:
-        queue = service.relays.for_long_reads(database)
+        queue = connection.relays.for_long_reads(database)
     may_pause = not connection.parser.fast
     if may_pause and service.context.pause.stops(kind == WRITES and "readonly" not in spec.flags):
         connection.hold_for_route(spec, args, since_s, PAUSED)
@@ -193,23 +194,24 @@ def send_to_write_set(
 
     This node caches each text too, because the next leader may lack it.
     """
-    known, encoded = connection.service.context.scripts, resp.encode_command(command)
+    known, encoded = connection.scripts, resp.encode_command(command)
     sha1s: list[bytes] = []
     texts: list[bytes] = []
     size_bytes = len(encoded)
     for script in scripts:
-        if script[0] in BY_TEXT and not connection.turn.scripts_wait:
+        if script[0] in BY_SHA1:
+            cached = known.get(script[1])
+            if cached is not None and (sha1 := cached.sha1) not in sha1s:
+                sha1s.append(sha1)
+                texts.append(cached.source)
+                size_bytes += len(texts[-1])
+        elif script[0] in BY_TEXT and not connection.turn.scripts_wait:
             known.try_add(script[1])
-        sha1 = script[1].lower() if script[0] in BY_SHA1 else b""
-        if sha1 in known.cache and sha1 not in sha1s:
-            sha1s.append(sha1)
-            texts.append(known.find(sha1).source)
-            size_bytes += len(texts[-1])
     if texts and size_bytes > limits.ENTRY_COMMAND_BYTES:
         raise Aborted(_TOO_LARGE)  # a leader that lacks the scripts gets all in one frame
-    wrapper = [relay_frames.AS, connection.session.user, b"".join(sha1s), encoded]
+    wrapper = [AS, connection.session.user, b"".join(sha1s), encoded]
     if serial:
-        wrapper.insert(relay_frames.SERIAL_AT, b"%d" % serial)
+        wrapper.insert(SERIAL_AT, b"%d" % serial)
         pending = send(connection, queue, wrapper, since_s, script_tickets.RelayedScript)
         pending.connection, pending.wrapper = connection, wrapper
         pending.database = connection.session.database

@@ -1,0 +1,17 @@
+"""The values of the C variables in constants.pxd. `import *` assigns each by its name."""
+
+from eraft import limits
+from eraft.features import *  # no-cython-lint
+from eraft.limits import *  # no-cython-lint
+
+cdef extern from *:
+    """
+    #pragma GCC diagnostic ignored "-Wattributes"
+    static int __pyx_import_star(PyObject *);
+    """
+    int import_star "__pyx_import_star"(module) except -1
+
+
+def reload():
+    """Copy the limits again, for tests that change them."""
+    import_star(limits)

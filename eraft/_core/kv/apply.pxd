@@ -1,0 +1,1 @@
+cpdef tuple read_command(payload, Py_ssize_t offset)
