@@ -1,7 +1,7 @@
 -- The sandbox of scripts. It is made once for a runtime, with new KEYS and ARGV for each run.
 -- Shared state is behind empty read-only tables, so no write of a script outlives its run.
-local locations, protection, libraries, resets, forget_window, python, stop, follow, encode,
-  decode, flatten_short, memory_kib, copied_bytes, SELECT, register, collect = ...
+local locations, protection, libraries, reset_random, reset_json, forget_window, python, stop,
+  follow, encode, decode, flatten_short, memory_kib, copied_bytes, SELECT, register, collect = ...
 
 local type, rawget, rawset, setmetatable, getmetatable = type, rawget, rawset, setmetatable, getmetatable
 local error, pcall, xpcall, select, unpack, tostring = error, pcall, xpcall, select, unpack, tostring
@@ -573,11 +573,8 @@ local function add(...)
 end
 
 -- Returns the two tables of arguments.
-local function divided(key_count, key, ...)
-  if key_count == 1 and key then -- as most have; tables that need not grow are made faster
-    return { key }, { ... }
-  end
-  local keys, args = { key, ... }, {}
+local function divided(key_count, ...)
+  local keys, args = { ... }, {}
   if #waiting > 0 then
     keys, waiting = waiting, {}
   end
@@ -588,9 +585,8 @@ local function divided(key_count, key, ...)
 end
 
 local function start(sha1, for_loaded)
-  for n = 1, #resets do
-    resets[n]()
-  end
+  reset_random()
+  reset_json()
   forget_window()
   protocol, running, environment = 2, sha1, for_loaded
 end
@@ -614,9 +610,13 @@ local function forget_script(sha1)
   scripts[sha1], tail_calling[sha1] = nil, nil
 end
 
-local function run(sha1, key_count, ...)
+local function run(sha1, key_count, key, ...)
   start(sha1, whole)
-  of_run.KEYS, of_run.ARGV = divided(key_count, ...)
+  if key_count == 1 and key then -- as most have; tables that need not grow are made faster
+    of_run.KEYS, of_run.ARGV = { key }, { ... }
+  else
+    of_run.KEYS, of_run.ARGV = divided(key_count, key, ...)
+  end
   return finish(xpcall(scripts[sha1], described))
 end
 

@@ -38,6 +38,8 @@ class Scope(IntEnum):
     SHARD = 2
 
 
+_CHANNEL, _PATTERN = Scope.CHANNEL, Scope.PATTERN  # the members of an enum are slow to look up
+
 Names: TypeAlias = tuple[Scope, list[bytes]]
 """The channels or patterns of a command, which its declared function returns."""
 CountReceivers: TypeAlias = Callable[[Scope, bytes], int]
@@ -55,7 +57,7 @@ _NO_TRANSACTION = "A transaction cannot contain it."
     " It refuses [Sentinel's channels](protocol.md#sentinel).",
 )
 def _channel(args: list[bytes]) -> Names:
-    return Scope.CHANNEL, args[1:2]
+    return _CHANNEL, args[1:2]
 
 
 @_pubsub.publish(
@@ -70,7 +72,7 @@ def _shard_channel(args: list[bytes]) -> Names:
     "SUBSCRIBE channel [channel ...]", "2.0.0", "Listens to channels", differs=_NO_TRANSACTION
 )
 def _channels(args: list[bytes]) -> Names:
-    return Scope.CHANNEL, args[1:]
+    return _CHANNEL, args[1:]
 
 
 @_pubsub.subscribe("PUNSUBSCRIBE [pattern [pattern ...]]", "2.0.0", "Leaves patterns, or all")
@@ -81,7 +83,7 @@ def _channels(args: list[bytes]) -> Names:
     differs=_NO_TRANSACTION,
 )
 def _patterns(args: list[bytes]) -> Names:
-    return Scope.PATTERN, args[1:]
+    return _PATTERN, args[1:]
 
 
 @_pubsub.subscribe(
@@ -103,13 +105,13 @@ def _shard_channels(args: list[bytes]) -> Names:
 
 def max_name_bytes(scope: Scope) -> int:
     """Return how long a channel or a pattern may be."""
-    return limits.PATTERN_SIZE_BYTES if scope is Scope.PATTERN else limits.KEY_SIZE_BYTES
+    return limits.PATTERN_SIZE_BYTES if scope is _PATTERN else limits.KEY_SIZE_BYTES
 
 
 _TOO_LONG: Final = {
     scope: limit_error(
         b"%b exceeds maximum allowed size (%d)"
-        % (b"pattern" if scope is Scope.PATTERN else b"channel", max_name_bytes(scope))
+        % (b"pattern" if scope is _PATTERN else b"channel", max_name_bytes(scope))
     )
     for scope in Scope
 }
@@ -126,7 +128,7 @@ def check_message(spec: CommandSpec, args: list[bytes]) -> Scope:
     scope: Scope
     scope, names = spec.function(args)
     check_names(scope, names)
-    if scope is Scope.CHANNEL and args[1] in SENTINEL_CHANNELS:
+    if scope is _CHANNEL and args[1] in SENTINEL_CHANNELS:
         raise CommandError(_RESERVED)
     return scope
 

@@ -23,9 +23,9 @@ class WriteSet(Data):
     """The keys as commands of the next entry see and change them."""
 
     __slots__ = (
-        "_absences",
         "_served",
         "_served_bytes",
+        "absences",
         "cleared",
         "expired_ms",
         "fast",
@@ -55,7 +55,8 @@ class WriteSet(Data):
         """The row keys of the large values that were written here."""
         self.expired_ms = 0
         """The latest expiry time of a key that a command has found expired."""
-        self._absences: dict[bytes, int] = {}
+        self.absences: dict[bytes, int] = {}
+        """Those that `note_absences` has noted for the present request."""
         self._served: set[Ticket] = set()
         self._served_bytes = 0
 
@@ -71,12 +72,6 @@ class WriteSet(Data):
         A short command can copy a large string, which the budget does not count when it is applied.
         """
         return max(self.rows.budget_bytes, limits.LARGEST_VALUE_BYTES + limits.MIB)
-
-    def begin_script(self) -> None:
-        """Give the next script or transaction the work of a turn."""
-        self.limit_work(limits.TRANSACTION_WORK_BYTES)
-        self.fast.left_bytes = self.fast_bytes
-        self._absences = {}
 
     def serve(self) -> bool:
         """Execute the tickets that replicas will fill behind the last request, without a reply.
@@ -113,11 +108,11 @@ class WriteSet(Data):
         """Remember since when the watched keys of the transaction that begins are absent."""
         absent = self.rows.key_index.absent
         hashed = (codec.data_key(self.prefix, key)[: layout.NAME_OFFSET] for key in keys)
-        self._absences = {it: absent[it] for it in hashed if it in absent}
+        self.absences = {it: absent[it] for it in hashed if it in absent}
 
     def restore_absences(self) -> None:
         """Forget that this transaction has deleted its watched keys, as it is to run again."""
-        self.rows.key_index.absent.update(self._absences)
+        self.rows.key_index.absent.update(self.absences)
 
     def size_of(self, row_key: bytes) -> int:
         """Return the size of a value that exists, as `cost.SizeOf` does."""

@@ -16,6 +16,7 @@ from cpython.ref cimport PyObject
 from libc.stdint cimport INT64_MAX, uint64_t
 from libc.string cimport memcmp, memcpy
 
+cimport eraft._core.constants as limits
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 from eraft._core.kv.key_index cimport may_be_paged, put_at, remove_at
 from eraft._core.kv.key_table_h cimport (

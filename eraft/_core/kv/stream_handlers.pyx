@@ -4,6 +4,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes
 from libc.stdint cimport INT32_MAX, INT64_MAX, UINT64_MAX, int64_t, uint64_t
 from libc.string cimport memchr, memcmp, memcpy
 
+cimport eraft._core.constants as limits
 from eraft._core.kv.cursor_view cimport run_declared
 from eraft._core.kv.handler_table cimport MAX_ARGS, is_word, read_integer, register
 from eraft._core.kv.key_cursor cimport STREAM, Key

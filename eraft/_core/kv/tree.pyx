@@ -7,6 +7,7 @@ from cpython.ref cimport Py_INCREF, Py_XDECREF, PyObject
 from libc.stdint cimport int64_t, uint32_t, uint64_t
 from libc.string cimport memcmp, memcpy, memmove
 
+cimport eraft._core.constants as limits
 from eraft._core.kv.row_cache cimport cached_row
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, text_of, write_big_endian
 from eraft._core.kv.tree_page cimport (

@@ -17,7 +17,7 @@ cpdef Py_ssize_t count_keys(list args) except -1
 
 @cython.final
 cdef class Invocation:
-    cdef object _caller, _monitors, _script
+    cdef object _front, _monitors, _script
     cdef Scripts _scripts
     cdef SessionBase _session
     cdef list _args, keys

@@ -44,7 +44,7 @@ class Invocation:
 
     def __init__(self, caller: Caller, spec: CommandSpec, args: list[bytes]) -> None:
         """Find the script of a command; CommandError if it is unknown, or may not run so."""
-        self._caller, self._session, self._monitors = caller, caller.session, caller.monitors
+        self._front, self._session, self._monitors = caller.front, caller.session, caller.monitors
         self._scripts = caller.context.scripts
         self._script = spec.function(self._scripts, args)
         if caller.on_found and spec.name in BY_SHA1:
@@ -68,12 +68,12 @@ class Invocation:
             return self._run(calls, calls.lua)
 
     def _run(self, calls: ScriptCalls, lua: Lua) -> Any:
-        caller, script, keys, monitors = self._caller, self._script, self.keys, self._monitors
+        script, keys, monitors = self._script, self.keys, self._monitors
         rest = self._args[_KEYS_AT + len(keys) :]
         calls.reads_only = self._reads_only
         if (account := self._session.account) is not None:
             calls.fast_path_commands = account.permissions.fast_commands
-        is_shown = monitors.active or caller.front in monitors.fronts
+        is_shown = monitors.active or self._front in monitors.fronts
         recorded = RecordedCalls(calls) if is_shown else None
         call = calls if recorded is None else recorded
         try:
@@ -90,7 +90,7 @@ class Invocation:
         finally:
             calls.left_s -= lua.last_s
         if recorded is not None:
-            monitors.on_script(recorded, caller.front)
+            monitors.on_script(recorded, self._front)
         if calls.refusals:
             calls.check_reply(reply)
         if calls.protocol < features.COLLECTIONS:  # it may be cached with a token

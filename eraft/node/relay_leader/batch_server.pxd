@@ -6,6 +6,7 @@ from eraft.node.relay_leader.batch_admission cimport Admission
 from eraft.node.relay_leader.logged_batch cimport LoggedBatch
 from eraft.node.relay_leader.request cimport Request
 from eraft.node.routing.router cimport Router
+from eraft.node.shards.shard_replica cimport ShardReplica
 
 
 @cython.final
@@ -14,7 +15,7 @@ cdef class BatchServer:
     cdef Router _router
     cdef readonly dict _newest, _requests
 
-    @cython.locals(batch=LoggedBatch)
+    @cython.locals(batch=LoggedBatch, shard=ShardReplica)
     cpdef _serve(self, front, tuple attempt, users, bytes commands, list texts)
 
     @cython.locals(before=Request, newest=tuple)

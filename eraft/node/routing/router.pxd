@@ -1,7 +1,5 @@
 cimport cython
 
-from eraft.node.shards.shard_replica cimport ShardReplica
-
 
 @cython.final
 cdef class Router:
@@ -11,5 +9,5 @@ cdef class Router:
     cdef public dict groups
     cdef list _owners
 
-    @cython.locals(group=ShardReplica)
-    cpdef ShardReplica leader_here(self, Py_ssize_t bucket)
+    # The lessons have a replica class of their own.
+    cpdef leader_here(self, bucket)

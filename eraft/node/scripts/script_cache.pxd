@@ -5,5 +5,6 @@ cdef class Scripts:
     cdef dict __dict__
     cdef readonly dict cache, _by_source, _senders
     cdef public CLua lua
+    cdef object _newest
 
     cpdef get(self, bytes sha1)

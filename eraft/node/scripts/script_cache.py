@@ -55,6 +55,8 @@ class Scripts:
         self.functions = Functions(authenticator)
         self.cache: dict[bytes, Script] = {}
         """By SHA1 in lower-case hexadecimal digits, the most recently used one last."""
+        self._newest: Script | None = None
+        """That last one, if it is known."""
         self._turn = turn
         self.lua = Lua(turn.count_script)
         self._by_source: dict[bytes, Script] = {}
@@ -108,7 +110,7 @@ class Scripts:
             self._make_room(len(source))
             self._by_source[source] = script
             self._size_bytes += len(source)
-        self.cache[script.sha1] = self.cache.pop(script.sha1, script)
+        self._newest = self.cache[script.sha1] = self.cache.pop(script.sha1, script)
         if loaded:
             self._loaded.add(script.sha1)
         self._senders.pop(script.sha1, None)
@@ -156,7 +158,7 @@ class Scripts:
             self._remove(sha1)
 
     def _remove(self, sha1: bytes) -> None:
-        source = self.cache.pop(sha1).source
+        source, self._newest = self.cache.pop(sha1).source, None
         self._loaded.discard(sha1)
         self._senders.pop(sha1, None)
         del self._by_source[source]
@@ -174,14 +176,17 @@ class Scripts:
 
     def get(self, sha1: bytes) -> Script | None:
         """Return the script with this SHA1, None if it is not cached. That counts as a use."""
+        if self._newest is not None and self._newest.sha1 == sha1:  # which needs no hash
+            return self._newest
         script = self.cache.pop(sha1, None) or self.cache.pop(sha1.lower(), None)
         if script is not None:
-            self.cache[script.sha1] = script
+            self._newest = self.cache[script.sha1] = script
         return script
 
     def clear(self) -> None:
         """Empty the script cache."""
         self.cache.clear()
+        self._newest = None
         self._by_source.clear()
         self._loaded.clear()
         self._senders.clear()

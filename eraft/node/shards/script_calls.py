@@ -94,7 +94,7 @@ class ScriptCalls(fast_calls.CallsBase):
         self.begin(bucket)
 
     def begin(self, bucket: int) -> None:
-        """Forget the last request, and begin the next one on the same write set."""
+        """Forget the last request, and give the next one the work of a turn on the write set."""
         self.bucket = bucket
         self.key = self.tag = b""
         self.writes.clear()
@@ -110,8 +110,9 @@ class ScriptCalls(fast_calls.CallsBase):
         """The work of the commands that were left to their declared functions."""
         self.refusals: list[bytes] = []
         """The texts of the errors that the present script would not have got from Redis."""
-        if self._data is not None:
-            self._data.begin_script()
+        if (data := self._data) is not None and self.fast is not None:
+            data.limit_work(limits.TRANSACTION_WORK_BYTES)
+            data.absences, self.fast.left_bytes = {}, data.fast_bytes
 
     def call_declared(self, args: list[bytes]) -> Any:
         """Return the reply to a command that is left to its declared function."""

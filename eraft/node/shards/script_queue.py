@@ -156,6 +156,9 @@ class ScriptQueue:
         """
         shard, turn = self._shard, self._shard.turn
         budget = turn.answer_budget
+        if budget.spent or turn.scripts_wait:  # a write set costs as much as a script
+            turn.touch(shard)
+            return
         data = new_write_set(shard.rows, index, clock_ms)
         calls = ScriptCalls(data, -1, shard.ownership.epoch_of)
         later: deque[QueuedRequest] = deque()

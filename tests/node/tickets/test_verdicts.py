@@ -229,15 +229,20 @@ def test_elections_moves_and_restarts_return_no_job(world, change, after_s):
 @pytest.mark.parametrize(("hangs_up", "queue"), [(False, CONFIRMED), (True, RETURNED)])
 def test_a_long_command_returns_a_job_only_if_its_worker_gives_up(world, hangs_up, queue):
     client, shard = take_job(world, FRONT), shard_of(world)
-    server = world.nodes[leader_of(world)].service.ticket_server
-    notify = server.notify
-    server.notify = lambda notice, *rest: notice is Notice.BUSY and notify(notice, *rest)
+    channel = world.nodes[leader_of(world)].relays.channel
+    send = channel.send
+
+    def send_only_busy(node_id, kind, body):
+        if kind != frames.TICKETED or body[0] == Notice.BUSY:
+            send(node_id, kind, body)
+
+    channel.send = send_only_busy
     for _ in range(round(WORKER_TIMEOUT_S / 0.5)):
         shard.extend_deadlines()
         pass_time(world, 0.5)
     if hangs_up:
         client.hang_up()
-    del server.notify
+    del channel.send
     assert queue_in_the_end(world) == queue
 
 

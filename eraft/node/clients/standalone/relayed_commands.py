@@ -103,8 +103,10 @@ def run_script(
     if name not in BY_SHA1:
         Invocation(connection.caller, spec, args)
     keys = args[KEYS_AT : KEYS_AT + invocation.count_keys(args)]
-    if len(keys) > limits.COMMAND_KEYS or [it for it in keys if len(it) >= _SHORT_KEY_BYTES]:
-        validation.check_key_list(keys, connection.parser.tag)
+    for key in keys:
+        if len(key) >= _SHORT_KEY_BYTES or len(keys) > limits.COMMAND_KEYS:
+            validation.check_key_list(keys, connection.parser.tag)
+            break
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
         command = args if args[0] == name else [name, *args[1:]]
         serial = script_tickets.reserve(connection, keys)
