@@ -47,6 +47,7 @@ class Shard:
         self.rows = ReplicaRows(MemoryStore(), 1)
         self.batch = resp.WriteBatch(self.rows.data_prefix, 0)
         self.state_machine = ShardStateMachine(self.rows)
+        self.ownership = self.state_machine.ownership
         self.applied = self.applied_term = 0
         self.wake_at = 0.0
         self.router = Router(node_id)

@@ -20,7 +20,6 @@ cdef class Runtime:
     @cython.locals(half=Py_ssize_t)
     cdef bint is_full(self) except -1
 
-    cpdef run(self, script, list keys, list args, call, authorize)
     cdef list _begin(self, list values, call, authorize)
     cdef _reply(self, result, name)
     cdef _enter(self, bytes name, tuple args)
