@@ -31,7 +31,9 @@ class Run:
     p99_ms: float
     p999_ms: float
     leader_cpu_us_per_op: float | None = None
-    """Only for jobs, which have one leader."""
+    """Only for loads that have one leader."""
+    main_thread_us_per_op: float | None = None
+    """The part of that in the leader's main thread, which limits its rate."""
     max_ms: float = 0.0
     value_bytes: int = 0
     """The size of all values that were sent."""
@@ -92,8 +94,13 @@ def run(store: Store, mix: Mix, seconds: float, warm_up_s: float) -> Run:
 
 def run_jobs(store: Store, mix: Mix, seconds: float, warm_up_s: float) -> Run:
     """Load a system once with requests that together are a job; LoadFailed as from `run`."""
+    return run_with_leader(store, mix, seconds, warm_up_s, "--job")
+
+
+def run_with_leader(store: Store, mix: Mix, seconds: float, warm_up_s: float, *more: str) -> Run:
+    """Load a system that has one leader, and measure that too; LoadFailed as from `run`."""
     options = f"--seconds={seconds}", f"--warm-up-s={warm_up_s}", f"--leader={store.target().pid}"
-    return _generate(store, mix, "--job", *options)
+    return _generate(store, mix, *more, *options)
 
 
 def send(store: Store, mix: Mix, count: int) -> None:

@@ -20,7 +20,7 @@ from bench.loads import attempt
 from bench.mix_rounds import wait_for_quiet
 from bench.part_rounds import QUICK_SCALE, Rounds, cell
 from bench.programs import say
-from bench.queues import KVROCKS, LEADER_US, RATE, VALKEY
+from bench.queues import KVROCKS, LEADER_US, MAIN_US, RATE, VALKEY
 from bench.standalone import Relayed, Standalone
 from bench.systems import DEFAULTS, OLDER, Redis, Store
 from eraft.cli.arguments import CommandFailed
@@ -66,6 +66,8 @@ GENERATED = {
     "queue-zset": Load("ZADD, ZPOPMIN; 64 clients", _of(JOBS["zset"], 64), 0.6),
     "queue-scripts": Load("two scripts like BullMQ's; 32 clients", _of(JOBS["scripts"], 32), 0.6),
     "queue-limiter": Load("a rate limiter as a script; 64 clients", _of(JOBS["limiter"], 64), 0.55),
+    "queue-mixed": Load("SET:GET 1:1; 64 clients", queues.measure_mixed, without=PEERS),
+    "queue-set": Load("SET; 1 client", _of(queues.WRITE, 1)),
     "queue-get": Load("GET; 1 client", _of(queues.GET, 1), 0.22, relayed_share=None),
     "queue-leased-get": Load(
         "GET with lease-reads; 1 client", queues.measure_leased_get, 0.65, None
@@ -167,6 +169,8 @@ def table(load: Load, found: dict[Figure, Rounds], stores: Sequence[Store]) -> l
     against = (RATE, LEADER_US) if OLDER in found[RATE] else ()
     titles = ["", *(figure.title for figure in found), *(f"x {it.title}" for it in others)]
     titles += ["x older", "leader us x older"] if against else []
+    mains = [it for it in stores if it.name in (OLDER, BASE) and MAIN_US in found]
+    titles += (f"main thread x {it.title}" for it in mains)
     rows = []
     for store in stores:
         name = store.name
@@ -174,5 +178,7 @@ def table(load: Load, found: dict[Figure, Rounds], stores: Sequence[Store]) -> l
         cells += ("" if store in others else number(ratio(RATE, name, it.name)) for it in others)
         older = OLDER_OF.get(name)
         cells += (number(ratio(it, name, older)) if older else "" for it in against)
+        bases = (older if it.name == OLDER else BASE for it in mains)
+        cells += (number(ratio(MAIN_US, name, it)) if it and it != name else "" for it in bases)
         rows.append((*cells, load.verdict(name, ratio(RATE, name, BASE))))
     return columns((*titles, "goal, x Redis+2"), rows)

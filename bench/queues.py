@@ -13,7 +13,7 @@ from statistics import median
 from bench import mix_client
 from bench.clients import HOST, KEYS, VALUE_BYTES, LoadFailed, output
 from bench.goals import Figure, Figures, Goal
-from bench.mixes import Mix, Setup
+from bench.mixes import Mix, Setup, ratio
 from bench.pipelines import connected, receive
 from bench.systems import SETTLE_S, Eraft, Store, System, wait_until
 from eraft.cli import admin
@@ -33,6 +33,7 @@ RUN_S, MIN_RUN_S, WARM_UP_S = 1.5, 0.1, 0.3
 
 SETUP = Setup(groups=1, keys=KEYS)
 GET = Job("GET KEY", prefix="key:")
+WRITE = Job("SET KEY VALUE", prefix="key:")
 VALKEY = "valkey"
 """The name of the system whose clients wait until two of its three servers have synced a write."""
 KVROCKS = "kvrocks"
@@ -40,6 +41,7 @@ WAITAOF = "WAITAOF 1 1 0"
 
 RATE = Figure("jobs per second")
 LEADER_US, SERVERS_US = Figure("leader us"), Figure("all servers us")
+MAIN_US = Figure("its main thread")
 CLIENT_BUSY = Figure("client, % of a core")
 
 VALUE = "v" * VALUE_BYTES
@@ -87,11 +89,28 @@ def measure_jobs(job: Job, clients: int, store: Store, scale: float) -> Figures:
     store.settle()
     steps, setup = requests(job, store.name), replace(SETUP, keys=job.keys or KEYS)
     mix = Mix("", "", steps, setup, clients, prefix=job.prefix)
-    run = mix_client.run_jobs(store, mix, max(MIN_RUN_S, RUN_S * scale), WARM_UP_S * scale)
+    return _figures(mix_client.run_jobs(store, mix, *_durations_s(scale)))
+
+
+def measure_mixed(store: Store, scale: float) -> Figures:
+    """Return the rate and the costs of commands of which half are SETs, and half GETs."""
+    mix_client.fill(store, SETUP)
+    store.settle()
+    mix = Mix("", "", ratio(1, 1), SETUP)
+    return _figures(mix_client.run_with_leader(store, mix, *_durations_s(scale)))
+
+
+def _durations_s(scale: float) -> tuple[float, float]:
+    return max(MIN_RUN_S, RUN_S * scale), WARM_UP_S * scale
+
+
+def _figures(run: mix_client.Run) -> Figures:
     assert run.leader_cpu_us_per_op is not None
+    assert run.main_thread_us_per_op is not None
     return {
         RATE: run.ops_per_s,
         LEADER_US: run.leader_cpu_us_per_op,
+        MAIN_US: run.main_thread_us_per_op,
         SERVERS_US: run.cpu_us_per_op,
         CLIENT_BUSY: run.client_cpu_us_per_op * run.ops_per_s / 1e4,
     }

@@ -8,7 +8,7 @@ reads and writes on a million keys, pipelines, TLS, scripts, large values and a 
 real sizes in standalone mode, with their latencies. Beside Redis+2 there is `defaults`, one Redis
 with its default settings. `steady-jobs` and so on are single loads.
 
-`--only queues` (about 4 minutes with 5 rounds, and 1.5 more for each further system) has the job
+`--only queues` (about 5 minutes with 5 rounds, and 2 more for each further system) has the job
 queues in standalone mode, at the leader and at another node. They are compared with Redis+2, and
 with Valkey and Kvrocks if these are installed and --only names no system. `queue-list` and so on
 are single loads. `bullmq`, `celery` and `rq` add these libraries, which npm and pip install.

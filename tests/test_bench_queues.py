@@ -10,7 +10,7 @@ from bench import cliffs, forms, library_commands, queue_rounds, queues, steady
 from bench.cliffs import Sample
 from bench.comparison import running
 from bench.part_rounds import REPLICAS
-from bench.queues import LEADER_US, RATE, SERVERS_US
+from bench.queues import LEADER_US, MAIN_US, RATE, SERVERS_US
 from bench.standalone import Standalone
 from eraft._impl import IMPL, TRACED
 from eraft.cli.benchmark.jobs import JOBS
@@ -76,6 +76,12 @@ def test_a_worker_acknowledges_the_entry_that_it_got(eraft: Standalone) -> None:
         assert connection.call("XPENDING", "{bench}:stream", "workers")[0] <= 1
 
 
+@pytest.mark.parametrize("name", ["queue-mixed", "queue-set"])
+def test_the_main_thread_is_a_part_of_the_leader(eraft: Standalone, name: str) -> None:
+    figures = queue_rounds.LOADS[name].measure(eraft, 0.5)
+    assert 0 < figures[MAIN_US] < figures[LEADER_US]
+
+
 @pytest.mark.usefixtures("eraft")
 @pytest.mark.parametrize("name", ["steady-jobs", "steady-sets"])
 def test_a_steady_load_has_latencies_and_the_figures_of_each_system(name, tmp_path) -> None:
@@ -115,3 +121,13 @@ def test_the_table_of_a_load_has_ratios_within_rounds_and_goals() -> None:
     _, leader, relayed, *_ = queue_rounds.table(queue_rounds.LOADS["queue-stream"], found, stores)
     assert leader.split() == ["eraft", "90", "20", "0.45", "6.00", "0.50", ">=", "0.55", "MISSED"]
     assert relayed.split()[3:] == ["45", "20", "0.45", "1.00", "0.50", ">=", "0.44"]
+
+
+def test_a_main_thread_is_compared_with_the_older_one_in_its_place_and_with_redis() -> None:
+    stores = [*queue_rounds.erafts("python"), REPLICAS()]
+    costs = {store.name: [it] for store, it in zip(stores, (12, 6, 20, 8, 4), strict=True)}
+    same = {store.name: [1.0] for store in stores}
+    found = {RATE: same, LEADER_US: same, MAIN_US: costs}
+    _, leader, relayed, *_ = queue_rounds.table(queue_rounds.LOADS["queue-set"], found, stores)
+    assert leader.split()[-2:] == ["0.60", "3.00"]
+    assert relayed.split()[-2:] == ["0.75", "1.50"]

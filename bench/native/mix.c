@@ -60,6 +60,7 @@ static struct {
     const char *ports[SERVERS];
     clockid_t clocks[SERVERS]; /* the CPU clocks of the processes to measure */
     clockid_t leader;          /* that of one of them, which is reported by itself too; or 0 */
+    int leader_pid;
     int port_count, clock_count;
     uint8_t server_of[SLOTS];
 } load = {.clients = 1, .pipeline = 1, .keys = 1, .prefix = "key:", .login = "PING"};
@@ -313,6 +314,7 @@ static void open_connection(Connection *connection, const char *port, const Requ
 
 static struct {
     double start_s, begin_s, servers_s, leader_s, own_s; /* begin_s is 0 during the warm-up */
+    double main_thread_s;
     long requests, value_bytes;
     Buffer latencies; /* of double */
 } run;
@@ -323,11 +325,23 @@ static double servers_cpu_s(void) {
     return sum_s;
 }
 
+/* The CPU clock of a thread is only for its own process, but the scheduler tells everyone. */
+static double main_thread_cpu_s(void) {
+    char path[64];
+    double used_ns;
+    snprintf(path, sizeof path, "/proc/%d/schedstat", load.leader_pid);
+    FILE *file = fopen(path, "r");
+    if (!file || fscanf(file, "%lf", &used_ns) != 1) fail("cannot read the leader's schedstat");
+    fclose(file);
+    return used_ns / 1e9;
+}
+
 static void begin_measuring(void) {
     run.begin_s = now_s();
     run.value_bytes = 0;
     run.servers_s = servers_cpu_s();
     if (load.leader) run.leader_s = clock_s(load.leader);
+    if (load.leader) run.main_thread_s = main_thread_cpu_s();
     run.own_s = clock_s(CLOCK_PROCESS_CPUTIME_ID);
 }
 
@@ -340,6 +354,7 @@ static _Noreturn void report(void) {
     double took_s = now_s() - run.begin_s, servers_s = servers_cpu_s() - run.servers_s;
     double own_s = clock_s(CLOCK_PROCESS_CPUTIME_ID) - run.own_s;
     double leader_s = load.leader ? clock_s(load.leader) - run.leader_s : 0;
+    double main_s = load.leader ? main_thread_cpu_s() - run.main_thread_s : 0;
     double *sorted = (double *)run.latencies.data;
     size_t count = run.latencies.size / sizeof *sorted;
     qsort(sorted, count, sizeof *sorted, ascending);
@@ -350,6 +365,7 @@ static _Noreturn void report(void) {
            1e3 * sorted[count / 2], 1e3 * sorted[count * 99 / 100],
            1e3 * sorted[count * 999 / 1000], 1e3 * sorted[count - 1], run.value_bytes);
     if (load.leader) printf(", \"leader_cpu_us_per_op\": %.3f", 1e6 * leader_s / run.requests);
+    if (load.leader) printf(", \"main_thread_us_per_op\": %.3f", 1e6 * main_s / run.requests);
     puts("}");
     exit(0);
 }
@@ -568,7 +584,7 @@ static void parse_options(int count, char **arguments) {
         switch (option) {
         case 'r': add_route(optarg); break;
         case 'i': add_process(optarg); break;
-        case 'L': load.leader = clock_of(optarg); break;
+        case 'L': load.leader = clock_of(optarg), load.leader_pid = atoi(optarg); break;
         case 'c': load.clients = atol(optarg); break;
         case 'p': load.pipeline = atol(optarg); break;
         case 'k': load.keys = atol(optarg); break;
