@@ -53,7 +53,7 @@ finish() {
 BUILD_TOOLS="cc:gcc make:make $PYTHON:python3"
 TEST_TOOLS="redis-server:redis-server redis-benchmark:redis-tools sidekiq:ruby-sidekiq curl:curl
     ip:iproute2 nft:nftables strace:strace nsenter:util-linux mkfs.ext4:e2fsprogs"
-RELEASE_TOOLS="systemd-nspawn:systemd-container mkfs.btrfs:btrfs-progs spin:spin
+RELEASE_TOOLS="systemd-nspawn:systemd-container mkfs.btrfs:btrfs-progs spin:spin valgrind:valgrind
     prometheus:prometheus promtool:prometheus prometheus-redis-exporter:prometheus-redis-exporter
     haproxy:haproxy chromium:chromium buildah:buildah debootstrap:debootstrap bwrap:bubblewrap"
 

@@ -8,11 +8,13 @@ results=build/release-check
 # Go's own installer puts it here. Without it, the tests of go-redis are skipped.
 PATH=$PATH:/usr/local/go/bin
 
-steps=(system timed pure seeds clients restless servers lowest newest containers moves drain spec mutations sanitize fuzz)
+steps=(system timed counts pure seeds clients restless servers lowest newest containers moves drain spec mutations sanitize fuzz)
 
 check_system() { make test-system; }
 
 check_timed() { make test-timed; }
+
+check_counts() { make bench-counts ARGS=--check; }
 
 check_pure() {
     # These files test compiled code, which does not take the objects of the Python twins. The last

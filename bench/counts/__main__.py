@@ -9,6 +9,7 @@ from collections.abc import Collection, Sequence
 from functools import partial
 from pathlib import Path
 
+from bench.clients import LoadFailed
 from bench.counts import record, report, saved
 from bench.counts.loads import LOADS
 from bench.counts.meters import Calls, Instructions, Meter
@@ -117,7 +118,7 @@ def _run(args: argparse.Namespace) -> None:
 def main(arguments: Sequence[str] | None = None) -> int:
     try:
         _run(_parse(arguments))
-    except (EraftError, OSError) as error:
+    except (EraftError, LoadFailed, OSError) as error:
         say(f"bench: {error}")
         return 2 if isinstance(error, ConfigError) else 1
     return 0

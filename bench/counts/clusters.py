@@ -19,12 +19,17 @@ from eraft import limits
 from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.local_cluster.free_ports import choose_base_port
+from eraft.net.ticker import MEASURE_INTERVAL_S
 
 Wrap = Callable[[int, list[str]], list[str]]
 """Takes the index of a server and its command, and returns the command to run."""
 
 PORTS = ("client", "peer", "admin", "http", "client-tls")
-RETRY_NS = 10**9
+TICK_NS = round(limits.TICK_S * 1e9)
+SKIPPED_NS = round(MEASURE_INTERVAL_S * 1e9)
+PERIOD_NS = SKIPPED_NS + limits.WRITE_BEHIND_TICKS * TICK_NS
+SETTLE_NS = 4 * TICK_NS + TICK_NS // 10
+RETRY_NS = 8 * TICK_NS
 ATTEMPTS = 20
 SEGMENT = ("--segment-size-bytes", str(32 * limits.MIB))
 """All loads fit into one segment, so no other thread has work during a count."""
@@ -42,6 +47,18 @@ class Cluster(LockStep):
 
     def connect(self, index: int) -> Client:
         return Client(self, self._client_ports[index], self._tls)
+
+    def pass_periodic_work(self) -> None:
+        """Run until just after the work that nodes do once in a second or two.
+
+        Otherwise earlier loads would decide whether that work falls into a short count. Nodes write
+        their rows by the number of ticks, which is the same in each period. They measure themselves
+        by the clock, so a jump makes that due. After any jump, a node has two ticks.
+        """
+        start_ns = (self.now_ns // PERIOD_NS + 1) * PERIOD_NS
+        self.run_until(start_ns + TICK_NS // 2)  # well after the tick, as timers are rounded
+        self.now_ns = start_ns + SKIPPED_NS + 2 * TICK_NS
+        self.run_until(self.now_ns + SETTLE_NS)
 
     def start_redis(self) -> None:
         port = free_port()
@@ -109,5 +126,6 @@ def _settings(ports: dict[str, int]) -> list[str]:
         "data-dir": "data",
         **{kind: f"{HOST}:{port}" for kind, port in ports.items()},
         "cache-bytes": 256 * limits.MIB,
+        "check-ticks": 1_000_000,  # a rare check of digests must not fall into a short count
     }
     return [*SEGMENT, *(f"--{name}={value}" for name, value in settings.items())]

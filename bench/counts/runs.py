@@ -12,17 +12,14 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bench.counts.charging import Account
-from bench.counts.clusters import Cluster
+from bench.counts.clusters import TICK_NS, Cluster
 from bench.counts.loads import LOADS, Clients, Setup
 from bench.counts.meters import Meter
 from bench.programs import BUILD, say
-from eraft import limits
 from eraft.databases import STANDALONE
 
-TICK_NS = round(limits.TICK_S * 1e9)
-PERIOD_NS = limits.CHECK_TICKS * TICK_NS
-"""Loads begin at the same moment of this period, so that they meet the same periodic work."""
-BEGIN_NS = 6 * TICK_NS + TICK_NS // 10
+QUIET_PERIODS = 3
+"""Before a load, in which a node writes the rows of the previous load, even those that it holds."""
 WARM_UP_NS = TICK_NS // 4
 
 
@@ -113,9 +110,9 @@ class Run:
         connect = partial(cluster.connect, clients_at)
         with closing(Clients(LOADS[load], cluster, connect)) as clients:
             clients.prepare()
-            begin_ns = (cluster.now_ns // PERIOD_NS + 1) * PERIOD_NS + BEGIN_NS
-            cluster.run_until(begin_ns)
-            clients.run_until(begin_ns + WARM_UP_NS)
+            for _ in range(QUIET_PERIODS):
+                cluster.pass_periodic_work()
+            clients.run_until(cluster.now_ns + WARM_UP_NS)
             for server in servers.values():
                 self.meter.reset(cluster, server)
             operations = clients.run_until(cluster.now_ns + self.ticks * TICK_NS)

@@ -1,0 +1,183 @@
+"""`make bench-counts`: callgrind's dumps, the charging of costs, the check, and real runs."""
+
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+from bench.counts import callgrind, record, report, saved
+from bench.counts.__main__ import main
+from bench.counts.callgrind import Context
+from bench.counts.charging import Account, charge
+from bench.counts.loads import LOADS
+from bench.counts.meters import Calls, Instructions
+from bench.counts.record import Entry, Record
+from bench.counts.runs import Case, Run, possible_cases
+from eraft._impl import IMPL, TRACED
+from eraft.cli.arguments import CommandFailed
+from eraft.errors import ConfigError
+
+SHELL = "/src/eraft/eraft/net/shell.cpython-311-x86_64-linux-gnu.so"
+FLUSH = "__pyx_f_5eraft_3net_5shell_5Shell_flush"
+CASE = Case("list", "leader")
+DUMP = """\
+events: Ir
+summary: 42
+
+ob=/lib/a.so
+fl=???
+fn=outer'main
+0 10
+cob=/lib/b.so
+cfn=inner'outer'main
+calls=2 0
+0 30
+0 2
+7
+
+ob=/lib/b.so
+fn=inner'outer'main
+12 30
+
+totals: 42
+"""
+
+needs_valgrind = pytest.mark.skipif(not shutil.which("valgrind"), reason="needs valgrind")
+needs_build = pytest.mark.skipif(
+    TRACED or IMPL != "cython", reason="only a compiled build without tracing is measured"
+)
+
+
+def account_of(*stack):
+    [(account, cost)] = charge({Context(SHELL, stack): 7}).items()
+    assert cost == 7
+    return account
+
+
+def counts_of(instructions):
+    return {CASE: {Account("net/shell", "Shell.flush", "own"): instructions}}
+
+
+def test_a_function_does_not_pay_for_those_that_it_calls():
+    assert callgrind.read(DUMP.splitlines(keepends=True)) == {
+        Context("/lib/a.so", ("outer", "main")): 12,
+        Context("/lib/b.so", ("inner", "outer", "main")): 30,
+    }
+
+
+@pytest.mark.parametrize(
+    ("symbol", "name"),
+    [
+        (FLUSH, "Shell.flush"),
+        (f"{FLUSH}.constprop.0", "Shell.flush"),
+        ("__pyx_pw_5eraft_3net_5shell_5Shell_13flush", "Shell.flush"),
+        ("__pyx_pw_5eraft_3net_5shell_5Shell_3set_time", "Shell.set_time"),
+        ("__pyx_pw_5eraft_3net_5shell_5Shell_1__init__", "Shell.__init__"),
+        ("__pyx_pw_5eraft_3net_5shell_5Shell_8has_work_1__get__", "Shell.has_work"),
+        ("__pyx_f_5eraft_3net_5shell_6_Entry__run", "_Entry._run"),
+        ("__pyx_f_5eraft_3net_5shell__joined", "_joined"),
+        ("__pyx_pw_5eraft_3net_5shell_3get_all", "get_all"),
+    ],
+)
+def test_a_compiled_function_has_its_name_in_the_source(symbol, name):
+    assert account_of(symbol) == ("net/shell", name, "own")
+
+
+@pytest.mark.parametrize(
+    ("callees", "cause"),
+    [
+        (("PyDict_GetItem", "0x1234", "PyObject_GetAttr"), "attributes"),
+        (("PyDict_GetItem", "0x1234"), "containers"),
+        (("PyObject_GetAttr", "_PyEval_EvalFrameDefault", "PyObject_Vectorcall"), "bytecode"),
+        (("luaV_execute", "_PyEval_EvalFrameDefault"), "Lua"),
+        (("0x1234",), "other"),
+    ],
+)
+def test_the_runtime_is_charged_to_the_nearest_compiled_caller(callees, cause):
+    callers = FLUSH, "_PyEval_EvalFrameDefault", "__pyx_f_5eraft_3net_5shell_5Shell__turn"
+    assert account_of(*callees, *callers) == ("net/shell", "Shell.flush", cause)
+
+
+def test_a_cost_without_a_compiled_caller_is_kept():
+    assert account_of("read", "uv__io_poll") == ("-", "-", "uvloop")
+
+
+def test_a_difference_has_functions_that_are_gone_or_new_and_the_largest_change_first():
+    same, gone, new = (Account("a/b", name, "calls") for name in ("same", "gone", "new"))
+    lines = [*report.largest({same: 9000, new: 200}, {same: 9000, gone: 1500}, 9)]
+    assert [it.strip() for it in lines] == [
+        *("by cause", "-1,300  calls", "by module", "-1,300  a/b: calls -1,300"),
+        *("by function", "-1,500  b gone: calls -1,500", "+200  b new: calls +200"),
+    ]
+
+
+def test_a_record_keeps_the_median_the_spread_and_the_toolchain(tmp_path):
+    entries = record.summarize([counts_of(it) for it in (1040, 990, 1000)])
+    Record({"compiler": 'a "cc"'}, entries).write(tmp_path / "file")
+    assert Record.read(tmp_path / "file") == Record({"compiler": 'a "cc"'}, {CASE: (1000, 0.05)})
+
+
+@pytest.mark.parametrize(("spread", "limit"), [(0.001, 1030), (0.05, 1050)])
+def test_the_check_fails_above_the_spread_but_not_below_three_percent(spread, limit):
+    entries = {CASE: Entry(1000, spread)}
+    record.check(counts_of(500), entries)
+    record.check(counts_of(limit - 1), entries)
+    with pytest.raises(CommandFailed, match=r"list, leader: \d.1% above 1,000"):
+        record.check(counts_of(limit + 1), entries)
+
+
+def test_the_check_fails_for_a_load_that_was_not_recorded():
+    with pytest.raises(CommandFailed, match="no earlier count"):
+        record.check(counts_of(1), {})
+
+
+def test_another_toolchain_is_named_with_what_to_do():
+    recorded = Record({"python": "3.11", "libc": "2.36"}, {})
+    recorded.check_toolchain({"python": "3.11", "libc": "2.36"})
+    with pytest.raises(ConfigError, match=r"(?s)python: 3.11, but here 3.13\nC.*--check --against"):
+        recorded.check_toolchain({"python": "3.13", "libc": "2.36"})
+
+
+def test_saved_counts_are_compared_and_checked(tmp_path, capsys):
+    few, many = str(tmp_path / "few"), str(tmp_path / "many")
+    saved.write(Path(few), Instructions.unit, counts_of(1000))
+    saved.write(Path(many), Instructions.unit, counts_of(1250))
+    assert main(["--check", "--tree", few, "--against", many]) == 0
+    assert "1,000 (-20.0%)" in capsys.readouterr().out
+    assert main(["--check", "--tree", many, "--against", few]) == 1
+    assert main(["--calls", "--tree", many]) == 2
+    assert "has no interpreted calls" in capsys.readouterr().err
+
+
+@pytest.mark.system
+@needs_valgrind
+@needs_build
+def test_every_load_runs_on_three_nodes_and_meets_no_work_of_earlier_ones():
+    cases = possible_cases(LOADS, ["leader", "follower", "front", "behind"])
+    counts = Run(sys.executable, Calls()).count(cases)
+    assert {case.load for case in counts} == set(LOADS)
+    # A count has exactly one tick, and the ticker is interpreted.
+    for case, profile in counts.items():
+        assert profile[Account("net/ticker", "Ticker._tick", "")] == min(profile.values()), case
+        assert Account("net/ticker", "Ticker._measure", "") not in profile, case
+    late = [case for case in cases if case.load == "multi"]
+    for case, profile in Run(sys.executable, Calls()).count(late).items():
+        assert report.total(profile) == pytest.approx(report.total(counts[case]), abs=0.05), case
+
+
+@pytest.mark.system
+@needs_valgrind
+@needs_build
+def test_a_real_leader_repeats_its_recorded_count_and_fails_a_lower_one(tmp_path, monkeypatch):
+    monkeypatch.setattr(record, "FILE", tmp_path / "recorded.toml")
+    first = Run(sys.executable, Instructions()).count([CASE])
+    instructions = report.total(first[CASE])
+    assert (
+        sum(it for account, it in first[CASE].items() if account.module == "-") < instructions / 5
+    )
+    assert any(account.module == "_core/client/resp" for account in first[CASE])
+
+    Record(record.toolchain(), {CASE: Entry(round(instructions / 1.05), 0)}).write(record.FILE)
+    assert main(["--check", "--loads=list", "--roles=leader", f"--save={tmp_path}/second"]) == 1
+    assert report.spreads([first, saved.read(tmp_path / "second", Instructions.unit)])[CASE] < 0.01
