@@ -30,6 +30,7 @@ PYX = {"boundscheck": False, "wraparound": False, "binding": False}
 PY = {"annotation_typing": False, "nonecheck": True, "binding": False}
 LIBRARY = {**PY, "binding": True, "auto_pickle": None}
 
+STAMP = Path("eraft/_core/stamp.pyx")
 COLD_ERRORS = "eraft/_core/cold_errors.h"
 # Cython's own functions are compiled once, into this module, and not into each of the others.
 UTILITY = "eraft._core.cython_utility"
@@ -62,7 +63,7 @@ def directives(source: str) -> dict[str, bool]:
 
 def extension(path: Path, sources: list[Path]) -> Extension:
     macros = [("CYTHON_TRACE_NOGIL", "1"), ("CYTHON_USE_SYS_MONITORING", "0")] if TRACE else []
-    is_stamp = path == Path("eraft/_core/stamp.pyx")
+    is_stamp = path == STAMP
     if is_stamp:
         macros += [("ERAFT_SOURCES", f"{SOURCES['digest']()}UL"), ("ERAFT_TRACED", str(int(TRACE)))]
     flags = ["-O" + os.environ.get("ERAFT_OPTIMIZE", "2"), *FLAGS]
@@ -86,6 +87,8 @@ def touch_changed(sources: list[Path], record: Path) -> None:
     for name, crc in now.items():
         if before.get(name, crc) != crc:
             Path(name).touch()
+    if before.keys() - now.keys():  # a removal changes the digest, but no file's time
+        STAMP.touch()
     record.parent.mkdir(exist_ok=True)
     record.write_text(json.dumps(now))
 

@@ -9,6 +9,7 @@ cdef extern from *:
     #pragma GCC diagnostic ignored "-Wattributes"
     static int __pyx_import_star(PyObject *);
     """
+    # Cython generates this function for `import *`, which a function itself may not contain.
     int import_star "__pyx_import_star"(module) except -1
 
 

@@ -119,7 +119,8 @@ class Admission:
 
     def _without_bounded(self, commands: bytes) -> bytes:
         """Leave out a transaction's cheap and bounded commands: they need no check or estimate."""
-        scanner, others = relayed.Scanner(self._table, self._tag, commands), []
+        scanner = relayed.Scanner(self._table, self._tag, commands)
+        others: list[bytes] = []
         while True:
             scanner.skip_cheap(self._shard.batch, len(commands), only_bounded=True)
             if (start := scanner.offset) == len(commands):

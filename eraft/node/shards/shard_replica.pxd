@@ -9,7 +9,7 @@ from eraft.node.shards.shard_base cimport ShardBase
 
 
 cdef class ShardReplica(ShardBase):
-    cdef readonly Proposing proposing
+    cdef readonly Proposing proposing  # `proposer`, with its whole type
     cdef readonly ScriptQueue scripts
     cdef public double confirmed_s, wake_at
     cdef double _overloaded_until_s

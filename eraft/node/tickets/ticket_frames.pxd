@@ -12,11 +12,11 @@ cdef Py_ssize_t _OUTCOME_BYTES, CALLS_AT, SERIAL_BYTES
 
 @cython.final
 cdef class TicketChannel:
-    cdef object on_message, on_notice
+    cdef public object on_message, on_notice
     cdef Channel _channel
 
-    cdef send(self, leader, tuple head, list args)
-    cdef notify(self, notice, tuple head, content)
+    cpdef send(self, leader, tuple head, list args)
+    cpdef notify(self, notice, tuple head, content)
     cdef _deliver(self, tuple head, list args)
 
 

@@ -1,4 +1,4 @@
-"""The frames of tickets. Integers are big-endian.
+"""The channel between fronts and leaders for tickets, and its frames. Integers are big-endian.
 
     TICKETS    a `_TICKETS` command, as in an entry: see `eraft.shardkv.tickets.messages`
     TICKETED   u8 notice, the head of a message, data

@@ -12,6 +12,7 @@ The next three are serial numbers, each a u64. They are executed in this order:
     back    the reply will not be sent: delete the ticket, and return its elements
     leave   delete the ticket if it still waits
 
+`eraft.node.tickets.ticket_frames` makes and checks this command.
 A front numbers its messages for a bucket from 1 on, and repeats each until it is answered.
 
 `_EVICT` takes back the tickets of a front, as far as its `Extent` says. It has no

@@ -154,6 +154,16 @@ def test_a_script_in_use_is_not_evicted(
     assert client.ask(f"SCRIPT EXISTS {used} {loaded}") == b"*2\r\n:0\r\n:0\r\n"
 
 
+@pytest.mark.parametrize("removal", ["SCRIPT FLUSH", "EVAL return(2) 0"])
+def test_the_script_that_was_used_last_can_be_removed_too(client, monkeypatch, removal):
+    monkeypatch.setattr(limits, "SCRIPTS", 1)
+    sha1 = hashlib.sha1(b"return(1)").hexdigest()
+    runs = "EVAL return(1) 0", f"EVALSHA {sha1.upper()} 0", f"EVALSHA {sha1} 0"
+    assert client.ask(*runs) == b":1\r\n" * 3
+    client.ask(removal)
+    assert client.ask(runs[-1]).startswith(b"-NOSCRIPT")
+
+
 def test_a_script_has_no_requests_with_a_token(client: Conversation) -> None:
     script = b"return redis.pcall('eraft.once', 'k', 't', 'incr', 'k')"
     refused = b"-ERR This Redis command is not allowed from script\r\n$-1\r\n"

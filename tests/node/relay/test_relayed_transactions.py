@@ -4,6 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import frames
+from eraft.errors import ProtocolError
 from eraft.limits import RELAY_COUNTED_MESSAGES
 from eraft.node.relay import relay_frames
 from eraft.node.relay_leader.batch_admission import Admission
@@ -85,6 +86,33 @@ def test_the_leader_estimates_only_copies_that_may_be_large(world, ask, command,
     alone = encoded(*command.split())
     for commands in (alone, encoded(transactions.EXEC, b"{db0}", b"", alone)):
         assert bool(Admission(shard_of(world), b"{db0}", commands).cost_bytes) == is_estimated
+
+
+def admit(world, line):
+    parts = b"".join(encoded(*it.split()) for it in line.replace(b"#", b"{db0}").split(b";"))
+    return Admission(shard_of(world), b"{db0}", encoded(transactions.EXEC, b"{db0}", b"", parts))
+
+
+@pytest.mark.parametrize(
+    ("line", "needs_write_set"),
+    [
+        (b"GET #k; SET #k v", True),
+        (b"SET #k v; GET #k; INCR #n", True),
+        (b"SET #k v; HINCRBYFLOAT #h f 1; INCR #n", False),
+        (b"HINCRBYFLOAT #h f 1; SET #k v; LPOP #l", True),
+        (b"INCR #n; SET #k v GET", True),
+        (b"INCR #n; LREM #l 0 a", True),
+    ],
+)
+def test_one_unbounded_command_among_bounded_ones_needs_a_write_set(world, line, needs_write_set):
+    assert admit(world, line).needs_write_set == needs_write_set
+
+
+@pytest.mark.parametrize("first", [b"GET #k", b"SET #k v", b"HINCRBYFLOAT #h f 1"])
+@pytest.mark.parametrize("wrong", [b"SET {db1}k v", b"GET {db1}k", b"GET", b"NONE #k"])
+def test_each_of_its_commands_is_checked(world, first, wrong):
+    with pytest.raises(ProtocolError):
+        admit(world, b"%b; INCR #n; %b; INCR #n" % (first, wrong))
 
 
 @pytest.mark.parametrize("before", ["INCR n", "INCRBYFLOAT n 1"])

@@ -1,1 +1,0 @@
-# Compiled without C types: `data_received` runs for each frame.
