@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from eraft._pure.client import connection_input as connection_input
     from eraft._pure.client import fast_reads as fast_reads
     from eraft._pure.client import inline_commands as inline_commands
+    from eraft._pure.client import io_thread as io_thread
     from eraft._pure.client import relayed as relayed
     from eraft._pure.client import resp as resp
     from eraft._pure.client import sockets as sockets

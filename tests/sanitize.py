@@ -31,6 +31,7 @@ TESTS: Final = (
     "tests/node/relay/test_script_loop.py",
     "tests/node/shards/test_uncached_reads.py",
     "tests/node/tickets/test_repeats.py",
+    "tests/net/clients/test_threaded_replies.py",
     "tests/net/clients/test_tls_transport.py",
     "tests/net/peers/test_peer_link.py",
     "tests/scripting/test_lua.py",
@@ -93,6 +94,8 @@ def main() -> int:
         for step in (suite, *(simulate + mode for mode in modes))
         if subprocess.call([sys.executable, "-m", *step], cwd=ROOT, env=variables)
     ]
+    if subprocess.call([sys.executable, "-m", "tests.sanitize_threads"], cwd=ROOT):
+        failed.append("tests.sanitize_threads")
     for report in sorted(REPORTS.iterdir()):
         print(report.read_text(errors="replace"))
         failed.append(str(report))

@@ -111,6 +111,8 @@ ALLOWED = {
         ("_pure.log.wal_writer", "select"),
     ),
     ("_pure.client.sockets", "select"),
+    ("_pure.client.io_thread", "threading"),
+    ("_core.client.io_thread", "threading"),
     ("shardkv.fiber", "threading"),  # never at the same time as the event loop
     ("_pure.lua.lua_guard", "time"),
     ("scripting.pace", "time"),

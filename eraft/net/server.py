@@ -96,6 +96,7 @@ class Server:
             self.node = self._make_node(disk, clock)
             traffic = Traffic()
             undo.callback(traffic.sockets.close)
+            traffic.start_io_thread(options.io_thread)
             shell = self.shell = Shell(self.node, clock, traffic)
             shell.links = self.links = PeerLinks(shell, certificates)
             shell.disk_work = self.disk_work = DiskWork(shell, disk)

@@ -64,6 +64,10 @@ class Ticker:
         shell.poll_log_writer()
         shell.set_time()
         try:
+            if (thread := self._traffic.sockets.thread) is not None:
+                thread.settle_all()  # a thread without a core delays no reply beyond a tick
+                node.counters["io_threaded_writes_processed"] += thread.sends
+                thread.sends = 0
             node.disk_speed.measure()
             self._disk_work.tick()
             node.tick()

@@ -180,6 +180,11 @@ class NodeOptions:
         "further seconds that clients wait in an outage, before an error or a closed connection",
         (0, limits.PATIENCE_S),
     )
+    io_thread: str = _setting(
+        "auto",
+        "send replies in a second thread under load; auto needs a spare CPU, always is for tests",
+        "auto|on|off|always",
+    )
 
     @property
     def election_s(self) -> float:

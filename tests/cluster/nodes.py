@@ -15,7 +15,7 @@ from typing import Any, Self
 from redis.cluster import RedisCluster
 
 from bench.memory import rss_bytes
-from eraft.cli import admin
+from eraft.cli import admin, environment
 from eraft.cli.lifecycle import processes
 from eraft.cli.lifecycle.config_table import databases
 from eraft.cli.local_cluster.free_ports import PORTS_PER_NODE, choose_base_port
@@ -181,6 +181,7 @@ class Node:
     def options(self, **settings: Any) -> NodeOptions:
         """Return the settings for a node in the process of the test."""
         addresses = {"client": self.client, "peer": self.peer, "admin": self.admin}
+        settings.setdefault("io_thread", environment.text("io_thread") or "auto")
         return NodeOptions(str(self.path), **addresses, **settings)
 
     def start(self, prefix: Iterable[str] = (), **options: Any) -> Self:

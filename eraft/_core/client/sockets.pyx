@@ -10,6 +10,7 @@ from libc.stdint cimport int64_t, uint32_t
 
 from eraft import limits
 from eraft._core.client.connection_input cimport ConnectionInput
+from eraft._core.client.io_thread cimport IoThread
 from eraft._core.wire.tls_records cimport RecordLayer
 
 cdef extern from "<sys/epoll.h>" nogil:
@@ -19,7 +20,7 @@ cdef extern from "<sys/epoll.h>" nogil:
         uint32_t events
         epoll_data_t data
     int EPOLL_CLOEXEC, EPOLL_CTL_ADD, EPOLL_CTL_DEL, EPOLL_CTL_MOD
-    uint32_t EPOLLIN, EPOLLOUT
+    uint32_t EPOLLIN, EPOLLOUT, EPOLLET
     int epoll_create1(int flags)
     int epoll_ctl(int epoll, int operation, int fd, epoll_event *event)
     int epoll_wait(int epoll, epoll_event *events, int max_events, int timeout_ms)
@@ -46,6 +47,7 @@ cdef extern from "<unistd.h>" nogil:
 cdef enum:
     MAX_EVENTS = 1024
     MAX_BATCH_BYTES = 65536
+    SHORT_SEND = -1  # in place of a descriptor, in the event of the I/O thread
 
 
 cdef int _max_events = min(MAX_EVENTS, limits.SOCKETS_AT_ONCE)
@@ -53,6 +55,7 @@ cdef Py_ssize_t _batch_bytes = min(MAX_BATCH_BYTES, limits.TLS_BATCH_BYTES)
 cdef Py_ssize_t _round_bytes = limits.TLS_ROUND_BYTES
 cdef Py_ssize_t _uncounted_bytes = limits.UNCOUNTED_BYTES
 cdef Py_ssize_t _max_pending = limits.CLIENT_PENDING_REPLIES
+cdef Py_ssize_t _submitted_bytes = limits.IO_THREAD_SEND_BYTES
 
 
 cdef object _error():
@@ -87,10 +90,38 @@ cdef class Socket:
     # The records that are leaving, if any; how much of them has left; the size of their plaintext.
     cdef bytes _batch
     cdef Py_ssize_t _batch_sent, _batch_plaintext
+    cdef IoThread _thread
+    cdef int64_t _send_number
 
     def __init__(self, int fd, connection):
         self.fd = fd
         self.connection = connection
+
+    cpdef int settle(self) except -1:
+        cdef int64_t number = self._send_number
+        if number:
+            self._send_number = 0
+            self._thread.settle(number)
+        return 0
+
+    cdef bint _submit(self, bytes replies) except -1:
+        cdef bytes data
+        if (
+            self._thread is None or not self._thread.takes_sends or self.splits_next
+            or self._batch is not None or not 0 < len(replies) <= _submitted_bytes
+        ):
+            return False
+        data = replies if self.records is None else self.records.encrypt(replies)
+        self._send_number = self._thread.submit(self.fd, data, self, replies)
+        self.written_bytes += len(data)
+        return True
+
+    def take_back(self, bytes data not None, bytes replies not None, Py_ssize_t sent):
+        self.written_bytes -= len(data) - sent
+        if self.records is not None:
+            self._batch, self._batch_sent, self._batch_plaintext = data, sent, len(replies)
+            sent = 0
+        self.on_short_send(memoryview(replies)[sent:])
 
     cdef Py_ssize_t _send(self, const void *data, Py_ssize_t size) except -1:
         cdef Py_ssize_t sent
@@ -138,6 +169,7 @@ cdef class Socket:
 
     def count_acknowledged(self):
         cdef int missing_bytes
+        Socket.settle(self)
         if not self._lost:
             missing_bytes = 0 if self.is_local else count_unacknowledged(self.fd)
             self._acknowledged_bytes = self.written_bytes - missing_bytes
@@ -152,6 +184,8 @@ cdef class Socket:
 
     def send(self, data):
         cdef Py_buffer view
+        if type(data) is bytes and self._submit(data):
+            return len(data)
         if self.records is not None:
             return self._send_encrypted(data)
         PyObject_GetBuffer(data, &view, PyBUF_SIMPLE)
@@ -185,6 +219,7 @@ cdef class Endpoint:
 
 cdef class Sockets:
     cdef readonly dict unflushed
+    cdef readonly IoThread thread
     cdef int _epoll
     cdef dict _sockets
     cdef object _buffer
@@ -212,12 +247,21 @@ cdef class Sockets:
     def close(self):
         if self._open:
             self._open = False
+            if self.thread is not None:
+                self.thread.close()
             close_fd(self._epoll)
             PyBuffer_Release(&self._view)
             self._buffer = None
 
     def fileno(self):
         return self._epoll
+
+    def use(self, IoThread thread not None):
+        cdef epoll_event event
+        self.thread = thread
+        event.events, event.data.fd = EPOLLIN | EPOLLET, SHORT_SEND
+        if epoll_ctl(self._epoll, EPOLL_CTL_ADD, thread.fileno(), &event) != 0:
+            raise _error()
 
     def watch(self, Socket socket not None, bint read, bint write):
         cdef epoll_event event
@@ -231,6 +275,7 @@ cdef class Sockets:
             operation = EPOLL_CTL_DEL
         else:
             self._sockets[socket.fd] = socket
+            socket._thread = self.thread
         if epoll_ctl(self._epoll, operation, socket.fd, &event) != 0:
             raise _error()
 
@@ -244,6 +289,8 @@ cdef class Sockets:
             events = self._events[i].events
             socket = self._sockets.get(fd)
             if socket is None:
+                if fd == SHORT_SEND:
+                    self.thread.settle_all()
                 continue
             if events & ~EPOLLIN:
                 socket.on_writable()
@@ -297,12 +344,16 @@ cdef class Sockets:
     def flush(self):
         cdef list connections = list(self.unflushed)
         self.unflushed.clear()
+        if self.thread is not None:
+            self.thread.begin_batch(len(connections))
         for connection in connections:
             try:
                 if not self._flush(<Endpoint?>connection):
                     connection.flush()
             except Exception as error:
                 connection.close_on_error(error)
+        if self.thread is not None:
+            self.thread.end_batch()
 
     cdef bint _flush(self, Endpoint connection) except -1:
         """Send the replies of a connection; return False if it needs more than that."""
@@ -314,6 +365,7 @@ cdef class Sockets:
         if connection.closing or connection.paused or not isinstance(transport, Socket):
             return False
         socket = <Socket>transport
+        Socket.settle(socket)
         client_input = socket.client_input
         if client_input is None or socket.unsent_bytes or client_input.replies.counted:
             return False
@@ -321,7 +373,9 @@ cdef class Sockets:
             return not client_input.replies.receipts
         data = client_input.replies.take()
         try:
-            if socket.records is None:
+            if socket._submit(data):
+                sent = PyBytes_GET_SIZE(data)
+            elif socket.records is None:
                 sent = socket._send(PyBytes_AS_STRING(data), PyBytes_GET_SIZE(data))
             else:
                 sent = socket._send_encrypted(data)

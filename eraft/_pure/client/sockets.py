@@ -1,6 +1,9 @@
 """The sockets of all clients in one epoll set: reads requests and sends replies.
 
 Only the fast path is here. Each connection and its transport have the slow path.
+
+The queue of the I/O thread counts as a part of the kernel's send buffer: a reply in it is written,
+but not acknowledged. So a job has its receipt before its worker can read it, as without the thread.
 """
 
 from __future__ import annotations
@@ -14,6 +17,7 @@ from typing import Protocol, cast
 
 from eraft import limits
 from eraft._pure.client.connection_input import ConnectionInput
+from eraft._pure.client.io_thread import IoThread
 from eraft._pure.wire.tls_records import RecordLayer
 
 __all__ = ["Endpoint", "Socket", "Sockets", "count_unacknowledged"]
@@ -45,6 +49,8 @@ class Receiver(Protocol):
 class Transport(Protocol):
     """A `Socket` with its slow path."""
 
+    _thread: IoThread | None
+
     @property
     def fd(self) -> int: ...
 
@@ -59,6 +65,9 @@ class Transport(Protocol):
 
     def on_broken(self, error: OSError) -> None:
         """Called when the connection is broken."""
+
+    def on_short_send(self, rest: memoryview) -> None:
+        """Called with replies that `send` has counted as sent, and that have to be sent again."""
 
     def on_writable(self) -> None:
         """Called when the client has read something, or is gone while nothing is received."""
@@ -82,7 +91,7 @@ class Socket:
         self.unsent_bytes = 0
         """Size of the replies that cannot leave, because the client does not read."""
         self.written_bytes = 0
-        """How many bytes the kernel has taken; with TLS, of ciphertext."""
+        """How many bytes the kernel or the I/O thread has taken; with TLS, of ciphertext."""
         self.is_local = False
         """Whether it is a Unix socket, whose output no other machine has to acknowledge."""
         self._acknowledged_bytes = 0
@@ -98,6 +107,9 @@ class Socket:
         """Records that the kernel has not taken yet."""
         self._plaintext_bytes = 0
         """How much was encrypted to make them."""
+        self._thread: IoThread | None = None
+        self._send_number = 0
+        """The number of the last send that the I/O thread got."""
 
     @property
     def blocked(self) -> bool:
@@ -114,6 +126,7 @@ class Socket:
 
     def count_acknowledged(self) -> int:
         """Return how many of the written bytes the client's machine has."""
+        self.settle()
         if not self._lost:
             missing_bytes = 0 if self.is_local else count_unacknowledged(self.fd)
             self._acknowledged_bytes = self.written_bytes - missing_bytes
@@ -125,6 +138,22 @@ class Socket:
         poll.register(self.fd, events)
         return bool(poll.poll(0))
 
+    def settle(self) -> None:
+        """Complete the send that the I/O thread has, if any. This may call `on_short_send`.
+
+        It has to precede each `send`, each decision by `unsent_bytes`, and the close.
+        """
+        if self._thread is not None:
+            self._thread.settle(self._send_number)
+
+    def take_back(self, data: bytes, replies: bytes, sent_bytes: int) -> None:
+        """Called after a short send of the I/O thread: go on as if `send` itself had made it."""
+        self.written_bytes -= len(data) - sent_bytes
+        if self.records is not None:
+            self._ciphertext, self._plaintext_bytes = data[sent_bytes:], len(replies)
+            sent_bytes = 0
+        cast(Transport, self).on_short_send(memoryview(replies)[sent_bytes:])
+
     def send(self, data: bytes | memoryview) -> int:
         """Send as much as the kernel takes; return how much that is. OSError if it is broken.
 
@@ -132,6 +161,8 @@ class Socket:
         encrypted already, so the next call has to give all the rest again, perhaps with more behind
         it. If there is no rest, b"" sends what TLS itself has to say.
         """
+        if isinstance(data, bytes) and self._submit(data):  # a view is a slow client's rest
+            return len(data)
         if self.records is None:
             return self._write(data)
         sent_bytes = 0
@@ -144,6 +175,17 @@ class Socket:
                 break
             sent_bytes += self._plaintext_bytes
         return sent_bytes
+
+    def _submit(self, replies: bytes) -> bool:
+        """Let the I/O thread send replies; return False if they are not for it."""
+        if self._thread is None or not self._thread.takes_sends:
+            return False
+        if self.splits_next or self.blocked or not 0 < len(replies) <= limits.IO_THREAD_SEND_BYTES:
+            return False
+        data = replies if self.records is None else self.records.encrypt(replies)
+        self._send_number = self._thread.submit(self.fd, data, self, replies)
+        self.written_bytes += len(data)
+        return True
 
     def _write(self, data: bytes | memoryview) -> int:
         if self.splits_next and len(data) > 1:
@@ -185,10 +227,16 @@ class Sockets:
         self._sockets: dict[int, Transport] = {}
         self.unflushed: dict[Receiver, None] = {}
         """Connections with replies to write, and those that may be ready to close."""
+        self.thread: IoThread | None = None
 
     def fileno(self) -> int:
         """Return the descriptor that is readable when `receive` has something to do."""
         return self._epoll.fileno()
+
+    def use(self, thread: IoThread) -> None:
+        """Take over an I/O thread, before the first socket is watched."""
+        self.thread = thread
+        self._epoll.register(thread.fileno(), select.EPOLLIN | select.EPOLLET)
 
     def watch(self, socket: Transport, read: bool, write: bool) -> None:
         """Wait until a socket is readable, or writable. With neither, forget the socket."""
@@ -203,6 +251,7 @@ class Sockets:
         else:
             self._epoll.register(socket.fd, events)
             self._sockets[socket.fd] = socket
+            socket._thread = self.thread
 
     def receive(self) -> None:
         """Read each socket that has something, once.
@@ -211,6 +260,8 @@ class Sockets:
         """
         ready = self._epoll.poll(0, limits.SOCKETS_AT_ONCE)
         for fd, events in ready:
+            if self.thread is not None and fd == self.thread.fileno():
+                self.thread.settle_all()
             socket = self._sockets.get(fd)
             if socket is None:
                 continue  # another one has ended it meanwhile
@@ -248,9 +299,15 @@ class Sockets:
         """
         connections = list(self.unflushed)
         self.unflushed.clear()
+        if self.thread is not None:
+            self.thread.begin_batch(len(connections))
         for connection in connections:
             connection.flush()
+        if self.thread is not None:
+            self.thread.end_batch()
 
     def close(self) -> None:
-        """Release the epoll set."""
+        """End the I/O thread, and release the epoll set."""
+        if self.thread is not None:
+            self.thread.close()
         self._epoll.close()

@@ -67,9 +67,12 @@ def spawn(cluster: Cluster, node: NodeEntry) -> None:
     node.command = [*processes.SERVE, *node.command[node.command.index("serve") + 1 :]]
     command = list(node.command)
     memory_bytes = int(node.setting("client_memory_bytes") or limits.CLIENT_MEMORY_BYTES)
-    for name, share_bytes in capacity.measure().shares(len(cluster.nodes), memory_bytes).items():
+    room = capacity.measure()
+    for name, share_bytes in room.shares(len(cluster.nodes), memory_bytes).items():
         if not int(node.setting(name) or 0):  # not stored: memory and nodes change
             command += node_settings.flag_words(name, share_bytes)
+    io_thread = room.io_thread(len(cluster.nodes), node.setting("io_thread"))
+    command += node_settings.flag_words("io_thread", io_thread)
     node.pid = processes.spawn(command, Path(node.log))
 
 

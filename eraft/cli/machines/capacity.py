@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from eraft import limits
+from eraft.cli import environment, node_settings
 from eraft.cli.machines import cgroups
 from eraft.node.options import NodeOptions
 
@@ -45,6 +46,16 @@ class Capacity:
             "command_memory_bytes": min(budget_bytes, limits.MAX_CACHE_BYTES),
         }
 
+    def io_thread(self, nodes: int, given: str = "") -> str:
+        """Return the setting `io_thread` for each of so many nodes, with `auto` decided."""
+        if given in ("", "auto"):
+            given = environment.text("io_thread") or "auto"
+            named = {"io_thread": environment.variable("io_thread")}
+            node_settings.check(NodeOptions("", io_thread=given), named)
+        if given != "auto":
+            return given
+        return "on" if self.cpus >= nodes * limits.IO_THREAD_CPUS else "off"
+
     def shortage(self, nodes: int, client_memory_bytes: int, cache_bytes: int = 0) -> str:
         """Return why so many nodes can run out of memory, "" if there is enough."""
         needed_bytes = nodes * node_bytes(client_memory_bytes, cache_bytes)
@@ -70,10 +81,11 @@ def node_bytes(client_memory_bytes: int, cache_bytes: int = 0) -> int:
 
 
 def with_shares(options: NodeOptions) -> NodeOptions:
-    """Return the settings of the only node here, with its shares of the memory in place of 0."""
-    shares = measure().shares(1, options.client_memory_bytes)
+    """Return the settings of the only node here, with its shares of the memory and the CPUs."""
+    room = measure()
+    shares = room.shares(1, options.client_memory_bytes)
     unset: dict[str, Any] = {name: it for name, it in shares.items() if not getattr(options, name)}
-    return replace(options, **unset)
+    return replace(options, **unset, io_thread=room.io_thread(1, options.io_thread))
 
 
 def measure(machine: Path = cgroups.MACHINE) -> Capacity:

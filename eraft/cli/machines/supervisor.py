@@ -206,11 +206,12 @@ class Supervisor:
         memory_bytes = given.get("client_memory_bytes", limits.CLIENT_MEMORY_BYTES)
         shares = room.shares(len(node_ids), memory_bytes)
         shares = {name: given.get(name) or share_bytes for name, share_bytes in shares.items()}
+        io_thread = room.io_thread(len(node_ids), given.get("io_thread", ""))
         self._waiting.close()
         for index, node_id in enumerate(node_ids):
             if (self._directory(node_id) / "identity.json").exists():
                 settings = self._settings.node(node_id, index)
-                keeper.keep(node_id, settings | shares)
+                keeper.keep(node_id, settings | shares | {"io_thread": io_thread})
             else:
                 path = self._directory(node_id)
                 logger.error("node %d cannot start: %s has lost its data", node_id, path)

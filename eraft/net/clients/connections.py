@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import cast
 
 from eraft import limits
-from eraft._impl import sockets
+from eraft._impl import io_thread, sockets
 from eraft.net.clients.lingering import Lingering
 from eraft.net.limited_connections import LimitedConnections
 from eraft.net.node_connection import NodeConnection, closes_on_error
@@ -420,8 +420,20 @@ class Traffic:
     def __iter__(self) -> Iterator[RespConnection]:
         return (it for it in (*self.clients, *self.operators) if it.open)
 
+    def start_io_thread(self, setting: str) -> None:
+        """Start the I/O thread if the setting `io_thread` asks for it.
+
+        `auto` does not: the command that starts the nodes of a machine replaces that value.
+        """
+        if setting in ("on", "always"):
+            thread = io_thread.IoThread(limits.IO_THREAD_BATCH if setting == "on" else 1)
+            self.sockets.use(thread)
+            thread.start()
+
     def count_unsent(self) -> int:
         """Return the size of the replies that an end of the process could keep from clients."""
+        if self.sockets.thread is not None:
+            self.sockets.thread.settle_all()
         kept_bytes = sum(it.transport.get_write_buffer_size() for it in self.clients if it.open)
         return kept_bytes + self.lingering.count_unsent()
 

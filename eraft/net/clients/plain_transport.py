@@ -118,6 +118,7 @@ class PlainTransport(sockets.Socket):
         """Send data, or buffer the rest that the kernel does not take."""
         if self._lost:
             return
+        self.settle()
         sent = 0
         if not self._unsent:
             try:
@@ -131,6 +132,7 @@ class PlainTransport(sockets.Socket):
     def close(self) -> None:
         """End the connection once everything is sent."""
         if not self._closing:
+            self.settle()
             self._closing = True
             if self._unsent:
                 self.resume_reading()  # the client may want to write more before it reads
@@ -158,7 +160,16 @@ class PlainTransport(sockets.Socket):
             self._full = True
             self.connection.pause_writing()
 
+    def on_short_send(self, rest: memoryview) -> None:
+        """Keep the rest. The node may be at work for others, so all else waits for a flush."""
+        try:
+            self.keep(rest)
+        except OSError as error:
+            self.connection.on_close(f"its socket cannot be watched: {error}", at_once=True)
+        self.connection.on_output()
+
     def on_writable(self) -> None:
+        self.settle()
         while self._unsent:
             data = self._unsent[0]
             try:
@@ -219,7 +230,7 @@ class PlainTransport(sockets.Socket):
         """Close the socket, with `lingers` only after the client has read its last replies."""
         if self._lost:
             return
-        self.count_acknowledged()
+        self.count_acknowledged()  # which also takes the descriptor from the I/O thread
         self._lost = self._closing = True
         self._unsent.clear()
         self._release()

@@ -150,6 +150,7 @@ class TlsTransport(PlainTransport):
 
     def _answer(self) -> None:
         """Send what TLS itself has to say, unless replies wait: it leaves with those."""
+        self.settle()
         if self._unsent or self._lost:
             return
         try:

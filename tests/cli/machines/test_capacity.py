@@ -9,6 +9,8 @@ import pytest
 
 from eraft import limits
 from eraft.cli.machines import capacity, cgroups
+from eraft.errors import ConfigError
+from eraft.node.options import NodeOptions
 
 MIB = limits.MIB
 V2 = "30 23 0:26 {top} /sys/fs/cgroup rw,nosuid,nodev,noexec,relatime shared:4 - cgroup2 cgroup2 rw"
@@ -197,3 +199,28 @@ def test_kills_for_memory_are_counted(
 ) -> None:
     assert cgroups.oom_kills(machine(tmp_path, [own], [mount], {file: text})) == 2
     assert cgroups.oom_kills(tmp_path / "elsewhere") == 0
+
+
+@pytest.mark.parametrize(
+    ("cpus", "nodes", "given", "variable", "expected"),
+    [
+        (1, 1, "auto", "", "off"),
+        (2, 1, "auto", "", "on"),
+        (5, 3, "", "", "off"),
+        (6, 3, "", "auto", "on"),
+        (1, 3, "on", "", "on"),
+        (8, 1, "off", "always", "off"),
+        (1, 1, "auto", "always", "always"),
+    ],
+)
+def test_the_io_thread_needs_a_spare_cpu_unless_it_is_set(
+    monkeypatch, cpus, nodes, given, variable, expected
+):
+    monkeypatch.setenv("ERAFT_IO_THREAD", variable)
+    assert capacity.Capacity(cpus, "", 0, "").io_thread(nodes, given) == expected
+
+
+def test_a_wrong_variable_for_the_io_thread_is_named(monkeypatch):
+    monkeypatch.setenv("ERAFT_IO_THREAD", "yes")
+    with pytest.raises(ConfigError, match="ERAFT_IO_THREAD: 'yes' is not auto or on"):
+        capacity.with_shares(NodeOptions("data"))
