@@ -5,6 +5,7 @@ import os
 
 from cpython.buffer cimport PyBUF_SIMPLE, PyBUF_WRITABLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
+from cpython.dict cimport PyDict_Keys
 from libc.errno cimport EAGAIN, EINTR, errno
 from libc.stdint cimport int64_t, uint32_t
 
@@ -294,7 +295,9 @@ cdef class Sockets:
                 continue
             if events & ~EPOLLIN:
                 socket.on_writable()
-            if events & EPOLLIN and fd in self._sockets:
+                if fd not in self._sockets:
+                    continue
+            if events & EPOLLIN:
                 if socket.records is None:
                     self._receive(socket)
                 else:
@@ -342,7 +345,10 @@ cdef class Sockets:
         return 0
 
     def flush(self):
-        cdef list connections = list(self.unflushed)
+        cdef list connections
+        if not self.unflushed:
+            return
+        connections = PyDict_Keys(self.unflushed)
         self.unflushed.clear()
         if self.thread is not None:
             self.thread.begin_batch(len(connections))
