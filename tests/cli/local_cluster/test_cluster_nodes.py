@@ -35,3 +35,16 @@ def test_nodes_share_the_memory_unless_their_sizes_are_given(
     flag = node_settings.flag(name)
     assert [int(it[it.index(flag) + 1]) for it in commands] == [given_bytes or share_bytes] * 2
     assert (flag in nodes[0].command) == bool(settings)
+
+
+@pytest.mark.parametrize(("count", "expected"), [(2, "on"), (3, "off")])
+def test_nodes_share_the_cpus_for_their_io_threads(monkeypatch, tmp_path, count, expected):
+    commands = []
+    monkeypatch.delenv("ERAFT_IO_THREAD", raising=False)
+    monkeypatch.setattr(capacity, "measure", lambda: capacity.Capacity(4, "", 4 << 30, ""))
+    monkeypatch.setattr(processes, "spawn", lambda command, _: commands.append(command))
+    ports = range(len(PORT_KINDS))
+    nodes = [cluster_nodes.new_node(tmp_path, n + 1, ports, processes.SERVE) for n in range(count)]
+    cluster = Cluster(cluster_id="c", metaserver=[], nodes=nodes, groups=[], opened=False)
+    cluster_nodes.start_stopped(cluster)
+    assert [it[-2:] for it in commands] == [["--io-thread", expected]] * count
