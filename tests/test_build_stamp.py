@@ -111,3 +111,16 @@ def test_only_compiled_modules_that_cannot_be_loaded_cause_a_warning(package: Pa
     done = start(package)
     assert (done.stdout, done.stderr) == ("python 0\n", "")
     assert "ERAFT_IMPL=cython, but the compiled modules" in start(package, "cython").stderr
+
+
+def test_the_stamp_is_built_again_when_a_source_is_removed(tmp_path, monkeypatch) -> None:
+    setup = runpy.run_path(str(Path(__file__).parents[1] / "setup.py"))
+    monkeypatch.chdir(tmp_path)
+    stamp, other = setup["STAMP"], Path("other.pxd")
+    stamp.parent.mkdir(parents=True)
+    stamp.touch()
+    other.touch()
+    os.utime(stamp, (1, 1))
+    for sources in ([stamp, other], [stamp]):
+        setup["touch_changed"](sources, Path("build/sources.json"))
+        assert (stamp.stat().st_mtime > 1) == (other not in sources)

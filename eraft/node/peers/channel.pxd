@@ -9,4 +9,4 @@ cdef class Channel:
     cdef public object node_id
     cdef Outbox _outbox
 
-    cpdef send(self, node_id, kind, bytes body)
+    cpdef send(self, node_id, kind, body)

@@ -9,7 +9,7 @@ cpdef bytes encode_request(tuple attempt, users, bytes commands, list scripts)
 
 @cython.locals(head=tuple, end=Py_ssize_t)
 cpdef tuple decode_request(bytes body)
-cpdef bytes encode_answer(tuple attempt, answer, bytes data, gid=*, events_index=*)
+cpdef bytes encode_answer(tuple attempt, answer, data, gid=*, events_index=*)
 
 
 @cython.locals(head=tuple)

@@ -61,7 +61,7 @@ cdef class RelayQueue(Lingering):
     @cython.locals(size_bytes=Py_ssize_t, silent_s=double)
     cdef _send(self, _Flight flight, leader)
 
-    cpdef on_answer(self, start, number, attempt, answer, bytes data)
+    cpdef on_answer(self, start, number, attempt, answer, data)
     cdef _expire(self, _Flight flight, double deadline_s)
     cdef _on_newest(self, _Flight flight, answer, data)
 

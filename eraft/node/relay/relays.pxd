@@ -16,7 +16,7 @@ cdef class Relays:
     @cython.locals(by_kind=dict)
     cpdef RelayQueue queue(self, database, kind)
 
-    cpdef answer(self, front, tuple attempt, answer, bytes data, gid=*, events_index=*)
+    cpdef answer(self, front, tuple attempt, answer, data, gid=*, events_index=*)
 
     @cython.locals(queue=RelayQueue)
-    cdef _on_answer(self, tuple head, answer, bytes data)
+    cdef _on_answer(self, tuple head, answer, data)

@@ -38,7 +38,7 @@ cdef class Replica:
     cdef _take_reads(self)
     cdef _report_applied(self)
     cdef bint _has_next_entry(self) except -1
-    cpdef propose(self, bytes payload, waiters)
+    cpdef propose(self, payload, waiters)
     cpdef on_applied(self)
 
     @cython.locals(journal=Journal)
