@@ -139,6 +139,11 @@ def test_another_toolchain_is_named_with_what_to_do():
         recorded.check_toolchain({"python": "3.13", "libc": "2.36"})
 
 
+def test_a_tool_that_was_not_recorded_makes_another_toolchain():
+    with pytest.raises(ConfigError, match="lupa: None, but here 2"):
+        Record({"python": "3.11"}, {}).check_toolchain({"python": "3.11", "lupa": "2"})
+
+
 def test_saved_counts_are_compared_and_checked(tmp_path, capsys):
     few, many = str(tmp_path / "few"), str(tmp_path / "many")
     saved.write(Path(few), Instructions.unit, counts_of(1000))

@@ -33,6 +33,15 @@ def test_a_lock_is_released_only_by_its_owner() -> None:
     assert lua.run(script, [b"lock"], [b"mine"], call) == 0
 
 
+def test_the_script_that_ran_last_is_compiled_again_after_its_eviction(monkeypatch) -> None:
+    monkeypatch.setattr("eraft.scripting.runtime.SCRIPTS_COMPILED", 1)
+    lua, script = Lua(), Script.of(b"return 1")
+    lua.check(script)
+    assert lua.run(script, [], [], list) == 1
+    lua.check(Script.of(b"return 2"))
+    assert lua.run(script, [], [], list) == 1
+
+
 def test_an_option_of_the_first_line_may_be_quoted() -> None:
     assert Script.of(b'#!lua "flags=no-writes"\nreturn 1').flags == {b"no-writes"}
 

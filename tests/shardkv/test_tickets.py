@@ -245,3 +245,11 @@ def test_a_replica_that_has_restarted_makes_the_same_rows():
     assert fronts[0].rows.digest == fronts[1].rows.digest
     for key, row in fronts[0].dump().items():
         check_row(key, row)
+
+
+def test_a_group_without_readers_is_no_longer_checked_while_another_one_waits(front):
+    front.run(*(f"XGROUP CREATE $s {it} 0 MKSTREAM" for it in "gh"))
+    front.send(*(f"XREADGROUP GROUP {it} c BLOCK 0 STREAMS $s >" for it in "gh"))
+    front.send(leave=[1])
+    lines = front.state_machine.tickets.index.ending.values()
+    assert [[it.serial for it in line] for line in lines] == [[2]]

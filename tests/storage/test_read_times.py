@@ -28,6 +28,14 @@ def test_reads_are_slow(reads: list[tuple[float, int]], slow: bool) -> None:
     assert times.slow == slow
 
 
+def test_it_stays_alert_while_reads_are_slow_though_the_bucket_is_empty() -> None:
+    """Otherwise a paused read would be charged with an earlier wait, and keep reads slow."""
+    times = ReadTimes()
+    for read in [(0.050, 100)] * 5 + [FAST] * 1000:
+        times.add(*read)
+    assert (times.late_s, times.slow, times.alert) == (0, True, True)
+
+
 def test_reads_in_time_do_not_ask_the_kernel(tmp_path: Path) -> None:
     store, calls = RocksStore(str(tmp_path)), count()
     store.read_times.count_waits = calls.__next__

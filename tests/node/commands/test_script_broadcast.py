@@ -64,6 +64,15 @@ def test_a_node_of_a_cluster_keeps_its_own_script_when_another_flushes(
     assert world.nodes[2].service.context.scripts.cache
 
 
+def test_a_flushed_copy_does_not_run_though_it_was_used_last() -> None:
+    world = opened()
+    sender, other = world.connect(1), world.connect(2)
+    sha1 = sender.ask("SCRIPT LOAD 'return 7'").split()[1].decode()
+    assert other.ask(f"EVALSHA {sha1} 0") == b":7\r\n"
+    sender.ask("SCRIPT FLUSH")
+    assert other.ask(f"EVALSHA {sha1} 0").startswith(b"-NOSCRIPT")
+
+
 def test_a_copy_stays_until_all_its_senders_have_flushed() -> None:
     world = opened()
     for node_id in (1, 2):

@@ -99,6 +99,14 @@ def test_a_command_beyond_the_budget_changes_nothing_and_succeeds_with_a_larger_
     check_trees(filled.dump())
 
 
+def test_pages_beyond_the_buffer_of_a_compiled_handler_count(
+    filled: Group, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(limits, "SMALL_CHANGE_PAGES", 30)  # above BUFFERED_ROWS, as the real one is
+    filled.configure(1)
+    assert filled.execute(*words(f"HDEL {{k}}hash {MANY}")) is EXCEEDED
+
+
 def test_keys_can_be_emptied_with_the_smallest_budget(
     filled: Group, monkeypatch: pytest.MonkeyPatch
 ) -> None:
