@@ -279,3 +279,18 @@ def test_a_hold_puts_a_flush_off_only_as_far_as_the_log_is_retained(queue: Queue
     queue.node.flushing.fit(BACKLOG * JOB_BYTES)
     applied, log = queue.rows.applied()[0], queue.node.log
     queue.world.until(lambda: queue.run(1) or (log.groups[1].released or 0) >= applied, ticks=20)
+
+
+def test_small_writes_wait_for_a_batch_after_a_hold(queue: Queue) -> None:
+    queue.world.until(lambda: not queue.node.writing.holding.has(queue.rows))
+    before = queue.rows.stored_index()
+    for number in range(5):
+        queue.ask(f"SET {number} v")
+    assert queue.rows.stored_index() == before
+
+
+def test_a_large_value_after_a_hold_stops_no_node(queue: Queue) -> None:
+    queue.world.until(lambda: not queue.node.writing.holding.has(queue.rows))
+    queue.ask(encoded(b"SET", b"large", bytes(limits.WRITE_MEANWHILE_BYTES)))
+    queue.push(1)
+    queue.check()
