@@ -18,9 +18,13 @@ import pytest
 from eraft import limits
 from eraft._impl import frames, wal_writer
 from eraft.errors import InvariantViolation, ProtocolError, StorageError
+from eraft.net.clock import Clock
 from eraft.net.peers.peer_receiver import PeerReceiver
 from eraft.net.shell import Shell
+from eraft.node.disk.holding import Holding
 from eraft.node.disk.journal import Journal
+from eraft.node.disk.writing import Writing
+from eraft.node.node import Node as ServedNode
 from eraft.node.peers.known import Peers
 from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
@@ -53,10 +57,11 @@ class Peer:
         self.far.close()
 
 
-class Node:
+class Node(ServedNode):
     """A real shell, turn and journal; `told` has what the shell asks of the rest of the server."""
 
     needs_cleanup = False
+    log = None
 
     def __init__(self, path: Path) -> None:
         told = self.told = []
@@ -79,9 +84,11 @@ class Node:
                 self.ended.set_result(False)
 
         async def make_shell() -> Shell:
-            clients = SimpleNamespace(flush=lambda: told.append("replies"))
-            traffic = SimpleNamespace(sockets=clients, full_buffers=0)
-            return Telling(self, SimpleNamespace(slept_s=1000.0), traffic)
+            clients = SimpleNamespace(flush=lambda: told.append("replies"), unflushed={})
+            traffic = SimpleNamespace(sockets=clients, full_buffers=0, waiting_to_read=())
+            clock = Clock()
+            clock.slept_s = 1000.0
+            return Telling(self, clock, traffic)
 
         self.file = path.open("w+b", buffering=0)
         segment = SimpleNamespace(
@@ -177,7 +184,7 @@ def test_the_frames_of_several_groups_leave_together(node: Node) -> None:
 
 def test_an_entry_that_waits_for_the_log_writer_is_in_its_next_record(node: Node) -> None:
     journal, own = node.journal, (0, 4, 0, b"own")
-    node.writing = SimpleNamespace(write_meanwhile=lambda: None)
+    node.writing = Writing(node.turn, {}, Holding({}, int), None, None)
     journal.persist(NODE_ITEM)
     node.shell.flush()
     journal.persist(NODE_ITEM)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from typing import Final
 from weakref import WeakKeyDictionary
 
 from eraft import features, limits
@@ -29,7 +30,7 @@ class Holding:
     def __init__(self, replicas: Mapping[int, LocalReplica], room_bytes: Callable[[], int]) -> None:
         self._replicas = replicas
         self._room_bytes = room_bytes
-        self.holds: dict[ReplicaRows, _Hold] = {}
+        self.holds: Final[dict[ReplicaRows, _Hold]] = {}
         self._ticks = 0
         self._rests: WeakKeyDictionary[ReplicaRows, int] = WeakKeyDictionary()
         """Until which tick an overlay is not held again."""
@@ -69,7 +70,8 @@ class Holding:
         if not self.holds:
             return
         present = {it.rows for it in self._replicas.values()}
-        self.holds = {rows: it for rows, it in self.holds.items() if rows in present}
+        for rows in self.holds.keys() - present:
+            del self.holds[rows]
         for rows, hold in self.holds.items():
             hold.ticks += 1
             if hold.ticks >= limits.HOLD_TICKS or not rows.shadows.room_bytes:

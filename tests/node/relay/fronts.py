@@ -66,7 +66,7 @@ def intercept(world: World, node_id: int, kind: int) -> list[tuple[int, bytes]]:
 def release(world: World, node_id: int) -> None:
     """End `intercept`. The frames so far stay lost."""
     del world.nodes[node_id].relays.channel.send
-    world.nodes[node_id].relays._node_id = node_id
+    world.nodes[node_id].relays.channel.node_id = node_id
 
 
 def deliver(world: World, sender: int, kind: int, to: int, body: bytes) -> None:

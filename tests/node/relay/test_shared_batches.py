@@ -150,7 +150,8 @@ def test_a_script_that_enlarges_a_value_costs_no_other_front_its_replies(world, 
 
 def test_full_disks_are_named_also_after_a_second_attempt(world, ask, monkeypatch):
     fill_disks(world)
-    monkeypatch.setattr(type(world.nodes[FRONT]), "on_free_disk", lambda *_: None)
+    for node in world.nodes.values():
+        monkeypatch.setattr(node, "on_free_disk", lambda *_: None)
     intercept(world, FRONT, frames.RELAY)
     world.connect(FRONT).ask("SET first 1")
     release(world, FRONT)
