@@ -127,6 +127,7 @@ class ServerContext:
         self.answers: dict[tuple[object, ...], Any] = {}
         """Replies by command, cached until this turn ends: they are the same for all clients."""
         self.patience_s = options.patience_s
+        self.has_io_thread = options.io_thread in ("on", "always")
         self.scripts = Scripts(self.authenticator, self.turn, options.script_time_s)
         self.stopped_scripts = StoppedScripts(self.turn)
         self.settings = Settings(options, client_address, self.turn)

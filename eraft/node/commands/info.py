@@ -62,7 +62,7 @@ def _server(context: ServerContext, session: Session) -> Fields:
         "uptime_in_days": uptime_s // _SECONDS_PER_DAY,
         "hz": hz,
         "configured_hz": hz,
-        "io_threads_active": 0,
+        "io_threads_active": int(context.has_io_thread),
     }
 
 

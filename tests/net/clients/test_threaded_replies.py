@@ -272,3 +272,11 @@ async def test_a_message_of_tls_does_not_overtake_a_queued_reply(serve):
             client.transport.records.tls.unwrap()
         client.transport.on_tls_message()
         assert await client.read() == bulk(b"a")
+
+
+@pytest.mark.parametrize(("setting", "shown"), [("on", 1), ("off", 0)])
+async def test_info_tells_whether_there_is_a_thread(serve, setting, shown):
+    async with serve(setting) as (_, connect):
+        client = await connect()
+        await client.ask(command("INFO", "server") + command("QUIT"))
+        assert b"io_threads_active:%d\r\n" % shown in await client.read()
