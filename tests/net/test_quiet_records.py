@@ -12,6 +12,7 @@ import pytest
 from eraft._impl import wal_writer
 from eraft.net.shell import Shell
 from eraft.node.disk.journal import Batch, Journal
+from eraft.node.node import Node
 from eraft.node.peers.known import Peers
 from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
@@ -23,8 +24,10 @@ async def test_a_record_wakes_the_loop_for_what_only_the_loop_can_do(
     tmp_path: Path, waiting: str
 ) -> None:
     turn, outbox, replica = Turn(0, 0.0), Outbox(Peers(1)), SimpleNamespace(retired=False)
-    node = SimpleNamespace(turn=turn, outbox=outbox, journal=Journal(None, "", turn, outbox))
-    shell = Shell(node, None, SimpleNamespace(sockets=None))
+    node = Node.__new__(Node)
+    node.turn, node.outbox, node.journal = turn, outbox, Journal(None, "", turn, outbox)
+    traffic = SimpleNamespace(sockets=SimpleNamespace(unflushed={}), waiting_to_read=())
+    shell = Shell(node, None, traffic)
     shell.disk_work = SimpleNamespace(prepare_segments=lambda: None)
     node.journal.flight = flight = Batch()
     flight.promises.append((replica, 2, b"two"))
