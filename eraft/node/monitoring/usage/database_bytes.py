@@ -16,7 +16,9 @@ from eraft._impl import row_slices
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
-_PROBES: Final = 16
+_PARTS: Final = 16
+_SAMPLE_ROWS: Final = 6
+"""The fewest rows that stand for a part. Large ones take a probe each."""
 _PROBE_ROWS: Final = 128
 _PROBE_BYTES: Final = 128 * limits.KIB
 _CHECKSUM_BYTES, _NUMBER_BYTES = 4, 8
@@ -46,26 +48,42 @@ class _Axis:
         """Return the estimated size of the rows with start <= number < end."""
         if start >= end:
             return 0
-        size_bytes, first, reached = self._probe(start, end)
+        sizes_bytes, first, reached = self._probe(start, end)
         yield
         if reached >= end:
-            return size_bytes
+            return sum(sizes_bytes)
         # The pages of a queue that was worked off lie far behind the start.
         start, size_bytes = first, 0
-        bounds = sorted({start + (end - start) * it // _PROBES for it in range(_PROBES + 1)})
+        bounds = sorted({start + (end - start) * it // _PARTS for it in range(_PARTS + 1)})
         for low, high in pairwise(bounds):
-            found_bytes, first, reached = self._probe(low, high)
-            size_bytes += found_bytes * (high - first) // max(reached - first, 1)
-            yield
+            size_bytes += yield from self._extrapolate(low, high)
         return size_bytes
 
-    def _probe(self, start: int, end: int) -> tuple[int, int, int]:
-        """Return the size of some rows from `start` on, and the range of numbers that they fill."""
+    def _extrapolate(self, start: int, end: int) -> Generator[None, None, int]:
+        """Return the estimated size of a part of the axis, from its first rows."""
+        found, first, reached = self._probe(start, end)
+        sizes_bytes = [*found]
+        yield
+        while found and len(sizes_bytes) < _SAMPLE_ROWS and reached < end:
+            found, _, reached = self._probe(reached, end)
+            sizes_bytes += found
+            yield
+        # The first and the last row only mark the range, so they say nothing about its density.
+        return sum(sizes_bytes) + sum(sizes_bytes[1:-1]) * (end - reached) // max(
+            reached - first, 1
+        )
+
+    def _probe(self, start: int, end: int) -> tuple[list[int], int, int]:
+        """Return the sizes of some rows from `start` on, and the range of their numbers."""
         with closing(self._store.sliced_scan(self._key(start), self._key(end), verify=False)) as it:
-            keys, _, size_bytes, pause = row_slices.take(it, _PROBE_ROWS, _PROBE_BYTES)
+            keys, rows, size_bytes, pause = row_slices.take(it, _PROBE_ROWS, _PROBE_BYTES)
+        reached = self._number(pause) if pause else end
+        if not keys:
+            return [], min(reached, end - 1), reached
         is_cut = len(keys) >= _PROBE_ROWS or size_bytes >= _PROBE_BYTES
-        reached = self._number(pause) if pause else self._number(keys[-1]) + 1 if is_cut else end
-        return size_bytes, self._number(keys[0]) if keys else min(reached, end - 1), reached
+        after = self._number(keys[-1]) + 1
+        sizes_bytes = [len(key) + len(row) for key, row in zip(keys, rows, strict=True)]
+        return sizes_bytes, self._number(keys[0]), after if is_cut else max(reached, after)
 
     def _key(self, number: int) -> bytes:
         if number >> 8 * self._width:
