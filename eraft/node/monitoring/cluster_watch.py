@@ -168,8 +168,7 @@ class Watch:
         node = self._node
         if node.load.measured_s == self._measured_s:
             return
-        if node.load.measured_s - self._measured_s > limits.LEAD_STALE_S:  # this node did not run
-            self._informed_s = node.turn.now_s + limits.LEAD_STALE_S
+        self._informed_s = max(self._informed_s, node.load.informed_s)
         self._measured_s = node.load.measured_s
         usage = node.service.context.usage
         cpu_percent = self._cpu.percent(node.turn.now_s, usage.cpu_user_s + usage.cpu_system_s)

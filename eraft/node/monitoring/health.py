@@ -44,6 +44,8 @@ def clock_warning(node: Node) -> str:
 
 def worst_clock(node: Node) -> tuple[int, int]:
     """Return the largest offset in ms of the clock of a group led here, and that group."""
+    if node.turn.now_s < node.load.informed_s:  # old announcements make wall clocks seem behind
+        return 0, 0
     led = [it for it in node.replicas.values() if it.serving and isinstance(it, ShardReplica)]
     offsets = [(it.clock_offset_ms, it.gid) for it in led]
     return max(offsets, key=lambda it: abs(it[0]), default=(0, 0))

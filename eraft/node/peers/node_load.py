@@ -79,6 +79,8 @@ class LoadMeter:
         """Of the last second."""
         self.measured_s = turn.now_s
         """When that second ended."""
+        self.informed_s = turn.now_s
+        """Until then this node may read old messages, which came while it did not run."""
         self._turn = turn
         self._commands = commands
         self._seen = self._totals()
@@ -88,6 +90,8 @@ class LoadMeter:
         duration_s = self._turn.now_s - self.measured_s
         if duration_s < limits.LEADS_INTERVAL_S:
             return self.stats
+        if duration_s > limits.LEAD_STALE_S:
+            self.informed_s = self._turn.now_s + limits.LEAD_STALE_S
         (commands, sums_s, counts), self._seen = self._seen, self._totals()
         now_commands, now_sums_s, now_counts = self._seen
         self.measured_s = self._turn.now_s

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
+from eraft.node.monitoring import health
 from tests.sim.conversation import Conversation
 from tests.sim.opening import opened
 from tests.sim.world import TICK_US, World
@@ -109,6 +110,21 @@ def test_the_time_for_which_nodes_are_paused_counts(stalls: list[set[int]]) -> N
 
     assert right(lifetime_s(world, stall, 20), 20)
     assert right(lifetime_s(world))
+
+
+def test_announcements_that_waited_for_a_paused_leader_cause_no_warning() -> None:
+    world = opened()
+    lead(world, 1)
+    world.tick(2 * TICKS_PER_S)
+    world.paused = {1, 2, 3}
+    world.tick(7 * TICKS_PER_S)
+    world.wall_offset_ms |= {2: -7000, 3: -7000}  # they announce the time before the pause
+    world.paused = set()
+    node = world.nodes[1]
+    world.until(lambda: node.replicas[1].serving and node.replicas[1].clock_offset_ms > 5000)
+    assert not health.clock_warning(node)
+    world.tick(4 * TICKS_PER_S)
+    assert "ahead of the wall clocks" in health.clock_warning(node)
 
 
 def test_a_node_that_starts_takes_over_the_time_of_the_others() -> None:
