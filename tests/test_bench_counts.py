@@ -1,6 +1,8 @@
 """`make bench-counts`: callgrind's dumps, the charging of costs, the check, and real runs."""
 
 import shutil
+import signal
+import subprocess
 import sys
 from pathlib import Path
 
@@ -14,6 +16,7 @@ from bench.counts.loads import LOADS
 from bench.counts.meters import Calls, Instructions
 from bench.counts.record import Entry, Record
 from bench.counts.runs import Case, Run, possible_cases
+from bench.programs import BUILD
 from eraft._impl import IMPL, TRACED
 from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
@@ -153,6 +156,44 @@ def test_saved_counts_are_compared_and_checked(tmp_path, capsys):
     assert main(["--check", "--tree", many, "--against", few]) == 1
     assert main(["--calls", "--tree", many]) == 2
     assert "has no interpreted calls" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("flag", "message"),
+    [
+        ("--save=absent/file", "no directory absent"),
+        ("--save=.", "name a file"),
+        ("--tree=absent", "--tree absent: there is no such"),
+        ("--against=absent", "--against absent: there is no such"),
+        ("--against=calls", "add --calls"),
+        ("--against=zero", "not positive"),
+        ("--against=text", "has no instructions"),
+    ],
+)
+def test_a_wrong_file_is_refused_before_any_count(tmp_path, monkeypatch, capsys, flag, message):
+    monkeypatch.chdir(tmp_path)
+    saved.write(Path("calls"), Calls.unit, counts_of(1))
+    for name, cost in {"good": 1, "zero": 0, "text": "1"}.items():
+        saved.write(Path(name), Instructions.unit, counts_of(cost))
+    assert main(["--tree=good", flag]) == 2
+    shown, said = capsys.readouterr()
+    assert message in said
+    assert not shown
+
+
+@pytest.mark.system
+@needs_valgrind
+@needs_build
+def test_a_comparison_names_its_tree_and_cleans_up_after_a_signal():
+    before = {*BUILD.glob("counts-*")}
+    command = [sys.executable, "-m", "bench.counts", "--calls", "--roles=alone", "--against=."]
+    with subprocess.Popen(command, cwd=BUILD.parent, stderr=subprocess.PIPE, text=True) as process:
+        progress = process.stderr.readline()
+        made = {*BUILD.glob("counts-*")} - before
+        process.send_signal(signal.SIGTERM)
+        assert process.stderr.read().endswith("bench: interrupted\n")
+    assert progress.startswith(".: counting ")
+    assert not all(it.exists() for it in made)  # other tests may be counting too
 
 
 @pytest.mark.system

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import shutil
 import sys
 from collections.abc import Collection, Sequence
@@ -17,7 +18,8 @@ from bench.counts.record import Record
 from bench.counts.runs import REDIS, ROLES, Case, Counts, Run, possible_cases
 from bench.programs import BUILD, program, say
 from bench.systems import built
-from eraft.cli.arguments import positive
+from eraft.cli.arguments import interruptible, positive
+from eraft.cli.main import INTERRUPTED
 from eraft.errors import ConfigError, EraftError
 
 
@@ -58,6 +60,18 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     return args
 
 
+def _check_paths(args: argparse.Namespace) -> None:
+    """Refuse a wrong path before minutes of counting."""
+    for flag, path in (("--tree", args.tree), ("--against", args.against)):
+        if path and not path.exists():
+            raise ConfigError(f"{flag} {path}: there is no such file or directory")
+    if path := args.save:
+        if not path.parent.is_dir():
+            raise ConfigError(f"--save {path}: there is no directory {path.parent}")
+        if path.is_dir() or not os.access(path if path.exists() else path.parent, os.W_OK):
+            raise ConfigError(f"--save {path}: name a file that you can write")
+
+
 def _choose_cases(args: argparse.Namespace) -> list[Case]:
     has_redis = shutil.which("redis-server") and not (args.calls or args.record or args.check)
     roles = args.roles or [it for it in ROLES if it != REDIS or has_redis]
@@ -74,7 +88,7 @@ def _count(source: Path, cases: list[Case], meter: Meter, args: argparse.Namespa
             raise ConfigError(f"{source} has none of these loads and roles")
         return [{case: counts[case] for case in cases if case in counts}]
     program("valgrind")  # the preloaded library needs its header, with either meter
-    run = Run(built(source), meter, args.ticks or 1)
+    run = Run(built(source), meter, args.ticks or 1, f"{source}: " if args.against else "")
     return [run.count(cases) for _ in range(args.runs or (record.RUNS if args.record else 1))]
 
 
@@ -95,6 +109,7 @@ def _show(runs: list[Counts], older: Counts, unit: str, top: int | None) -> None
 
 
 def _run(args: argparse.Namespace) -> None:
+    _check_paths(args)
     meter = Calls() if args.calls else Instructions()
     cases = _choose_cases(args)
     older, allowed = {}, {}
@@ -117,10 +132,14 @@ def _run(args: argparse.Namespace) -> None:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     try:
-        _run(_parse(arguments))
+        with interruptible():
+            _run(_parse(arguments))
     except (EraftError, LoadFailed, OSError) as error:
         say(f"bench: {error}")
         return 2 if isinstance(error, ConfigError) else 1
+    except KeyboardInterrupt:
+        say("bench: interrupted")
+        return INTERRUPTED
     return 0
 
 

@@ -72,6 +72,7 @@ class Run:
     python: str
     meter: Meter
     ticks: int = 1
+    progress_prefix: str = ""
 
     def count(self, cases: list[Case]) -> Counts:
         # A start under valgrind takes longer than a load, so loads share their cluster.
@@ -85,7 +86,7 @@ class Run:
                 by_load[load, ROLES[role].clients_at].append(role)
             with self._cluster(nodes, setup, {ROLES[it.role].counted for it in sharing}) as cluster:
                 for (load, clients_at), roles in by_load.items():
-                    say(f"counting {load}: {', '.join(roles)}")
+                    say(f"{self.progress_prefix}counting {load}: {', '.join(roles)}")
                     counts |= self._count_load(cluster, load, clients_at, roles)
         return {case: counts[case] for case in cases}
 

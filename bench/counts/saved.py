@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import json
+from math import inf
 from pathlib import Path
 
 from bench.counts.charging import Account
+from bench.counts.meters import Calls, Instructions
+from bench.counts.report import total
 from bench.counts.runs import Case, Counts
 from eraft.errors import ConfigError
 
@@ -16,7 +19,14 @@ def write(path: Path, unit: str, counts: Counts) -> None:
 
 def read(path: Path, unit: str) -> Counts:
     try:
-        cases = json.loads(path.read_text())[unit]
-        return {Case(*case): {Account(*it): cost for it, cost in rows} for case, rows in cases}
-    except (ValueError, KeyError, TypeError) as error:
+        [(saved_unit, cases)] = json.loads(path.read_text()).items()
+        counts = {Case(*case): {Account(*it): cost for it, cost in rows} for case, rows in cases}
+        are_positive = all(0 < total(it) < inf for it in counts.values())
+    except (ValueError, AttributeError, TypeError) as error:
         raise ConfigError(f"{path} has no {unit} that --save has written") from error
+    if saved_unit != unit:
+        advice = {Calls.unit: ": add --calls", Instructions.unit: ": leave out --calls"}
+        raise ConfigError(f"{path} has no {unit}{advice.get(saved_unit, '')}")
+    if not are_positive:
+        raise ConfigError(f"{path} has counts that are not positive numbers: save them again")
+    return counts
