@@ -182,7 +182,8 @@ class NodeOptions:
     )
     io_thread: str = _setting(
         "auto",
-        "send replies in a second thread under load; auto needs a spare CPU, always is for tests",
+        "send replies in a second thread under load; auto follows ERAFT_IO_THREAD, or else needs"
+        " a spare CPU; always is for tests",
         "auto|on|off|always",
     )
 

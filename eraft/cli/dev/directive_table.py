@@ -45,8 +45,9 @@ _NEEDLESS: Final = {
         " propagation-error-behavior lua-replicate-commands bind-source-addr cluster-*"
         " slot-migration-*"
     ),
+    "eraft has one I/O thread at most: see --io-thread": "io-threads io-threads-do-reads",
     "eraft tunes its threads, timers and sockets itself": (
-        "hz dynamic-hz io-threads io-threads-do-reads *[-_]cpulist tcp-backlog tcp-keepalive"
+        "hz dynamic-hz *[-_]cpulist tcp-backlog tcp-keepalive"
         " max-new-connections-per-cycle max-new-tls-connections-per-cycle mptcp socket-mark-id"
         " lookahead prefetch-batch-max-size rdma-* vset-force-single-threaded-execution"
     ),

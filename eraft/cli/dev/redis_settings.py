@@ -122,6 +122,8 @@ class RedisSettings:
         near = directive_table.misspelt(name)
         if near or not directive_table.is_known(name):
             hint = f"did you mean {near}?" if near else "remove it, or see `eraft dev --help`"
+            if name.replace("_", "-") == "io-thread":  # it resembles Redis's io-threads
+                hint = "give eraft's own setting as the flag --io-thread"
             self._report.refuse(directive, f"unknown directive: {hint}")
         elif not directive.values and name != "save":
             self._report.refuse(directive, 'the value is missing: write "" for an empty one')

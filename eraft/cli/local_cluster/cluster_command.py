@@ -53,9 +53,9 @@ Starts a cluster and waits until it is ready: every bucket (hash slot) has an ow
 has the newest config table, and every group has answered a linearizable read.
 
 If DIR already holds a cluster, the command starts only its stopped nodes. Give the same flags
-as the first time, or none. You can change only --skip-commands, --free-disk-bytes and
---patience-s, after `eraft cluster stop`, and the cluster keeps the new values. If the cluster
-has a password, give --password-file.
+as the first time, or none. You can change only --skip-commands, --free-disk-bytes,
+--patience-s and --io-thread, after `eraft cluster stop`, and the cluster keeps the new values.
+If the cluster has a password, give --password-file.
 
 The command accepts the settings of `eraft serve` and passes them to every node. If you give
 a certificate for 127.0.0.1, the nodes use TLS with each other, and each opens an additional

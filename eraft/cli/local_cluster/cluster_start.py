@@ -19,6 +19,7 @@ from eraft.cli.lifecycle.replica_placement import in_turn, wanted_replicas
 from eraft.cli.local_cluster import cluster_file, cluster_nodes, free_ports
 from eraft.cli.local_cluster.cluster_file import Cluster, GroupEntry, NodeEntry
 from eraft.cli.local_cluster.free_ports import PORTS_BELOW
+from eraft.cli.machines import capacity
 from eraft.cli.status import status_report
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.diagnosis.advice import buckets_to_move
@@ -35,8 +36,8 @@ SEGMENTS = 2
 """Log segments of a new node: the active one and a spare."""
 QUIET_S = 10.0
 """A start that takes longer prints its obstacles. Those of a normal start look like faults."""
-_CHANGEABLE = ("skip_commands", "free_disk_bytes", "patience_s")
-"""The settings that a later start can change: remedies for a stuck group, a full disk, outages."""
+_CHANGEABLE = ("skip_commands", "free_disk_bytes", "patience_s", "io_thread")
+"""The settings that a later start can change: remedies for trouble that shows only in use."""
 _LOGIN_CODES = ("NOAUTH", "WRONGPASS", "NOPERM")
 """The error codes that only other credentials can mend."""
 
@@ -62,6 +63,7 @@ def start(directory: Path, flags: StartFlags, timeout_s: float) -> Cluster:
         CommandFailed: a node does not come up, the nodes refuse the login, or the cluster does
             not serve in time. The nodes that this call has started are stopped again.
     """
+    capacity.wanted_io_thread(flags.settings.get("io_thread", ""))  # refuses before files are made
     with restated(OSError, ConfigError, f"--dir {directory}"):
         directory.mkdir(parents=True, exist_ok=True)
     if not cluster_file.exists(directory) and not (directory / cluster_file.LOCK).exists():

@@ -48,12 +48,8 @@ class Capacity:
 
     def io_thread(self, nodes: int, given: str = "") -> str:
         """Return the setting `io_thread` for each of so many nodes, with `auto` decided."""
-        if given in ("", "auto"):
-            given = environment.text("io_thread") or "auto"
-            named = {"io_thread": environment.variable("io_thread")}
-            node_settings.check(NodeOptions("", io_thread=given), named)
-        if given != "auto":
-            return given
+        if (wanted := wanted_io_thread(given)) != "auto":
+            return wanted
         return "on" if self.cpus >= nodes * limits.IO_THREAD_CPUS else "off"
 
     def shortage(self, nodes: int, client_memory_bytes: int, cache_bytes: int = 0) -> str:
@@ -86,6 +82,15 @@ def with_shares(options: NodeOptions) -> NodeOptions:
     shares = room.shares(1, options.client_memory_bytes)
     unset: dict[str, Any] = {name: it for name, it in shares.items() if not getattr(options, name)}
     return replace(options, **unset, io_thread=room.io_thread(1, options.io_thread))
+
+
+def wanted_io_thread(given: str) -> str:
+    """Return `io_thread`, with its variable in place of `auto`; ConfigError if that is wrong."""
+    if given in ("", "auto"):
+        given = environment.text("io_thread") or "auto"
+        named = {"io_thread": environment.variable("io_thread")}
+        node_settings.check(NodeOptions("", io_thread=given), named)
+    return given
 
 
 def measure(machine: Path = cgroups.MACHINE) -> Capacity:

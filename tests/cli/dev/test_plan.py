@@ -70,6 +70,11 @@ def test_later_settings_override_earlier_ones_through_includes() -> None:
     assert (made.endpoints.port, made.settings.live) == (3, {b"timeout": b"9"})
 
 
+def test_the_threads_of_redis_lead_to_the_flag_of_eraft() -> None:
+    [remark] = planned("dev --io-threads 4").remarks
+    assert "see --io-thread " in remark
+
+
 def test_all_refusals_come_together_with_their_lines_and_without_passwords() -> None:
     wrong = {
         'requirepass "hunter2': "unbalanced quotes",
@@ -81,6 +86,7 @@ def test_all_refusals_come_together_with_their_lines_and_without_passwords() -> 
         "include absent.conf": "No such file",
         "requirepas hunter2": "did you mean requirepass",
         "cluster-enable yes": "did you mean cluster-enabled",
+        "io-thread off": "the flag --io-thread",
         "rename-command CONFIG hunter2": "ACL rule",
         "replicaof 127.0.0.1 1": "eraft import",
         "loadmodule a.so": "no modules",

@@ -8,10 +8,11 @@ import pytest
 from eraft import limits
 from eraft.cli import node_settings
 from eraft.cli.lifecycle import processes
-from eraft.cli.local_cluster import cluster_nodes
+from eraft.cli.local_cluster import cluster_nodes, cluster_start
 from eraft.cli.local_cluster.cluster_file import Cluster
 from eraft.cli.local_cluster.free_ports import PORT_KINDS
 from eraft.cli.machines import capacity
+from eraft.errors import ConfigError
 
 
 @pytest.mark.parametrize("given_bytes", [0, 64 << 20])
@@ -48,3 +49,19 @@ def test_nodes_share_the_cpus_for_their_io_threads(monkeypatch, tmp_path, count,
     cluster = Cluster(cluster_id="c", metaserver=[], nodes=nodes, groups=[], opened=False)
     cluster_nodes.start_stopped(cluster)
     assert [it[-2:] for it in commands] == [["--io-thread", expected]] * count
+
+
+def test_a_wrong_variable_is_refused_before_files_are_made(monkeypatch, tmp_path):
+    monkeypatch.setenv("ERAFT_IO_THREAD", "bad")
+    with pytest.raises(ConfigError, match="ERAFT_IO_THREAD"):
+        cluster_start.start(tmp_path / "new", cluster_start.StartFlags(1, 1, 1, None, {}), 1)
+    assert not (tmp_path / "new").exists()
+
+
+def test_a_stopped_cluster_can_change_its_io_thread(tmp_path):
+    node = cluster_nodes.new_node(
+        tmp_path, 1, range(len(PORT_KINDS)), processes.SERVE, io_thread="on"
+    )
+    cluster = Cluster(cluster_id="c", metaserver=[], nodes=[node], groups=[], opened=True)
+    cluster_start.change_settings(cluster, {"io_thread": "off"})
+    assert node.setting("io_thread") == "off"
