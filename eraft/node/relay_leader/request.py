@@ -94,6 +94,7 @@ class Request:
 
     def _send(self, answer: Answer, data: bytes) -> None:
         shard, relays = self.shard, self.context.relays
+        # Only fronts without barriers read the index.
         tells_events = shard.rows.protocol < features.BARRIERS and self.kind == relay_frames.WRITES
         events_index = shard.ring.last_index if tells_events else 0
         relays.answer(self.front, self.newest, answer, data, shard.gid, events_index)

@@ -159,7 +159,7 @@ class BucketSession(Lingering):
         linger.senders.append(self)
         self._turn, self._router, self._channel = host.turn, host.router, host.channel
         self.is_ticking = False
-        """Whether its host has been activated, and has not dropped it since."""
+        """Whether its host has it among the sessions that get ticks."""
         self._bucket = bucket
         self.delayed_s = -inf
         """When a long command was last known to delay its message."""
@@ -418,7 +418,8 @@ class BucketSession(Lingering):
     def _on_answer(self, flight: _Flight, evictions: int, numbers: Sequence[int]) -> None:
         self._flight, self._leased_s = None, max(self._leased_s, flight.began_s)
         self._note_evictions(evictions)
-        evictions_before, kept = numbers[0], set(numbers[1:]) if flight.leave else ()
+        evictions_before = numbers[0]
+        kept = set(numbers[1:]) if flight.leave else ()
         for serial in flight.leave:
             if serial not in kept and (claim := self._claims.pop(serial, None)) is not None:
                 self._held.pop(serial, None)

@@ -41,7 +41,7 @@ class Deliveries:
     def on_filled(self) -> None:
         """Send the tickets that entries have filled."""
         if not self._shard.rows.torn:  # an eviction may have raised its count, but not be done
-            filled = dict.fromkeys(self._index.filled)  # `fromkeys` is slower
+            filled = dict.fromkeys(self._index.filled)
             self._index.filled.clear()
             self._send_filled(filled, limits.COUNT_LIMIT)
 
