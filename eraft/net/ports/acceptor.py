@@ -106,6 +106,9 @@ class Acceptor:
             sock.close()
         except asyncio.CancelledError:
             sock.close()
+        except Exception:
+            sock.close()  # or the traceback would keep it open until a garbage collection
+            raise
 
     def _log(self, host: str, error: Exception) -> None:
         why = getattr(error, "reason", "") or str(error)

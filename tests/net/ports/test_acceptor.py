@@ -65,3 +65,11 @@ async def test_a_stalled_loop_closes_no_transport_behind_the_back_of_its_protoco
             assert await loop.sock_recv(client, 1) == b"?"
             protocol.transport.resume_reading()
         protocol.transport.close()
+
+
+async def test_a_connection_is_closed_if_its_protocol_cannot_be_made():
+    acceptor = Acceptor("admin", lambda: 1 / 0, RefusalLog())
+    with socket.socket() as sock:
+        with pytest.raises(ZeroDivisionError):
+            await acceptor._handshake(sock)
+        assert sock.fileno() == -1
