@@ -18,13 +18,16 @@ compiled = pytest.mark.skipif(eraft.IMPL != "cython", reason="only compiled code
 @pytest.fixture
 def declared(monkeypatch: pytest.MonkeyPatch) -> list[bytes]:
     """The names of the commands that were left to their declared functions."""
-    names, spec_of = list[bytes](), transaction_calls.spec_of
+    names = list[bytes]()
 
-    def find_and_note(part: list[bytes]) -> Any:
-        names.append(part[0])
-        return spec_of(part)
+    class Watched(dict):
+        """`call_declared` is compiled, but it looks for each of its commands here."""
 
-    monkeypatch.setattr(transaction_calls, "spec_of", find_and_note)
+        def __contains__(self, name: Any) -> bool:
+            names.append(name)
+            return super().__contains__(name)
+
+    monkeypatch.setattr(transaction_calls, "KEYLESS", Watched(transaction_calls.KEYLESS))
     return names
 
 
