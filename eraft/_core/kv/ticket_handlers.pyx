@@ -88,7 +88,7 @@ cdef int _put(Key key, Ticket ticket, bytes reply) except -1:
     cdef unsigned char[ROW_HEAD_BYTES] head
     cdef uint32_t digest
     cdef bytes covered
-    head[0] = ticket.state is _FILLED  # or else it waits, which is 0
+    head[0] = ticket.state
     write_big_endian(head + 1, ticket.node, 8)
     write_big_endian(head + 9, ticket.serial, 8)
     write_big_endian(head + 17, ticket.place, 8)

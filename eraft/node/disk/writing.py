@@ -42,7 +42,7 @@ class Writing:
         """When the store began to refuse rows, None if it has taken the last ones."""
         self._turn = turn
         self._replicas = replicas
-        self.holding, self._holds = holding, holding.holds
+        self.holding = holding
         self._before_write = before_write
         self._on_staged_end = on_staged_end
         self._stalled = False
@@ -170,7 +170,7 @@ class Writing:
         rows_limit, bytes_limit = limits.WRITE_MEANWHILE_ROWS, limits.WRITE_MEANWHILE_BYTES
         for replica in self._replicas.values():
             rows = replica.rows
-            if rows in self._holds:
+            if rows in self.holding.holds:  # `has` is interpreted
                 self._bound_hold(rows)
                 if not rows.shadows.room_bytes:
                     self._spill(rows, limits.SPILL_BYTES)

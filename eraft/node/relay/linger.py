@@ -56,7 +56,7 @@ class Linger:
 
     def touch(self) -> None:
         """Let the senders send in this turn."""
-        self._turn.to_drain[self.gid] = self
+        self._turn.touch(self)
 
     def drain(self) -> None:
         """Let the senders send."""

@@ -71,6 +71,8 @@ class WriteSetBatch(QueuedRequest):
         return any(it not in self._texts for sha1s in self._named for it in self._uncached(sha1s))
 
     def _uncached(self, sha1s: bytes) -> list[bytes]:
+        if sha1s in self._cache:  # most commands have one script
+            return []
         names = [sha1s[at : at + SHA1_CHARS] for at in range(0, len(sha1s), SHA1_CHARS)]
         return [sha1 for sha1 in names if sha1 not in self._cache]
 
@@ -169,7 +171,7 @@ class WriteSetBatch(QueuedRequest):
         if args[0] != _AS:
             return args
         user, sha1s, command = args[1], args[2], args[-1]
-        for sha1 in () if sha1s in self._cache else self._uncached(sha1s):  # most have one script
+        for sha1 in self._uncached(sha1s):
             if sha1 not in self._texts or (self._batch.turn.scripts_wait and not self.is_long):
                 raise Retry
             self._scripts.try_add(self._texts[sha1])

@@ -6,14 +6,14 @@ from collections.abc import Iterable
 
 from eraft import limits
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.node.tickets.ticket_frames import Notice, Outcome, TicketChannel
+from eraft.node.tickets.ticket_frames import OUTCOME, Notice, Outcome, TicketChannel
 from eraft.shardkv.tickets.records import State, Ticket
 
 RESEND_S = 1.0  # it doubles: a client that reads slowly keeps its ticket for long
 RESEND_LONGEST_S = 8.0
 RESENT_BYTES = 4 * limits.MIB  # in a tick, and one more reply
 _AGAIN, _FILLED, _OUTCOMES = State.AGAIN, Outcome.FILLED, Notice.OUTCOMES
-_OUTCOME_BYTES = 13  # in a frame, without its data
+_OUTCOME_BYTES = OUTCOME.size  # in a frame, without its data
 
 
 class _Parcel:

@@ -23,11 +23,11 @@ from eraft.types import BUCKETS
 Head: TypeAlias = tuple[int, int, int, int, int]
 """The fields of `messages.Head`: bucket, node, start, number and evictions. It is cheap to make."""
 
-_NOTICE: Final = struct.Struct(">BHQQQQ")
+_NOTICE: Final = struct.Struct(">B" + HEAD.format[1:])
 _SERIAL: Final = struct.Struct(">Q")
-_OUTCOME: Final = struct.Struct(">QBI")
+OUTCOME: Final = struct.Struct(">QBI")
 _pack_head = HEAD.pack
-_pack_outcome, _unpack_outcome, _OUTCOME_BYTES = _OUTCOME.pack, _OUTCOME.unpack_from, _OUTCOME.size
+_pack_outcome, _unpack_outcome, _OUTCOME_BYTES = OUTCOME.pack, OUTCOME.unpack_from, OUTCOME.size
 
 
 class Notice(IntEnum):
