@@ -24,11 +24,12 @@ import orjson
 
 from bench.programs import python_build
 from eraft._impl import load_twin
+from eraft.cli import bench_command
 from eraft.cli.arguments import CommandFailed, seconds
-from eraft.cli.benchmark import bench_command, chart, own_clusters, reports
-from eraft.cli.benchmark.reports import COMPILED, PURE
 from eraft.cli.main import INTERRUPTED
 from eraft.errors import ConfigError, EraftError
+from eraft.tools.bench import chart, own_clusters, reports
+from eraft.tools.bench.reports import COMPILED, PURE
 
 ROOT = Path(__file__).parent.parent
 MODULES = (

@@ -25,15 +25,15 @@ from bench.pipelines import ANY, send, windows
 from bench.programs import BUILD, python_build, say
 from bench.scale import GROWTH, SET, WAIT_S, ScaledSystem
 from bench.systems import stop, wait_until
-from eraft.archive.contents import Archive, sequences_in
-from eraft.archive.stores.directory import DirectoryStore
 from eraft.cli import main as cli
 from eraft.cli.archive.opening import now_ms
 from eraft.cli.arguments import positive
-from eraft.cli.benchmark.bench_command import cpu_s
-from eraft.cli.status.status_report import columns
+from eraft.cli.bench_command import cpu_s
 from eraft.errors import EraftError
 from eraft.limits import MIB
+from eraft.tools.archive.contents import Archive, sequences_in
+from eraft.tools.archive.stores.directory import DirectoryStore
+from eraft.tools.cluster_client.status_report import columns
 
 JOBS = 100_000
 PIPELINE = 8

@@ -24,8 +24,8 @@ from bench.pipelines import ANY, send, windows
 from bench.programs import say
 from bench.standalone import Standalone
 from bench.systems import SETTLE_S, System, wait_until
-from eraft.cli import admin
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec
+from eraft.tools.cluster_client import admin
 
 BOUND = 3.0
 NEAR = 1.3

@@ -30,8 +30,8 @@ from bench.loads import attempt
 from bench.pipelines import Window, connected, exchange, send, windows
 from bench.programs import say
 from bench.systems import OLDER, System
-from eraft.cli import admin
-from eraft.cli.status.status_report import columns
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.status_report import columns
 
 CLIENTS, PIPELINE = 64, 16
 KEYS = 20_000

@@ -9,10 +9,10 @@ from pathlib import Path
 from bench import certificates
 from bench.clients import HOST
 from bench.systems import START_S, Eraft, Servers, wait_until
-from eraft.cli import admin
-from eraft.cli.machines.up_settings import OFFSETS
-from eraft.cli.status.status_report import Status
 from eraft.errors import EraftError
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.status_report import Status
+from eraft.tools.supervisor.machines.up_settings import OFFSETS
 
 FIRST_PORTS = range(6400, 12000, 20)
 """`eraft up` derives all ports from the first. These keep them below the ephemeral ports."""

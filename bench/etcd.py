@@ -12,7 +12,7 @@ from bench import certificates
 from bench.clients import HOST, Client, EtcdLoad
 from bench.programs import program
 from bench.systems import SETTLE_S, SLOTS, START_S, Route, Servers, Target, free_port, wait_until
-from eraft.cli.credentials import Credentials
+from eraft.tools.cluster_client.credentials import Credentials
 
 ANSWER_S = 5.0
 HTTP_FLAG = "--listen-client-http-urls"

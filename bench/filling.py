@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from random import Random
 
 from eraft._impl import hashing
-from eraft.cli import admin
-from eraft.cli.benchmark.load_generator import LoadGenerator, Topology, Workload
+from eraft.tools.bench.load_generator import LoadGenerator, Topology, Workload
+from eraft.tools.cluster_client import admin
 
 BATCH_KEYS, CLIENTS, PIPELINE = 65536, 16, 64
 

@@ -21,11 +21,11 @@ from bench import commands
 from bench.commands import DIGITS, EXPIRING, PLACEHOLDERS, PLAIN, VALUE, Request, collection, string
 from bench.pipelines import ANY
 from eraft._impl import row_codec
-from eraft.cli import admin
 from eraft.shardkv.command_table.grammar import split
 from eraft.shardkv.command_table.key_positions import names_key
 from eraft.shardkv.command_table.specs import CommandSpec, Kind, in_order
 from eraft.shardkv.rdb import dump_format
+from eraft.tools.cluster_client import admin
 
 T = TypeVar("T")
 State = tuple[Request, ...]

@@ -16,8 +16,8 @@ from bench.goals import Figure, Figures, Goal
 from bench.memory import rss_bytes
 from bench.pipelines import REPLY_S, send, windows
 from bench.systems import System
-from eraft.cli import admin
 from eraft.limits import MIB
+from eraft.tools.cluster_client import admin
 
 KEY = "large"
 ELEMENTS = 1_000_000

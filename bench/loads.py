@@ -10,7 +10,7 @@ from bench.clients import LoadFailed, Point
 from bench.programs import say
 from bench.systems import System
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.benchmark.bench_command import cpu_s
+from eraft.cli.bench_command import cpu_s
 
 T = TypeVar("T")
 

@@ -13,7 +13,7 @@ from bench.kvrocks import Kvrocks
 from bench.mixes import GETS, PORTABLE, SET, SETS, Mix, Setup
 from bench.programs import compiled, has_header
 from bench.systems import ONE_GROUP, Store
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 
 USER = PASSWORD = "bench"
 FILL_CLIENTS, FILL_BATCH_BYTES = 16, 32_768

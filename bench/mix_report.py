@@ -19,9 +19,9 @@ import orjson
 from bench import mixes
 from bench.comparison import exit_code
 from bench.mix_client import Run
-from eraft.cli.benchmark import chart
-from eraft.cli.benchmark.chart import Panel
 from eraft.errors import ConfigError
+from eraft.tools.bench import chart
+from eraft.tools.bench.chart import Panel
 
 LINE = "{:<14}{:<15}{:>10}{:>8}{:>11}{:>9}{:>9}{:>9}  {}"
 HEAD = LINE.format("", "", "ops/s", "CPU us", "client us", "p50 ms", "p99", "p99.9", "eraft has")

@@ -17,7 +17,7 @@ from bench.mixes import FEW_KEYS, Mix, Setup
 from bench.programs import say
 from bench.systems import ONE_GROUP, Eraft, Store, wait_until
 from eraft.cli.arguments import CommandFailed, positive
-from eraft.cli.benchmark.bench_command import cpu_s
+from eraft.cli.bench_command import cpu_s
 from eraft.errors import EraftError
 
 T = TypeVar("T")

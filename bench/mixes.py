@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from dataclasses import dataclass, replace
 
-from eraft.cli.benchmark.jobs import JOBS, LIMITER
+from eraft.tools.bench.jobs import JOBS, LIMITER
 
 SET, GET = "SET KEY VALUE", "GET KEY"
 ZIPF = 0.99

@@ -33,12 +33,12 @@ from bench.filling import fill
 from bench.memory import rss_bytes
 from bench.programs import BUILD, python_build, say
 from bench.systems import Eraft, stop
-from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.benchmark.load_generator import LoadGenerator, Outcome, Topology, Workload
-from eraft.cli.status.status_report import columns, group_rows
 from eraft.errors import EraftError
 from eraft.limits import MIB
+from eraft.tools.bench.load_generator import LoadGenerator, Outcome, Topology, Workload
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.status_report import columns, group_rows
 from eraft.types import BUCKETS
 
 VALUE_BYTES = 1024

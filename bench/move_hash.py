@@ -18,10 +18,10 @@ from bench.move import LOAD_S, TITLES, MovingSystem, Writing
 from bench.programs import say
 from bench.systems import alone
 from eraft._impl import hashing
-from eraft.cli import admin
 from eraft.cli.arguments import positive
-from eraft.cli.benchmark.load_generator import Workload
-from eraft.cli.status.status_report import columns
+from eraft.tools.bench.load_generator import Workload
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.status_report import columns
 
 PER_S = 5000
 WRITTEN_FIELDS = 200_000

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
 from bench.clients import HOST, LoadFailed
-from eraft.cli.benchmark.load_generator import reply_end
+from eraft.tools.bench.load_generator import reply_end
 
 CONNECTIONS, WINDOW = 8, 1000
 REPLY_S = 120.0

@@ -27,9 +27,9 @@ from bench.programs import BUILD, python_build, say
 from bench.redis import chosen
 from bench.systems import Eraft
 from eraft.cli.arguments import CommandFailed, positive
-from eraft.cli.benchmark.bench_command import stat_cpu_s
-from eraft.cli.status.status_report import columns
+from eraft.cli.bench_command import stat_cpu_s
 from eraft.errors import ConfigError, EraftError
+from eraft.tools.cluster_client.status_report import columns
 
 SAMPLES_PER_S = 100
 """py-spy halts the node for each sample."""

@@ -11,8 +11,8 @@ from bench.clients import KEYS, VALUE_BYTES, LoadFailed
 from bench.goals import Figure, Figures, Goal
 from bench.pipelines import connected, exchange, receive, windows
 from bench.standalone import Standalone
-from eraft.cli import admin
-from eraft.cli.benchmark.bench_command import cpu_s
+from eraft.cli.bench_command import cpu_s
+from eraft.tools.cluster_client import admin
 
 CLIENTS, PIPELINE = 64, 16
 BURSTS, FAN_OUT_BURSTS = 300, 50

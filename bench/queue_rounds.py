@@ -24,9 +24,9 @@ from bench.queues import KVROCKS, LEADER_US, MAIN_US, RATE, VALKEY
 from bench.standalone import Relayed, Standalone
 from bench.systems import DEFAULTS, OLDER, Redis, Store
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.benchmark.jobs import JOBS, Job
-from eraft.cli.status.status_report import columns
 from eraft.errors import EraftError
+from eraft.tools.bench.jobs import JOBS, Job
+from eraft.tools.cluster_client.status_report import columns
 
 ERAFT, RELAYED, OLDER_RELAYED, BASE = "eraft", "relayed", "older-relayed", "replicas"
 OLDER_OF = {ERAFT: OLDER, RELAYED: OLDER_RELAYED}

@@ -16,11 +16,11 @@ from bench.goals import Figure, Figures, Goal
 from bench.mixes import Mix, Setup, ratio
 from bench.pipelines import connected, receive
 from bench.systems import SETTLE_S, Eraft, Store, System, wait_until
-from eraft.cli import admin
-from eraft.cli.benchmark import jobs
-from eraft.cli.benchmark.bench_command import cpu_s
-from eraft.cli.benchmark.jobs import Job
+from eraft.cli.bench_command import cpu_s
 from eraft.errors import ConfigError
+from eraft.tools.bench import jobs
+from eraft.tools.bench.jobs import Job
+from eraft.tools.cluster_client import admin
 from tests.clients.application import Application, JobsFailed
 from tests.clients.library import Missing, build_node
 

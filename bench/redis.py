@@ -98,10 +98,10 @@ from bench.queue_rounds import QueueRounds
 from bench.standalone import Standalone
 from bench.systems import DEFAULTS, OLDER, DefaultRedis, Eraft, Redis, Store, all_systems, built
 from eraft.cli.arguments import positive
-from eraft.cli.benchmark import chart
-from eraft.cli.benchmark.chart import Panel
-from eraft.cli.status.status_report import columns
 from eraft.errors import ConfigError
+from eraft.tools.bench import chart
+from eraft.tools.bench.chart import Panel
+from eraft.tools.cluster_client.status_report import columns
 
 BASES = {"SET": "replicas", "GET": "redis"}
 """The Redis with which eraft is compared: for writes one that has replicas too."""

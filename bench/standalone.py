@@ -15,7 +15,7 @@ from bench.clients import HOST, KEYS, VALUE_BYTES, LoadFailed
 from bench.goals import Figure, Figures, Goal
 from bench.mixes import ALTERNATING, GETS, SETS, Mix, Setup, ratio
 from bench.systems import SETTLE_S, SLOTS, Eraft, Route, Store
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 
 SETUP = Setup(groups=1, keys=KEYS, value_bytes=VALUE_BYTES)
 RUN_S, MIN_RUN_S, WARM_UP_S = 1.5, 0.2, 0.2

@@ -23,7 +23,7 @@ from bench.programs import say
 from bench.systems import Redis, Store
 from eraft import limits
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.status.status_report import columns
+from eraft.tools.cluster_client.status_report import columns
 
 RUN_S, QUICK_RUN_S = 60.0, 1.0
 JOB_WAITS_S = 3

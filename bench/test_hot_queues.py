@@ -12,7 +12,7 @@ import pytest
 
 from bench.conftest import BATCH, Hot, Measure
 from eraft._impl import IMPL
-from eraft.cli.benchmark.jobs import JOBS
+from eraft.tools.bench.jobs import JOBS
 
 VALUE = b"v" * 64
 BACKLOG = 2000

@@ -7,8 +7,8 @@ import pytest
 import eraft.shardkv.handlers  # noqa: F401  # declares the commands
 from bench.conftest import BATCH, Hot, Measure
 from eraft import limits
-from eraft.cli.admin import encode
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
+from eraft.tools.cluster_client.admin import encode
 from eraft.types import Form
 
 VALUE = b"v" * 64

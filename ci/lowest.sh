@@ -34,7 +34,7 @@ cat "$work/lowest.txt"
 suite=(
     tests/test_schema.py tests/storage/test_items.py                   # orjson
     tests/storage/test_rocksdb_settings.py tests/storage/test_rows.py  # rocksdict
-    tests/cli/certificates tests/net/tls                               # cryptography
+    tests/cli/test_certs_command.py tests/net/tls                      # cryptography
     tests/net/http                                                     # h11, prometheus-client
     tests/net/peers/test_links.py                                      # uvloop
     tests/compat/test_archives.py                                      # backports.zstd

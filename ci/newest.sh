@@ -7,5 +7,5 @@ set -euo pipefail
 cd "$1/source"
 
 make test test-ci test-system ARGS="--loadscope-reorder tests/hot tests/host tests/examples tests/net \
-    tests/cli/test_usage.py tests/cli/lifecycle/test_processes.py tests/cli/test_node_settings.py"
+    tests/cli/test_usage.py tests/tools/supervisor/lifecycle/test_processes.py tests/tools/settings/test_node_settings.py"
 PYTHON=$PWD/.venv/bin/python ci/installed.sh dist

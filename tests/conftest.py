@@ -13,7 +13,7 @@ import pytest
 
 import eraft
 from eraft._sources import PACKAGE
-from eraft.cli.local_cluster.free_ports import PORTS_VARIABLE, port_range
+from eraft.tools.supervisor.local_cluster.free_ports import PORTS_VARIABLE, port_range
 from tests import (
     forking,
     guard,
@@ -22,6 +22,7 @@ from tests import (
 from tests.sim.internal_errors import raise_internal_errors
 
 pytest_plugins = [
+    "tests.cli.fixtures",
     "tests.client_sockets",
     "tests.selection",
     "tests.sim.restless.plugin",

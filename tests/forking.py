@@ -26,12 +26,12 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from eraft.cli.lifecycle.processes import HUGE_PAGES
+from eraft.tools.supervisor.lifecycle.processes import HUGE_PAGES
 
 ERAFT = [sys.executable, "-P", "-m", "eraft"]
 READ_AT_START = ("PYTHON", "LD_", "LC_", "LANG", "TZ", "MALLOC_", "GLIBC_", "ERAFT_IMPL")
 """Prefixes of the variables that take effect before `main`."""
-PRELOADED = ("cli", "net", "node", "scripting", "shardkv")
+PRELOADED = ("cli", "net", "node", "scripting", "shardkv", "tools")
 RLIMITS = (resource.RLIMIT_NOFILE, resource.RLIMIT_FSIZE)
 COMMAND_LINE_BYTES = 4096
 REQUEST_BYTES = 128 * 1024

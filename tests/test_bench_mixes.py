@@ -23,8 +23,8 @@ from bench.mixes import Mix, Setup
 from bench.systems import Route
 from eraft._impl import hashing
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.credentials import Credentials
 from eraft.errors import ConfigError
+from eraft.tools.cluster_client.credentials import Credentials
 
 pytestmark = pytest.mark.system
 

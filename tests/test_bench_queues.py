@@ -13,7 +13,7 @@ from bench.part_rounds import REPLICAS
 from bench.queues import LEADER_US, MAIN_US, RATE, SERVERS_US
 from bench.standalone import Standalone
 from eraft._impl import IMPL, TRACED
-from eraft.cli.benchmark.jobs import JOBS
+from eraft.tools.bench.jobs import JOBS
 
 pytestmark = pytest.mark.system
 

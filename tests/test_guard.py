@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli.lifecycle import processes
+from eraft.tools.supervisor.lifecycle import processes
 from tests.cli.local import WAIT_S
 
 pytestmark = pytest.mark.ci

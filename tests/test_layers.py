@@ -16,8 +16,7 @@ PACKAGE = Path(eraft.__file__).parent
 LAYERS: tuple[tuple[str, ...], ...] = (
     ("__main__",),
     ("pytest_plugin",),
-    ("cli",),
-    ("archive",),
+    ("cli", "tools"),
     ("client",),
     ("learn",),
     ("host",),
@@ -180,8 +179,8 @@ def violations(name: str, source: str, cython: bool = False) -> list[str]:
                 found.append(f"{where}: not below {layer or 'eraft'}")
         elif (name, top) in ALLOWED:
             continue
-        elif top in SHELL_MODULES and top_layer not in {"net", "host", "cli", "client"}:
-            found.append(f"{where}: only net, host, cli and client may")
+        elif top in SHELL_MODULES and top_layer not in {"net", "host", "cli", "tools", "client"}:
+            found.append(f"{where}: only net, host, cli, tools and client may")
         elif top in IO_MODULES and top_layer in DECIDING:
             found.append(f"{where}: {top_layer} has no I/O")
         elif (

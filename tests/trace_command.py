@@ -227,11 +227,11 @@ async def record(
     options: argparse.Namespace, directory: Path
 ) -> tuple[list[tuple[int, Call] | str], dict[int, str], bytes]:
     """Send commands to a new cluster. Return the blocks, the roles of the nodes, and the reply."""
-    from eraft.cli import admin
-    from eraft.cli.local_cluster.free_ports import PORTS_PER_NODE, choose_base_port
     from eraft.net.ticker import Ticker
     from eraft.node.options import NodeOptions
     from eraft.storage.directory import format_directory
+    from eraft.tools.cluster_client import admin
+    from eraft.tools.supervisor.local_cluster.free_ports import PORTS_PER_NODE, choose_base_port
     from tests.cli.local import SEGMENT_SIZE_BYTES
     from tests.cluster.nodes import command as encode
     from tests.net.serving import Stream, serving, until

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 from bench.clients import HOST
 from bench.counts.lock_step import LockStep
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 
 T = TypeVar("T")
 

@@ -15,9 +15,9 @@ from typing import Any, NamedTuple
 
 from bench.counts.client import Client
 from bench.counts.lock_step import LockStep
-from eraft.cli import admin
-from eraft.cli.benchmark.jobs import JOBS
 from eraft.databases import CLUSTER, STANDALONE
+from eraft.tools.bench.jobs import JOBS
+from eraft.tools.cluster_client import admin
 
 VALUE = "v" * 100
 KEYS = 256

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from bench.programs import compiled
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.lifecycle.processes import HUGE_PAGES, log_tail
+from eraft.tools.supervisor.lifecycle.processes import HUGE_PAGES, log_tail
 
 ROUND_NS = 50_000
 PATIENCE_S = 600.0

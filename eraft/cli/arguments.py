@@ -11,9 +11,9 @@ from math import inf
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from eraft.cli import output
-from eraft.cli.files import text_files
 from eraft.databases import MODES
 from eraft.errors import EraftError
+from eraft.tools.files import text_files
 
 if TYPE_CHECKING:
     from _typeshed import SupportsWrite

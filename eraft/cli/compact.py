@@ -6,12 +6,11 @@ import argparse
 import time
 from math import inf
 
-from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed, Commands, add_command, if_interrupted
-from eraft.cli.nodes import add_nodes
-from eraft.cli.status import status_report
-from eraft.cli.status.status_report import Status, size
 from eraft.errors import EraftError
+from eraft.tools.cluster_client import admin, status_report
+from eraft.tools.cluster_client.nodes import add_nodes
+from eraft.tools.cluster_client.status_report import Status, size
 
 TEXT = """
 Frees the disk space of deleted keys by compacting the data of one node at a time. Clients can

@@ -5,17 +5,11 @@ from __future__ import annotations
 import argparse
 
 from eraft import limits
-from eraft.cli import address
-from eraft.cli.arguments import (
-    Commands,
-    add_command,
-    add_count,
-    add_json,
-    add_path,
-)
+from eraft.cli.arguments import Commands, add_command, add_count, add_json, add_path
 from eraft.errors import ConfigError
 from eraft.net.ports.advertised import unusable
 from eraft.storage.directory import format_directory
+from eraft.tools.settings import address
 
 TEXT = """
 Formats DIR as the data directory of node N. DIR must be empty or not exist. The command

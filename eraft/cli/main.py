@@ -48,24 +48,24 @@ MODULES: Final = {
     "machine": "machines.machine_command",
     "init": "init",
     "serve": "serve",
-    "certs": "certificates.certs_command",
+    "certs": "certs_command",
     "cluster": "local_cluster.cluster_command",
     "status": "status.status_command",
     "queues": "queues_command",
     "sidekiq-fetch": "sidekiq_fetch",
     "meta": "table.meta_operations",
     "upgrade": "upgrade",
-    "backup": "backups.backup_command",
+    "backup": "backup.backup_command",
     "archive": "archive.archive_command",
-    "export": "backups.export_command",
-    "import": "migration.import_command",
-    "check-redis": "migration.check.check_command",
+    "export": "backup.export_command",
+    "import": "import_command",
+    "check-redis": "check_redis_command",
     "compact": "compact",
     "recover": "table.recover_groups",
     "log": "log_command",
-    "bench": "benchmark.bench_command",
-    "demo": "demo.demo_command",
-    "learn": "learn.learn_command",
+    "bench": "bench_command",
+    "demo": "demo_command",
+    "learn": "learn_command",
 }
 """By command, the module of this package that has its `add_parser`."""
 
@@ -88,7 +88,7 @@ def build_parser(first_word: str = "") -> argparse.ArgumentParser:
 
     To import them all takes longer than most commands do. `--version` needs none.
     """
-    from eraft.cli import credentials
+    from eraft.tools.cluster_client import credentials
 
     parser = arguments.Parser(
         prog="eraft",
@@ -128,10 +128,10 @@ def _plain_warning(message: Warning | str, *_: object, **__: object) -> str:
 def _run_command(argv: Sequence[str]) -> int:
     """Import and run a command. If an import fails for a dependency, say what to install."""
     try:
-        from eraft.cli import credentials
+        from eraft.tools.cluster_client import credentials
 
         if credentials.word_after_flags(argv) not in (_VERSION, *MODULES):
-            from eraft.cli.dev import image
+            from eraft.tools.dev import image
 
             argv = image.with_command(argv)
         with imports.uncollected():

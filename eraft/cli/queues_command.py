@@ -13,17 +13,18 @@ from typing import Final
 import orjson
 
 from eraft import limits, quoting
-from eraft.cli import admin, progress_line
 from eraft.cli.arguments import CommandFailed, Commands, add_command, add_count, add_json, whole
-from eraft.cli.nodes import Nodes, add_nodes, named_nodes
 from eraft.cli.status import usage_status
-from eraft.cli.status.status_report import Status
 from eraft.cli.table import meta_request
 from eraft.databases import DATABASES, STANDALONE
 from eraft.diagnosis.advice import duration
 from eraft.errors import ConfigError
 from eraft.jobs.libraries import LIBRARIES
 from eraft.jobs.sources import State
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.nodes import Nodes, add_nodes, named_nodes
+from eraft.tools.cluster_client.status_report import Status
+from eraft.tools.terminal import progress_line
 
 TEXT = """
 Lists the job queues, one row for each queue as its library means it. eraft finds the queues

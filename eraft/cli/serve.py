@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import argparse
 
-from eraft.cli import imports, logs, node_settings
+from eraft.cli import imports
 from eraft.cli.arguments import Commands, add_command, add_path
-from eraft.cli.lifecycle import processes
-from eraft.cli.machines import capacity
+from eraft.tools.settings import node_settings
+from eraft.tools.supervisor.lifecycle import processes
+from eraft.tools.supervisor.machines import capacity
+from eraft.tools.terminal import logs
 
 TEXT = """
 Runs one node from a data directory that `eraft init` has formatted. The node stays in the

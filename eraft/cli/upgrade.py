@@ -5,10 +5,9 @@ from __future__ import annotations
 import argparse
 
 from eraft import features
-from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed, Commands, add_command, add_operations
-from eraft.cli.nodes import add_nodes, named_nodes
-from eraft.cli.status import status_report
+from eraft.tools.cluster_client import admin, status_report
+from eraft.tools.cluster_client.nodes import add_nodes, named_nodes
 
 TEXT = """
 Checks and finishes a rolling upgrade. Nodes with the old and the new version of eraft can run

@@ -13,8 +13,8 @@ from random import Random
 import uvloop
 
 from eraft import limits
-from eraft.cli.benchmark.load_generator import LoadGenerator, Topology, Workload
-from eraft.cli.lifecycle import processes
+from eraft.tools.bench.load_generator import LoadGenerator, Topology, Workload
+from eraft.tools.supervisor.lifecycle import processes
 from tests.chaos.cluster import ChaosCluster, ChaosNode
 from tests.chaos.fill import VALUE_BYTES, fill, keys_of
 from tests.chaos.measurements import BackgroundThread

@@ -13,10 +13,10 @@ from typing import Any, Self
 from redis import Redis
 
 from eraft import databases, limits
-from eraft.cli import admin
-from eraft.cli.certificates import ca
-from eraft.cli.lifecycle import processes
-from eraft.cli.lifecycle.member_changes import Members
+from eraft.tools.certificates import ca
+from eraft.tools.cluster_client import admin
+from eraft.tools.supervisor.lifecycle import processes
+from eraft.tools.supervisor.lifecycle.member_changes import Members
 from eraft.types import BUCKETS
 from tests.chaos.disks import Disk
 from tests.chaos.namespaces import Network

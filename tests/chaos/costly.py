@@ -17,8 +17,8 @@ from random import Random
 from typing import Any, Self
 
 from eraft import limits
-from eraft.cli import admin
-from eraft.cli.lifecycle import processes
+from eraft.tools.cluster_client import admin
+from eraft.tools.supervisor.lifecycle import processes
 from tests.chaos.callers import Pipeline, Served, repeated, send_costly, wait_for, wait_ordinary
 from tests.chaos.clients import group_of
 from tests.cluster.nodes import Cluster, Wire, command

@@ -14,8 +14,8 @@ from math import inf
 from random import Random
 
 from eraft import limits
-from eraft.cli import admin
-from eraft.cli.lifecycle.member_changes import Members
+from eraft.tools.cluster_client import admin
+from eraft.tools.supervisor.lifecycle.member_changes import Members
 from tests.chaos.cluster import CLIENTS, ChaosCluster, ChaosNode
 from tests.chaos.fill import VALUE_BYTES, fill
 from tests.cli.local import WAIT_S, wait_until

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 from bench import filling
 from eraft import databases
-from eraft.cli.benchmark.load_generator import StandaloneTopology, Topology
+from eraft.tools.bench.load_generator import StandaloneTopology, Topology
 from tests.chaos.clients import group_of
 
 VALUE_BYTES = 1024

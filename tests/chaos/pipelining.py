@@ -12,8 +12,8 @@ from math import inf
 from typing import TYPE_CHECKING, Final
 
 from eraft._impl import hashing
-from eraft.cli import admin
 from eraft.metaserver.parts import Move
+from eraft.tools.cluster_client import admin
 from tests.chaos.clients import BACK_OFF_S, INTERVAL_S, Client, group_of
 from tests.chaos.cluster import PORTS
 from tests.cluster.nodes import Wire

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from eraft.cli import admin
-from eraft.cli.lifecycle import processes
+from eraft.tools.cluster_client import admin
+from eraft.tools.supervisor.lifecycle import processes
 from tests.forking import ERAFT
 
 SEGMENT_SIZE_BYTES = 4 * 1024 * 1024

@@ -4,10 +4,10 @@ from itertools import islice
 
 import pytest
 
+from eraft.cli import demo_command
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.demo import demo_command
-from eraft.cli.demo.demo_command import Demo
-from eraft.cli.demo.demo_writer import Writer
+from eraft.cli.demo_command import Demo
+from eraft.tools.demo.demo_writer import Writer
 from eraft.types import BUCKETS
 
 pytestmark = [pytest.mark.usefixtures("real_starts"), pytest.mark.system]

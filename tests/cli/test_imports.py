@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from eraft.cli.credentials import word_after_flags
 from eraft.cli.main import MODULES
+from eraft.tools.cluster_client.credentials import word_after_flags
 from tests.cli.local import ERAFT
 
 OF_A_NODE = {"rocksdict", "eraft.shardkv.command_table.specs", "eraft.node.node"}
@@ -30,7 +30,10 @@ def test_tools_that_only_talk_to_nodes_load_neither_rocksdb_nor_the_commands():
     tools = sorted(MODULES.keys() - HANDLE_VALUES - RUN_A_NODE)
     program = f"from eraft.cli import main\nfor it in {tools}: main.build_parser(it)"
     modules = loaded(sys.executable, "-c", program)
-    assert {"eraft.cli.status.status_command", "eraft.cli.local_cluster.cluster_start"} <= modules
+    assert {
+        "eraft.cli.status.status_command",
+        "eraft.tools.supervisor.local_cluster.cluster_start",
+    } <= modules
     assert not modules & OF_A_NODE
 
 

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli.local_cluster import cluster_start
-from eraft.cli.machines import record
 from eraft.errors import ConfigError
 from eraft.storage.directory import format_directory, open_directory
+from eraft.tools.supervisor.local_cluster import cluster_start
+from eraft.tools.supervisor.machines import record
 
 
 def init(path: Path) -> None:

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli import admin, elections
 from eraft.cli.arguments import Cancelled, CommandFailed
-from eraft.cli.backups import group_copies
-from eraft.cli.backups.meter import Meter
-from eraft.cli.nodes import Nodes
+from eraft.tools.backup import group_copies
+from eraft.tools.cluster_client import admin, elections
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.terminal.progress import Meter
 
 CUT = b"$5\r\nab"
 LOADING = b"-LOADING the users have changed\r\n"

@@ -11,10 +11,10 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from eraft import limits
-from eraft.cli.lifecycle import processes
-from eraft.cli.local_cluster.free_ports import choose_base_port
 from eraft.cli.main import main
 from eraft.cli.table import meta_operations
+from eraft.tools.supervisor.lifecycle import processes
+from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from tests.cli.local import (
     ERAFT,
     SEGMENT_SIZE_BYTES,

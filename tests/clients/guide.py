@@ -19,7 +19,7 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli.lifecycle.processes import wait_until
+from eraft.tools.supervisor.lifecycle.processes import wait_until
 from tests.clients.application import end_group
 from tests.clients.library import ANSWER_S, Missing, build_node, install_jars, install_packages
 from tests.docs.pages import DOCS, ROOT, blocks_in

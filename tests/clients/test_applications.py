@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 from tests.cli.local import WAIT_S, wait_until
 from tests.clients.application import APPLICATIONS, LARGE_RESULTS, Application, busy
 from tests.clients.library import Missing, cache_entry, install_packages

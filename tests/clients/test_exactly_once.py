@@ -14,8 +14,8 @@ import pytest
 from redis import Connection, ConnectionPool, Redis, exceptions
 from redis.cluster import RedisCluster, get_connection
 
-from eraft.cli import admin
 from eraft.client import ExactlyOnce
+from eraft.tools.cluster_client import admin
 from eraft.types import BUCKETS
 from tests.cli.local import wait_until
 from tests.clients.breaking_proxy import Proxies

@@ -12,8 +12,8 @@ from random import Random
 import pytest
 import redis
 
-from eraft.cli.certificates import ca
-from eraft.cli.local_cluster import cluster_file
+from eraft.tools.certificates import ca
+from eraft.tools.supervisor.local_cluster import cluster_file
 from eraft.types import split_address
 from tests.chaos.cluster import CLIENTS
 from tests.chaos.jobs.libraries import GUIDED

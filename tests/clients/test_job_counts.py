@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from redis import Redis
 
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 from tests.cli.local import eraft, wait_until
 from tests.clients import sidekiq
 from tests.clients.application import end_group

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from eraft._impl import hashing
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 from eraft.types import BUCKETS
 from tests.cli.local import WAIT_S, wait_until
 from tests.clients.library import Missing, build_node

@@ -16,10 +16,10 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from eraft.cli.certificates import ca
-from eraft.cli.lifecycle.processes import state
-from eraft.cli.local_cluster import cluster_file, cluster_nodes
 from eraft.node.options import CLIENT_PORTS
+from eraft.tools.certificates import ca
+from eraft.tools.supervisor.lifecycle.processes import state
+from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes
 from eraft.types import split_address
 from tests.cli.local import wait_until
 from tests.clients.library import Library, Missing, build

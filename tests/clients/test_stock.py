@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 from eraft.types import BUCKETS
 from tests.cli.local import wait_until
 from tests.clients.library import LIBRARIES, Library, Missing, Reply, build

@@ -11,7 +11,7 @@ from typing import Any
 
 from redis import Redis
 
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 from tests.cli.local import ERAFT, wait_until
 from tests.shardkv.commands.redis_server import program_of, redis_server
 

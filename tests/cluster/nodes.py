@@ -15,12 +15,13 @@ from typing import Any, Self
 from redis.cluster import RedisCluster
 
 from bench.memory import rss_bytes
-from eraft.cli import admin, environment
-from eraft.cli.lifecycle import processes
-from eraft.cli.lifecycle.config_table import databases
-from eraft.cli.local_cluster.free_ports import PORTS_PER_NODE, choose_base_port
 from eraft.node.options import NodeOptions
 from eraft.storage.directory import format_directory
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.config_table import databases
+from eraft.tools.settings import environment
+from eraft.tools.supervisor.lifecycle import processes
+from eraft.tools.supervisor.local_cluster.free_ports import PORTS_PER_NODE, choose_base_port
 from tests.cli.local import ERAFT, SEGMENT_SIZE_BYTES, WAIT_S, Local, answers, wait_until
 
 # Leaders stay where they are, and logs get only the entries of the tests. Otherwise a node could

@@ -15,13 +15,13 @@ import pytest
 from redis import Redis
 
 from eraft._impl import hashing
-from eraft.cli import admin
-from eraft.cli.backups import archive
-from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK
-from eraft.cli.backups.group_copies import copy_group, leaders, moves_held
-from eraft.cli.backups.meter import Meter
-from eraft.cli.local_cluster.free_ports import choose_base_port
-from eraft.cli.nodes import Nodes
+from eraft.tools.backup import format as backup_format
+from eraft.tools.backup.command_reader import BEGIN_MARK, END_MARK
+from eraft.tools.backup.group_copies import copy_group, leaders, moves_held
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
+from eraft.tools.terminal.progress import Meter
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Cluster, running
 from tests.shardkv.commands.redis_server import SERVER, redis_server
@@ -310,7 +310,7 @@ def test_only_the_newest_backups_are_kept(cluster: Cluster, tmp_path: Path) -> N
     assert f"the newest is {made[-1]}" in eraft("backup", "verify", tmp_path).stderr
     with urlopen(f"http://{cluster.node('n2')['http']}/metrics") as page:
         (line,) = [it for it in page if it.startswith(b"eraft_last_backup_seconds")]
-    assert float(line.split()[1]) == archive.read(made[-1]).began_ms / 1000
+    assert float(line.split()[1]) == backup_format.read(made[-1]).began_ms / 1000
 
 
 @pytest.mark.skipif(SERVER is None, reason="redis-server is not installed")

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from eraft.cli import admin
 from eraft.cli.main import main
+from eraft.tools.cluster_client import admin
 from tests.cluster.nodes import Cluster
 from tests.shardkv.types import samples
 from tests.shardkv.types.samples import contents

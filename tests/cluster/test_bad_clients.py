@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft.cli.lifecycle import processes
 from eraft.net.process.descriptors import reserved
 from eraft.node.options import NodeOptions
+from eraft.tools.supervisor.lifecycle import processes
 from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, wait_until
 from tests.cluster.nodes import Cluster, Node, Wire, command
 from tests.shardkv.commands.redis_server import SERVER, redis_server

@@ -17,11 +17,11 @@ import pytest
 
 from eraft import limits
 from eraft._impl import frames
-from eraft.cli import admin
 from eraft.metaserver import operations
 from eraft.metaserver.operations import Join, Register
 from eraft.node.peers import handshake
 from eraft.storage.directory import Identity
+from eraft.tools.cluster_client import admin
 from eraft.types import PROTOCOL, Message, MessageKind, NodeAddress
 from tests.cli.local import WAIT_S, wait_until
 from tests.cluster.nodes import Cluster, Node, Wire, command

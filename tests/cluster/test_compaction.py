@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import Node, Wire
 

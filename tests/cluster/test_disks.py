@@ -15,10 +15,10 @@ from random import Random
 import pytest
 
 from eraft import limits
-from eraft.cli.lifecycle import processes
-from eraft.cli.local_cluster.free_ports import is_free
 from eraft.errors import ConfigError
 from eraft.storage.segments import HEADER_BYTES, HEADER_USED_BYTES
+from eraft.tools.supervisor.lifecycle import processes
+from eraft.tools.supervisor.local_cluster.free_ports import is_free
 from tests.cli.local import WAIT_S, eraft, wait_until
 from tests.cluster.damage import bad_syncs, durable_byte, flipped, tear, used_bytes
 from tests.cluster.nodes import Cluster, Node, Wire, command, segments

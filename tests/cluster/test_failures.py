@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import pytest
 from redis.exceptions import RedisError
 
-from eraft.cli.lifecycle import processes
+from eraft.tools.supervisor.lifecycle import processes
 from tests.cli.local import WAIT_S, wait_until
 from tests.cluster.nodes import Cluster, Wire, command
 from tests.cluster.writing import ClusterWriter

@@ -10,22 +10,22 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli import admin
 from eraft.cli.main import build_parser, main
-from eraft.cli.migration import target
-from eraft.cli.migration.follow import fetching
-from eraft.cli.migration.left_behind import ReportFile
-from eraft.cli.migration.replay import replayer
-from eraft.cli.migration.replay.command_stream import Write
-from eraft.cli.migration.source import parse
-from eraft.cli.nodes import all_nodes
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.nodes import all_nodes
+from eraft.tools.importer import target
+from eraft.tools.importer.follow import fetching
+from eraft.tools.importer.left_behind import ReportFile
+from eraft.tools.importer.replay import replayer
+from eraft.tools.importer.replay.command_stream import Write
+from eraft.tools.importer.source import parse
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
-from tests.cli.migration.make_dumps import LIBRARY
-from tests.cli.migration.rdb_files import rdb, string
-from tests.cli.migration.servers import free_port
 from tests.cluster import migration
 from tests.cluster.migration import SERVERS, Following, application, assert_equal, call, source
 from tests.cluster.nodes import Cluster, running
+from tests.tools.importer.make_dumps import LIBRARY
+from tests.tools.importer.rdb_files import rdb, string
+from tests.tools.importer.servers import free_port
 
 pytestmark = [
     pytest.mark.system,

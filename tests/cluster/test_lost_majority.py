@@ -9,9 +9,9 @@ from subprocess import CompletedProcess
 import pytest
 
 from eraft._impl import row_codec as codec
-from eraft.cli import admin
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import RocksStore
+from eraft.tools.cluster_client import admin
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import Cluster, Node, running
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import Cluster, Node, running
 

@@ -10,18 +10,12 @@ from redis import Redis
 from redis.exceptions import BusyLoadingError
 
 from eraft import limits
-from eraft.archive import times
-from eraft.cli import admin
 from eraft.cli.archive.opening import now_ms
-from eraft.cli.backups import (
-    command_sender,
-    group_copies,
-    replay_request,
-    restore_command,
-    restoring,
-)
+from eraft.cli.backup import restore_command
 from eraft.cli.main import main
-from eraft.cli.status import status_report
+from eraft.tools import times
+from eraft.tools.backup import command_sender, group_copies, replay_request, restoring
+from eraft.tools.cluster_client import admin, status_report
 from tests.cli.local import ERAFT, eraft, wait_until
 from tests.cluster.archives import interrupt_at, ok
 from tests.cluster.nodes import Cluster, running

@@ -10,7 +10,7 @@ from urllib.request import urlopen
 import pytest
 import redis
 
-from eraft.cli.local_cluster.free_ports import choose_base_port
+from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from tests.cli.local import WAIT_S, wait_until
 from tests.cluster.nodes import Cluster
 

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 from redis import Redis
 
-from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK
-from eraft.cli.backups.redis_commands import library_command
 from eraft.cli.main import main
+from eraft.tools.backup.command_reader import BEGIN_MARK, END_MARK
+from eraft.tools.backup.redis_commands import library_command
 from tests.cli.local import ERAFT
-from tests.cli.migration.make_dumps import LIBRARY
 from tests.cluster.nodes import Cluster
 from tests.shardkv.commands.redis_server import SERVER, redis_server
+from tests.tools.importer.make_dumps import LIBRARY
 
 pytestmark = pytest.mark.slow
 

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from redis.cluster import RedisCluster
 
-from eraft.cli.certificates import ca
+from eraft.tools.certificates import ca
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Node, Wire
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from redis.cluster import RedisCluster
 
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 from eraft.types import PROTOCOL
 from tests.cli.local import ERAFT, eraft, wait_until
 from tests.cluster.nodes import Node

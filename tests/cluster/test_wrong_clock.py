@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli import admin
-from eraft.cli.backups.command_reader import BEGIN_MARK, END_MARK
+from eraft.tools.backup.command_reader import BEGIN_MARK, END_MARK
+from eraft.tools.cluster_client import admin
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import running
 

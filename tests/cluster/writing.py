@@ -7,7 +7,7 @@ import secrets
 import time
 from typing import Self
 
-from eraft.cli.demo.demo_writer import Writer
+from eraft.tools.demo.demo_writer import Writer
 from tests.cli.local import wait_until
 from tests.cluster.nodes import Cluster
 

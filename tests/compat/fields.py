@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from eraft.cli import admin
-from eraft.cli.lifecycle import processes
+from eraft.tools.cluster_client import admin
+from eraft.tools.supervisor.lifecycle import processes
 from tests.cli.local import WAIT_S
 
 ROUTES = ("/", "/cluster.json", "/health", "/metrics", "/ready")

@@ -25,7 +25,7 @@ from redis import Redis
 from redis.cluster import RedisCluster
 
 from eraft import databases
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 from tests.cli.local import wait_until
 from tests.shardkv.types import samples
 

@@ -12,7 +12,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from eraft.cli.local_cluster.free_ports import choose_base_port
+from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 
 from . import fields
 from .entries import RELEASES

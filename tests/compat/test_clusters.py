@@ -8,10 +8,10 @@ import threading
 
 import pytest
 
-from eraft.cli.admin import encode
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.local_cluster import cluster_nodes
-from eraft.cli.local_cluster.cluster_file import NodeEntry
+from eraft.tools.cluster_client.admin import encode
+from eraft.tools.supervisor.local_cluster import cluster_nodes
+from eraft.tools.supervisor.local_cluster.cluster_file import NodeEntry
 from tests.cli.local import SEGMENT_SIZE_BYTES, Local, eraft
 
 from .entries import RELEASES

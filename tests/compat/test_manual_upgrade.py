@@ -17,7 +17,7 @@ from redis import Redis
 
 import eraft
 from eraft import databases
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 from eraft.types import PROTOCOL
 from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, Local, await_no_alarms, wait_until
 from tests.docs.pages import blocks, script

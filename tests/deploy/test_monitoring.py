@@ -18,7 +18,7 @@ import pytest
 from redis import Redis, RedisError, ResponseError
 
 from eraft import limits
-from eraft.cli.local_cluster.free_ports import choose_base_port
+from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.docs.pages import blocks
 from tests.jobs.payloads import celery

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from eraft import limits
-from eraft.cli.machines import cgroups
+from eraft.tools.supervisor.machines import cgroups
 from tests.chaos.namespaces import Network, run
 from tests.chaos.privileges import real
 from tests.cli.local import ERAFT, WAIT_S, wait_until

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from redis import Redis
 
-from eraft.cli.local_cluster.free_ports import choose_base_port
+from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from tests.cli.local import WAIT_S, Local, wait_until
 from tests.docs.pages import DOCS, ROOT, blocks, script
 from tests.shardkv.commands.redis_server import SERVER, redis_server

@@ -8,10 +8,10 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from eraft.cli import admin
-from eraft.cli.lifecycle import processes
-from eraft.cli.local_cluster.free_ports import choose_base_port
 from eraft.storage.directory import format_directory
+from eraft.tools.cluster_client import admin
+from eraft.tools.supervisor.lifecycle import processes
+from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, wait_until
 from tests.cluster.nodes import Wire
 

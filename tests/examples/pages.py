@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from eraft.cli.local_cluster.free_ports import choose_base_port
+from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from tests.cli.local import WAIT_S
 from tests.docs.pages import DOCS, ROOT, blocks_in
 from tests.examples.cluster import EXAMPLES

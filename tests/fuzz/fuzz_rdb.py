@@ -6,13 +6,13 @@ from types import ModuleType
 from typing import Any, Final
 from unittest.mock import patch
 
-from tests.cli.migration.rdb_files import rdb, string
 from tests.fuzz.inputs import Target, steps
 from tests.fuzz.oracle import same
 from tests.fuzz.twins import both
 from tests.shardkv.types.payloads import NEWER, OLDER, packed
+from tests.tools.importer.rdb_files import rdb, string
 
-_READERS: Final = both("eraft.cli.migration.rdb.records")
+_READERS: Final = both("eraft.tools.importer.rdb.records")
 _HEADERS: Final = {b"r": b"REDIS0014", b"v": b"VALKEY080"}
 _VALUE_BYTES: Final = 200
 

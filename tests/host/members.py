@@ -1,7 +1,7 @@
 """Members that start from a list of peers, in the process of a test."""
 
-from eraft.cli.local_cluster.free_ports import choose_base_port
 from eraft.host import Host
+from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from tests.cli.local import SEGMENT_SIZE_BYTES
 
 GID = 1

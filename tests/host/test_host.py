@@ -9,10 +9,10 @@ from dataclasses import replace
 import pytest
 
 from eraft import limits
-from eraft.cli import admin
 from eraft.errors import ConfigError, NotApplied, NotLeader, OutcomeUnknown
 from eraft.host import Host
 from eraft.node.replica import proposals
+from eraft.tools.cluster_client import admin
 from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S
 from tests.cluster.nodes import Node
 

@@ -7,9 +7,9 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from eraft.cli.certificates import ca
 from eraft.errors import ConfigError, NotApplied, NotLeader
 from eraft.host import SyncHost
+from eraft.tools.certificates import ca
 from tests.cli.local import ERAFT, WAIT_S
 from tests.host.members import GID, Total, free_peers, member
 from tests.net.serving import certificate_of

@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from eraft.cli.certificates import ca
+from eraft.tools.certificates import ca
 
 
 def tls_pair(

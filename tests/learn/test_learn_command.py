@@ -11,9 +11,9 @@ import urllib.request
 import pytest
 
 from eraft import limits
-from eraft.cli.learn.terminal import tell
 from eraft.errors import ConfigError
 from eraft.learn import LESSONS, find
+from eraft.tools.learn.terminal import tell
 from tests.cli.local import ERAFT, WAIT_S, eraft
 from tests.learn.pages import served
 

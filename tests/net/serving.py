@@ -11,11 +11,11 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
-from eraft.cli import admin
-from eraft.cli.certificates import ca
 from eraft.net.server import Server
 from eraft.node.options import NodeOptions
 from eraft.storage.directory import open_directory
+from eraft.tools.certificates import ca
+from eraft.tools.cluster_client import admin
 from tests.cluster.nodes import Node, command
 
 

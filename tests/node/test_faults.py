@@ -6,8 +6,6 @@ import orjson
 import pytest
 
 from eraft._impl import frames
-from eraft.cli import admin
-from eraft.cli.status import status_report
 from eraft.diagnosis import advice, from_status, inactive
 from eraft.diagnosis.faults import Code, Fault, code_of, read_codes
 from eraft.errors import ProtocolError
@@ -15,6 +13,7 @@ from eraft.node.monitoring import health, node_reports, node_status
 from eraft.node.monitoring.node_reports import GroupText, Report
 from eraft.node.node import Node
 from eraft.node.peers import handshake
+from eraft.tools.cluster_client import admin, status_report
 from eraft.types import PROTOCOL
 from tests.sim.opening import opened
 

@@ -7,16 +7,16 @@ from collections.abc import Generator, Iterator
 from contextlib import suppress
 from typing import Any
 
-from eraft.archive.contents import Archive, Unrestorable
-from eraft.archive.objects import Header
-from eraft.archive.recording.follower import AskAnother, Conversation, Follower
-from eraft.archive.recording.recorder import Recorder, Written
-from eraft.archive.replaying import extraction, verification
-from eraft.archive.replaying.machine import Replay, Scratch
 from eraft.errors import EraftError
 from eraft.node.admin.admin_client import AdminClient
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.storage.replica_rows import MemoryStore
+from eraft.tools.archive.contents import Archive, Unrestorable
+from eraft.tools.archive.objects import Header
+from eraft.tools.archive.recording.recorder import Recorder, Written
+from eraft.tools.archive.recording.tailer import AskAnother, Conversation, Follower
+from eraft.tools.archive.replaying import extraction, verification
+from eraft.tools.archive.replaying.machine import Replay, Scratch
 from tests.sim.checks import Violation
 from tests.sim.commands import Refusal, parse
 from tests.sim.portable_random import PortableRandom

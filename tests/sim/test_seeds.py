@@ -14,18 +14,12 @@ from pathlib import Path
 import pytest
 
 from eraft import limits
-from eraft.cli.lifecycle import processes
 from eraft.shardkv.moves import bucket_export
 from eraft.storage.memory_store import MemoryStore
+from eraft.tools.supervisor.lifecycle import processes
 from tests.sim.attempts import Mode
 from tests.sim.moving import simulate_moves
-from tests.sim.run import (
-    LEASES_EVERY,
-    OPENS_EVERY,
-    SLOW_DISKS_EVERY,
-    Profile,
-    simulate,
-)
+from tests.sim.run import LEASES_EVERY, OPENS_EVERY, SLOW_DISKS_EVERY, Profile, simulate
 from tests.storage.pausing import PausingScan
 
 pytestmark = pytest.mark.ci

@@ -6,11 +6,7 @@ import argparse
 import tempfile
 from contextlib import suppress
 
-from eraft.archive import times
-from eraft.archive.stores import open_store
-from eraft.cli import admin, logs
 from eraft.cli.archive import check_commands, extract_command, log_command, opening
-from eraft.cli.archive.archiver import Archiver, Policy
 from eraft.cli.arguments import (
     CommandFailed,
     Commands,
@@ -19,8 +15,13 @@ from eraft.cli.arguments import (
     add_path,
     interruptible,
 )
-from eraft.cli.nodes import add_nodes, all_nodes
 from eraft.errors import EraftError
+from eraft.tools import times
+from eraft.tools.archive.archiver import Archiver, Policy
+from eraft.tools.archive.stores import open_store
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.nodes import add_nodes, all_nodes
+from eraft.tools.terminal import logs
 
 TEXT = """
 Keeps an archive of a cluster, from which you can restore any moment. URL is a directory, or

@@ -10,15 +10,16 @@ from typing import Any, TypeVar
 
 import orjson
 
-from eraft.archive import objects, times
-from eraft.archive.contents import Archive, find_missing
-from eraft.archive.objects import Damaged
-from eraft.archive.replaying import verification
 from eraft.cli.archive import opening
 from eraft.cli.arguments import CommandFailed, Commands, add_command, add_json, add_switch
-from eraft.cli.status.status_report import columns, size
 from eraft.diagnosis.advice import duration
 from eraft.quoting import counted
+from eraft.tools import times
+from eraft.tools.archive import objects
+from eraft.tools.archive.contents import Archive, find_missing
+from eraft.tools.archive.objects import Damaged
+from eraft.tools.archive.replaying import verification
+from eraft.tools.cluster_client.status_report import columns, size
 
 STATUS_TEXT = """
 Shows which moments the archive can restore, its gaps, and each group's last base. The command reads

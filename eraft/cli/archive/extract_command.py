@@ -11,23 +11,23 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from eraft.archive import times
-from eraft.archive.objects import Damaged, TooNew
-from eraft.archive.replaying import extraction
-from eraft.archive.replaying.extraction import Moment, Share
-from eraft.archive.replaying.machine import Scratch
-from eraft.cli import progress_line
 from eraft.cli.archive import opening
 from eraft.cli.arguments import CommandFailed, Commands, add_command, add_switch, restated, whole
-from eraft.cli.backups import archive as backup
-from eraft.cli.backups.archive import Manifest, Part
-from eraft.cli.backups.meter import Meter
-from eraft.cli.files import text_files
 from eraft.databases import BY_BUCKET
 from eraft.errors import ConfigError
 from eraft.quoting import counted
 from eraft.shardkv import fence, replay
 from eraft.shardkv.ownership import runs_in
+from eraft.tools import times
+from eraft.tools.archive.objects import Damaged, TooNew
+from eraft.tools.archive.replaying import extraction
+from eraft.tools.archive.replaying.extraction import Moment, Share
+from eraft.tools.archive.replaying.machine import Scratch
+from eraft.tools.backup import format as backup_format
+from eraft.tools.backup.format import Manifest, Part
+from eraft.tools.files import text_files
+from eraft.tools.terminal import progress_line
+from eraft.tools.terminal.progress import Meter
 
 TEXT = """
 Replays the archive up to a moment, and writes a backup of it to DIR, which must be empty or not
@@ -84,17 +84,17 @@ def run(args: argparse.Namespace) -> int:
 def _extract(directory: Path, args: argparse.Namespace) -> None:
     with (
         opening.opened(args.url, "extract") as archive,
-        backup.prepared(directory),
+        backup_format.prepared(directory),
         opening.scratch_for(archive, args, checks_digests=not args.ignore_digests) as scratch,
     ):
         moment = _replayed(scratch, args)
         shares = extraction.shares(scratch, moment)
         with restated(OSError, CommandFailed, str(directory)):
             parts = tuple(_write_parts(directory, shares))
-            backup.check_buckets({part.gid: part.buckets for part in parts})
+            backup_format.check_buckets({part.gid: part.buckets for part in parts})
             newest, accounts = archive.newest, archive.accounts(moment.time_ms)
             manifest = Manifest(newest.cluster, moment.time_ms, parts, mode=newest.mode)
-            backup.write(directory, manifest, accounts)
+            backup_format.write(directory, manifest, accounts)
         warnings = [*_warnings(moment, shares)]
         if accounts is None:
             warnings.append("the archive has no users and functions of that moment")
@@ -119,7 +119,7 @@ def _write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
         by_group[share.replay.gid].append(share)
     for gid, own in sorted(by_group.items()):
         digest, keys = hashlib.sha256(), 0
-        with open(directory / f"group-{gid}.resp", "wb", opener=backup.private) as file:
+        with open(directory / f"group-{gid}.resp", "wb", opener=backup_format.private) as file:
             for data in (it for by, buckets in own for it in by.copy(buckets, by.offset_ms)):
                 if isinstance(data, int):
                     keys += data

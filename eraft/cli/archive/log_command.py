@@ -9,18 +9,18 @@ import sys
 import orjson
 
 from eraft import quoting, schema
-from eraft.archive import times
-from eraft.archive.contents import Archive
-from eraft.archive.replaying import commands, pushes
-from eraft.archive.replaying.commands import Filter, Write
-from eraft.cli import progress_line
 from eraft.cli.archive import opening
 from eraft.cli.arguments import CommandFailed, Commands, add_command, add_switch
-from eraft.cli.backups.restore_command import database_number
+from eraft.cli.backup.restore_command import database_number
 from eraft.cli.log_command import command_text
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
 from eraft.shardkv.flushes import NAMES
+from eraft.tools import times
+from eraft.tools.archive.contents import Archive
+from eraft.tools.archive.replaying import commands, pushes
+from eraft.tools.archive.replaying.commands import Filter, Write
+from eraft.tools.terminal import progress_line
 
 TEXT = """
 Lists the writes of clients, each with its time and with the position that `extract --before`

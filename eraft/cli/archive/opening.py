@@ -10,18 +10,18 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from typing import Final
 
-from eraft.archive import times
-from eraft.archive.contents import Archive
-from eraft.archive.replaying.machine import Scratch
-from eraft.archive.stores import open_store
-from eraft.cli import progress_line
 from eraft.cli.arguments import CommandFailed, add_path, interruptible, restated
-from eraft.cli.backups.meter import Meter
-from eraft.cli.files import text_files
 from eraft.errors import ConfigError, StorageError
 from eraft.node import skipped_commands
 from eraft.node.skipped_commands import Position
 from eraft.storage.replica_rows import RocksStore
+from eraft.tools import times
+from eraft.tools.archive.contents import Archive
+from eraft.tools.archive.replaying.machine import Scratch
+from eraft.tools.archive.stores import open_store
+from eraft.tools.files import text_files
+from eraft.tools.terminal import progress_line
+from eraft.tools.terminal.progress import Meter
 
 _STALL_S: Final = 0.05
 

@@ -1,1 +1,1 @@
-"""`eraft dev`: a cluster of one node, for development and tests."""
+"""`eraft dev` and its aliases. `eraft.tools.dev` does the work."""

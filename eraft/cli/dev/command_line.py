@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from eraft._impl import inline_commands
-from eraft.cli.dev.directives import COMMAND_LINE, Directive, directive_of
+from eraft.tools.dev.directives import COMMAND_LINE, Directive, directive_of
 
 _ABBREVIATED: Final = ("port", "dir", "json", "help")
 """The flags of earlier releases, in which each of their prefixes was unambiguous."""

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from eraft import IMPL, __version__
-from eraft.cli import imports, node_settings
+from eraft.cli import imports
 from eraft.cli.arguments import (
     Commands,
     add_command,
@@ -17,10 +17,12 @@ from eraft.cli.arguments import (
     positive,
     whole,
 )
-from eraft.cli.dev import command_line, image, plan, process_setup
-from eraft.cli.machines.up_settings import PORT
+from eraft.cli.dev import command_line
 from eraft.errors import ConfigError
 from eraft.node.options import SETTINGS
+from eraft.tools.dev import image, plan, process_setup
+from eraft.tools.settings import node_settings
+from eraft.tools.supervisor.machines.up_settings import PORT
 
 TEXT = """
 Runs one node in the foreground, in standalone mode. Any Redis client on this machine can
@@ -119,6 +121,6 @@ def run(args: argparse.Namespace) -> int:
         with interruptible():
             return daemon.wait()
     with imports.uncollected(freeze=True):
-        from eraft.cli.dev.serving import Start
+        from eraft.tools.dev.serving import Start
 
     return Start(planned, args.json, args.as_redis, args.parent, daemon).run()

@@ -1,1 +1,1 @@
-"""`eraft cluster`: a whole cluster on this machine, for trials and tests."""
+"""`eraft cluster`. `eraft.tools.supervisor.local_cluster` does the work."""

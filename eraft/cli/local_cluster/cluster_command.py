@@ -10,7 +10,6 @@ import shlex
 import signal
 from pathlib import Path
 
-from eraft.cli import credentials, node_settings
 from eraft.cli.arguments import (
     Commands,
     add_command,
@@ -22,16 +21,13 @@ from eraft.cli.arguments import (
     add_timeout,
     positive,
 )
-from eraft.cli.local_cluster import (
-    cluster_file,
-    cluster_groups,
-    cluster_members,
-    cluster_nodes,
-    cluster_start,
-)
+from eraft.cli.local_cluster import cluster_groups, cluster_members
 from eraft.cli.status import status_command
 from eraft.databases import CLUSTER
 from eraft.quoting import counted
+from eraft.tools.cluster_client import credentials
+from eraft.tools.settings import node_settings
+from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes, cluster_start
 
 TEXT = """
 Runs a whole cluster on this machine, so that you can try eraft and test failures. Each node

@@ -17,14 +17,14 @@ from eraft.cli.arguments import (
     if_interrupted,
     positive,
 )
-from eraft.cli.lifecycle import move_progress
-from eraft.cli.lifecycle.member_changes import LEADER_S
-from eraft.cli.lifecycle.replica_placement import new_group
-from eraft.cli.local_cluster import cluster_file
-from eraft.cli.local_cluster.cluster_file import Cluster
 from eraft.cli.local_cluster.cluster_members import LocalMembers
-from eraft.cli.nodes import runnable
 from eraft.cli.table.meta_operations import joined
+from eraft.tools.cluster_client.nodes import runnable
+from eraft.tools.supervisor.lifecycle import move_progress
+from eraft.tools.supervisor.lifecycle.member_changes import LEADER_S
+from eraft.tools.supervisor.lifecycle.replica_placement import new_group
+from eraft.tools.supervisor.local_cluster import cluster_file
+from eraft.tools.supervisor.local_cluster.cluster_file import Cluster
 
 ADD_TEXT = """
 Adds a group (shard), rebalances the buckets (hash slots), and waits until they have moved.

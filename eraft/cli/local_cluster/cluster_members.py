@@ -24,11 +24,11 @@ from eraft.cli.arguments import (
     add_timeout,
     if_interrupted,
 )
-from eraft.cli.lifecycle import config_table
-from eraft.cli.lifecycle.member_changes import NEW_NODE, Members
-from eraft.cli.lifecycle.replica_placement import successor
-from eraft.cli.local_cluster import cluster_file, cluster_nodes, free_ports
-from eraft.cli.local_cluster.cluster_file import Cluster, NodeEntry
+from eraft.tools.cluster_client import config_table
+from eraft.tools.supervisor.lifecycle.member_changes import NEW_NODE, Members
+from eraft.tools.supervisor.lifecycle.replica_placement import successor
+from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes, free_ports
+from eraft.tools.supervisor.local_cluster.cluster_file import Cluster, NodeEntry
 from eraft.types import METASERVER_GID
 
 ADD_TEXT = """

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 import orjson
 
-from eraft.cli import credentials
 from eraft.cli.arguments import (
     CommandFailed,
     Commands,
@@ -23,20 +22,20 @@ from eraft.cli.arguments import (
     add_timeout,
     if_interrupted,
 )
-from eraft.cli.lifecycle import config_table, move_progress, processes
-from eraft.cli.lifecycle.member_changes import Members, Target
-from eraft.cli.lifecycle.replica_placement import (
+from eraft.errors import ProtocolError
+from eraft.tools.cluster_client import config_table, credentials, status_report
+from eraft.tools.cluster_client.nodes import add_nodes, named_nodes
+from eraft.tools.supervisor.lifecycle import move_progress, processes
+from eraft.tools.supervisor.lifecycle.member_changes import Members, Target
+from eraft.tools.supervisor.lifecycle.replica_placement import (
     Change,
     new_group,
     next_changes,
     successor,
     surplus,
 )
-from eraft.cli.machines import port
-from eraft.cli.machines.up_settings import supervisor_of
-from eraft.cli.nodes import add_nodes, named_nodes
-from eraft.cli.status import status_report
-from eraft.errors import ProtocolError
+from eraft.tools.supervisor.machines import port
+from eraft.tools.supervisor.machines.up_settings import supervisor_of
 from eraft.types import METASERVER_GID
 
 _REGISTRATION_S: Final = 10.0

@@ -8,10 +8,11 @@ from http.client import HTTPConnection, HTTPException, HTTPSConnection
 
 from eraft import limits
 from eraft.cli.arguments import Commands, add_command
-from eraft.cli.dev import image
-from eraft.cli.machines import record, up_command
-from eraft.cli.machines.up_settings import Settings
+from eraft.cli.machines import up_command
 from eraft.net.ports.advertised import reason
+from eraft.tools.dev import image
+from eraft.tools.supervisor.machines import record
+from eraft.tools.supervisor.machines.up_settings import Settings
 from eraft.types import is_unspecified, split_address
 
 TEXT = """

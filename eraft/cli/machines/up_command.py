@@ -12,15 +12,17 @@ from pathlib import Path
 from typing import Any, Final
 
 from eraft import limits, schema
-from eraft.cli import address, credentials, environment, logs, node_settings
 from eraft.cli.arguments import Commands, add_command, add_path
-from eraft.cli.machines import capacity, record
-from eraft.cli.machines.up_settings import Settings, parse_machines, with_port
 from eraft.databases import MODES
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.users import DEFAULT
 from eraft.net.ports.advertised import check_name, unusable
 from eraft.node.options import SENTINEL_PORTS, SETTINGS, NodeOptions, Setting
+from eraft.tools.cluster_client import credentials
+from eraft.tools.settings import address, environment, node_settings
+from eraft.tools.supervisor.machines import capacity, record
+from eraft.tools.supervisor.machines.up_settings import Settings, parse_machines, with_port
+from eraft.tools.terminal import logs
 from eraft.types import is_loopback, is_unspecified, split_address
 
 logger = logging.getLogger("eraft.machine")
@@ -134,8 +136,8 @@ def add_config(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     import asyncio
 
-    from eraft.cli.machines.supervisor import Supervisor
     from eraft.net.process import dependencies, descriptors
+    from eraft.tools.supervisor.machines.supervisor import Supervisor
 
     dependencies.check()
     values = read(args)

@@ -9,9 +9,14 @@ from itertools import compress
 import orjson
 
 from eraft.cli.arguments import Commands, add_command, add_json
-from eraft.cli.nodes import add_nodes, is_hosted, runnable
-from eraft.cli.status import move_status, redundancy, usage_status
-from eraft.cli.status.status_report import (
+from eraft.cli.status import usage_status
+from eraft.databases import STANDALONE
+from eraft.diagnosis import from_status, problems, usage_problems
+from eraft.diagnosis.advice import duration, listed
+from eraft.diagnosis.problems import Level, Shown
+from eraft.tools.cluster_client import move_status, redundancy
+from eraft.tools.cluster_client.nodes import add_nodes, is_hosted, runnable
+from eraft.tools.cluster_client.status_report import (
     Status,
     buckets_owned,
     changes_of,
@@ -21,10 +26,6 @@ from eraft.cli.status.status_report import (
     leader_of,
     size,
 )
-from eraft.databases import STANDALONE
-from eraft.diagnosis import from_status, problems, usage_problems
-from eraft.diagnosis.advice import duration, listed
-from eraft.diagnosis.problems import Level, Shown
 from eraft.types import BUCKETS, METASERVER_GID
 
 TEXT = """

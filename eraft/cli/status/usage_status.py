@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final
 
-from eraft.cli import admin
-from eraft.cli.status.status_report import STATUS_S, Status, columns, size
 from eraft.databases import STANDALONE
 from eraft.diagnosis.advice import duration
 from eraft.errors import EraftError
 from eraft.quoting import counted
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.status_report import STATUS_S, Status, columns, size
 
 NONE: Final[Status] = {
     "job_queues": [],

@@ -10,7 +10,6 @@ from typing import Any
 
 import orjson
 
-from eraft.cli import admin
 from eraft.cli.arguments import (
     CommandFailed,
     Commands,
@@ -21,15 +20,14 @@ from eraft.cli.arguments import (
     add_switch,
     positive,
 )
-from eraft.cli.lifecycle import config_table
-from eraft.cli.lifecycle.member_changes import Members
-from eraft.cli.nodes import Nodes, add_nodes, named_nodes, runnable
-from eraft.cli.status import move_status
-from eraft.cli.status.status_report import describe_databases
 from eraft.cli.table import move_operations
 from eraft.cli.table.meta_request import ask, change, sends, show
 from eraft.databases import MODES
 from eraft.quoting import counted
+from eraft.tools.cluster_client import admin, config_table, move_status
+from eraft.tools.cluster_client.nodes import Nodes, add_nodes, named_nodes, runnable
+from eraft.tools.cluster_client.status_report import describe_databases
+from eraft.tools.supervisor.lifecycle.member_changes import Members
 
 START_S = 10.0
 """How long `join` and `replicas` wait for nodes that have not registered yet."""

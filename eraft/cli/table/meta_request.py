@@ -8,11 +8,10 @@ from typing import Any
 
 import orjson
 
-from eraft.cli import admin
 from eraft.cli.arguments import CommandFailed, Run
-from eraft.cli.nodes import Nodes, named_nodes, runnable
-from eraft.cli.status import status_report
 from eraft.errors import EraftError
+from eraft.tools.cluster_client import admin, status_report
+from eraft.tools.cluster_client.nodes import Nodes, named_nodes, runnable
 from eraft.types import METASERVER_GID
 
 

@@ -9,7 +9,6 @@ from collections.abc import Callable
 import orjson
 
 from eraft import limits
-from eraft.cli import admin
 from eraft.cli.arguments import (
     CommandFailed,
     Commands,
@@ -19,16 +18,16 @@ from eraft.cli.arguments import (
     positive,
     whole,
 )
-from eraft.cli.elections import through_elections
-from eraft.cli.lifecycle import move_progress
-from eraft.cli.nodes import Nodes, named_nodes
-from eraft.cli.status import move_status, status_report
 from eraft.cli.table.meta_request import ask, sends, show
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError, EraftError, ProtocolError
 from eraft.metaserver import meta_command, operations
 from eraft.metaserver.bucket_moves import outcome
 from eraft.metaserver.operations import Rebalance
+from eraft.tools.cluster_client import admin, move_status, status_report
+from eraft.tools.cluster_client.elections import through_elections
+from eraft.tools.cluster_client.nodes import Nodes, named_nodes
+from eraft.tools.supervisor.lifecycle import move_progress
 from eraft.types import BUCKETS
 
 LOAD_S = 30.0

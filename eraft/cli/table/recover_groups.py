@@ -6,7 +6,6 @@ import argparse
 import sys
 import time
 
-from eraft.cli import admin
 from eraft.cli.arguments import (
     CommandFailed,
     Commands,
@@ -16,11 +15,11 @@ from eraft.cli.arguments import (
     positive,
     seconds,
 )
-from eraft.cli.lifecycle import processes
-from eraft.cli.nodes import add_nodes, runnable
-from eraft.cli.status import status_report
 from eraft.diagnosis.advice import listed, more_replicas, name_of
 from eraft.errors import ConfigError, EraftError
+from eraft.tools.cluster_client import admin, status_report
+from eraft.tools.cluster_client.nodes import add_nodes, runnable
+from eraft.tools.supervisor.lifecycle import processes
 from eraft.types import METASERVER_GID
 
 ELECTION_S = 5.0

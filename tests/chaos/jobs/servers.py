@@ -16,7 +16,7 @@ from typing import NamedTuple, Self
 from redis import Redis, RedisError
 
 from eraft import databases, limits
-from eraft.cli.certificates import ca
+from eraft.tools.certificates import ca
 from tests.chaos import faults
 from tests.chaos.balancer import Balancer
 from tests.chaos.cluster import BALANCER, CLIENTS, PORTS, TLS_PORT, ChaosCluster, ChaosNode

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 from redis import Redis
 
-from eraft.cli import admin
-from eraft.cli.local_cluster.free_ports import choose_base_port
-from tests.cli.dev.running import dev, is_open
+from eraft.tools.cluster_client import admin
+from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from tests.cli.local import WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Node
+from tests.tools.dev.running import dev, is_open
 
 pytestmark = pytest.mark.slow
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from redis.cluster import RedisCluster
 
-from eraft.cli.lifecycle import processes
-from eraft.cli.local_cluster.free_ports import choose_base_port
+from eraft.tools.supervisor.lifecycle import processes
+from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, Local, answers, eraft, read_pid, wait_until
 
 pytestmark = pytest.mark.slow

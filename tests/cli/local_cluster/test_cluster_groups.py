@@ -7,10 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli.lifecycle import move_progress
-from eraft.cli.local_cluster import cluster_file, cluster_groups, cluster_start
-from tests.cli.conftest import Result
-from tests.cli.machines.fake_cluster import Cluster
+from eraft.cli.local_cluster import cluster_groups
+from eraft.tools.supervisor.lifecycle import move_progress
+from eraft.tools.supervisor.local_cluster import cluster_file, cluster_start
+from tests.cli.fixtures import Result
+from tests.tools.supervisor.machines.fake_cluster import Cluster
 
 
 def test_an_interrupted_add_group_has_named_its_group(

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.local_cluster import cluster_start
-from eraft.cli.local_cluster.cluster_file import Cluster, NodeEntry
 from eraft.cli.local_cluster.cluster_members import LocalMembers
-from tests.cli.machines import fake_cluster
+from eraft.tools.supervisor.local_cluster import cluster_start
+from eraft.tools.supervisor.local_cluster.cluster_file import Cluster, NodeEntry
+from tests.tools.supervisor.machines import fake_cluster
 
 
 class Members(LocalMembers, fake_cluster.Cluster):

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli import admin
-from eraft.cli.certificates import ca
+from eraft.tools.certificates import ca
+from eraft.tools.cluster_client import admin
 from tests.cli.local import SEGMENT_SIZE_BYTES, Local
 
 pytestmark = pytest.mark.ci

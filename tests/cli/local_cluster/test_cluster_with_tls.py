@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 from redis import Redis
 
-from eraft.cli.certificates import ca
-from eraft.cli.local_cluster import cluster_nodes, cluster_start
 from eraft.errors import ConfigError
+from eraft.tools.certificates import ca
+from eraft.tools.supervisor.local_cluster import cluster_nodes, cluster_start
 from tests.cli.local import SEGMENT_SIZE_BYTES, Local
 
 

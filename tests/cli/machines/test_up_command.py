@@ -5,11 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli.machines import capacity, record, up_command
-from eraft.cli.machines.agreement import Plan
+from eraft.cli.machines import up_command
 from eraft.cli.main import build_parser
 from eraft.errors import ConfigError
 from eraft.limits import MIB
+from eraft.tools.supervisor.machines import capacity, record
+from eraft.tools.supervisor.machines.agreement import Plan
 
 SETTINGS = 'machine = "m1"\nmachines = ["m1=127.0.0.1"]\ndata_dir = "data"\n'
 

@@ -7,13 +7,14 @@ import pytest
 
 from eraft.cli.arguments import CommandFailed
 from eraft.cli.machines.machine_command import machine_rows
-from eraft.cli.status import move_status, redundancy, status_command, status_report
+from eraft.cli.status import status_command
 from eraft.cli.table import recover_groups
 from eraft.diagnosis import from_status
 from eraft.diagnosis.advice import buckets_to_move, duration
 from eraft.diagnosis.job_records import Figures, JobQueue, Jobs
 from eraft.diagnosis.usage_records import Database, Disk, Queue, Usage
 from eraft.node.monitoring.usage import view
+from eraft.tools.cluster_client import move_status, redundancy, status_report
 
 
 def group(gid, role, term=3, commit=10, applied=9, **more):

@@ -8,15 +8,16 @@ from dataclasses import replace
 
 import pytest
 
-from eraft.cli import admin, progress_line
 from eraft.cli.arguments import CommandFailed
-from eraft.cli.lifecycle import move_progress
-from eraft.cli.nodes import Nodes, runnable
 from eraft.cli.table import meta_operations, move_operations
 from eraft.metaserver.bucket_moves import outcome
 from eraft.metaserver.operations import Cancel, Done, Emptied, Leave, Move, Pause, Plan, Weight
 from eraft.metaserver.table import ConfigTable
-from tests.cli.conftest import Result
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.nodes import Nodes, runnable
+from eraft.tools.supervisor.lifecycle import move_progress
+from eraft.tools.terminal import progress_line
+from tests.cli.fixtures import Result
 from tests.metaserver.open_tables import halves
 
 NODES = Nodes({1: "h:1"})
@@ -211,7 +212,7 @@ def test_measurements_come_from_the_leaders(monkeypatch: pytest.MonkeyPatch) -> 
         handed_over = {"gids": [2], "figures": [2] * 1024}
         monkeypatch.setattr("time.sleep", lambda _, it=handed_over: answers["h:2"].update(it))
         assert move_operations.measured(NODES, "bytes") == [3] * 1024
-    monkeypatch.setattr("eraft.cli.elections.ELECTION_S", 0)
+    monkeypatch.setattr("eraft.tools.cluster_client.elections.ELECTION_S", 0)
     answers["h:2"]["gids"] = []
     with pytest.raises(CommandFailed, match="the bytes of group 2 cannot be measured"):
         move_operations.measured(NODES, "bytes")

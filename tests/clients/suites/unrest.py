@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
-from eraft.cli import admin
+from eraft.tools.cluster_client import admin
 from tests.cli.local import wait_until
 from tests.cluster.nodes import Cluster
 

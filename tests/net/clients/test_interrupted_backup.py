@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli.backups import group_copies
-from eraft.cli.backups.meter import Meter
-from eraft.cli.nodes import Nodes
+from eraft.tools.backup import group_copies
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.terminal.progress import Meter
 from tests.net.serving import Stream, serving_tls
 
 pytestmark = pytest.mark.slow

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli.certificates import ca
+from eraft.tools.certificates import ca
 from tests.cluster.nodes import Node
 from tests.net.serving import Stream, certificate_of, serving
 

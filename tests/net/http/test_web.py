@@ -13,9 +13,9 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from eraft import limits
-from eraft.cli import admin
 from eraft.node.monitoring import health
 from eraft.node.monitoring.cluster_watch import Watch
+from eraft.tools.cluster_client import admin
 from tests.cli.local import WAIT_S
 from tests.cluster.nodes import Node
 from tests.net.http.browsing import GET, answer, browsing

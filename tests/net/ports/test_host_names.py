@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 
-from eraft.cli.certificates import ca
 from eraft.errors import ConfigError
 from eraft.net.ports import advertised, binding, listeners
 from eraft.net.ports.listeners import Listeners
 from eraft.node.options import PORTS, NodeOptions
+from eraft.tools.certificates import ca
 from tests.net.serving import certificate_of
 
 Hosts = dict[str, list[str]]

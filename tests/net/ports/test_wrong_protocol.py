@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from eraft.cli.certificates import ca
+from eraft.tools.certificates import ca
 from tests.cluster.nodes import Node, command
 from tests.net.serving import Stream, certificate_of, serving
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
-from eraft.cli.certificates import ca
 from eraft.net.tls.certificate_chain import longest
 from eraft.node.tls_expiry import Expiry
+from eraft.tools.certificates import ca
 
 
 @pytest.fixture

@@ -19,10 +19,6 @@ import pytest
 
 from eraft import limits
 from eraft._impl import frames
-from eraft.cli import admin, credentials
-from eraft.cli.certificates import ca
-from eraft.cli.credentials import Credentials
-from eraft.cli.machines import port
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.operations import Register
 from eraft.net.server import Server
@@ -30,6 +26,10 @@ from eraft.net.tls.certificates import Certificates
 from eraft.node.monitoring.node_status import of_node
 from eraft.node.peers import handshake
 from eraft.storage.directory import Identity
+from eraft.tools.certificates import ca
+from eraft.tools.cluster_client import admin, credentials
+from eraft.tools.cluster_client.credentials import Credentials
+from eraft.tools.supervisor.machines import port
 from eraft.types import NodeAddress
 from tests.cluster.nodes import Node
 from tests.net.serving import Stream, certificate_of, serving, until

@@ -2,8 +2,8 @@
 
 import pytest
 
-from eraft.cli.admin import encode
 from eraft.shardkv.replay import CHECKPOINTS
+from eraft.tools.cluster_client.admin import encode
 from tests.node.relay.fronts import OK, answer, leader_of, move, replies, shard_of, standalone
 
 pytestmark = pytest.mark.slow

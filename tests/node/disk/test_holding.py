@@ -8,12 +8,12 @@ import pytest
 from eraft import features, limits
 from eraft._impl import apply
 from eraft._pure.kv import apply as pure
-from eraft.archive.replaying import extraction
 from eraft.metaserver.operations import Move
 from eraft.node.disk import flushing
 from eraft.node.disk.holding import Holding
 from eraft.node.moves.move_target import Importer
 from eraft.storage import rows as layout
+from eraft.tools.archive.replaying import extraction
 from eraft.types import BUCKETS
 from tests.shardkv.group import Group
 from tests.shardkv.mover import FIRST, KEYS, LAST, Mover

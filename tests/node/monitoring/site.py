@@ -6,11 +6,11 @@ from typing import Any
 from prometheus_client.parser import text_string_to_metric_families
 
 from eraft import limits
-from eraft.cli.admin import encode
 from eraft.node.admin.admin_client import AdminClient
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.metrics import Exposition
 from eraft.node.monitoring.overview import Overview
+from eraft.tools.cluster_client.admin import encode
 from tests.node.monitoring.watched import Watched
 from tests.node.relay.fronts import answer, leader_of
 from tests.sim.opening import opened

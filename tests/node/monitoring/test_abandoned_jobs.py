@@ -3,8 +3,8 @@
 import pytest
 
 from eraft import limits
-from eraft.cli.admin import encode
 from eraft.cli.status import usage_status
+from eraft.tools.cluster_client.admin import encode
 from tests.jobs.payloads import celery, laravel
 from tests.node.monitoring.site import SAMPLE, Site
 from tests.node.relay.fronts import leader_of

@@ -3,9 +3,9 @@
 import pytest
 
 from eraft import limits
-from eraft.cli.admin import encode
 from eraft.databases import BUCKET_OF
 from eraft.shardkv import fence
+from eraft.tools.cluster_client.admin import encode
 from tests.node.monitoring.site import SAMPLE, Site, jobs
 from tests.node.relay.fronts import answer, gid_of, leader_of
 

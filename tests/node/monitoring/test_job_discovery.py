@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from eraft.cli.admin import encode
+from eraft.tools.cluster_client.admin import encode
 from tests.jobs.payloads import celery, laravel, sidekiq
 from tests.node.monitoring.site import Site
 

@@ -5,7 +5,7 @@ import pickle
 import pytest
 
 from eraft import limits
-from eraft.cli.admin import encode
+from eraft.tools.cluster_client.admin import encode
 from tests.docs.pages import blocks
 from tests.jobs.payloads import celery, sidekiq
 from tests.node.monitoring.site import Site

@@ -6,11 +6,11 @@ from random import Random
 import pytest
 
 from eraft import limits
-from eraft.cli.admin import encode
 from eraft.databases import BUCKET_OF
 from eraft.diagnosis import problems
 from eraft.jobs.libraries import LIBRARIES
 from eraft.shardkv.write_ranks import Rank
+from eraft.tools.cluster_client.admin import encode
 from tests.jobs.payloads import celery, sidekiq
 from tests.node.monitoring.site import SAMPLE, Site, jobs
 from tests.node.relay.fronts import answer, gid_of, leader_of, shard_of

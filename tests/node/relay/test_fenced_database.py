@@ -5,9 +5,9 @@ import pytest
 from eraft.databases import BUCKET_OF
 from eraft.node.monitoring import node_status
 from eraft.shardkv import fence
-from tests.archive.site import Site
 from tests.sim.commands import Refusal
 from tests.sim.opening import opened
+from tests.tools.archive.site import Site
 
 pytestmark = pytest.mark.slow
 

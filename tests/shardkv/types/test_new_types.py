@@ -12,22 +12,24 @@ import pytest
 from eraft import limits
 from eraft._impl import apply, resp
 from eraft._impl import row_codec as codec
-from eraft.cli import admin
-from eraft.cli.backups import archive, command_reader, export_command, group_copies
-from eraft.cli.backups.archive import Manifest
-from eraft.cli.backups.command_reader import Damaged
-from eraft.cli.backups.meter import Meter
+from eraft.cli.backup import export_command
 from eraft.errors import ProtocolError
 from eraft.node.moves.move_target import check_rows
 from eraft.shardkv.types.row_commands import RESTORE
 from eraft.shardkv.types.value_types import FIELDS, TYPES, Command, Field, ValueType
 from eraft.storage import rows as layout
+from eraft.tools.backup import command_reader, group_copies
+from eraft.tools.backup import format as backup_format
+from eraft.tools.backup.command_reader import Damaged
+from eraft.tools.backup.format import Manifest
+from eraft.tools.cluster_client import admin
+from eraft.tools.terminal.progress import Meter
 from eraft.types import BUCKETS
-from tests.cli.backups.parts import copy_of, part
 from tests.hot.parsing import command
 from tests.shardkv.group import START_MS, Group
 from tests.shardkv.mover import FIRST, KEYS, LAST, Mover
 from tests.shardkv.replicated import Replicated
+from tests.tools.backup.parts import copy_of, part
 
 LATER_MS = START_MS + 60_000
 WRONG_TYPE = b"WRONGTYPE Operation against a key holding the wrong kind of value"
@@ -195,11 +197,11 @@ def test_a_backup_takes_them_along(
     data = copy_of(source)
     (tmp_path / "group-1.resp").write_bytes(data)
     parts = (part(1, [*split(data)], (0, BUCKETS - 1)),)
-    manifest = archive.write(tmp_path, Manifest("test", 5, parts), None)
+    manifest = backup_format.write(tmp_path, Manifest("test", 5, parts), None)
 
     def restore() -> Group:
         group = Group()
-        for found in archive.commands(tmp_path, manifest.parts[0], lambda _: None):
+        for found in backup_format.commands(tmp_path, manifest.parts[0], lambda _: None):
             for it in found:
                 args, _ = apply.read_command(bytes(8) + it.data, 8)
                 assert group.execute(*args) == resp.OK

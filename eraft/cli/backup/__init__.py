@@ -1,0 +1,1 @@
+"""`eraft backup` and `eraft export`. `eraft.tools.backup` does the work."""

@@ -1,0 +1,166 @@
+"""`eraft backup`: create, verify and restore."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    add_count,
+    add_operations,
+    add_switch,
+    interruptible,
+)
+from eraft.cli.backup import readers, restore_command
+from eraft.errors import ConfigError, EraftError
+from eraft.metaserver.users import Accounts
+from eraft.quoting import counted
+from eraft.tools.backup import format as backup_format
+from eraft.tools.backup import group_copies, retention, stream
+from eraft.tools.backup.format import Manifest, Part
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.nodes import Nodes, add_nodes, all_nodes
+from eraft.tools.files import text_files
+from eraft.tools.terminal import progress_line
+from eraft.tools.terminal.progress import Meter
+
+TEXT = """
+Creates, verifies and restores backups. A backup is a directory with all keys, functions and
+users of a cluster. Give - instead of DIR to stream it to standard output or from standard input.
+
+Clients can read and write during a backup, but buckets do not move between groups. The backup
+holds a point-in-time snapshot of each group.
+"""
+EXAMPLES = """
+  eraft backup create /backups/monday --node 10.0.0.1:26379
+  eraft backup verify /backups/monday
+  eraft backup restore /backups/monday --node 10.1.0.1:26379
+  eraft backup restore /backups/monday --database 3 --into 9 --node 10.0.0.1:26379
+  eraft backup create /backups --keep 7 --node 10.0.0.1:26379
+  eraft backup create - --node 10.0.0.1:26379 | aws s3 cp - s3://bucket/monday.tar
+  aws s3 cp s3://bucket/monday.tar - | eraft backup restore - --node 10.1.0.1:26379
+"""
+CREATE_TEXT = """
+Reads all keys through the nodes' admin ports, and writes a backup to DIR on this machine.
+DIR must be empty or not exist, unless you give --keep. An interrupted backup has no
+manifest.json, and cannot be restored.
+"""
+
+
+def add_parser(commands: Commands) -> None:
+    inner = add_operations(commands, "backup", "create, verify and restore backups", TEXT, EXAMPLES)
+    create = add_command(inner, "create", run_create, "create a backup", CREATE_TEXT)
+    add_switch(create, "--without-users", "back up only the keys, without users and functions")
+    verify = add_command(
+        inner, "verify", run_verify, "check that a backup is complete and undamaged"
+    )
+    summary = "restore a backup, or one of its databases"
+    restore = add_command(inner, "restore", restore_command.run, summary, restore_command.TEXT)
+    restore_command.add_flags(restore)
+    for operation in (create, verify, restore):
+        operation.add_argument(
+            "directory",
+            type=text_files.local,
+            metavar="DIR",
+            help="the backup's directory, or - to stream it",
+        )
+    add_count(create, "--bytes-per-s", "read at most N bytes per second", default=0)
+    add_count(
+        create,
+        "--keep",
+        "write to a timestamped subdirectory of DIR, then delete all but the newest N backups",
+    )
+    for operation in (create, restore):
+        add_nodes(operation)
+
+
+def run_create(args: argparse.Namespace) -> int:
+    to_stream = args.directory == "-"
+    if to_stream and args.keep:
+        raise ConfigError("--keep needs a directory")
+    if to_stream and sys.stdout.isatty():
+        raise ConfigError("cannot write a backup to a terminal: pipe it into a program or a file")
+    nodes, meter = all_nodes(args), Meter("backup", bytes_per_s=args.bytes_per_s)
+    began_ms = time.time_ns() // 1_000_000
+    directory = Path(args.directory, retention.name(began_ms) if args.keep else "")
+    copy = partial(_copy, nodes, began_ms, with_users=not args.without_users)
+    with interruptible():
+        if to_stream:
+            manifest = _to_stream(copy, nodes, meter)
+        else:
+            with backup_format.prepared(directory):
+                copied = copy(lambda: group_copies.copy_all(nodes, directory, meter))
+                manifest = backup_format.write(directory, *copied)
+    _tell_nodes(nodes, began_ms)
+    progress_line.clear()
+    name, file = ("standard output", sys.stderr) if to_stream else (directory, sys.stdout)
+    keys, groups = counted(manifest.keys, "key"), counted(len(manifest.parts), "group")
+    print(f"{name}: {keys} from {groups}, {meter.rate()}", file=file)
+    for old in retention.prune(directory, args.keep) if args.keep else ():
+        print(f"deleted the old backup {old}")
+    return 0
+
+
+CopyParts = Callable[[], tuple[Part, ...]]
+Copied = tuple[Manifest, Accounts | None]
+
+
+def _copy(nodes: Nodes, began_ms: int, copy_parts: CopyParts, *, with_users: bool) -> Copied:
+    with group_copies.moves_held(nodes):
+        parts = copy_parts()
+    backup_format.check_buckets({part.gid: part.buckets for part in parts})
+    accounts = group_copies.copy_accounts(nodes) if with_users else None
+    cluster_id = nodes.ask("STATUS")["cluster_id"]
+    version, mode = backup_format.format_of(nodes), backup_format.mode_of(nodes)
+    return Manifest(cluster_id, began_ms, parts, format=version, mode=mode), accounts
+
+
+def _to_stream(copy: Callable[[CopyParts], Copied], nodes: Nodes, meter: Meter) -> Manifest:
+    try:
+        with open(1, "wb", closefd=False) as file:
+            writer = stream.Writer(
+                file, backup_format.format_of(nodes), backup_format.mode_of(nodes)
+            )
+            manifest = backup_format.complete(
+                writer.add, *copy(lambda: writer.copy_all(nodes, meter))
+            )
+            writer.end()
+    except OSError as error:
+        why = f"standard output: {error.strerror}; the backup is not complete"
+        raise CommandFailed(why) from error
+    return manifest
+
+
+def _tell_nodes(nodes: Nodes, began_ms: int) -> None:
+    """Give the nodes the time of this backup, for their metrics. One that knows it is enough."""
+
+    def tell(where: str) -> None:
+        with suppress(EraftError):
+            admin.ask(where, "BACKED-UP", began_ms)
+
+    with ThreadPoolExecutor() as pool:
+        pool.map(tell, nodes.addresses.values())
+
+
+def run_verify(args: argparse.Namespace) -> int:
+    backup = readers.open_backup(args.directory)
+    meter = readers.meter("verify", backup)
+    for _ in backup.commands(meter.add):
+        pass
+    progress_line.clear()
+    manifest = backup.manifest
+    made = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(manifest.began_ms / 1000))
+    has_users = "with users" if manifest.users_sha256 else "without users"
+    maker = f"made by eraft {manifest.eraft or 'of an unknown version'}"
+    keys = counted(manifest.keys, "key")
+    print(f"backup OK: {keys}, {made}, {has_users}, {maker}, {meter.rate()}")
+    return 0

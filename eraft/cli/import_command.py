@@ -1,0 +1,346 @@
+"""`eraft import`: keys from a file or from a running Redis."""
+
+from __future__ import annotations
+
+import argparse
+import hashlib
+import os
+import shlex
+import time
+from contextlib import ExitStack, closing, suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from eraft.cli.arguments import (
+    CommandFailed,
+    Commands,
+    add_command,
+    add_switch,
+    if_interrupted,
+    interruptible,
+    restated,
+    whole,
+)
+from eraft.errors import ConfigError, EraftError
+from eraft.quoting import counted
+from eraft.tools.backup import restoring
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.nodes import Nodes, add_nodes, all_nodes
+from eraft.tools.files import text_files
+from eraft.tools.importer import file_import, redis_import, source, target, users
+from eraft.tools.importer.access import url
+from eraft.tools.importer.destination import Destination
+from eraft.tools.importer.follow.live_import import Follower
+from eraft.tools.importer.follow.spool import Spool
+from eraft.tools.importer.left_behind import ReportFile
+from eraft.tools.importer.soundness.flaws import Waiver
+from eraft.tools.importer.source import Server
+from eraft.tools.importer.target import Target
+from eraft.tools.terminal import progress_line
+from eraft.tools.terminal.progress import Meter
+
+TEXT = """
+Imports keys, their TTLs, and functions from one of these sources:
+
+- A running Redis, Valkey or Redis Cluster, as redis://[user:password@]host:port[/database],
+  rediss:// for TLS, or unix:///path. Stop its writers first, unless you give --follow.
+- A dump.rdb of Redis 6 to 8 or Valkey. The command checks it before it loads any key.
+- An append-only file. Name its directory, its manifest, or the single file before Redis 7.
+- Redis's data directory. The command takes the newer of its dump and its append-only file.
+- A file from `eraft export`.
+
+The command first checks that the source is whole and current. It refuses a part of a Redis
+Cluster, a replica without its master, and a file that is older than the one beside it.
+
+The URL's query takes the options of redis-py, such as ssl_ca_certs, ssl_certfile, ssl_keyfile,
+ssl_check_hostname and ssl_cert_reqs. With master_name, its host is a sentinel. Flags such as
+--tls-ca and --user are for the cluster, not for the source.
+
+With --follow, your application keeps running during the import. The command copies a Redis 7
+or later, and then replays its writes like a replica. To switch over, stop the application, run
+the command with --cut-over in a second terminal, and start the application on eraft. The
+cut-over names the workers and producers that are still connected, and waits for them. If
+--follow exits before the cut-over, run it again, and it resumes.
+
+Standalone mode accepts databases 0 to 15, and cluster mode only database 0. --follow and
+append-only files need standalone mode and empty databases. Any other import overwrites keys
+with the same name and keeps the rest, so you can repeat it.
+
+eraft cannot import other databases, module types, or values beyond its limits. The command
+lists such keys in a report, and exits with status 1. `eraft check-redis` finds them in advance.
+"""
+EXAMPLES = """
+  eraft import redis://10.0.9.9:6379 --follow --node 10.0.0.1:26379
+  eraft import redis://10.0.9.9:6379 --cut-over --users --node 10.0.0.1:26379
+  eraft import 'rediss://redis.internal:6380?ssl_ca_certs=ca.crt' --node 10.0.0.1:26379
+  eraft import /var/lib/redis/appendonlydir --node 127.0.0.1:26379      into `eraft dev`
+  eraft import dump.rdb --database 20 --into 1 --node 10.0.0.1:26379
+  zcat keys.resp.gz | eraft import - --node 10.0.0.1:26379
+"""
+Accounts = dict[bytes, list[bytes]]
+_POLL_S: Final = 0.05
+_WAIVERS: Final = {
+    Waiver.PARTIAL: "import the source even if it is only a part of the data",
+    Waiver.STALE: "import the source even if it may lack the last writes",
+}
+_OF_SERVERS: Final = ("follow", "cut_over", "users")
+
+
+def add_parser(commands: Commands) -> None:
+    summary = "import data from a running Redis or from its files"
+    parser = add_command(commands, "import", run, summary, TEXT, EXAMPLES)
+    parser.usage = (
+        "eraft import [-h] (FILE | - | redis://HOST:PORT) (--node HOST:ADMINPORT | --dir DIR)"
+        "\n                    [--follow] [--cut-over] [--users] [--database N [--into N]]"
+    )
+    add = parser.add_argument
+    add(
+        "source",
+        metavar="redis://HOST:PORT",
+        help="the source: a server's URL, a file, or - to read one file from standard input",
+    )
+    add("--database", type=_database, metavar="N", help="import only this database of the source")
+    add(
+        "--into",
+        type=_database,
+        metavar="N",
+        help="import --database into this database (default: the same number)",
+    )
+    add_switch(parser, "--follow", "copy the data, then replay new writes until the cut-over")
+    add_switch(
+        parser,
+        "--cut-over",
+        "finish a --follow import, after you have stopped the source's writers",
+    )
+    add_switch(
+        parser, "--ignore-clients", "with --cut-over, do not wait for the source's clients to leave"
+    )
+    add_switch(parser, "--without-source", "with --cut-over, finish even though the source is lost")
+    add_switch(parser, "--users", "also import the users and their passwords, at the end")
+    for waiver, summary in _WAIVERS.items():
+        add(waiver.value, action="append_const", dest="waivers", const=waiver, help=summary)
+    parser.set_defaults(waivers=[])
+    add(
+        "--spool",
+        type=text_files.local,
+        metavar="DIR",
+        help="the directory in which --follow buffers the snapshot and the writes"
+        " (default: under ~/.local/state/eraft)",
+    )
+    add(
+        "--report",
+        type=text_files.local,
+        default="",
+        metavar="FILE",
+        help="list the keys that were not imported in this file (default: a temporary file)",
+    )
+    add_nodes(parser)
+
+
+def _database(text: str) -> int:
+    return whole(text, "the number of a database")
+
+
+def run(args: argparse.Namespace) -> int:
+    if not url.is_url(args.source):
+        args.source = text_files.path(args.source)  # $NAME may stand for a URL
+    server = source.parse(args.source) if url.is_url(args.source) else None
+    only = server.database if server and server.database is not None else args.database
+    _check_flags(args, server, only)
+    nodes = all_nodes(args)
+    addresses = restoring.client_addresses(nodes)
+    if server and not args.without_source:
+        _refuse_itself(server, nodes, {*addresses, *addresses.values()})
+    accounts = _users_of(server) if server and args.users else None
+    with interruptible(), closing(_report_file(args.report)) as report:
+        with target.opened(nodes, only, args.into, report) as cluster:
+            destination, outcome, brought = _bring(args, server, cluster, accounts)
+        progress_line.clear()
+        print(counted(destination.keys, "key was", "keys were"), outcome, flush=True)
+        if destination.libraries:
+            print(f"function libraries loaded: {destination.libraries}", flush=True)
+        if brought is not None:
+            print(f"users imported: {brought}")
+        elif server and not args.without_source and (args.cut_over or not args.follow):
+            _offer_users(server)
+        if server and only is not None and not args.without_source:
+            _name_other_databases(server, only)
+        check_complete(destination)
+    return 0
+
+
+def _refuse_itself(server: Server, nodes: Nodes, addresses: set[str]) -> None:
+    """A large collection would be replaced by its first piece before the rest is read."""
+    if server.is_in(nodes.ask("STATUS")["cluster_id"], addresses):
+        raise ConfigError(f"{server.where} is this cluster itself: give the address of the source")
+
+
+def _check_flags(args: argparse.Namespace, server: Server | None, only: int | None) -> None:
+    if args.database not in (None, only):
+        raise ConfigError(f"the URL names database {only}, and --database another one")
+    for name in _OF_SERVERS if server is None else ():
+        if getattr(args, name):
+            raise ConfigError(
+                f"--{name.replace('_', '-')} needs a running Redis: redis://HOST:PORT"
+            )
+    if args.without_source and (args.follow or args.users or not args.cut_over):
+        raise ConfigError("--without-source needs --cut-over, and excludes --follow and --users")
+    if args.ignore_clients and not args.cut_over:
+        raise ConfigError("--ignore-clients needs --cut-over")
+    if args.waivers and (args.follow or args.cut_over):
+        raise ConfigError(
+            f"{args.waivers[0]} excludes --follow and --cut-over, which wait for all writes. If"
+            " the source's master is lost, finish with --cut-over --without-source"
+        )
+    if args.spool is not None and not (args.spool and (args.follow or args.cut_over)):
+        raise ConfigError("--spool needs a directory, and --follow or --cut-over")
+    with suppress(OSError):
+        if args.report and os.path.samefile(args.report, args.source):
+            raise ConfigError("--report would overwrite the source")
+
+
+def _report_file(path: str) -> ReportFile:
+    with restated(OSError, ConfigError, f"--report {path}"):
+        return ReportFile(path)
+
+
+def _users_of(server: Server) -> Accounts:
+    with restated(admin.Refused, CommandFailed, "--users: the source refuses ACL LIST"):
+        return users.read(server)
+
+
+def _offer_users(server: Server) -> None:
+    with suppress(EraftError):
+        if count := len(users.read(server)):
+            print(f"the source has {counted(count, 'ACL user')}: add --users to import its users")
+
+
+def _name_other_databases(server: Server, only: int) -> None:
+    """The URL of an application often ends in /0, though it keeps results in another database."""
+    with suppress(EraftError), server.connect() as connection:
+        for database, keys in source.identify(connection).sizes.items():
+            if database != only:
+                print(f"database {database} of the source stays behind: {counted(keys, 'key')}")
+
+
+def check_complete(destination: Destination) -> None:
+    """Raise CommandFailed if anything stays behind."""
+    left = destination.left
+    if lines := left.lines():
+        left.finish()
+        listed = [f"the whole list: {left.file.path}"] if left.file else []
+        raise CommandFailed("\n  ".join(("not imported:", *lines, *listed)))
+
+
+class _Result(NamedTuple):
+    destination: Destination
+    outcome: str
+    """What has become of the keys."""
+    users: int | None = None
+    """How many were brought."""
+
+
+def _bring(
+    args: argparse.Namespace, server: Server | None, cluster: Target, accounts: Accounts | None
+) -> _Result:
+    """Do the import. `accounts` are the users to bring."""
+    if server is None:
+        destination, meter = file_import.load(args.source, cluster, args.waivers)
+        return _Result(destination, f"loaded, {meter.rate()}")
+    if args.follow or args.cut_over:
+        return _follow(args, server, cluster, accounts)
+    destination = cluster.destination()
+    ahead_ms = source.clock_ahead_ms(lambda: cluster.sender.request(admin.encode("TIME")))
+    meter = redis_import.copy(server, destination, ahead_ms, args.waivers)
+    outcome = f"copied, {meter.rate()}; writes during the copy may be missing"
+    notes = destination.left.notes
+    brought = None if accounts is None else users.bring(accounts, cluster.nodes, notes)
+    return _Result(destination, outcome, brought)
+
+
+def _follow(
+    args: argparse.Namespace, server: Server, cluster: Target, accounts: Accounts | None
+) -> _Result:
+    """Follow, or wait for the process that does; return after the cut-over."""
+    path = Path(args.spool) if args.spool else _default_spool(cluster.nodes, cluster.only)
+    hint = "the import is not complete: run the same command to continue"
+    with ExitStack() as stack, if_interrupted(hint):
+        try:
+            spool = Spool(path.absolute())
+            earlier = spool.load()
+            if args.cut_over:
+                if not args.without_source:
+                    _check_followed(spool, server)
+                stack.enter_context(spool.asking_for_cut_over(ignores_clients=args.ignore_clients))
+            may_wait = args.cut_over and not args.without_source
+            _wait_for_spool(spool, server, stack, may_wait=may_wait)
+            follower = Follower(server, cluster, spool, _cut_over_command(args, server), earlier)
+            if args.without_source:
+                follower.finish_without_source()
+            else:
+                follower.follow(may_begin=args.follow)
+            if accounts is not None and follower.users is None:
+                notes = follower.replayer.left.notes
+                with suppress(EraftError):  # they may have changed since this command began
+                    accounts = users.read(server)
+                follower.note_users(users.bring(accounts, cluster.nodes, notes))
+        except OSError as error:
+            raise CommandFailed(f"{path}: {error.strerror}; give another --spool") from error
+    advice = "" if follower.replayer.left.lines() else ": start the application on eraft"
+    return _Result(follower.replayer, f"cut over{advice}", follower.users)
+
+
+def _default_spool(nodes: Nodes, only: int | None) -> Path:
+    """Return a directory that is the same for all commands about this cluster and database."""
+    table = nodes.ask("STATUS", "TABLE")
+    cluster_id = nodes.ask("STATUS")["cluster_id"]
+    # Every `eraft dev` has the same cluster id.
+    stores = [it["store_id"] for it in table["nodes"].values()] if len(table["nodes"]) == 1 else []
+    name = hashlib.sha256(repr((cluster_id, stores, only)).encode()).hexdigest()[:12]
+    home = os.environ.get("XDG_STATE_HOME") or text_files.path("~/.local/state")
+    return Path(home, "eraft", f"follow-{name}")
+
+
+def _check_followed(spool: Spool, server: Server) -> None:
+    """Raise CommandFailed if the running importer would cut over from other data than a server's.
+
+    A master and its replicas share their replication id, until one of them is promoted.
+    """
+    while (followed := spool.followed) not in ("", server.name):
+        if history := spool.history:
+            with server.connect() as connection:
+                if source.identify(connection).get("master_replid") == history:
+                    return
+            raise CommandFailed(
+                f"the running importer follows {followed}, and {server.name} has other writes. If"
+                " the source has failed over, stop that importer, and run this command again"
+            )
+        time.sleep(_POLL_S)
+
+
+def _wait_for_spool(spool: Spool, server: Server, stack: ExitStack, *, may_wait: bool) -> None:
+    """Become the follower, after the one that runs. Meanwhile show what that one does."""
+    meter, told = Meter("import"), ""
+    while True:
+        with ExitStack() as attempt:
+            if attempt.enter_context(spool.as_follower(server.name)):
+                stack.push(attempt.pop_all())
+                return
+        if not may_wait:
+            raise CommandFailed(
+                f"another `eraft import --follow` is using {spool.path}: stop it first"
+            )
+        if (notice := spool.notice) and notice != told:
+            meter.say(notice)
+        told = notice
+        meter.show(lambda: spool.status)
+        time.sleep(_POLL_S)
+
+
+def _cut_over_command(args: argparse.Namespace, server: Server) -> str:
+    """Return the command line that ends this one, without the source's password."""
+    words = ["eraft", "import", server.url, "--cut-over"]
+    words += ("--dir", args.dir) if args.dir else ("--node", args.node[0]) if args.node else ()
+    for name in ("database", "into", "spool"):
+        words += () if getattr(args, name) is None else (f"--{name}", str(getattr(args, name)))
+    return shlex.join(words)

@@ -1,0 +1,405 @@
+"""The threads of `eraft archive run`: for each group and node, the clock, uploads and retention.
+
+So a group, a node or a store that hangs delays nothing else. A lock guards the recorder and the
+followers, and nobody waits for the network while holding it.
+"""
+
+from __future__ import annotations
+
+import logging
+import secrets
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from math import inf
+from typing import Final, TypeVar
+
+from eraft import features, limits
+from eraft.cli.arguments import CommandFailed, restated
+from eraft.errors import ConfigError, EraftError
+from eraft.metaserver.table import ConfigTable
+from eraft.metaserver.users import Accounts
+from eraft.node.snapshots.rate import Rate
+from eraft.tools import times
+from eraft.tools.archive import objects
+from eraft.tools.archive.contents import Archive, Unrestorable, find_missing
+from eraft.tools.archive.objects import Header
+from eraft.tools.archive.recording import retention
+from eraft.tools.archive.recording.recorder import Recorder, Written
+from eraft.tools.archive.recording.tailer import Conversation, Follower
+from eraft.tools.archive.spool import Spool
+from eraft.tools.archive.stores.store import Store, StoreFailed
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.nodes import Nodes
+
+logger = logging.getLogger("eraft.archive")
+
+_TICK_S: Final = 1.0
+_POLL_S: Final = 0.4
+_RETRY_S: Final = 0.1
+_ANSWER_S: Final = 3.0
+"""Then another replica is asked: this one may be frozen."""
+_ANSWER_LONGEST_S: Final = 60.0
+_LEADER_S: Final = 30.0
+"""After this time at a leader, a follower is tried again."""
+_BASE_WAIT_S: Final = 60.0
+"""How long a node keeps a snapshot for a store that takes nothing."""
+_OTHER_S: Final = 3 * _TICK_S
+"""A running archiver tells the nodes more often."""
+_FINISH_S: Final = 10.0
+"""For the last entries, and again for the store."""
+_EXPIRE_S: Final = 600.0
+_SCRUB_S: Final = 3600.0
+_QUIET_S: Final = 5.0
+"""A fault is logged once it has lasted so long, and then each minute."""
+_REPEAT_S: Final = 60.0
+_NOTED_GAP_MS: Final = 3000
+"""The nodes do not warn of a shorter gap, such as any group may leave when it is removed."""
+_PROBES: Final = "probe"
+_T = TypeVar("_T")
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """The flags of `run`."""
+
+    keep_ms: int | None
+    base_every_ms: int
+    spool: str
+
+
+class _Fault:
+    """The log lines of something that fails for a while."""
+
+    def __init__(self, what: str) -> None:
+        self._what = what
+        self._due_s: float | None = None
+        self._is_logged = False
+
+    def note(self, why: object) -> None:
+        now_s = time.monotonic()
+        if self._due_s is None:
+            self._due_s = now_s + _QUIET_S
+        elif now_s >= self._due_s:
+            self._due_s, self._is_logged = now_s + _REPEAT_S, True
+            logger.warning("cannot %s: %s", self._what, why)
+
+    def end(self) -> None:
+        if self._is_logged:
+            logger.info("can %s again", self._what)
+        self._due_s, self._is_logged = None, False
+
+
+class Archiver:
+    """Call `start`, `record` until it is interrupted, and `finish`."""
+
+    def __init__(self, nodes: Nodes, store: Store, policy: Policy) -> None:
+        self._nodes = nodes
+        self._store = store
+        self._policy = policy
+        self._id = 1 + secrets.randbits(52)
+        with restated(OSError, ConfigError, f"--spool {policy.spool}"):
+            self._spool = Spool(policy.spool)
+        self._table = ConfigTable.from_dict(nodes.ask("STATUS", "TABLE"))
+        self._users_revision = -1
+        self._began_ms, self._began_s = int(time.time() * 1000), time.monotonic()
+        self._lock = threading.Lock()
+        self._threads: dict[tuple[object, ...], threading.Thread] = {}
+        self._failures: list[Exception] = []
+        self._rate = Rate(limits.SNAPSHOT_BYTES_PER_S, _POLL_S, time.monotonic())
+        self._stored = 0, 0
+        """The archived moment and the end of the last gap, by what the store has acknowledged."""
+        self._caught_up_s: dict[int, float] = {}
+        """By group with a base: when its last fetch began that has left nothing behind."""
+        self._recorder: Recorder
+        self._last_stored: Header
+
+    def _now_ms(self) -> int:
+        """Return the time by the wall clock at the start: a later step of it has no effect."""
+        return self._began_ms + int((time.monotonic() - self._began_s) * 1000)
+
+    # The main thread
+
+    def start(self) -> None:
+        """Find the archive's end. Nothing is changed unless the cluster and the store fit it."""
+        status = self._nodes.ask("STATUS")
+        if not self._table.opened:
+            raise CommandFailed("the cluster is not open yet")
+        if "archive" not in status or self._table.protocol < features.GROUP_CONFIG:
+            raise CommandFailed(
+                "the cluster cannot be archived yet: upgrade all nodes, and run"
+                " `eraft upgrade finish`"
+            )
+        self._refuse_second()
+        last, sha256 = self._find_end(status["cluster_id"])
+        self._probe()
+        self._recorder = Recorder(last, sha256, self._spool.put)
+        self._recorder.on_table(self._table)
+        self._on_stored(last)
+        self._scrub()
+        self._keep_running(self._keep_scrubbing)
+        self._keep_running(self._upload)
+        self._keep_running(self._supervise)
+        if self._policy.keep_ms is not None:
+            self._keep_running(self._expire, self._policy.keep_ms)
+        end = f"from {times.shown(last.archived_ms)} on" if last.archived_ms else "from now on"
+        logger.info("archiving to %s, %s", self._store.url, end)
+
+    def _refuse_second(self) -> None:
+        """Wait if another archiver has just told the nodes: it may have died since."""
+        first = self._nodes.ask("STATUS")["archive"]
+        if first is None or first["silent_s"] is None or first["silent_s"] > _OTHER_S:
+            return
+        time.sleep(_OTHER_S - first["silent_s"])
+        second = self._nodes.ask("STATUS")["archive"]
+        if second and second["silent_s"] is not None and second["silent_s"] < _OTHER_S - _RETRY_S:
+            raise CommandFailed("another archiver is running on this cluster: stop that one first")
+
+    def _find_end(self, cluster: str) -> tuple[Header, str]:
+        table, url = self._table, self._store.url
+        try:
+            archive = Archive(self._store)
+        except Unrestorable:
+            return Header(secrets.token_hex(16), cluster, table.mode), ""
+        last, sha256, _ = archive.read(archive.newest.sequence)
+        stores = {it.store_id for it in table.nodes.values()}
+        if stores.isdisjoint(last.stores) or last.mode != table.mode:
+            raise ConfigError(
+                f"{url} is the archive of another cluster, with none of these nodes: give a new"
+                " directory or prefix"
+            )
+        return last, sha256
+
+    def _probe(self) -> None:
+        """Raise ConfigError unless the store refuses to overwrite an object."""
+        store, name = self._store, f"{_PROBES}/{self._id}"
+        store.prepare((objects.LOG, objects.BASE, _PROBES))
+        store.create(name, b"first")
+        is_overwritten = store.create(name, b"second") or store.read(name) != b"first"
+        with suppress(StoreFailed):  # without --keep, its keys need not allow that
+            store.delete(name)
+        if is_overwritten:
+            raise ConfigError(f"{store.url} ignores If-None-Match, which protects the archive")
+
+    def record(self) -> None:
+        """Raise what ends a thread. This one does no work, as an interruption can come anywhere."""
+        while not self._failures:
+            time.sleep(_RETRY_S)
+        raise self._failures[0]
+
+    def finish(self) -> None:
+        """Store the entries up to now; CommandFailed if a group or the store is too late."""
+        asked_s = time.monotonic() + _RETRY_S  # a group's clock is rounded down
+        while (late := self._fetched_before(asked_s)) and time.monotonic() < asked_s + _FINISH_S:
+            time.sleep(_RETRY_S)
+        self._lock.acquire()  # for good: the other threads record nothing more
+        self._recorder.cut()
+        is_stored = self._spool.wait_until_empty(_FINISH_S)
+        until = f"up to {times.shown(self._stored[0])}" if self._stored[0] else "no moment yet"
+        if not is_stored or late:
+            why = (
+                f"group {late[0]} was not read" if is_stored else "the store lacks the last objects"
+            )
+            raise CommandFailed(f"stopped, but {why}: the archive has {until}")
+        logger.info("stopped: the archive has %s", until)
+
+    def _fetched_before(self, time_s: float) -> list[int]:
+        """Return the groups with buckets whose later entries may be missing."""
+        with self._lock:
+            gids = sorted(self._recorder.in_use)
+        return [it for it in gids if self._caught_up_s.get(it, -inf) < time_s]
+
+    # The clock
+
+    def _supervise(self) -> None:
+        while True:
+            with self._lock:
+                for node_id in self._table.nodes:
+                    self._keep_running(self._tell, node_id)
+                for gid in self._table.groups.keys() & self._recorder.tracks.keys():
+                    self._keep_running(self._follow, gid)
+                self._tick()
+            time.sleep(_TICK_S)
+
+    def _tick(self) -> None:
+        recorder = self._recorder
+        if not self._spool.is_full:
+            recorder.tick()
+        if not (self._spool.size_bytes or recorder.has_news):  # the store lacks only idle time
+            self._stored = recorder.archived_ms, self._stored[1]
+
+    def _keep_running(self, work: Callable[..., None], *args: int) -> None:
+        def guarded() -> None:
+            try:
+                work(*args)
+            except Exception as error:
+                self._failures.append(error)
+
+        if (work, *args) not in self._threads:
+            thread = self._threads[work, *args] = threading.Thread(target=guarded, daemon=True)
+            thread.start()
+
+    # The store
+
+    def _upload(self) -> None:
+        fault = _Fault("write to the store")
+        while True:
+            written = self._spool.first()
+            try:
+                self._create(written)
+            except StoreFailed as error:
+                fault.note(error)
+                time.sleep(_TICK_S)
+                continue
+            fault.end()
+            if written.header is not None:
+                self._on_stored(written.header)
+            self._spool.pop()
+
+    def _create(self, written: Written) -> None:
+        """Store an object. If it exists, an attempt of this process may have made it."""
+        name, data, _ = written
+        if not self._store.create(name, data) and self._store.read(name) != data:
+            raise CommandFailed(f"another archiver has written {self._store.url}/{name}")
+
+    def _on_stored(self, header: Header) -> None:
+        gaps = (it for it in header.gaps if it.after_ms - it.before_ms >= _NOTED_GAP_MS)
+        self._stored = header.archived_ms, max((it.after_ms for it in gaps), default=0)
+        self._last_stored = header
+
+    def _keep_scrubbing(self) -> None:
+        while True:
+            time.sleep(_SCRUB_S)
+            try:
+                self._scrub()
+            except StoreFailed as error:
+                logger.warning("cannot look for missing objects: %s", error)
+
+    def _scrub(self) -> None:
+        """Give a new base to each group whose present state the store cannot restore."""
+        header = self._last_stored
+        for gid, name in find_missing(self._store, header).items():
+            logger.warning("group %d gets a new base: %s/%s is missing", gid, self._store.url, name)
+            with self._lock:
+                self._recorder.lost_bases[gid] = header.track(gid).base
+
+    def _expire(self, keep_ms: int) -> None:
+        while True:
+            time.sleep(min(_EXPIRE_S, keep_ms / 1000 / 4))
+            try:
+                retention.expire(Archive(self._store), keep_ms, self._now_ms())
+            except EraftError as error:
+                logger.warning("cannot delete old objects: %s", error)
+
+    # Nodes
+
+    def _tell(self, node_id: int) -> None:
+        """Tell a node how far the store has come, and learn the table and the users from it."""
+        while (node := self._table.nodes.get(node_id)) is not None:
+            with (
+                suppress(EraftError),
+                admin.Connection(node.admin, answer_s=_ANSWER_S) as connection,
+            ):
+                if connection.json("STATUS")["store_id"] == node.store_id:
+                    while self._table.nodes.get(node_id) == node:
+                        self._learn(connection)
+                        time.sleep(_TICK_S)
+            time.sleep(_TICK_S)
+
+    def _learn(self, connection: admin.Connection) -> None:
+        archived_ms, gap_ms = self._stored
+        # The first bases count as a lag, or nobody would notice that they never end.
+        archived_ms = min(archived_ms or self._began_ms, self._now_ms())
+        known = connection.json("ARCHIVED", self._id, archived_ms, gap_ms)
+        if known["table_version"] > self._table.version:
+            table = ConfigTable.from_dict(connection.json("STATUS", "TABLE"))
+            with self._lock:
+                self._table = max(self._table, table, key=lambda it: it.version)
+                self._recorder.on_table(table)
+        if known["users_revision"] > self._users_revision:
+            accounts = Accounts.from_dict(connection.json("META", "USERS"))
+            with self._lock:
+                if accounts.revision > self._users_revision and not accounts.only:
+                    self._recorder.on_users(accounts.to_json())
+                self._users_revision = max(self._users_revision, accounts.revision)
+
+    # Groups
+
+    def _follow(self, gid: int) -> None:
+        with self._lock:
+            follower = Follower(gid, self._recorder, self._policy.base_every_ms, self._now_ms)
+        fault, turn, answer_s = _Fault(f"read group {gid}"), gid, _ANSWER_S
+        while (group := self._table.groups.get(gid)) is not None:
+            nodes = self._table.nodes
+            members = [nodes[it].admin for it in group.node_ids if it in nodes]
+            turn += 1
+            try:
+                with admin.Connection(
+                    members[turn % len(members)], answer_s=answer_s
+                ) as connection:
+                    for _ in self._rounds(follower, connection, is_alone=len(members) == 1):
+                        fault.end()
+                        answer_s = _ANSWER_S
+            except EraftError as error:
+                fault.note(error)
+                answer_s = min(answer_s * 1.5, _ANSWER_LONGEST_S)  # an entry may be large
+                time.sleep(_RETRY_S)
+            with self._lock:
+                follower.on_disconnected()
+
+    def _rounds(
+        self, follower: Follower, connection: admin.Connection, *, is_alone: bool
+    ) -> Iterator[None]:
+        """Yield after each fetch; end if another replica would be better."""
+        began_s = copied_s = time.monotonic()
+        while True:
+            if self._spool.is_full:
+                raise CommandFailed(
+                    f"the spool is full: {self._spool.disk_error or 'see the store'}"
+                )
+            asked_s = time.monotonic()
+            self._converse(follower.fetch(), connection)
+            due_s = asked_s + _POLL_S * follower.may_rest
+            if follower.is_complete:
+                self._caught_up_s[follower.gid] = asked_s
+            yield
+            if follower.wants_base and not self._spool.has_backlog:
+                self._converse(follower.begin_base(), connection)
+                copied_s = time.monotonic()
+            if self._copy_until(due_s, follower, connection):
+                copied_s = time.monotonic()
+            time.sleep(max(due_s - time.monotonic(), 0))
+            if follower.copying is not None:
+                if time.monotonic() - copied_s > _BASE_WAIT_S:
+                    raise CommandFailed("its base has waited too long for the store")
+            elif follower.is_at_leader and not is_alone and time.monotonic() - began_s > _LEADER_S:
+                return
+
+    def _copy_until(self, due_s: float, follower: Follower, connection: admin.Connection) -> bool:
+        """Copy chunks of the base, at least one if the store keeps up; return whether any."""
+        has_copied = False
+        while follower.copying is not None and not (has_copied and time.monotonic() >= due_s):
+            with self._lock:
+                may_copy = self._rate.allows(time.monotonic()) and not self._spool.has_backlog
+            if may_copy:
+                size_bytes, has_copied = self._converse(follower.copy_base(), connection), True
+                with self._lock:
+                    self._rate.spend(size_bytes)
+            elif time.monotonic() >= due_s:
+                break
+            else:
+                time.sleep(_RETRY_S / 10)
+        return has_copied
+
+    def _converse(self, conversation: Conversation[_T], connection: admin.Connection) -> _T:
+        reply = None
+        while True:
+            with self._lock:
+                try:
+                    command = conversation.send(reply)
+                except StopIteration as end:
+                    result: _T = end.value
+                    return result
+            reply = connection.call(*command)

@@ -1,0 +1,318 @@
+"""An archive as it is read: its objects, the entries of a group, and the search for a moment."""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_left
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from functools import cached_property, lru_cache
+from typing import Final, NamedTuple, TypeVar
+
+from eraft import limits
+from eraft._impl import apply, entry_log
+from eraft.errors import EraftError
+from eraft.metaserver.users import Accounts
+from eraft.raft.kinds import COMMANDS
+from eraft.tools import times
+from eraft.tools.archive import objects
+from eraft.tools.archive.objects import Base, Damaged, Gap, Header, LogObject, Track
+from eraft.tools.archive.stores.store import Store
+
+_CACHED_HEADERS: Final = 256
+_K = TypeVar("_K")
+_V = TypeVar("_V")
+
+
+class Unrestorable(EraftError):
+    """The archive is sound, but does not have a moment."""
+
+
+class Entry(NamedTuple):
+    """An archived entry of a group's log."""
+
+    entry_index: int
+    term: int
+    kind: int
+    payload: bytes
+    track: Track
+    """That of its object."""
+
+    @property
+    def time_ms(self) -> int:
+        """When the leader has proposed it; 0 if it has no commands."""
+        stamp_ms = apply.timestamp(self.payload) if self.kind == COMMANDS else 0
+        return stamp_ms and stamp_ms - self.track.offset_ms
+
+
+class Stretch(NamedTuple):
+    """A base of a group, and the log objects of its history up to a last one."""
+
+    gid: int
+    base: Base
+    last: int
+
+
+def entries_of(track: Track, blob: bytes) -> Iterator[Entry]:
+    """Yield the entries of a track in its object."""
+    first = track.index - track.count + 1
+    log = entry_log.EntryLog(first - 1)
+    log.extend(first, blob)
+    for index in range(first, track.index + 1):
+        yield Entry(index, log.term(index), log.kind(index), log.payload(index), track)
+
+
+def sequences_in(store: Store) -> array[int]:
+    """Return the sequences of the log objects in a store, in order."""
+    found = map(objects.sequence_in, store.names(objects.LOG))
+    return array("q", sorted(it for it in found if it is not None))
+
+
+class Archive:
+    """The objects that a store has when this is made. Any method may raise Damaged."""
+
+    def __init__(self, store: Store) -> None:
+        self.store = store
+        self.sequences = sequences_in(store)
+        if not self.sequences:
+            raise Unrestorable(f"{store.url} has no archive: `eraft archive run` makes one")
+        self.on_read: Callable[[int, float], None] = lambda size_bytes, share: None
+        """Called for each object of a base or of a run of log objects, with its share so far."""
+        self.header = lru_cache(_CACHED_HEADERS)(lambda sequence: self.read(sequence).header)
+        self.newest = self._read(self.sequences[-1]).header
+
+    # Objects
+
+    def read(self, sequence: int) -> LogObject:
+        """Return a log object."""
+        found = self._read(sequence)
+        if found.header.archive != self.newest.archive:
+            raise Damaged(f"{self._where(sequence)} belongs to another archive than the last one")
+        return found
+
+    def has_expired(self, sequence: int) -> bool:
+        """Return whether retention has deleted a log object by now. It deletes the oldest first."""
+        return any(sequence < first for first in sequences_in(self.store)[:1])
+
+    def _read(self, sequence: int) -> LogObject:
+        return objects.decode_log(self._fetch(objects.log_name(sequence)), sequence, self.store.url)
+
+    def _fetch(self, name: str) -> bytes:
+        if (data := self.store.read(name)) is None:
+            raise Damaged(f"{self.store.url}/{name} is missing")
+        return data
+
+    def _where(self, sequence: int) -> str:
+        return f"{self.store.url}/{objects.log_name(sequence)}"
+
+    def read_all(self, first: int, last: int) -> Iterator[LogObject]:
+        """Yield consecutive log objects."""
+        previous = ""
+        for found in _ahead(self.read, range(first, last + 1), lambda it: len(it.packed)):
+            if previous and found.header.previous != previous:
+                where = self._where(found.header.sequence)
+                raise Damaged(f"{where} does not follow the object before it")
+            previous = found.sha256
+            self.on_read(
+                len(found.packed), (found.header.sequence + 1 - first) / (last + 1 - first)
+            )
+            yield found
+
+    def chunks(self, gid: int, base: Base) -> Iterator[bytes]:
+        """Yield the chunks of a base."""
+        names = objects.piece_names(gid, base)
+        for number, data in enumerate(_ahead(self._fetch, names, len)):
+            self.on_read(len(data), (number + 1) / len(names))
+            yield from objects.decode_piece(data, names[number], self.store.url)
+
+    def entries(self, stretch: Stretch) -> Iterator[Entry]:
+        """Yield the entries behind a base."""
+        gid, index = stretch.gid, stretch.base.index
+        for found in self.read_all(stretch.base.sequence, stretch.last):
+            track = found.header.track(gid)
+            if track.count and track.index > index:
+                if track.index - track.count > index:
+                    where = self._where(found.header.sequence)
+                    raise Damaged(f"{where}: entry {index + 1} of group {gid} is missing")
+                entries = entries_of(track, found.sections()[0][gid])
+                yield from (it for it in entries if it.entry_index > index)
+                index = track.index
+
+    def bases(self, gid: int) -> Iterator[Base]:
+        """Yield the bases of a group that have not expired, the newest first."""
+        count = len(self.sequences)
+        while count:
+            track = self.header(self.sequences[count - 1]).track(gid)
+            if track.base and track.base.sequence >= self.sequences[0]:
+                yield track.base
+            start = track.base.sequence if track.base else track.start
+            count = bisect_left(self.sequences, start, hi=count - 1)
+
+    def accounts(self, time_ms: int) -> Accounts | None:
+        """Return the users, functions and settings as of about a second after a moment."""
+        header = self.first_with(lambda it: it.archived_ms >= time_ms) or self.newest
+        return Accounts.from_json(self.read(header.users).sections()[1]) if header.users else None
+
+    # Searches
+
+    def first_with(self, holds: Callable[[Header], bool]) -> Header | None:
+        """Return the first header of which something holds that also holds of all later ones."""
+        at = self._find(holds)
+        return self.header(self.sequences[at]) if at < len(self.sequences) else None
+
+    def last_without(self, holds: Callable[[Header], bool]) -> Header | None:
+        """Return the header before that of `first_with`."""
+        at = self._find(holds)
+        return self.header(self.sequences[at - 1]) if at else None
+
+    def _find(self, holds: Callable[[Header], bool]) -> int:
+        return bisect_left(self.sequences, True, key=lambda it: holds(self.header(it)))
+
+    @cached_property
+    def gaps(self) -> list[Gap]:
+        """All gaps, by their ends. A header has only the last ones."""
+        found = {*self.newest.gaps}
+        while len(found) >= objects.KEPT_GAPS:
+            at = self._find(lambda it: bool(it.gaps) and it.gaps[-1] in found)
+            around = map(self.header, self.sequences[max(at - 1, 0) : at + 1])
+            if not (older := [gap for it in around for gap in it.gaps if gap not in found]):
+                break
+            found.update(older)
+        return sorted(found, key=lambda it: it.after_ms)
+
+    def gaps_within(self, from_ms: int, to_ms: int) -> list[Gap]:
+        """Return the gaps that overlap a period."""
+        return [it for it in self.gaps if it.before_ms < to_ms and from_ms < it.after_ms]
+
+    def earliest_ms(self) -> int | None:
+        """Return the moment from which all groups have their bases, None before the first ones."""
+        header = self.first_with(lambda it: it.archived_ms > 0 and self._is_whole(it))
+        if header is None:
+            return None
+        return max(it.base.time_ms for it in header.tracks if it.base and not it.is_removed)
+
+    def _is_whole(self, header: Header) -> bool:
+        return first_needed(header) >= self.sequences[0]
+
+    def stretch_at(self, gid: int, time_ms: int) -> Stretch:
+        """Return what has to be replayed for a moment; raises Unrestorable."""
+        for gap in self.gaps_within(time_ms, time_ms):
+            if gap.gid == gid:
+                raise _in_gap(gap, time_ms)
+        header = self.first_with(lambda it: it.track(gid).covered_ms >= time_ms)
+        if header is None:
+            covered_ms = self.newest.track(gid).covered_ms
+            if not covered_ms:
+                raise Unrestorable(f"the archive has no base of group {gid} yet")
+            raise Unrestorable(
+                f"the archive has group {gid} only up to {times.shown(covered_ms)}: give an"
+                " earlier moment, or --latest. An idle group's time advances once a minute"
+            )
+        track = header.track(gid)
+        if track.since_ms > time_ms and track.earlier_ms:
+            raise _in_gap(Gap(gid, track.earlier_ms, track.since_ms), time_ms)
+        return self.stretch_before(header, gid, lambda base: base.time_ms > time_ms)
+
+    def stretch_before(
+        self, last: Header, gid: int, is_too_late: Callable[[Base], bool]
+    ) -> Stretch:
+        """Return the stretch that ends at an object, from its history's last base that is early."""
+        history = last.track(gid).history
+
+        def is_past(header: Header) -> bool:
+            track = header.track(gid)
+            if track.history != history:
+                return track.history > history
+            return track.base is not None and is_too_late(track.base)
+
+        header = self.last_without(is_past)
+        track = header.track(gid) if header else Track(gid)
+        if track.history == history and track.base and track.base.sequence >= self.sequences[0]:
+            return Stretch(gid, track.base, last.sequence)
+        earliest_ms = self.earliest_ms()
+        raise Unrestorable(
+            f"the archive has no base of group {gid} before that moment"
+            + (f": it begins at {times.shown(earliest_ms)}" if earliest_ms else "")
+        )
+
+    def find_entry(self, gid: int, index: int) -> tuple[Header, Entry]:
+        """Return an entry with its object, from the newest history that has it."""
+        for found in self.entries_at(gid, index):
+            return found
+        raise Unrestorable(
+            f"the archive has no entry {index} of group {gid}: it has expired, or is not archived"
+        )
+
+    def entries_at(
+        self, gid: int, index: int, wanted: int | None = None
+    ) -> Iterator[tuple[Header, Entry]]:
+        """Yield each history's entry of an index with its object, the newest first.
+
+        If a history is `wanted`, the others may have lost that object.
+        """
+        last: Header | None = self.newest
+        while last is not None and (history := last.track(gid).history):
+
+            def is_reached(header: Header, goal: tuple[int, int] = (history, index)) -> bool:
+                track = header.track(gid)
+                return (track.history, track.index) >= goal
+
+            if (header := self.first_with(is_reached)) is not None:
+                track = header.track(gid)
+                if track.history == history and track.index - track.count < index:
+                    entries = entries_of(track, self.read(header.sequence).sections()[0][gid])
+                    yield header, next(it for it in entries if it.entry_index == index)
+                elif wanted in (None, history) and header.sequence > self.sequences[0]:
+                    self.header(header.sequence - 1)  # if it is missing, it may have had the entry
+            last = self.last_without(lambda it: is_reached(it, (history, 0)))
+
+
+def _in_gap(gap: Gap, time_ms: int) -> Unrestorable:
+    return Unrestorable(
+        f"group {gap.gid} has a gap at {times.shown(time_ms)}: the nearest moments are"
+        f" {times.shown(gap.before_ms)} and {times.shown(gap.after_ms)}"
+    )
+
+
+def first_needed(header: Header) -> int:
+    """Return the first object without which some moment from this header on is lost."""
+    tracks = (it for it in header.tracks if it.history and not it.is_removed)
+    needed = [it.base.sequence if it.base else it.start for it in tracks]
+    return min(header.users or header.sequence, header.sequence, *needed)
+
+
+def find_missing(store: Store, header: Header) -> dict[int, str]:
+    """Return by group the first object that its state at this header needs, and the store lacks."""
+    first = first_needed(header)
+    stored = {
+        f"{folder}/{it}"
+        for folder in (objects.BASE, objects.LOG)
+        for it in store.names(folder)
+        if (objects.sequence_in(it) or 0) >= first
+    }
+    missing = {}
+    for track in header.tracks:
+        if (base := track.base) is not None and not track.is_removed:
+            names = objects.piece_names(track.gid, base)
+            names += map(objects.log_name, range(base.sequence, header.sequence + 1))
+            if name := next((it for it in names if it not in stored), None):
+                missing[track.gid] = name
+    return missing
+
+
+def _ahead(
+    read: Callable[[_K], _V], keys: Iterable[_K], size_of: Callable[[_V], int]
+) -> Iterator[_V]:
+    """Yield the results in order, and read ahead: many small objects, or a few large ones."""
+    waiting, window = deque[Future[_V]](), 1
+    with ThreadPoolExecutor(limits.ARCHIVE_READS_AHEAD) as pool:
+        for key in keys:
+            waiting.append(pool.submit(read, key))
+            while len(waiting) >= window:
+                result = waiting.popleft().result()
+                fitting = limits.ARCHIVE_OBJECT_BYTES // (size_of(result) + 1)
+                window = min(2 + fitting, limits.ARCHIVE_READS_AHEAD)
+                yield result
+        while waiting:
+            yield waiting.popleft().result()

@@ -1,0 +1,79 @@
+"""The checks of a whole archive: its objects, and that its entries lead from base to base."""
+
+from __future__ import annotations
+
+import hashlib
+from itertools import zip_longest
+
+from eraft.tools.archive import objects
+from eraft.tools.archive.contents import Archive, Stretch
+from eraft.tools.archive.objects import Damaged, Header, Track
+from eraft.tools.archive.replaying.machine import Differs, Replay, Scratch
+
+
+def check_objects(archive: Archive) -> list[list[Stretch]]:
+    """Read all objects; return the stretches of each history, one for each base. Raises Damaged."""
+    histories: dict[tuple[int, int], list[Stretch]] = {}
+    first, before = archive.sequences[0], None
+    for found in archive.read_all(first, archive.sequences[-1]):
+        header = found.header
+        found.sections()
+        for track in header.tracks:
+            if before is not None:
+                _check_order(archive, header, before.track(track.gid), track)
+            if track.base is None or track.base.sequence < first:
+                continue
+            stretches = histories.setdefault((track.gid, track.history), [])
+            if stretches and stretches[-1].base == track.base:
+                stretches.pop()
+            else:
+                for _ in archive.chunks(track.gid, track.base):
+                    pass
+            stretches.append(Stretch(track.gid, track.base, header.sequence))
+        before = header
+    for track in archive.newest.tracks:
+        if track.base and not track.is_removed and (track.gid, track.history) not in histories:
+            name = objects.log_name(track.base.sequence)
+            raise Damaged(f"{archive.store.url}/{name} is missing, and group {track.gid} needs it")
+    return [*histories.values()]
+
+
+def _check_order(archive: Archive, header: Header, before: Track, track: Track) -> None:
+    if track.history == before.history and track.index - track.count != before.index:
+        where = f"{archive.store.url}/{objects.log_name(header.sequence)}"
+        raise Damaged(f"{where}: group {track.gid} does not go on from entry {before.index}")
+
+
+def check_replays(scratch: Scratch, stretches: list[Stretch]) -> None:
+    """Replay a history from each base to the next, and compare the two states; raises Differs."""
+    archive = scratch.archive
+    for stretch, following in zip_longest(stretches, stretches[1:]):
+        try:
+            _check_replay(scratch, stretch._replace(last=stretches[-1].last), following)
+        except Damaged:  # an older base may have expired since `check_objects`
+            is_newest = stretch.base == archive.newest.track(stretch.gid).base
+            if is_newest or not archive.has_expired(stretch.base.sequence):
+                raise
+
+
+def _check_replay(scratch: Scratch, stretch: Stretch, following: Stretch | None) -> None:
+    replay = Replay(scratch, stretch)
+    if following is None:
+        replay.run()
+    else:
+        based = Replay(scratch, following)
+        replay.run_through(based.index)
+        # The entries up to the last base may not have been fetched.
+        if replay.index == based.index and _summary(replay) != _summary(based):
+            raise Differs(
+                f"group {replay.gid}: the entries up to {based.index} do not lead to its base there"
+            )
+        based.discard()
+    replay.discard()
+
+
+def _summary(replay: Replay) -> tuple[int, bytes, bytes]:
+    digest, served = hashlib.sha256(), bytes(replay.machine.ownership.served)
+    for part in replay.copy(served, offset_ms=0):
+        digest.update(part if isinstance(part, bytes) else b"%d" % part)
+    return replay.rows.digest, served, digest.digest()

@@ -1,0 +1,188 @@
+"""Restore of one database behind its fence, while the others serve: see `eraft.shardkv.fence`.
+
+The checkpoint of the fence has all that another run needs to go on. Each request sets a new one, so
+a run that another one has taken over has no further effect.
+"""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from typing import Annotated, Final
+
+import orjson
+
+from eraft import schema
+from eraft.cli.arguments import CommandFailed
+from eraft.databases import BUCKET_OF
+from eraft.metaserver.table import ConfigTable
+from eraft.quoting import counted, shown
+from eraft.shardkv import fence, replay
+from eraft.shardkv.types import row_commands
+from eraft.tools.backup import replay_request
+from eraft.tools.backup.command_reader import Command
+from eraft.tools.backup.command_sender import CommandSender
+from eraft.tools.backup.selection import Selection
+from eraft.tools.cluster_client.nodes import Nodes
+
+_FENCED: Final = -2
+"""The keys are as the clients have left them."""
+_CLEARING: Final = -1
+_ALL: Final = b"*"
+_FLUSH: Final = row_commands.encode([b"FLUSHDB"])
+
+
+@dataclass(frozen=True, slots=True)
+class _Checkpoint:
+    backup: str
+    """A hash of the backup, and of the database that is taken from it."""
+    match: Annotated[str, lambda value, _: str(value)]
+    """In hexadecimal."""
+    gid: int
+    """The group whose log has the fence."""
+    loaded: Annotated[int, schema.whole(_FENCED, schema.U63)] = _FENCED
+    """The number of commands, or a stage before the first one."""
+    nonce: str = field(default="", compare=False)
+
+
+_CODEC: Final = schema.Codec(_Checkpoint)
+
+
+class OtherRestore(CommandFailed):
+    """The database is fenced for another backup, or for other keys."""
+
+
+class DatabaseRestore:
+    """One run on the database `selection.into`, while no bucket moves."""
+
+    def __init__(self, nodes: Nodes, sender: CommandSender, selection: Selection) -> None:
+        assert selection.into is not None, "the flags name a database"
+        self.database = selection.into
+        self.is_fenced = False
+        self._nodes = nodes
+        self.sender = sender
+        self._selection = selection
+        self._read()
+
+    @property
+    def position(self) -> str:
+        """GROUP:INDEX:NUMBER of the command that has fenced the database."""
+        return f"{self._gid}:{self._position.decode()}"
+
+    def dry_run(self, commands: Iterable[bytes]) -> None:
+        """Raise CommandFailed if the user may not send these commands. None is executed."""
+        if (found := self._checkpoint()) is not None and found.loaded != _FENCED:
+            return  # no key is left to protect, and a full disk would refuse this before the flush
+        for batch in replay_request.batched(commands):
+            self._request(replay_request.NEVER, b"", batch)
+
+    def begin(self, backup: str, *, replaces: bool) -> None:
+        """Fence the database, or take over an unfinished run; CommandFailed if neither is right."""
+        match, found = self._selection.match.hex(), self._checkpoint()
+        if found is None:
+            if not replaces:
+                self._refuse_keys()  # before clients notice anything
+            table = ConfigTable.from_dict(self._nodes.ask("STATUS", "TABLE"))
+            found = _Checkpoint(backup, match, table.owner(BUCKET_OF[self.database]))
+        elif (found.backup, found.match) != (backup, match):
+            raise OtherRestore(
+                f"database {self.database} has an unfinished restore of another backup or other"
+                f" keys ({shown(bytes.fromhex(found.match))}): repeat that, or give --abandon"
+            )
+        self._gid = found.gid
+        self._advance(found)
+        if found.loaded == _FENCED and not replaces:
+            try:
+                self._refuse_keys()
+            except CommandFailed:
+                self._open()
+                raise
+
+    def load(self, batches: Iterable[list[Command]]) -> None:
+        """Replace the selected keys by these, and let the clients in."""
+        if self._state.loaded < 0:
+            self._clear()
+        commands = (it.data for commands in batches for it in commands)
+        for batch in replay_request.batched(islice(commands, self._state.loaded, None)):
+            self._advance(replace(self._state, loaded=self._state.loaded + len(batch)), batch)
+        self._open()
+
+    def abandon(self) -> bool:
+        """Delete what an unfinished run has loaded, and let the clients in.
+
+        Return whether that run had begun to change keys.
+        """
+        found = self._checkpoint()
+        if found is None:
+            raise CommandFailed(f"database {self.database} has no unfinished restore")
+        self._selection = replace(self._selection, match=bytes.fromhex(found.match))
+        self._advance(found)
+        if found.loaded != _FENCED:
+            self._clear()
+        self._open()
+        return found.loaded != _FENCED
+
+    def _clear(self) -> None:
+        clearing = replace(self._state, loaded=_CLEARING)
+        if self._selection.match != _ALL:
+            for batch in replay_request.batched(it.data for it in self._deletions()):
+                self._advance(clearing, batch)
+        self._advance(replace(clearing, loaded=0), [_FLUSH] * (self._selection.match == _ALL))
+
+    def _deletions(self) -> Iterator[Command]:
+        return self._selection.deletions(self._nodes)
+
+    def _refuse_keys(self) -> None:
+        if self._selection.match == _ALL:
+            while self._keys == replay.UNCOUNTED:
+                time.sleep(replay_request.COUNT_AGAIN_S)
+                self._read()
+            keys, what = self._keys, ""
+        else:
+            keys, what = sum(1 for _ in self._deletions()), " under that pattern"
+        if keys:
+            raise CommandFailed(
+                f"database {self.database} has {counted(keys, 'key')}{what}: give --replace to"
+                " delete what is there, or --into with an empty database"
+            )
+
+    def _checkpoint(self) -> _Checkpoint | None:
+        """Return the checkpoint of an unfinished run. One that has failed begins anew."""
+        if not self.is_fenced:
+            return None
+        text = self._value.removeprefix(replay.FAILED)
+        found = _CODEC.read(schema.document(text, "the fence"), "the fence")
+        return found if text == self._value else replace(found, loaded=_CLEARING)
+
+    def _advance(self, state: _Checkpoint, commands: Iterable[bytes] = ()) -> None:
+        self._state = replace(state, nonce=secrets.token_hex(8))
+        self._set(orjson.dumps(self._state), [*commands])
+
+    def _open(self) -> None:
+        self._set(fence.OPEN + secrets.token_hex(8).encode(), [])
+
+    def _set(self, wanted: bytes, commands: list[bytes]) -> None:
+        self.is_fenced = True  # if the request fails, its outcome is unknown
+        error = self._request(self._value, wanted, commands)
+        if self._value == replay.FAILED + wanted:
+            why = (error or b"a command has failed").decode(errors="replace")
+            raise CommandFailed(f"the cluster refuses a key of the backup: {why}")
+        if self._value != wanted:
+            self.is_fenced = False
+            raise CommandFailed(f"another restore has taken over database {self.database}")
+
+    def _read(self) -> None:
+        self._request(replay_request.NEVER, b"", [])
+
+    def _request(self, expected: bytes, wanted: bytes, commands: list[bytes]) -> bytes | None:
+        key = fence.KEYS[self.database]
+        reply = replay_request.send(self.sender.request, key, expected, wanted, commands)
+        self._value: bytes = reply[0]
+        self._keys: int = reply[1]
+        self._position: bytes = reply[3]
+        self.is_fenced = fence.Fence(self._value).is_up
+        error: bytes | None = reply[2]
+        return error

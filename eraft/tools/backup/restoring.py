@@ -1,0 +1,334 @@
+"""Restore of a backup, or of the keys that match a pattern, into a reserved cluster."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import secrets
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
+from functools import partial
+from itertools import islice
+from typing import Final, NamedTuple
+
+from eraft.cli.arguments import CommandFailed
+from eraft.cli.status import usage_status
+from eraft.errors import EraftError
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
+from eraft.metaserver.setting_values import shown
+from eraft.metaserver.users import DEFAULT, Accounts, User
+from eraft.quoting import counted
+from eraft.tools.backup import clock_offsets, group_copies
+from eraft.tools.backup import format as backup_format
+from eraft.tools.backup.command_reader import Command
+from eraft.tools.backup.command_sender import CommandSender
+from eraft.tools.backup.selection import Selection
+from eraft.tools.cluster_client import admin, status_report
+from eraft.tools.cluster_client.credentials import Credentials, mine
+from eraft.tools.cluster_client.elections import is_permanent, through_elections
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.types import METASERVER_GID
+
+_USER: Final = "eraft-restore-"
+"""Name prefix of the only user allowed during a restore. Each run has its own user."""
+_MATCH_USER: Final = "eraft-match-"
+"""The same for some keys. Their pattern and its hash follow, so no other run deletes them."""
+_CHECK_USER: Final = "eraft-look-"
+"""Name prefix of the only user allowed while the cluster is checked for keys."""
+
+_KNOWN_S: Final = 5.0
+_DELETED_AT_ONCE: Final = 4096
+
+
+class Unfit(CommandFailed):
+    """The cluster has keys that the restore would replace, or cannot take the new ones."""
+
+
+class _Scope(NamedTuple):
+    """The keys that a restore takes over."""
+
+    user: str
+    """The prefix of its users."""
+    check: Callable[[], None]
+    """Raises Unfit if there are some, and they have to stay."""
+    clear: Callable[[CommandSender], None]
+    on_closed: Callable[[CommandSender], None] = lambda _: None
+    """Called between the clients' last write and the restore's first one; may raise Unfit."""
+
+
+def client_addresses(nodes: Nodes) -> dict[str, str]:
+    """Return where to dial each node's client address, the TLS one if this program uses TLS.
+
+    The node that has answered comes first, if the table lists it under the given admin address.
+    """
+    table = nodes.ask("STATUS", "TABLE")
+    kind = "client" if mine.context is None else "client_tls"
+    listed = sorted(table["nodes"].values(), key=lambda node: node["admin"] != nodes.first)
+    found = [str(node[kind]) for node in listed if node[kind]]
+    if not found:
+        hint = ": give --tls-ca" if kind == "client" else ""
+        raise CommandFailed(f"no node has a {kind} port{hint}")
+    direct = status_report.direct(status_report.ask_all(nodes.addresses).values())
+    return {it: direct.get(it, it) for it in found}
+
+
+def reserved(nodes: Nodes) -> AbstractContextManager[tuple[CommandSender, admin.Connection]]:
+    """Reserve an empty cluster for the yielded connections. After an error it stays reserved."""
+
+    def check() -> None:
+        # In a reserved cluster, nobody could end the restore of that database.
+        for database in usage_status.ask(status_report.gather(dict(nodes.addresses)))["restoring"]:
+            raise Unfit(f"database {database} has an unfinished restore: finish or abandon that")
+        _refuse_keys(_count_keys(nodes))
+
+    def clear(sender: CommandSender) -> None:
+        while _count_keys(nodes):  # those of an interrupted restore
+            through_elections(lambda: _delete_keys(nodes, sender))
+
+    return _reserved(nodes, _Scope(_USER, check, clear))
+
+
+def is_reserved(nodes: Nodes) -> bool:
+    """Return whether the cluster refuses clients for a restore, or may do so."""
+    try:
+        return bool(nodes.ask("STATUS")["reserved_for"])
+    except EraftError:
+        return True
+
+
+def _matching(nodes: Nodes, selection: Selection, *, replaces: bool) -> _Scope:
+    def check() -> None:
+        if not replaces and (keys := sum(1 for _ in selection.deletions(nodes))):
+            what = f"the cluster has {counted(keys, 'key')} under that pattern"
+            raise Unfit(f"{what}: give --replace to delete what is there")
+
+    def clear(sender: CommandSender) -> None:
+        deletions = selection.deletions(nodes)
+        while batch := [*islice(deletions, _DELETED_AT_ONCE)]:
+            sender.send(batch)
+
+    legible = re.sub(rb"[^\w.:-]", b"_", selection.match[:24]).decode()  # as `schema.name` allows
+    digest = hashlib.sha256(selection.match).hexdigest()[:16]
+    return _Scope(f"{_MATCH_USER}{legible}-{digest}-", check, clear)
+
+
+@contextmanager
+def _reserved(nodes: Nodes, scope: _Scope) -> Iterator[tuple[CommandSender, admin.Connection]]:
+    """Reserve the cluster for the yielded connections, and clear the scope.
+
+    The cluster is reserved for a separate user until the scope has passed its check. So a rerun
+    after an interruption never deletes keys in use. Deleting the user ends the reservation.
+    A superseded run has lost its user, and so cannot end the reservation of its successor.
+    """
+    addresses, mode = client_addresses(nodes), backup_format.mode_of(nodes)
+    password, run = secrets.token_hex(32).encode(), secrets.token_hex(4)
+    checker, user = _CHECK_USER + run, scope.user + run
+    accounts = group_copies.copy_accounts(nodes)
+    if accounts.only and not accounts.only.startswith((_CHECK_USER, scope.user)):
+        is_other = accounts.only.startswith((_USER, _MATCH_USER))
+        hint = ": finish the restore that was interrupted, with its flags" * is_other
+        raise CommandFailed(f"the cluster is reserved for user {accounts.only}{hint}")
+    interrupted = accounts.only.startswith(scope.user)
+    if not accounts.only:
+        scope.check()  # before clients notice anything
+    rules = ("reset", "on", f"#{hashlib.sha256(password).hexdigest()}", "~*", "+@all")
+    for name in (checker, user):
+        group_copies.ask_metaserver(nodes, "SETUSER", name, *rules)
+    # The restore may change the passwords of other operators.
+    with logged_in(nodes.first, user, password) as operator:
+        _reserve(nodes, operator, user if interrupted else checker)
+        before = [name for name in accounts.users if name.startswith((_CHECK_USER, scope.user))]
+        if before:
+            _change_users(operator, "DELUSER", *before)  # stops earlier runs
+        _await_tickets(nodes)  # a job that returns counts as a key
+        try:
+            if not interrupted:
+                scope.check()
+                with closing(CommandSender(addresses, mode, checker, password)) as sender:
+                    scope.on_closed(sender)
+        except Unfit:
+            with _awaiting_release(nodes, checker, password):
+                _delete_own_users(operator, checker, user)
+            raise
+        _reserve(nodes, operator, user)
+        with closing(CommandSender(addresses, mode, user, password)) as sender:
+            scope.clear(sender)
+            yield sender, operator
+            with _awaiting_release(nodes, user, password):
+                _delete_own_users(operator, checker, user)
+
+
+def _change_users(operator: admin.Connection, *words: str | bytes) -> None:
+    """Send an idempotent META command until the metaserver answers. Other errors are final."""
+    send = partial(operator.call, "META", *words)
+    through_elections(send, timeout_s=group_copies.LEADER_S, retried=admin.Unanswered)
+
+
+def _delete_own_users(operator: admin.Connection, *users: str) -> None:
+    """Delete the users of this run, among them the user of `operator`."""
+    try:
+        operator.call("META", "DELUSER", *users)
+    except admin.Unanswered:
+        try:
+            _change_users(operator, "DELUSER", *users)
+        except admin.Refused as error:
+            if not is_permanent(error):  # otherwise an unanswered attempt has deleted the user
+                raise
+
+
+def _refuse_keys(keys: int) -> None:
+    if keys:
+        raise Unfit(
+            f"the cluster has {counted(keys, 'key')}: a restore needs an empty one, unless"
+            " --database or --match chooses a part"
+        )
+
+
+def _await_tickets(nodes: Nodes) -> None:
+    """Wait until no worker can pop from a list that is being loaded, nor return a job to it."""
+
+    def count() -> int:
+        return sum(it.get("tickets", 0) for it in status_report.ask_all(nodes.addresses).values())
+
+    if through_elections(count, lambda it: not it, group_copies.LEADER_S):
+        raise CommandFailed("some jobs are still on their way to workers: stop these")
+
+
+def _reserve(nodes: Nodes, operator: admin.Connection, user: str) -> None:
+    """Reserve the cluster for a user; return when all nodes enforce that."""
+    _change_users(operator, "RESERVE", user)
+    deadline_s = time.monotonic() + _KNOWN_S
+    while True:
+        report = status_report.gather(dict(nodes.addresses))
+        late = [it for it in report["nodes"] if it.get("reserved_for", user) != user]
+        if not late:
+            return
+        if time.monotonic() > deadline_s:
+            raise CommandFailed(f"node {late[0]['node_id']} has not stopped serving clients")
+        time.sleep(0.05)
+
+
+@contextmanager
+def _awaiting_release(nodes: Nodes, user: str, password: bytes) -> Iterator[None]:
+    """After the block has deleted the user, wait until the reachable nodes serve all clients.
+
+    Only that user's password is sure to be valid, so the connections are made before.
+    """
+    with ExitStack() as stack:
+        login, connections = Credentials(user, password, mine.context), []
+        for where in nodes.addresses.values():
+            with suppress(EraftError):
+                connection = admin.Connection(where, answer_s=status_report.STATUS_S, login=login)
+                connections.append(stack.enter_context(connection))
+        yield
+        deadline_s = time.monotonic() + _KNOWN_S
+        for connection in connections:
+            with suppress(EraftError):  # a node that refuses the user knows of the deletion
+                while connection.json("STATUS")["reserved_for"] and time.monotonic() < deadline_s:
+                    time.sleep(0.01)
+
+
+def logged_in(where: str, user: str, password: bytes) -> admin.Connection:
+    """Return a connection to a node, once it knows the new user."""
+    deadline_s = time.monotonic() + _KNOWN_S
+    while True:
+        try:
+            return admin.Connection(where, login=Credentials(user, password, mine.context))
+        except admin.Refused:
+            if time.monotonic() > deadline_s:
+                raise
+            time.sleep(0.05)
+
+
+def _count_keys(nodes: Nodes) -> int:
+    """Return how many keys there are; CommandFailed if a group cannot tell, even after a while."""
+
+    def count() -> int:
+        report = status_report.gather(dict(nodes.addresses), count_keys=True)
+        groups = [it for it in report["groups"] if it["gid"] != METASERVER_GID and not it["empty"]]
+        # A new leader may not have applied all writes before it serves.
+        if silent := [it["gid"] for it in groups if not it["serving"] or it["keys"] is None]:
+            raise CommandFailed(
+                f"cannot check that the cluster is empty: group {silent[0]} has no leader"
+            )
+        return sum(it["keys"] for it in groups)
+
+    return through_elections(count)
+
+
+def _delete_keys(nodes: Nodes, sender: CommandSender) -> None:
+    report = status_report.gather(dict(nodes.addresses))
+    kind = "client" if mine.context is None else "client_tls"
+    leaders = {group["leader"] for group in report["groups"] if group["gid"] != METASERVER_GID}
+    for node in report["nodes"]:
+        if node["node_id"] in leaders:
+            sender.flush(node[kind])
+
+
+def restore(
+    nodes: Nodes, batches: Iterable[list[Command]], users: Callable[[], Accounts | None]
+) -> None:
+    """Load the keys, and then the users; the cluster is open for all when this returns."""
+    with reserved(nodes) as (sender, operator):
+        sender.offsets_ms = clock_offsets.by_bucket(nodes)
+        for commands in batches:
+            sender.send(commands)
+        if (accounts := users()) is not None:
+            _restore_accounts(accounts, sender, operator)
+
+
+def restore_matching(
+    nodes: Nodes,
+    selection: Selection,
+    batches: Iterable[list[Command]],
+    on_closed: Callable[[CommandSender], None],
+    *,
+    replaces: bool,
+) -> None:
+    """Load the selected keys; all others, and the users, stay."""
+    scope = _matching(nodes, selection, replaces=replaces)._replace(on_closed=on_closed)
+    with group_copies.moves_held(nodes), _reserved(nodes, scope) as (sender, _):
+        sender.offsets_ms = clock_offsets.by_bucket(nodes)
+        for commands in batches:
+            sender.send(commands)
+
+
+def abandon_matching(nodes: Nodes, selection: Selection) -> bool:
+    """End an interrupted `restore_matching`; return whether its keys had to be deleted."""
+    only = group_copies.copy_accounts(nodes).only
+    if not only:
+        raise CommandFailed("the cluster has no unfinished restore")
+    scope = _matching(nodes, selection, replaces=True)
+    if only.startswith(_CHECK_USER):  # it has changed nothing
+        scope = scope._replace(user=_CHECK_USER + "end-", clear=lambda _: None)
+    with group_copies.moves_held(nodes), _reserved(nodes, scope):
+        return not only.startswith(_CHECK_USER)
+
+
+def _restore_accounts(
+    accounts: Accounts, sender: CommandSender, operator: admin.Connection
+) -> None:
+    if accounts.libraries:
+        through_elections(lambda: sender.call("FUNCTION", "FLUSH"))
+        for library in accounts.libraries:
+            sender.load_library(library.code.encode("latin-1"))
+    for it in CLUSTER_SETTINGS.values():
+        if (value := getattr(accounts, it.attribute)) != it.default:
+            through_elections(partial(sender.call, "CONFIG", "SET", it.name.decode(), shown(value)))
+    # The password of `default` comes last: the operator may need it for a rerun.
+    for name, user in sorted(accounts.users.items(), key=lambda it: it[0] == DEFAULT):
+        _change_users(operator, "SETUSER", name.encode("latin-1"), *_rules(user))
+
+
+def _rules(user: User) -> list[bytes]:
+    rules = (
+        "reset",
+        "on" if user.enabled else "off",
+        *(("nopass",) if user.any_password else ()),
+        *(f"#{digest}" for digest in user.passwords),
+        *user.keys,
+        *user.channels,
+        *user.commands,
+    )
+    return [rule.encode("latin-1") for rule in rules]

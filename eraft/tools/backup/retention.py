@@ -1,0 +1,45 @@
+"""A directory of backups that are named by their time, of which the newest are kept."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import time
+from pathlib import Path
+from typing import Final
+
+from eraft.tools.backup import format as backup_format
+from eraft.tools.backup.command_reader import Damaged
+
+_NAME: Final = re.compile(r"\d{8}T\d{6}\.\d{3}Z")
+
+
+def name(began_ms: int) -> str:
+    """Return the name of a backup; names sort by time."""
+    return time.strftime(f"%Y%m%dT%H%M%S.{began_ms % 1000:03}Z", time.gmtime(began_ms // 1000))
+
+
+def backups(directory: Path) -> list[Path]:
+    """Return what has the name of a backup in a directory, the newest first."""
+    return sorted((it for it in directory.iterdir() if _NAME.fullmatch(it.name)), reverse=True)
+
+
+def prune(newest: Path, keep: int) -> list[Path]:
+    """Delete the backups of the same cluster beside `newest`, but for `keep` with it; return them.
+
+    Whatever is no complete backup stays: it may be one that is being made.
+    """
+    cluster_id = backup_format.read(newest).cluster_id
+    others = [it for it in backups(newest.parent) if it != newest]
+    old = [it for it in others if _cluster_of(it) == cluster_id][keep - 1 :]
+    for directory in old:
+        (directory / backup_format.MANIFEST).unlink()  # first, so that half a backup is none
+        shutil.rmtree(directory)
+    return old
+
+
+def _cluster_of(directory: Path) -> str:
+    try:
+        return "" if directory.is_symlink() else backup_format.read(directory).cluster_id
+    except Damaged:
+        return ""

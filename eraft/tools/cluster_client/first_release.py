@@ -1,0 +1,28 @@
+"""Nodes of commit b6acc8a that still run, although the program has been replaced by this one.
+
+They do not talk with nodes of this program: all of them have to stop before the first one of these
+starts. Later releases work together, see `eraft upgrade`.
+"""
+
+from eraft.cli.arguments import CommandFailed
+from eraft.diagnosis.from_status import Status
+from eraft.errors import EraftError
+from eraft.metaserver.table import ConfigTable
+from eraft.tools.cluster_client import admin
+
+
+def is_earlier(node: Status) -> bool:
+    """Return whether a status comes from a node of b6acc8a."""
+    return "error" not in node and "http" not in node
+
+
+def table(where: str, answer_s: float) -> Status:
+    """Return the metaserver's config table through a node of b6acc8a, in the present format."""
+    try:
+        found = admin.ask(where, "META", "QUERY", answer_s=answer_s)
+    except EraftError as error:
+        raise CommandFailed(
+            f"{where}: this node still runs an earlier release of eraft, and reaches no leader"
+            " of the metaserver. Start all nodes with the same eraft: docs/operate/upgrades.md"
+        ) from error
+    return ConfigTable.from_dict(found).to_dict()

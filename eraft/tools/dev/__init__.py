@@ -1,0 +1,1 @@
+"""`eraft dev`: a cluster of one node, for development and tests."""

@@ -1,0 +1,99 @@
+"""Reader of a redis.conf, and of the files that it includes."""
+
+from __future__ import annotations
+
+import glob
+import os
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from eraft import limits
+from eraft._impl import inline_commands
+from eraft.tools.dev.directives import COMMAND_LINE, Directive, Report, directive_of
+from eraft.tools.files import text_files
+
+STDIN: Final = "-"
+_FILE_BYTES: Final = 16 * limits.MIB
+_NESTED_FILES: Final = 32
+_BINARY: Final = ("requirepass", "user", "masterauth", "primaryauth")
+_UNBALANCED: Final = (
+    'unbalanced quotes, or no space after a closing quote: escape quotes as in "it\'s \\"so\\""'
+)
+
+
+def read(path: str | None, flags: Iterable[Directive], report: Report) -> list[Directive]:
+    """Return the directives of a file and then the flags, with `include` resolved."""
+    reader = _Reader(report)
+    if path is not None:
+        reader.read(path, COMMAND_LINE, ())
+    reader.take(flags, ())
+    return reader.directives
+
+
+def lines_of(path: str, where: str, report: Report) -> Iterator[tuple[str, bytes]]:
+    """Yield position and text of each line that is no comment. `where` has named the file."""
+    name = "standard input" if path == STDIN else path
+    try:
+        with open(0 if path == STDIN else path, "rb", closefd=path != STDIN) as file:
+            data = file.read(_FILE_BYTES + 1)
+    except (OSError, ValueError) as error:
+        why = getattr(error, "strerror", error)
+        report.refuse_at(where, f"{name}: {why}: name a file that this user can read")
+        return
+    text = text_files.as_utf8(data)
+    if len(data) > _FILE_BYTES or b"\0" in text:
+        report.refuse_at(where, f"{name} is not a text file: save it as UTF-8")
+        return
+    for number, line in enumerate(map(bytes.strip, text.splitlines()), 1):
+        if line and not line.startswith(b"#"):
+            yield f"{name}:{number}", line
+
+
+class _Reader:
+    """Collects directives. `parents` are the files that are being read, the outermost first."""
+
+    def __init__(self, report: Report) -> None:
+        self.directives: list[Directive] = []
+        self._report = report
+        self._directory = ""
+        """The last `dir`, which is Redis's working directory from its line on."""
+
+    def read(self, path: str, where: str, parents: tuple[str, ...]) -> None:
+        real = os.path.realpath(path)
+        if real in parents or len(parents) == _NESTED_FILES:
+            self._report.refuse_at(where, f"include: {path} includes itself: remove this line")
+        else:
+            self.take(self._parse(path, where), (*parents, real))
+
+    def take(self, directives: Iterable[Directive], parents: tuple[str, ...]) -> None:
+        for it in directives:
+            if any(b"\0" in value for value in it.values) and it.name not in _BINARY:
+                self._report.refuse(it, "remove the null character")
+            elif it.name == "include":
+                self._include(it, parents)
+            else:
+                self.directives.append(it)
+                if it.name == "dir" and it.values:
+                    self._directory = it.text
+
+    def _parse(self, path: str, where: str) -> Iterator[Directive]:
+        for position, line in lines_of(path, where, self._report):
+            if words := inline_commands.split(line):
+                yield directive_of(words, position)
+            else:
+                self._report.refuse_at(position, _UNBALANCED)
+
+    def _include(self, directive: Directive, parents: tuple[str, ...]) -> None:
+        if len(directive.values) != 1:
+            self._report.refuse(directive, "takes one path: put it in quotes if it has spaces")
+            return
+        # Redis looks only in its working directory. Users expect a file beside the including one.
+        places = [self._directory, *map(os.path.dirname, parents[-1:])]
+        found = (glob.glob(os.path.join(glob.escape(it), directive.text)) for it in places)
+        paths = sorted(next(filter(None, found), []))
+        if not paths and glob.escape(directive.text) == directive.text:
+            paths = [os.path.join(self._directory or ".", directive.text)]
+        elif not paths:
+            self._report.remark("include", f"no file matches {directive.text}")
+        for path in paths:
+            self.read(path, directive.where, parents)

@@ -1,0 +1,119 @@
+"""Import of Redis's append-only files: a manifest with its parts, or the single file before 7.0."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import BinaryIO, Final, NamedTuple
+
+from eraft.errors import ProtocolError
+from eraft.quoting import counted
+from eraft.tools.backup.command_reader import Damaged
+from eraft.tools.importer import redis_files
+from eraft.tools.importer.rdb import loading, records
+from eraft.tools.importer.redis_files import Kind
+from eraft.tools.importer.replay.command_stream import CommandStream
+from eraft.tools.importer.replay.replayer import Replayer
+from eraft.tools.importer.soundness.flaws import Waiver, warn
+from eraft.tools.importer.soundness.shards import Shard
+from eraft.tools.terminal.progress import Meter
+
+_REPAIR: Final = "copy it again, or repair it with `redis-check-aof --fix`, which truncates it"
+
+
+class Part(NamedTuple):
+    """An open file, and its name for messages."""
+
+    file: BinaryIO
+    name: str
+
+
+class _Checked(NamedTuple):
+    snapshot: records.Layout | None
+    commands: range
+    """Their offsets. A server may append further ones meanwhile."""
+
+
+def open_log(path: Path, stack: ExitStack) -> list[Part]:
+    """Open the parts of an append-only file, which is a manifest or a single file."""
+    if redis_files.kind_at(path) is Kind.MANIFEST:
+        return open_parts(path, stack)
+    return [Part(stack.enter_context(path.open("rb")), str(path))]
+
+
+def open_parts(manifest: Path, stack: ExitStack) -> list[Part]:
+    """Open the base and the increments that a manifest lists, in their order."""
+    paths = redis_files.listed(manifest)
+    try:
+        return [Part(stack.enter_context(it.open("rb")), str(it)) for it in paths]
+    except FileNotFoundError as error:
+        raise Damaged(f"{manifest} lists {error.filename}, which is missing") from None
+
+
+def check(parts: Sequence[Part], waivers: Collection[Waiver]) -> list[_Checked]:
+    """Read all parts to their ends; Damaged if one is cut off or damaged.
+
+    A crash can cut off only the last part. So no waiver covers another one, as in Redis.
+    """
+    meter = Meter("check", sum(os.fstat(it.file.fileno()).st_size for it in parts))
+    *earlier, last = parts
+    return [*(_check(it, meter, None) for it in earlier), _check(last, meter, waivers)]
+
+
+def _check(part: Part, meter: Meter, waivers: Collection[Waiver] | None) -> _Checked:
+    file, name = part
+    end = file.seek(0, os.SEEK_END)
+    snapshot = None
+    try:
+        if redis_files.kind_of(file) is Kind.BASE:
+            snapshot = records.verify(file)
+        elif records.is_rdb(os.pread(file.fileno(), records.FIELDS_BYTES, 0)):
+            snapshot = records.verify_preamble(file, meter.add)
+        start = snapshot.end if snapshot else 0
+        stream = _stream(file, start, meter)
+        for _ in stream.read(end):
+            pass
+    except ProtocolError as error:
+        raise Damaged(f"{name} is damaged: {error}; {_REPAIR}") from None
+    if stream.offset < end:
+        what = f"{name} is truncated, in the command or transaction at byte {stream.offset}"
+        rest = counted(end - stream.offset, "byte")
+        if waivers is None:
+            raise Damaged(f"{what}, and is not the last part: copy it again")
+        if Waiver.PARTIAL not in waivers:
+            raise Damaged(
+                f"{what}. If a copy was interrupted, copy it again. If Redis crashed while writing"
+                f" it, add {Waiver.PARTIAL} to leave out the last {rest}"
+            )
+        warn(f"{what}: leaving out the last {rest}")
+    return _Checked(snapshot, range(start, stream.offset))
+
+
+def load(
+    parts: Sequence[Part], checked: Sequence[_Checked], replayer: Replayer, shard: Shard
+) -> Meter:
+    """Replay parts that are checked."""
+    meter = Meter("import", sum(it.commands.stop for it in checked))
+    for (file, name), (snapshot, commands) in zip(parts, checked, strict=True):
+        if snapshot is not None:
+            loading.load_records(file, name, snapshot, replayer, meter, shard)
+        replayer.select(0)
+        for write in _stream(file, commands.start, meter).read(commands.stop):
+            shard.add_write(write.args)
+            replayer.apply(write)
+    return meter
+
+
+def _stream(file: BinaryIO, start: int, meter: Meter) -> CommandStream:
+    reached = start
+
+    def read_at(offset: int, size_bytes: int) -> bytes:
+        nonlocal reached
+        data = os.pread(file.fileno(), size_bytes, offset)
+        meter.add(max(offset + len(data) - reached, 0))
+        reached = max(reached, offset + len(data))
+        return data
+
+    return CommandStream(read_at, start)

@@ -1,0 +1,206 @@
+"""What the facts about a Redis mean for its application on eraft."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+import eraft.node.node  # noqa: F401  declares all commands
+from eraft import limits
+from eraft.databases import CLUSTER, DATABASES, STANDALONE
+from eraft.errors import ProtocolError
+from eraft.quoting import counted, escaped, shown
+from eraft.shardkv.command_table.missing_commands import WAY_OUT
+from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
+from eraft.shardkv.types import pieces
+from eraft.tools.importer import users
+from eraft.tools.importer.check.survey import Sample, Survey
+
+_OF_OPERATORS: Final = frozenset(
+    {"SAVE", "BGSAVE", "LASTSAVE", "BGREWRITEAOF", "SHUTDOWN", "DEBUG", "LOLWUT", "MODULE"}
+    | {"MEMORY", "LATENCY", "COMMANDLOG", "PFDEBUG", "PFSELFTEST", "CLIENT"}
+)
+"""Commands and containers that applications do not need."""
+_OF_REPLICATION: Final = frozenset(
+    ("PSYNC", "SYNC", "REPLCONF", "REPLICAOF", "SLAVEOF", "FAILOVER", "CLUSTER", "RESTORE-ASKING")
+)
+"""The servers send these to each other, and Raft takes their place."""
+_KEY_BYTES: Final = 40
+_DISK_FACTOR: Final = 3
+_DISK_BASE_BYTES: Final = 2048 * limits.MIB
+"""With the two above: see docs/reference/data-directory.md."""
+_NAMES: Final = 6
+_FREQUENT_SHARE: Final = 0.05
+_FREQUENT_CALLS: Final = 1000
+"""From both on, the calls of an expensive command may cost as much as all others."""
+
+
+class Level(StrEnum):
+    """What a finding means for the move."""
+
+    FAILS = "fails"
+    """The application or its data will not work as they are."""
+    DIFFERS = "differs"
+    """Somebody has to do something, or know it."""
+    UNKNOWN = "unknown"
+
+
+class Finding(NamedTuple):
+    """One fact, and what to do about it."""
+
+    level: Level
+    what: str
+    advice: str
+
+
+def mode_for(survey: Survey) -> str:
+    """Return the mode in which the clients work as they are."""
+    return CLUSTER if survey.infos[0].number("cluster_enabled") else STANDALONE
+
+
+def data_bytes(survey: Survey) -> int:
+    """Return about how large keys and values are."""
+    return sum(it.number("used_memory_dataset") or it.number("used_memory") for it in survey.infos)
+
+
+def disk_bytes(survey: Survey) -> int:
+    """Return the disk space with which a node that has all the data never runs out."""
+    live_bytes = data_bytes(survey) + _KEY_BYTES * survey.sizes.total()
+    return _DISK_FACTOR * live_bytes + _DISK_BASE_BYTES
+
+
+def why_not_followed(survey: Survey) -> str:
+    """Return why `eraft import --follow` will not work, "" if nothing is known against it."""
+    if mode_for(survey) == CLUSTER:
+        return "it is a Redis Cluster"
+    return "it is older than Redis 7" if survey.infos[0].is_before_7 else survey.psync_refusal
+
+
+def is_known(command: str) -> bool:
+    """Return whether eraft has a command, or needs none such."""
+    return command.encode() in ALL_COMMANDS or command in _OF_REPLICATION
+
+
+def find(survey: Survey) -> list[Finding]:
+    """Return all findings, the worst first."""
+    found = [
+        *_flaws(survey),
+        *_commands(survey),
+        *_expensive_commands(survey),
+        *_keys(survey),
+        *_settings(survey),
+        *_users(survey),
+    ]
+    found += _unknown(survey)
+    return sorted(found, key=lambda it: [*Level].index(it.level))
+
+
+def _listed(names: list[str]) -> str:
+    rest = f" and {len(names) - _NAMES} more" if len(names) > _NAMES else ""
+    return ", ".join(names[:_NAMES]) + rest
+
+
+def _flaws(survey: Survey) -> Iterator[Finding]:
+    """An import refuses such a source, and this report may not cover all of it."""
+    for waiver, what, advice in survey.flaws:
+        level = Level.FAILS if waiver else Level.UNKNOWN
+        yield Finding(level, escaped(what.encode()), escaped(advice.encode()))
+
+
+def _commands(survey: Survey) -> Iterator[Finding]:
+    missing: defaultdict[tuple[Level, str], list[str]] = defaultdict(list)
+    for name, calls in survey.calls.most_common():
+        container = name.partition("|")[0]
+        if calls and not is_known(name) and container not in _OF_REPLICATION:
+            way_out = WAY_OUT.get(name.encode(), b"eraft lacks it: keep this part on Redis")
+            level = Level.DIFFERS if container in _OF_OPERATORS else Level.FAILS
+            shown_name = escaped(name.replace("|", " ").encode())
+            missing[level, way_out.decode()].append(f"{shown_name} ({calls:,} calls)")
+    for (level, advice), names in missing.items():
+        yield Finding(level, _listed(names), advice)
+
+
+def _is_expensive(spec: CommandSpec) -> bool:
+    """Return whether a call costs ten SETs or GETs, even on small keys."""
+    combines = spec.fills_key and spec.elements is not None
+    return combines or spec.group == "geo" or spec.work is not None or spec.kind is Kind.KEYSPACE
+
+
+def _expensive_commands(survey: Survey) -> Iterator[Finding]:
+    total = survey.calls.total()
+    names = [
+        f"{name} ({calls / total:.0%} of all calls)"
+        for name, calls in survey.calls.most_common()
+        if calls >= max(_FREQUENT_SHARE * total, _FREQUENT_CALLS)
+        and (spec := ALL_COMMANDS.get(name.encode()))
+        and _is_expensive(spec)
+    ]
+    if names:
+        advice = "in eraft each costs as much as ten or more SETs, so measure your load there first"
+        yield Finding(Level.DIFFERS, _listed(names), advice)
+
+
+def _named(samples: list[Sample]) -> str:
+    return ", ".join(f"{shown(it.key)} in database {it.database}" for it in samples)
+
+
+def _keys(survey: Survey) -> Iterator[Finding]:
+    for kind, count in survey.types.items():
+        if kind.encode() not in pieces.TYPES:
+            what = f"{counted(count, 'key', grouped=True)} of type {escaped(kind.encode())}"
+            yield Finding(
+                Level.FAILS, what, "eraft lacks that type: convert them, or keep them in Redis"
+            )
+    if survey.too_large:
+        what = f"names or elements beyond eraft's limits: {_named(survey.too_large)}"
+        yield Finding(Level.FAILS, what, "split them: a name has up to 64 KiB, an element 16 MiB")
+    if survey.large_strings:
+        what = f"strings of more than 16 MiB: {_named(survey.large_strings)}"
+        yield Finding(
+            Level.DIFFERS,
+            what,
+            "eraft imports them, but only APPEND, SETRANGE and SETBIT can create such strings",
+        )
+    if high := sorted(it for it in survey.sizes if it >= DATABASES):
+        what = f"keys in database {_listed([*map(str, high)])}"
+        yield Finding(Level.FAILS, what, "eraft has only 0 to 15: use --database N --into M")
+    if survey.modules:
+        what = f"modules: {_listed(sorted(escaped(it.encode()) for it in survey.modules))}"
+        yield Finding(
+            Level.DIFFERS, what, "eraft has no modules; this matters only if they are used"
+        )
+
+
+def _settings(survey: Survey) -> Iterator[Finding]:
+    info, settings = survey.infos[0], survey.settings
+    evicted = sum(it.number("evicted_keys") for it in survey.infos)
+    policy = escaped(info.get("maxmemory_policy", "noeviction").encode())
+    if evicted or (info.number("maxmemory") and policy != "noeviction"):
+        yield Finding(
+            Level.FAILS if evicted else Level.DIFFERS,
+            f"maxmemory-policy {policy} has evicted {evicted:,} keys",
+            "eraft evicts nothing, so the disk would fill: give cached keys a TTL",
+        )
+    if flags := escaped(settings.get("notify-keyspace-events", "").encode()):
+        lacking = "; eraft does not report misses (m)" if "m" in flags else ""
+        advice = f"run CONFIG SET notify-keyspace-events {flags.replace('m', '')} once{lacking}"
+        yield Finding(Level.DIFFERS, "keyspace notifications are on", advice)
+
+
+def _users(survey: Survey) -> Iterator[Finding]:
+    for name, *rules in survey.users:
+        try:
+            users.as_user(rules)
+        except ProtocolError as error:
+            yield Finding(Level.FAILS, f"the user {shown(name)}", escaped(str(error).encode()))
+
+
+def _unknown(survey: Survey) -> Iterator[Finding]:
+    if (seen := survey.types.total()) < (keys := survey.sizes.total()) * 0.99:
+        what = f"{keys - seen:,} of {keys:,} keys were not scanned"
+        yield Finding(Level.UNKNOWN, what, "raise --seconds")
+    if survey.refused:
+        why = escaped(next(iter(survey.refused.values())).encode())
+        yield Finding(Level.UNKNOWN, f"not read: {_listed([*survey.refused])}", why)

@@ -1,0 +1,230 @@
+"""Import of a file or of standard input: an export, an RDB file, or an append-only file."""
+
+from __future__ import annotations
+
+import io
+import os
+import secrets
+import shutil
+import stat
+import tempfile
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import BinaryIO, cast
+
+from eraft.cli.arguments import CommandFailed
+from eraft.errors import ConfigError, EraftError
+from eraft.quoting import counted
+from eraft.shardkv.types import row_commands
+from eraft.tools.backup import collection_pieces, command_reader
+from eraft.tools.backup.command_reader import FUNCTION, SELECT, Command, Damaged
+from eraft.tools.importer import append_only, redis_files
+from eraft.tools.importer.append_only import Part
+from eraft.tools.importer.destination import Destination
+from eraft.tools.importer.rdb import loading, records
+from eraft.tools.importer.redis_files import Kind
+from eraft.tools.importer.soundness import files, flaws
+from eraft.tools.importer.soundness.flaws import Waiver
+from eraft.tools.importer.soundness.shards import Shard
+from eraft.tools.importer.target import Target
+from eraft.tools.terminal.progress import Meter
+
+
+def load(name: str, target: Target, waivers: Collection[Waiver] = ()) -> tuple[Destination, Meter]:
+    """Load a file, the newest data in a directory, or "-" for standard input."""
+    with ExitStack() as stack:
+        with _before_any_effect(name):
+            if name != "-" and os.path.isdir(name):
+                name = _file_in(Path(name))
+            file, kind = _identified(name, stack)
+            parts = _parts(name, kind, file, stack)
+            if kind is not None:
+                flaws.enforce(files.flaws_of(name, kind, file), waivers, Damaged)
+        shard = Shard()
+        if parts:
+            loaded = _replay(parts, target, shard, waivers)
+        else:
+            loaded = _load(file, name, kind, target, shard)
+    if kind and (sign := shard.evidence([] if name == "-" else files.homes_of(Path(name), kind))):
+        flaws.warn(
+            f"{name} seems to be from one master of a Redis Cluster, as {sign}: import the file of"
+            " each other master too"
+        )
+    return loaded
+
+
+def _file_in(directory: Path) -> str:
+    os.scandir(directory).close()  # an unreadable directory would seem empty
+    if (path := files.choose(directory)).is_dir():
+        os.scandir(path).close()
+        raise Damaged(f"{path} has parts of an append-only file, but no manifest of them")
+    return str(path)
+
+
+def _identified(name: str, stack: ExitStack) -> tuple[BinaryIO, Kind | None]:
+    """Return an open file, and its kind if it is one of Redis."""
+    file = stack.enter_context(_opened(name))
+    head = file.read(records.FIELDS_BYTES)
+    is_of_redis = redis_files.kind_by_head(head) is not None
+    file = _rewound(file, head, stack, seeks=is_of_redis)
+    if is_of_redis:
+        return file, redis_files.kind_of(file)
+    return file, Kind.MANIFEST if redis_files.kind_at(Path(name)) is Kind.MANIFEST else None
+
+
+def _parts(name: str, kind: Kind | None, file: BinaryIO, stack: ExitStack) -> list[Part]:
+    """Return the parts of an append-only file, [] for another file."""
+    if kind is not Kind.MANIFEST:
+        return [Part(file, name)] if kind is Kind.COMMANDS else []
+    if name == "-" or not os.path.isfile(name):
+        raise Damaged("a manifest cannot be piped: name the file, as its parts are beside it")
+    return append_only.open_parts(Path(name), stack)
+
+
+def _load(
+    file: BinaryIO, name: str, kind: Kind | None, target: Target, shard: Shard
+) -> tuple[Destination, Meter]:
+    """Load a snapshot or an export."""
+    destination = target.destination()
+    with _counting_keys(name, destination):
+        if kind is None:
+            return destination, _load_export(file, name, destination)
+        return destination, loading.load(file, name, destination, shard)
+
+
+def _opened(name: str) -> BinaryIO:
+    if name != "-" and Path(name).is_socket():
+        raise ConfigError(
+            f"{name} is a socket: for a running Redis, give unix://{Path(name).absolute()}"
+        )
+    return open(0 if name == "-" else name, "rb", closefd=name != "-")
+
+
+@contextmanager
+def _before_any_effect(name: str) -> Iterator[None]:
+    try:
+        yield
+    except FileNotFoundError:
+        hint = "; for a running Redis, give redis://HOST:PORT" if ":" in name else ""
+        raise ConfigError(f"{name}: there is no such file{hint}") from None
+    except OSError as error:
+        raise ConfigError(
+            f"{error.filename or name}: {error.strerror}; 0 keys were loaded"
+        ) from error
+    except Damaged as error:
+        raise Damaged(f"{error}; 0 keys were loaded") from error
+
+
+@contextmanager
+def _counting_keys(name: str, destination: Destination) -> Iterator[None]:
+    """Let errors say how many keys are loaded."""
+
+    def loaded() -> str:
+        return counted(destination.keys, "key was loaded", "keys were loaded")
+
+    try:
+        yield
+    except OSError as error:
+        raise ConfigError(f"{name}: {error.strerror}; {loaded()}") from error
+    except Damaged as error:
+        raise Damaged(f"{error}; {loaded()}") from error
+    except EraftError as error:  # part of the batch may be loaded
+        raise CommandFailed(f"{error}; at least {loaded()}") from error
+    except KeyboardInterrupt:
+        raise KeyboardInterrupt(f"at least {loaded()}; you can run the command again") from None
+
+
+class _Rejoined(io.RawIOBase):
+    """A pipe, with the bytes that were read from it already."""
+
+    def __init__(self, head: bytes, rest: BinaryIO) -> None:
+        self._head, self._rest = head, rest
+
+    def read(self, size_bytes: int = -1) -> bytes:
+        head, self._head = self._head, b""
+        return head or self._rest.read(size_bytes)
+
+    def fileno(self) -> int:
+        return self._rest.fileno()
+
+
+def _rewound(file: BinaryIO, head: bytes, stack: ExitStack, *, seeks: bool) -> BinaryIO:
+    """Return a file from its start. A pipe is copied first if its reader `seeks`."""
+    if file.seekable():
+        file.seek(-len(head), os.SEEK_CUR)
+        return file
+    if not seeks:
+        return cast(BinaryIO, _Rejoined(head, file))
+    copy = stack.enter_context(tempfile.TemporaryFile())  # noqa: SIM115
+    try:
+        copy.write(head)
+        shutil.copyfileobj(file, copy)
+        copy.flush()
+    except OSError as error:
+        where = f"cannot copy the piped file to {tempfile.gettempdir()} (TMPDIR)"
+        raise OSError(error.errno, f"{where}: {error.strerror}") from error
+    return copy
+
+
+def _replay(
+    parts: Sequence[Part], target: Target, shard: Shard, waivers: Collection[Waiver]
+) -> tuple[Destination, Meter]:
+    """Load an append-only file, all of it or nothing."""
+    replayer = target.replayer()
+    with _before_any_effect(parts[0].name):
+        checked = append_only.check(parts, waivers)
+    try:
+        replayer.checkpoints.begin(replayer.tags.values(), secrets.token_hex(8))
+        meter = append_only.load(parts, checked, replayer, shard)
+        replayer.checkpoints.flush()
+    except (EraftError, OSError, KeyboardInterrupt) as error:
+        target.sender.begin_clean_up()
+        note = "0 keys were loaded"
+        try:
+            replayer.checkpoints.discard()
+        except (EraftError, KeyboardInterrupt):
+            note = "the file was only partly loaded: empty the cluster with FLUSHALL"
+        if isinstance(error, KeyboardInterrupt):
+            raise KeyboardInterrupt(note) from None
+        raise (Damaged if isinstance(error, Damaged) else CommandFailed)(
+            f"{error}; {note}"
+        ) from error
+    replayer.report(replayer.end())
+    return replayer, meter
+
+
+def _size_of(file: BinaryIO) -> int:
+    status = os.fstat(file.fileno())
+    return status.st_size if stat.S_ISREG(status.st_mode) else 0
+
+
+def _load_export(file: BinaryIO, name: str, destination: Destination) -> Meter:
+    """Load the commands of an export as they are read."""
+    meter = Meter("import", _size_of(file))
+    marks, is_empty = command_reader.Marks(), True
+    batches = command_reader.commands(file, name, lambda it: meter.add(len(it)), marks)
+    for commands in collection_pieces.assembled(batches, name):
+        for command in commands:
+            _add(command, name, destination)
+            is_empty = False
+        destination.flush()
+    if not marks.seen:
+        if is_empty:
+            raise Damaged(f"{name} is empty, so it is not a complete export")
+        flaws.warn(f"{name} has no end mark: it is truncated, or was exported before eraft 0.4.0")
+    return meter
+
+
+def _add(command: Command, name: str, destination: Destination) -> None:
+    if command.name not in (SELECT, FUNCTION):
+        if destination.admit(command.ends_key):
+            destination.add(command)
+        return
+    match next(row_commands.split(command.data)):
+        case [b"SELECT", number] if number.isdigit() and len(number) <= 2:
+            destination.select(int(number))
+        case [b"FUNCTION", b"LOAD", b"REPLACE", code]:
+            destination.add_library(code)
+        case _:
+            raise Damaged(f"{name}: `eraft export` does not write this {command.name.decode()}")

@@ -1,0 +1,233 @@
+"""Import of the keys of a running Redis, Valkey or Redis Cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final
+
+from eraft import limits
+from eraft.cli.arguments import CommandFailed
+from eraft.databases import DATABASES
+from eraft.quoting import shown
+from eraft.shardkv.errors import INT64_MAX
+from eraft.shardkv.types import pieces
+from eraft.shardkv.types.elements import Element
+from eraft.shardkv.types.pieces import Cutter, Piece
+from eraft.shardkv.types.value_types import HASH, STREAM
+from eraft.tools.cluster_client import admin
+from eraft.tools.importer import source
+from eraft.tools.importer.destination import Destination
+from eraft.tools.importer.left_behind import PRODUCER_IDS, TOO_LARGE, UNSERVED, LeftBehind, of_type
+from eraft.tools.importer.redis_collections import SOURCES, Ask, has_producer_ids, with_field_ttls
+from eraft.tools.importer.soundness import flaws, servers
+from eraft.tools.importer.soundness.flaws import Waiver
+from eraft.tools.importer.source import Info, Master, Server
+from eraft.tools.terminal.progress import Meter
+
+_WRONG_TYPE: Final = "WRONGTYPE"
+_NAMES: Final = 500
+"""The keys that `copy_keys` reads with one pipeline."""
+_GONE: Final = -2
+"""The answer to PTTL for a key that does not exist."""
+_FIELDS_EXPIRE: Final = ("subexpiry", "keys_with_volatile_items")
+"""In INFO of Redis and of Valkey."""
+
+
+def copy(
+    server: Server, destination: Destination, ahead_ms: int = 0, waivers: Collection[Waiver] = ()
+) -> Meter:
+    """Copy the keys and the functions. The cluster's wall clock is `ahead_ms` of this one."""
+    masters, found = servers.inspect(server)
+    flaws.enforce(found, waivers, CommandFailed)
+    meter = Meter("import")
+    shares = [0.0] * len(masters)
+    destination.on_send, meter.share = meter.add, lambda: sum(shares) / len(shares)
+    libraries: set[bytes] = set()
+    for done, master in enumerate(masters):
+        with source.connect(master, server) as connection:
+            copier = _Copier(connection, destination, ahead_ms)
+            for share in copier.copy_all():
+                shares[done] = share
+            listed = _ask(connection, destination.left, "FUNCTION", "LIST", "WITHCODE")
+            libraries.update(library[-1] for library in listed or ())
+    for code in sorted(libraries):
+        destination.add_library(code)
+    destination.left.notes.update(_changes(server, masters, waivers))
+    return meter
+
+
+def copy_keys(connection: admin.Connection, destination: Destination, names: list[bytes]) -> None:
+    """Copy some keys of the destination's selected database, with the source's expiry times."""
+    source.select(connection, destination.database)
+    copier = _Copier(
+        connection, destination, source.clock_ahead_ms(partial(connection.call, "TIME"))
+    )
+    for start in range(0, len(names), _NAMES):
+        copier.copy(names[start : start + _NAMES])
+
+
+def _changes(server: Server, masters: list[Master], waivers: Collection[Waiver]) -> Iterator[str]:
+    """Yield notes about flaws that have arisen during the copy, which reads master by master."""
+    now = servers.inspect(server)
+    for flaw in now.flaws:
+        if flaw.refuses(waivers):
+            yield f"possibly more, because by now {flaw.what}: {flaw.advice}, and import again"
+    if now.masters != masters:
+        yield "possibly more, because the masters or their slots have changed: import again"
+
+
+def _sizes(connection: admin.Connection, info: Info) -> dict[int, int]:
+    """Return the number of keys by database. eraft's own INFO may lack the last second."""
+    sizes = {0: 0} | info.sizes
+    with suppress(admin.Refused):  # the source has no more databases
+        for database in sorted(range(DATABASES) - sizes.keys()):
+            connection.call("SELECT", database)
+            keys: Any = connection.pipeline(admin.encode("DBSIZE"), 1)[0]
+            source.select(connection, 0)
+            if _unless_refused(keys):
+                sizes[database] = keys
+    return sizes
+
+
+def _ask(connection: admin.Connection, left: LeftBehind, *words: str) -> Any:
+    """Return the reply to a command, None if the source lacks or refuses it."""
+    try:
+        return connection.call(*words)
+    except admin.Refused as error:
+        if words[0] == "INFO" or str(error).startswith("NOPERM"):  # before Redis 7: no functions
+            left.notes.add(f"possibly more, because the source refuses {' '.join(words)}: allow it")
+        return None
+
+
+class _Copier:
+    """The copying of the keys of one master.
+
+    Expiry times stay as they are, unless the clocks of the source and the cluster disagree.
+    """
+
+    def __init__(
+        self, connection: admin.Connection, destination: Destination, ahead_ms: int
+    ) -> None:
+        self._connection = connection
+        self._ask_all = partial(source.ask_all, connection)
+        self._destination = destination
+        self._info = Info.read(_ask(connection, destination.left, "INFO", "keyspace"))
+        counts = (
+            it.get(name) for it in self._info.records("db").values() for name in _FIELDS_EXPIRE
+        )
+        self._fields_expire = any(it not in (None, "0") for it in counts)
+        self._ahead_ms = ahead_ms
+        shift_ms = ahead_ms - source.clock_ahead_ms(lambda: connection.call("TIME"))
+        self._shift_ms = shift_ms if abs(shift_ms) > limits.CLOCKS_AGREE_MS else 0
+        (reply,) = self._ask_all([("PEXPIRETIME", "")])
+        is_lacking = isinstance(reply, admin.Refused) and not servers.is_redirect(reply)
+        self._expiry = "PTTL" if is_lacking else "PEXPIRETIME"
+
+    def copy_all(self) -> Iterator[float]:
+        """Copy the databases that the destination takes; yield the share that is done."""
+        connection, destination, only = self._connection, self._destination, self._destination.only
+        sizes = _sizes(connection, self._info) if only is None else {only: 0}
+        total = sum(
+            keys for it, keys in (sizes | self._info.sizes).items() if it in destination.tags
+        )
+        done = 0
+        for database, keys in sorted(sizes.items()):
+            destination.select(database)
+            if destination.admit(keys):
+                if database:
+                    source.select(connection, database)
+                for names in source.scan(connection):
+                    done += len(names)
+                    self.copy(names)
+                    yield done / max(total, done)
+
+    def _expiry_ms(self, reply: int) -> int:
+        """Return the expiry time in the cluster, 0 for none, from a reply to `_expiry`."""
+        if reply < 0:
+            return 0
+        later_ms = source.now_ms() + self._ahead_ms if self._expiry == "PTTL" else self._shift_ms
+        return min(max(reply + later_ms, 1), INT64_MAX)
+
+    def copy(self, names: list[bytes]) -> None:
+        """Copy those of some keys of the selected database that exist."""
+        for name in [it for it in names if len(it) > limits.KEY_SIZE_BYTES]:
+            self._destination.leave(name, TOO_LARGE)
+            names.remove(name)
+        others, cutters = self._read_strings(names), []
+        types = self._ask_all([("TYPE", it) for it in others])
+        for name, kind in zip(others, types, strict=True):
+            if servers.is_redirect(kind):
+                self._destination.leave(name, UNSERVED)
+            elif _unless_refused(kind) in pieces.TYPES:
+                cutters.append(Cutter(name, pieces.TYPES[kind]))
+            elif kind != b"none":
+                self._destination.leave(name, of_type(kind.decode(errors="replace")))
+        firsts = [SOURCES[it.type].first(it.key) for it in cutters]
+        replies = self._ask_all([*firsts, *((self._expiry, it.key) for it in cutters)])
+        times = [_unless_refused(it) for it in replies[len(cutters) :]]
+        expiries_ms = [None if it == _GONE else self._expiry_ms(it) for it in times]
+        for cutter, first, expiry_ms in zip(cutters, replies, expiries_ms, strict=False):
+            if expiry_ms is not None:
+                self._read_collection(cutter, first, expiry_ms)
+        self._destination.flush()
+
+    def _read_strings(self, names: list[bytes]) -> list[bytes]:
+        """Return the keys that have other types, or are too large for one command."""
+        small, others = list[bytes](), list[bytes]()
+        for name, size in zip(names, self._ask_all([("STRLEN", it) for it in names]), strict=True):
+            fits = isinstance(size, int) and size <= self._destination.max_value_bytes
+            (small if fits else others).append(name)
+        replies = self._ask_all(
+            [(command, it) for it in small for command in (self._expiry, "GET")]
+        )
+        expiries_ms = [self._expiry_ms(_unless_refused(it)) for it in replies[::2]]
+        for name, expiry_ms, value in zip(small, expiries_ms, replies[1::2], strict=True):
+            if isinstance(value, admin.Refused) and str(value).startswith(_WRONG_TYPE):
+                others.append(name)
+            elif _unless_refused(value) is None:
+                continue
+            elif len(value) > self._destination.max_value_bytes:  # it has grown, and may be cut off
+                others.append(name)
+            else:
+                self._destination.add_string(name, value, expiry_ms)
+        return others
+
+    def _read_collection(self, cutter: Cutter, first: Any, expiry_ms: int) -> None:
+        key, call = cutter.key, self._connection.call
+        asked_again = False
+
+        def ask(*command: Any) -> Any:
+            nonlocal asked_again
+            asked_again = True
+            return call(*command)
+
+        def last() -> Piece | None:
+            if not asked_again:
+                return cutter.finish(expiry_ms)
+            reply: Any = call(self._expiry, key)
+            return None if reply == _GONE else cutter.finish(self._expiry_ms(reply))
+
+        self._destination.add_collection(cutter, self._elements(ask, cutter, first), last)
+
+    def _elements(self, ask: Ask, cutter: Cutter, first: Any) -> Iterator[Element]:
+        key = cutter.key
+        try:
+            elements = SOURCES[cutter.type].elements(ask, key, _unless_refused(first))
+            if cutter.type is HASH and self._fields_expire:
+                elements = with_field_ttls(ask, key, elements, self._shift_ms)
+            yield from elements
+            if cutter.type is STREAM and has_producer_ids(ask, key):
+                self._destination.left.notes.add(PRODUCER_IDS)
+        except admin.Refused as error:
+            if ask("PTTL", key) != _GONE:
+                raise CommandFailed(f"the key {shown(key)} cannot be copied: {error}") from error
+
+
+def _unless_refused(reply: Any) -> Any:
+    if isinstance(reply, admin.Refused):
+        if str(reply).startswith("NOPERM"):
+            raise admin.Refused(f"{reply}, at the source: give its user `~* +@read`")
+        raise reply
+    return reply

@@ -1,0 +1,197 @@
+"""The sender of ERAFT.REPLAY, which keeps a checkpoint in each database.
+
+    run offset nonce
+
+`run` names the import, and `offset` is the end of the last write of its stream that the database
+has, -1 within the snapshot. With the nonce, no value comes twice.
+"""
+
+from __future__ import annotations
+
+import re
+import secrets
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from eraft.cli.arguments import CommandFailed
+from eraft.databases import TAGS, split_key
+from eraft.quoting import counted
+from eraft.shardkv import replay
+from eraft.shardkv.types import row_commands
+from eraft.tools.backup import replay_request
+from eraft.tools.backup.command_reader import Command
+from eraft.tools.backup.command_sender import CommandSender
+from eraft.tools.backup.replay_request import BATCH_BYTES, BATCH_COMMANDS
+from eraft.tools.cluster_client import admin
+
+_VALUE: Final = re.compile(rb"(\w+) (-?\d+) \w+")
+_IN_SNAPSHOT: Final = -1
+
+
+@dataclass(slots=True)
+class _Batch:
+    """The commands of the next request to a database."""
+
+    commands: list[bytes] = field(default_factory=list)
+    size_bytes: int = 0
+
+
+class Failure(NamedTuple):
+    """A batch that the cluster has executed to its end, although some commands have failed."""
+
+    database: int
+    commands: list[list[bytes]]
+    """With stored keys."""
+    indexes: list[int]
+    """Of the commands that have failed, ascending."""
+    is_complete: bool
+    """Whether no other command has failed. Before protocol 5, only the first one is known."""
+    error: bytes
+    """Of the first one. It is empty if the reply was lost."""
+    offset: int
+    """The end of the batch's last write."""
+
+
+class Checkpoints:
+    """The `Sender` of an import to databases in which nothing expires until it is finished."""
+
+    def __init__(self, sender: CommandSender) -> None:
+        self.run = ""
+        self.offsets: dict[int, int] = {}
+        """By database: how far it had come when this process took the run over."""
+        self.request = sender.request
+        self.max_value_bytes, self.load_library = sender.max_value_bytes, sender.load_library
+        self.repair: Callable[[Failure], list[bytes]]
+        """Returns the encoded commands that delete the keys which a failure has left wrong."""
+        self._values: dict[int, bytes] = {}
+        self._ends: dict[int, int] = {}
+        """By database: the end of the last write that was added."""
+        self._batches: defaultdict[int, _Batch] = defaultdict(_Batch)
+
+    def begin(self, tags: Iterable[bytes], run: str) -> None:
+        """Begin a run in the databases with these tags; CommandFailed unless they are empty."""
+        databases = [TAGS.index(it) for it in tags]
+        for database in databases:
+            self._refuse_keys(database)
+        self.run, self.offsets = run, dict.fromkeys(databases, _IN_SNAPSHOT)
+        self._values, self._ends = dict.fromkeys(databases, b""), self.offsets.copy()
+        for database in databases:
+            self._execute(database, [])
+
+    def _refuse_keys(self, database: int) -> None:
+        if self._read(database)[0]:
+            raise CommandFailed(
+                f"database {database} of the cluster has keys of a running or abandoned import. To"
+                " start again, stop that import and empty the cluster: FLUSHALL"
+            )
+        if keys := self.count(database):
+            raise CommandFailed(
+                f"database {database} of the cluster has {counted(keys, 'key')}, but this import"
+                " needs empty databases. Empty it (FLUSHDB), or choose another with"
+                " --database N --into M"
+            )
+
+    def resume(self, tags: Iterable[bytes], run: str) -> bool:
+        """Take a run over, so that no request of an earlier process has an effect any longer.
+
+        Return False unless all of these databases belong to it.
+        """
+        self.run, databases = run, [TAGS.index(it) for it in tags]
+        for database in databases:
+            while self._values.get(database) != (value := self._read(database)[0]):
+                found = _VALUE.fullmatch(value)
+                if found is None or found[1] != run.encode():
+                    break
+                self.offsets[database] = self._ends[database] = int(found[2])
+                self._values[database] = self._value(database)
+                self._request(database, value, self._values[database], [])
+        return len(self._values) == len(databases)
+
+    def finish(self) -> None:
+        """Remove the checkpoints: keys expire from now on."""
+        self.flush()
+        for database in list(self._values):
+            self._execute(database, [], is_last=True)
+            del self._values[database]
+
+    def discard(self) -> None:
+        """Empty the databases of this run, as far as it has come."""
+        self._batches.clear()
+        for database in list(self._values):
+            while (value := self._read(database)[0]).startswith((self.run.encode(), replay.FAILED)):
+                self._request(database, value, b"", [admin.encode("FLUSHDB")])
+            del self._values[database]
+
+    def count(self, database: int) -> int:
+        """Return how many keys a database has, with the expired ones and without its checkpoint."""
+        while (found := self._read(database))[1] == replay.UNCOUNTED:
+            time.sleep(replay_request.COUNT_AGAIN_S)
+        return found[1] - bool(found[0])
+
+    # Commands
+
+    def send(self, commands: Sequence[Command]) -> None:
+        """Add commands that make whole keys."""
+        for command in commands:
+            self.send_piece(command)
+
+    def send_piece(self, piece: Command) -> None:
+        """Add one of them."""
+        found = split_key(piece.key)
+        assert found is not None, "the destination has added the tag"
+        if len(piece.data) > BATCH_BYTES:  # the largest piece leaves no room in its request
+            self._flush(found[0])
+        self.add(found[0], [piece.data])
+
+    def add(self, database: int, commands: list[bytes], offset: int | None = None) -> None:
+        """Add the encoded commands that stand for the write before an offset, or for no write.
+
+        They join the batch before it is sent, so that a repair covers every write so far.
+        """
+        batch = self._batches[database]
+        batch.commands += commands
+        batch.size_bytes += sum(map(len, commands))
+        if offset is not None:
+            self._ends[database] = offset
+        if batch.size_bytes >= BATCH_BYTES or len(batch.commands) >= BATCH_COMMANDS:
+            self._flush(database)
+
+    def flush(self) -> None:
+        """Return once all commands have taken effect."""
+        for database in list(self._batches):
+            self._flush(database)
+
+    def _flush(self, database: int) -> None:
+        if batch := self._batches.pop(database, None):
+            self._execute(database, batch.commands)
+
+    def _value(self, database: int) -> bytes:
+        return f"{self.run} {self._ends[database]} {secrets.token_hex(8)}".encode()
+
+    def _execute(self, database: int, commands: list[bytes], *, is_last: bool = False) -> None:
+        wanted = b"" if is_last else self._value(database)
+        value, _, error = self._request(database, self._values[database], wanted, commands)
+        if value.startswith(replay.FAILED) and commands:
+            writes = [it for it in row_commands.split(b"".join(commands)) if it[0] != replay.CLOCK]
+            failed = replay.read_failed(value)
+            failure = Failure(database, writes, *failed, error or b"", self._ends[database])
+            value = self._request(database, value, wanted, self.repair(failure))[0]
+        if value != wanted:
+            raise CommandFailed(
+                f"database {database} of the cluster was emptied, or another import has taken it"
+            )
+        self._values[database] = wanted
+
+    def _read(self, database: int) -> tuple[bytes, int]:
+        value, keys, _ = self._request(database, replay_request.NEVER, b"", [])
+        return value, keys
+
+    def _request(
+        self, database: int, expected: bytes, wanted: bytes, commands: list[bytes]
+    ) -> tuple[bytes, int, bytes | None]:
+        key = replay.CHECKPOINTS[database]
+        value, keys, error = replay_request.send(self.request, key, expected, wanted, commands)
+        return value, keys, error

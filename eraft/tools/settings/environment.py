@@ -1,0 +1,54 @@
+"""Settings from environment variables: `ERAFT_DATA_DIR` is the setting `data_dir`."""
+
+from __future__ import annotations
+
+import difflib
+import os
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, Final
+
+from eraft.errors import ConfigError
+from eraft.node.options import Setting
+from eraft.tools.files import text_files
+from eraft.tools.files.toml_file import EXPECTED
+
+_PREFIX: Final = "ERAFT_"
+_TRUTHS: Final = {
+    **dict.fromkeys(("true", "yes", "on", "1"), True),
+    **dict.fromkeys(("false", "no", "off", "0"), False),
+}
+_SIMILAR: Final = 0.9
+"""Of a misspelt name. Kubernetes makes variables such as ERAFT_PORT, which are nobody's mistake."""
+
+
+def variable(name: str) -> str:
+    """Return the variable of a setting."""
+    return _PREFIX + name.upper()
+
+
+def text(name: str) -> str:
+    """Return a setting in the environment, "" if it is not there."""
+    return os.environ.get(variable(name), "").strip()  # a file of them may have Windows' line ends
+
+
+def read(settings: Mapping[str, Setting]) -> dict[str, Any]:
+    """Return the settings whose variables are not empty; ConfigError names a wrong one."""
+    return {name: _typed(name, it) for name, it in settings.items() if text(name)}
+
+
+def _typed(name: str, setting: Setting) -> Any:
+    given, kind = text(name), setting.kind
+    if setting.is_path:
+        return text_files.path(given)
+    try:
+        return _TRUTHS[given.lower()] if kind is bool else kind(given)
+    except (KeyError, ValueError):
+        raise ConfigError(f"{variable(name)}={given!r} is not {EXPECTED[kind]}") from None
+
+
+def misspelt(names: Collection[str]) -> Iterator[str]:
+    """Yield a warning for each variable that is nearly that of one of these settings."""
+    known = [*map(variable, names)]
+    for given in sorted(os.environ.keys() - known):
+        if near := difflib.get_close_matches(given.upper(), known, 1, _SIMILAR):
+            yield f"the variable {given} is ignored: did you mean {near[0]}?"

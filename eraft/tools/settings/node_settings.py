@@ -1,0 +1,172 @@
+"""A node's settings, from a TOML file and from flags. Flags override the file."""
+
+import argparse
+import difflib
+from collections.abc import Mapping
+from functools import partial
+from typing import Any, Final
+
+from eraft import schema
+from eraft.errors import ConfigError, ProtocolError
+from eraft.node import skipped_commands
+from eraft.node.options import PORTS, SETTINGS, NodeOptions, Setting
+from eraft.tools.files import text_files, toml_file
+from eraft.tools.settings import address
+
+ADDRESSES: Final = tuple(name for name, it in SETTINGS.items() if it.takes == "H:P")
+PATHS: Final = tuple(name for name, it in SETTINGS.items() if it.is_path)
+TLS_FILES: Final = ("tls_cert", "tls_key", "tls_ca")
+
+
+def add_flags(
+    parser: argparse.ArgumentParser,
+    settings: Mapping[str, Setting] = SETTINGS,
+    without: tuple[str, ...] = (),
+) -> None:
+    """Add a flag for each setting; the namespace has only the flags that are given."""
+    for name, it in settings.items():
+        if name in without:
+            continue
+        add = partial(parser.add_argument, dest=name, default=argparse.SUPPRESS)
+        text = it.text.replace("%", "%%") + (it.zero and f"; 0 for {it.zero}")
+        if it.default is True:
+            add(flag(f"no_{name}"), action="store_false", help=f"do not {text}")
+        elif it.kind is bool:
+            add(flag(name), action="store_true", help=text)
+        else:
+            text += f" (default {it.default})" if it.default != "" else ""
+            form = str(it.takes or "NAME") if it.kind is str else "N"
+            add(
+                flag(name), type=text_files.path if it.is_path else it.kind, metavar=form, help=text
+            )
+
+
+def flag(name: str) -> str:
+    """Return the flag of a setting."""
+    return "--" + name.replace("_", "-")
+
+
+def flag_words(name: str, value: object) -> list[str]:
+    """Return the words that give a setting on a command line."""
+    return [flag(name)] if value is True else [flag(name), str(value)]
+
+
+def given_flags(args: argparse.Namespace) -> dict[str, Any]:
+    """Return the settings that were given as flags."""
+    return {name: value for name, value in vars(args).items() if name in SETTINGS}
+
+
+def load(path: str | None, flags: Mapping[str, Any]) -> NodeOptions:
+    """Return the node's settings.
+
+    Raises:
+        ConfigError: the file cannot be read or is not TOML, a key is unknown, or
+            a value has the wrong type or is out of range. The message names the
+            file or the flag.
+    """
+    values = read_file(path) if path else {}
+    named = {name: f"{path}: {name}" for name in values}
+    values.update(flags)
+    named.update({name: flag(name) for name in flags})
+    if not values.get("data_dir"):
+        where = f"{path}: data_dir is missing" if path else "--data-dir is missing"
+        raise ConfigError(f"{where}: give the directory that `eraft init` has formatted")
+    options = NodeOptions(**values)
+    check(options, named)
+    return options
+
+
+def read_file(path: str, settings: Mapping[str, Setting] = SETTINGS) -> dict[str, Any]:
+    """Return the settings in a TOML file; ConfigError for unknown names and wrong types."""
+    kinds = {name: it.kind for name, it in settings.items()}
+    values = toml_file.read(path, kinds)
+    for name, value in values.items():
+        if name not in kinds:
+            near = difflib.get_close_matches(name, kinds, 1)
+            hint = f" (did you mean {near[0]!r}?)" if near else ""
+            if isinstance(value, dict):
+                hint = f": settings have no sections, so remove the line [{name}]"
+            raise ConfigError(f"{path}: unknown key {name!r}{hint}; known keys: {', '.join(kinds)}")
+        values[name] = _typed(path, name, value, kinds[name])
+        if value and settings[name].is_path:
+            values[name] = text_files.path_beside(value, path)
+    return values
+
+
+def _typed(path: str, name: str, value: Any, kind: type) -> Any:
+    if kind is float and type(value) is int:
+        return float(value)
+    # A list and a table say the same as the text.
+    if name == "machines" and isinstance(value, dict):
+        value = [f"{machine}={where}" for machine, where in value.items()]
+    if name in toml_file.LISTS and isinstance(value, list):
+        value = ",".join(map(str, value))
+    if type(value) is not kind:
+        raise ConfigError(f"{path}: {name} = {value!r} is not {toml_file.EXPECTED[kind]}")
+    return value
+
+
+def check(options: NodeOptions, named: Mapping[str, str]) -> None:
+    """Refuse values with which a node cannot run; `named` has the source of each."""
+    named = {name: named.get(name, name) for name in SETTINGS}
+    for name, setting in SETTINGS.items():
+        _check_value(name, setting, getattr(options, name), named[name])
+    if options.peers_at:
+        what = named["peers_at"]
+        listed = address.named(options.peers_at, what, "NODE_ID=HOST:PEERPORT")
+        for index, (name, where) in enumerate(listed):
+            address.parse(where, what)
+            if name in dict(listed[:index]):
+                raise ConfigError(f"{what}: {name} is listed twice")
+    skipped_commands.parse(options.skip_commands, named["skip_commands"])
+    bound = [getattr(options, name) for name in PORTS]
+    for n, text in enumerate(bound):
+        if text and text in bound[:n] and not text.endswith(":0"):
+            other = PORTS[bound.index(text)]
+            raise ConfigError(f"{named[PORTS[n]]}: {text} is already the {other} address")
+    _check_tls(options, named)
+    if options.election_ticks <= options.heartbeat_ticks:
+        raise ConfigError(
+            f"{named['election_ticks']}: {options.election_ticks} has to be "
+            f"more than heartbeat_ticks, which is {options.heartbeat_ticks}: otherwise every "
+            "heartbeat comes too late"
+        )
+
+
+def check_registered(options: NodeOptions, named: Mapping[str, str]) -> None:
+    """Refuse names and addresses that other nodes would refuse, for a node that has to register."""
+    try:
+        for name in ("machine", "zone"):
+            schema.name(getattr(options, name), named.get(name, name))
+        for name in (f"advertise_{port}" for port in PORTS):
+            schema.address(getattr(options, name), named.get(name, name), optional=True)
+    except ProtocolError as error:
+        raise ConfigError(str(error)) from None
+
+
+def _check_value(name: str, setting: Setting, value: Any, what: str) -> None:
+    if isinstance(setting.takes, tuple):
+        minimum, maximum = setting.takes
+        if setting.zero and 0 < value < minimum:
+            raise ConfigError(
+                f"{what}: {value} is less than {minimum}; 0 stands for {setting.zero}"
+            )
+        minimum = 0 if setting.zero else minimum
+        if not minimum <= value <= maximum:  # refuses NaN too
+            raise ConfigError(f"{what}: {value} is not from {minimum} to {maximum}")
+    elif "|" in setting.takes and value not in setting.takes.split("|"):
+        raise ConfigError(f"{what}: {value!r} is not {setting.takes.replace('|', ' or ')}")
+    elif name in ADDRESSES and (value or name in ("peer", "admin")):
+        address.parse(value, what, port_zero=name in PORTS)
+
+
+def _check_tls(options: NodeOptions, named: Mapping[str, str]) -> None:
+    given = [name for name in TLS_FILES if getattr(options, name)]
+    missing = [name for name in TLS_FILES if name not in given]
+    if given and missing:
+        raise ConfigError(f"{named[given[0]]} needs {' and '.join(missing)} too")
+    for name in ("client_tls", "tls_only", "tls_client_certs"):
+        if getattr(options, name) and not given:
+            raise ConfigError(f"{named[name]} needs tls_cert, tls_key and tls_ca")
+    if not options.client and not options.client_tls:
+        raise ConfigError(f"{named['client']}: a node needs client or client_tls")

@@ -1,0 +1,1 @@
+"""`eraft cluster`: a whole cluster on this machine, for trials and tests."""

@@ -1,0 +1,64 @@
+"""`machine.json` in a machine's data directory: the plan that the machine has agreed to."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated
+
+import orjson
+
+from eraft import schema
+from eraft.cli.arguments import restated
+from eraft.errors import ConfigError, ProtocolError
+from eraft.storage.log_files import names_in, sync_directory
+from eraft.tools.files.replacing import replace_file
+from eraft.tools.supervisor.machines.agreement import PLAN, Name, Plan
+
+_FILE = "machine.json"
+_TEMPORARY = (".eraft-", f"{_FILE}.tmp")
+"""Name prefixes of temporary files that a crash may leave; the second is from 040397c."""
+_OPTIONS = orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE | orjson.OPT_NON_STR_KEYS
+
+
+@dataclass(slots=True, frozen=True)
+class Record:
+    """The durable bootstrap state of a machine."""
+
+    name: Name
+    plan: Annotated[Plan, PLAN.read]
+    founded: bool
+    formatted: bool = False
+    """Whether the nodes' directories were formatted. If so, a missing directory has been lost."""
+
+
+_RECORD = schema.Codec(Record)
+
+
+def read(directory: Path) -> Record | None:
+    """Return the record, None in an empty or missing directory; ConfigError for any other one."""
+    path = directory / _FILE
+    try:
+        text = path.read_bytes()
+    except FileNotFoundError:
+        names = names_in(directory) if directory.exists() else set()
+        if any(not name.startswith(_TEMPORARY) for name in names):
+            raise ConfigError(
+                f"{directory} is not empty, and has no {_FILE}: give an empty directory"
+            ) from None
+        return None
+    except OSError as error:
+        raise ConfigError(f"{path}: {error.strerror}") from error
+    with restated(ProtocolError, ConfigError, f"{path} is damaged"):
+        return _RECORD.read(schema.document(text, "record"), "record")
+
+
+def write(directory: Path, record: Record) -> None:
+    """Replace the record. When this returns, it survives a power cut."""
+    path = directory / _FILE
+    try:
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        replace_file(path, schema.dumps(record, option=_OPTIONS))
+        sync_directory(str(directory))
+    except OSError as error:
+        raise ConfigError(f"{error.filename or path}: {error.strerror}") from error

@@ -1,0 +1,1 @@
+"""The output of a running tool: progress lines, tables and log lines."""

@@ -1,0 +1,74 @@
+"""What `eraft redis-server` calls durable is there after a restart, and the rest is refused."""
+
+import os
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from redis import Redis, ResponseError
+
+from eraft.errors import ConfigError
+from eraft.tools.dev import temporary_data
+from tests.tools.dev.running import serving
+
+DEV = ("dev", "--port", 0)
+
+
+@pytest.mark.system
+def test_appendonly_yes_keeps_data_that_was_temporary(tmp_path: Path) -> None:
+    with serving(tmp_path, *DEV, TMPDIR=str(tmp_path)) as node, Redis.from_url(node.url) as client:
+        client.rpush("jobs", "before")
+        assert client.info()["aof_enabled"] == 0
+        assert client.config_get("appendonly") == {"appendonly": "no"}
+        for command in ("CONFIG SET save 1", "ACL SAVE", "WAITAOF 1 0 0"):
+            with pytest.raises(ResponseError, match=r"temporary|appendonly is disabled"):
+                client.execute_command(*command.split())
+        assert client.config_set("appendonly", "no")
+        assert client.config_set("appendonly", "yes")
+        assert client.info()["aof_enabled"] == 1
+        assert client.config_get("appendonly") == {"appendonly": "yes"}
+        client.rpush("jobs", "after")
+    assert os.listdir(tmp_path) == ["eraft-data"]
+    with serving(tmp_path, *DEV, "--appendonly", "yes") as node:
+        assert Redis.from_url(node.url).lrange("jobs", 0, -1) == [b"before", b"after"]
+
+
+def test_temporary_data_replaces_no_other(tmp_path: Path) -> None:
+    (tmp_path / "eraft-data").mkdir()
+    with ExitStack() as stack:
+        os.mkdir(path := temporary_data.make(stack, str(tmp_path)))
+        with pytest.raises(ConfigError, match="has other data"):
+            temporary_data.keep(path, str(tmp_path))
+        assert not os.path.islink(path)
+
+
+def test_temporary_data_on_another_file_system_is_not_called_kept(tmp_path: Path) -> None:
+    if os.stat("/dev/shm").st_dev == tmp_path.stat().st_dev:
+        pytest.skip("/dev/shm is no other file system")
+    with ExitStack() as stack:
+        os.mkdir(path := temporary_data.make(stack, "/dev/shm"))
+        with pytest.raises(ConfigError, match="another file system"):
+            temporary_data.keep(path, str(tmp_path))
+    assert not os.listdir(tmp_path)
+
+
+@pytest.mark.system
+def test_acl_save_and_load_use_the_aclfile(tmp_path: Path) -> None:
+    file, flags = tmp_path / "users.acl", (*DEV, "--aclfile", "users.acl")
+    file.write_text("user default on nopass ~* &* +@all\n")
+    with serving(tmp_path, *flags) as node, Redis.from_url(node.url) as client:
+        client.execute_command("ACL", "SETUSER", "app", "on", ">pw", "%R~a*", "&b", "+@read")
+        assert client.acl_save()
+        users = client.acl_list()
+        client.execute_command("ACL", "SETUSER", "two\nlines")
+        with pytest.raises(ResponseError, match="not saved"):
+            client.acl_save()
+    with serving(tmp_path, *flags) as node, Redis.from_url(node.url) as client:
+        assert client.acl_list() == users
+        file.write_text("user new on\nuser wrong what\n")
+        with pytest.raises(ResponseError, match=r"users\.acl:2"):
+            client.acl_load()
+        assert client.acl_list() == users
+        file.write_text("user new on\nuser other on\n")
+        assert client.acl_load()
+        assert client.acl_users() == ["default", "new", "other"]

@@ -1,0 +1,47 @@
+"""Changes of a group's members are refused before they begin, if they cannot succeed."""
+
+import pytest
+
+from eraft.cli.arguments import CommandFailed
+from eraft.metaserver.operations import Replicas
+from tests.tools.supervisor.machines.fake_cluster import Cluster
+
+
+@pytest.fixture
+def cluster() -> Cluster:
+    """Five nodes on machines of their own; group 1 is on the first three."""
+    found = Cluster(dict.fromkeys("abcde", 1))
+    assert found.placement()[1] == [1, 2, 3]
+    return found
+
+
+def test_only_a_new_replica_can_leave_a_group_that_is_changing(cluster: Cluster) -> None:
+    cluster.meta.request(Replicas(1, (4,), ()))
+    with pytest.raises(CommandFailed, match="the members of group 1 are already changing"):
+        cluster.check(1, None, 3)
+    cluster.check(1, None, 4)
+    cluster.check(1, 5)
+
+
+def test_a_group_keeps_its_quorum(cluster: Cluster) -> None:
+    cluster.down = {3}
+    with pytest.raises(CommandFailed, match=r"the nodes 2 3, of which only 2 would serve"):
+        cluster.check(1, None, 1)
+    cluster.check(1, 4, 1)
+    cluster.check(1, 4, 3)
+
+
+def test_a_node_gets_one_replica_of_a_group(cluster: Cluster) -> None:
+    with pytest.raises(CommandFailed, match="node 2 already has a replica of group 1"):
+        cluster.check(1, 2, 1)
+    with pytest.raises(CommandFailed, match="there is no group 9"):
+        cluster.check(9, 2)
+
+
+def test_all_moves_are_planned_before_the_first_one(cluster: Cluster) -> None:
+    def target(placement: dict[int, list[int]], gid: int) -> int | None:
+        return 5 if gid == 0 else None  # the metaserver is on the same nodes as group 1
+
+    groups = {gid: nodes for gid, nodes in cluster.placement().items() if 1 in nodes}
+    assert cluster.plan_move(1, target) == [(gid, 5 if gid == 0 else None) for gid in groups]
+    assert cluster.placement() | groups == cluster.placement()

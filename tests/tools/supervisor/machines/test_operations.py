@@ -1,0 +1,104 @@
+"""Random operations on machines: no replica comes to one that has another while one is free."""
+
+from __future__ import annotations
+
+from argparse import Namespace
+from collections.abc import Callable
+from random import Random
+from typing import Any
+
+import pytest
+
+from eraft.cli.machines import machine_command
+from eraft.tools.supervisor.lifecycle import move_progress, replica_placement
+from tests.tools.supervisor.machines.fake_cluster import Cluster
+
+pytestmark = pytest.mark.slow
+
+
+Run = Callable[..., None]
+
+
+@pytest.fixture
+def run(monkeypatch: pytest.MonkeyPatch) -> Run:
+    """Return a function that runs an operation of `eraft machine` on a cluster."""
+    monkeypatch.setattr(machine_command, "_REGISTRATION_S", 0)
+
+    def run(cluster: Cluster, operation: Callable[[Namespace], int], name: str = "") -> None:
+        def begin_anew(machine: str, old: dict[int, Any], removed: list[int]) -> None:
+            cluster.start(machine, len(old))
+
+        monkeypatch.setattr(machine_command, "access", lambda args: cluster)
+        monkeypatch.setattr(machine_command, "_begin_anew", begin_anew)
+        monkeypatch.setattr(move_progress, "rebalance", lambda *_: cluster.ask("REBALANCE"))
+        operation(Namespace(machine=name, node=None, wait_for=None, timeout_s=60))
+
+    return run
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_replicas_stay_apart_whatever_is_done_to_machines(seed: int, run: Run) -> None:
+    random = Random(seed)
+    nodes = random.choice((1, 2, 2, 3))
+    cluster = Cluster({f"m{number}": nodes for number in range(1, random.randint(3, 5) + 1)})
+    count = 5
+    for _ in range(12):
+        names = sorted({node.machine for node in cluster.now.nodes.values()})
+        name = random.choice(names)
+        operation = random.choice(("join", "balance", "drain", "remove", "lose and replace"))
+        cluster.leaving = name if operation in ("drain", "remove") else ""
+        if operation == "join" and len(names) < 7:
+            count += 1
+            cluster.start(f"m{count}", nodes)
+        elif operation == "balance":
+            run(cluster, machine_command.run_balance)
+            check_spread(cluster)
+        elif operation == "lose and replace":
+            cluster.down |= {*cluster.nodes_of(name)}
+            run(cluster, machine_command.run_replace, name)
+        elif operation in ("drain", "remove") and len(names) > 2:
+            run(cluster, getattr(machine_command, f"run_{operation}"), name)
+            assert not any(
+                node_id in cluster.nodes_of(name)
+                for group in cluster.now.groups.values()
+                for node_id in group.node_ids
+            )
+
+
+def check_spread(cluster: Cluster) -> None:
+    """Check that all groups have their replicas, each on a machine of its own."""
+    machines = {node.machine for node in cluster.now.nodes.values()}
+    for gid, group in cluster.now.groups.items():
+        used = [cluster.now.nodes[node_id].machine for node_id in group.node_ids]
+        assert len({*used}) == min(len(used), len(machines)), f"group {gid} is on {used}"
+        assert len(used) >= replica_placement.wanted_replicas(gid, len(machines))
+
+
+def test_balance_waits_for_at_least_so_many_nodes_that_serve() -> None:
+    cluster = Cluster({"m1": 2, "m2": 2, "m3": 1})
+    cluster.down = {5}
+    found = [machine_command._too_few(cluster, wanted) for wanted in (3, 4, 5)]
+    assert found == ["", "", "4 of 5 nodes are serving"]
+
+
+def test_balance_includes_a_machine_that_registers_late(run: Run, monkeypatch, capsys) -> None:
+    def register(line: str) -> None:
+        if line.startswith("waiting") and not cluster.nodes_of("m4"):
+            cluster.start("m4", 1)
+
+    cluster = Cluster({"m1": 1, "m2": 1, "m3": 1})
+    cluster.say = register
+    monkeypatch.setattr(machine_command, "_REGISTRATION_S", 0.3)
+    run(cluster, machine_command.run_balance)
+    assert any(4 in nodes for nodes in cluster.placement().values())
+    assert "the machines are balanced: m1, m2, m3, m4\n" in capsys.readouterr().out
+
+
+def test_balance_includes_a_registered_node_that_serves_late(run: Run, monkeypatch) -> None:
+    cluster = Cluster({"m1": 1, "m2": 1, "m3": 1})
+    cluster.start("m4", 1)
+    cluster.down = {4}
+    cluster.say = lambda line: cluster.down.clear()
+    monkeypatch.setattr(machine_command, "_REGISTRATION_S", 0.3)
+    run(cluster, machine_command.run_balance)
+    assert 4 in cluster.now.groups
