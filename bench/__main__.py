@@ -25,11 +25,12 @@ import orjson
 from bench.programs import python_build
 from eraft._impl import load_twin
 from eraft.cli import bench_command
-from eraft.cli.arguments import CommandFailed, seconds
+from eraft.cli.arguments import seconds
 from eraft.cli.main import INTERRUPTED
 from eraft.errors import ConfigError, EraftError
-from eraft.tools.bench import chart, own_clusters, reports
+from eraft.tools.bench import chart, measuring, own_clusters, reports
 from eraft.tools.bench.reports import COMPILED, PURE
+from eraft.tools.failures import CommandFailed
 
 ROOT = Path(__file__).parent.parent
 MODULES = (
@@ -173,7 +174,7 @@ def run(args: argparse.Namespace, pytest_args: Sequence[str]) -> int:
     node: dict[str, float] = {}
     if not args.no_node:
         print(flush=True)
-        both = bench_command.compare(replace(bench_command.COMPARED, seconds=args.seconds))
+        both = measuring.compare(replace(bench_command.COMPARED, seconds=args.seconds))
         print(*reports.comparison_table(both), sep="\n")
         if any(map(reports.has_errors, both.values())):
             return 1

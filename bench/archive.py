@@ -28,12 +28,12 @@ from bench.systems import stop, wait_until
 from eraft.cli import main as cli
 from eraft.cli.archive.opening import now_ms
 from eraft.cli.arguments import positive
-from eraft.cli.bench_command import cpu_s
 from eraft.errors import EraftError
 from eraft.limits import MIB
 from eraft.tools.archive.contents import Archive, sequences_in
 from eraft.tools.archive.stores.directory import DirectoryStore
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.bench.measuring import cpu_s
+from eraft.tools.terminal.layout import columns
 
 JOBS = 100_000
 PIPELINE = 8

@@ -7,9 +7,9 @@ import sys
 from pathlib import Path
 
 from bench.clients import HOST
-from eraft.cli.arguments import CommandFailed
 from eraft.tools.cluster_client import credentials
 from eraft.tools.cluster_client.credentials import Credentials
+from eraft.tools.failures import CommandFailed
 
 CLUSTER = "bench"
 MACHINES = ("m1", "m2", "m3")

@@ -27,8 +27,9 @@ from bench.mixes import GETS, Mix, Setup
 from bench.programs import say
 from bench.systems import Eraft, alone
 from eraft import limits
-from eraft.cli.arguments import CommandFailed, positive
-from eraft.tools.cluster_client.status_report import columns
+from eraft.cli.arguments import positive
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal.layout import columns
 
 VALUE_BYTES = 1000
 ALL_KEYS = Setup(1, 10 * limits.MIN_CACHE_BYTES // VALUE_BYTES, VALUE_BYTES)

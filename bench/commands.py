@@ -31,7 +31,7 @@ from bench.pipelines import Window, connected, exchange, send, windows
 from bench.programs import say
 from bench.systems import OLDER, System
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.terminal.layout import columns
 
 CLIENTS, PIPELINE = 64, 16
 KEYS = 20_000

@@ -18,7 +18,7 @@ from bench.loads import Measurement, attempt, load
 from bench.programs import BUILD, python_build, say
 from bench.systems import System, fsync_us, stop
 from eraft.errors import ConfigError, EraftError
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.terminal.layout import columns
 
 RUN_S, QUICK_RUN_S = 1.0, 0.6
 

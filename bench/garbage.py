@@ -24,7 +24,7 @@ from bench.mixes import FEW_KEYS, SETS, Mix, Setup, ratio
 from bench.systems import Eraft, alone
 from eraft import limits
 from eraft.cli.arguments import positive
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.terminal.layout import columns
 
 KEPT = Mix("kept", "", SETS, Setup(1, 60_000, 1000), prefix="kept:")
 DELETED = replace(KEPT, setup=replace(KEPT.setup, keys=540_000), prefix="deleted:")

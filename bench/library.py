@@ -22,7 +22,8 @@ from typing import Any
 from bench.comparison import exit_code
 from bench.library_member import ERAFT, PYSYNCOBJ
 from bench.programs import say
-from eraft.cli.arguments import CommandFailed, positive
+from eraft.cli.arguments import positive
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle.processes import wait_until
 from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from tests.clients.library import Missing, install_packages

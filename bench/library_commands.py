@@ -18,9 +18,9 @@ from bench.part_rounds import REPLICAS
 from bench.programs import say
 from bench.standalone import Standalone
 from bench.systems import System
-from eraft.cli.arguments import CommandFailed
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal.layout import columns
 from tests.clients.application import Application, JobsFailed
 from tests.clients.library import Missing
 

@@ -9,8 +9,8 @@ from typing import TypeVar
 from bench.clients import LoadFailed, Point
 from bench.programs import say
 from bench.systems import System
-from eraft.cli.arguments import CommandFailed
-from eraft.cli.bench_command import cpu_s
+from eraft.tools.bench.measuring import cpu_s
+from eraft.tools.failures import CommandFailed
 
 T = TypeVar("T")
 

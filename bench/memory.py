@@ -22,11 +22,12 @@ from pathlib import Path
 
 from bench.programs import BUILD, python_build, say
 from bench.systems import Eraft, stop
-from eraft.cli.arguments import CommandFailed, positive
-from eraft.cli.bench_command import cpu_s
+from eraft.cli.arguments import positive
 from eraft.errors import EraftError
 from eraft.limits import MIB
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.bench.measuring import cpu_s
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal.layout import columns
 
 IDLE_S = 30.0
 EARLY_S, LENGTH_S = 120, 600

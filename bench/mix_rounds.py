@@ -16,9 +16,10 @@ from bench.mix_report import Results, Row
 from bench.mixes import FEW_KEYS, Mix, Setup
 from bench.programs import say
 from bench.systems import ONE_GROUP, Eraft, Store, wait_until
-from eraft.cli.arguments import CommandFailed, positive
-from eraft.cli.bench_command import cpu_s
+from eraft.cli.arguments import positive
 from eraft.errors import EraftError
+from eraft.tools.bench.measuring import cpu_s
+from eraft.tools.failures import CommandFailed
 
 T = TypeVar("T")
 

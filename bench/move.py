@@ -33,12 +33,13 @@ from bench.filling import fill
 from bench.memory import rss_bytes
 from bench.programs import BUILD, python_build, say
 from bench.systems import Eraft, stop
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import EraftError
 from eraft.limits import MIB
 from eraft.tools.bench.load_generator import LoadGenerator, Outcome, Topology, Workload
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.status_report import columns, group_rows
+from eraft.tools.cluster_client.status_report import group_rows
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal.layout import columns
 from eraft.types import BUCKETS
 
 VALUE_BYTES = 1024

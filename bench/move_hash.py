@@ -21,7 +21,7 @@ from eraft._impl import hashing
 from eraft.cli.arguments import positive
 from eraft.tools.bench.load_generator import Workload
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.terminal.layout import columns
 
 PER_S = 5000
 WRITTEN_FIELDS = 200_000

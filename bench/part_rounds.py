@@ -17,8 +17,8 @@ from bench.goals import Figure, Figures, Goal
 from bench.programs import say
 from bench.standalone import Relayed, Standalone, measure_failover, measure_loads
 from bench.systems import Eraft, Redis, System
-from eraft.cli.arguments import CommandFailed
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal.layout import columns
 
 QUICK_SCALE = 0.02
 REPLICAS = partial(Redis, "replicas", "Redis+2", replicas=2)

@@ -38,7 +38,7 @@ from bench.mixes import Setup
 from bench.programs import say
 from bench.systems import Eraft, Redis, Store
 from eraft.cli.arguments import positive
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.terminal.layout import columns
 
 
 class Peer(NamedTuple):

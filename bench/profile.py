@@ -26,10 +26,11 @@ from bench.loads import attempt, load
 from bench.programs import BUILD, python_build, say
 from bench.redis import chosen
 from bench.systems import Eraft
-from eraft.cli.arguments import CommandFailed, positive
-from eraft.cli.bench_command import stat_cpu_s
+from eraft.cli.arguments import positive
 from eraft.errors import ConfigError, EraftError
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.bench.measuring import stat_cpu_s
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal.layout import columns
 
 SAMPLES_PER_S = 100
 """py-spy halts the node for each sample."""

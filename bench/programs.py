@@ -10,8 +10,8 @@ import sys
 import sysconfig
 from pathlib import Path
 
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
+from eraft.tools.failures import CommandFailed
 
 BUILD = Path(__file__).parent.parent / "build"
 NATIVE = Path(__file__).parent / "native"

@@ -11,7 +11,7 @@ from bench.clients import KEYS, VALUE_BYTES, LoadFailed
 from bench.goals import Figure, Figures, Goal
 from bench.pipelines import connected, exchange, receive, windows
 from bench.standalone import Standalone
-from eraft.cli.bench_command import cpu_s
+from eraft.tools.bench.measuring import cpu_s
 from eraft.tools.cluster_client import admin
 
 CLIENTS, PIPELINE = 64, 16

@@ -23,10 +23,10 @@ from bench.programs import say
 from bench.queues import KVROCKS, LEADER_US, MAIN_US, RATE, VALKEY
 from bench.standalone import Relayed, Standalone
 from bench.systems import DEFAULTS, OLDER, Redis, Store
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import EraftError
 from eraft.tools.bench.jobs import JOBS, Job
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal.layout import columns
 
 ERAFT, RELAYED, OLDER_RELAYED, BASE = "eraft", "relayed", "older-relayed", "replicas"
 OLDER_OF = {ERAFT: OLDER, RELAYED: OLDER_RELAYED}

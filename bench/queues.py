@@ -16,10 +16,10 @@ from bench.goals import Figure, Figures, Goal
 from bench.mixes import Mix, Setup, ratio
 from bench.pipelines import connected, receive
 from bench.systems import SETTLE_S, Eraft, Store, System, wait_until
-from eraft.cli.bench_command import cpu_s
 from eraft.errors import ConfigError
 from eraft.tools.bench import jobs
 from eraft.tools.bench.jobs import Job
+from eraft.tools.bench.measuring import cpu_s
 from eraft.tools.cluster_client import admin
 from tests.clients.application import Application, JobsFailed
 from tests.clients.library import Missing, build_node

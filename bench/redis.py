@@ -101,7 +101,7 @@ from eraft.cli.arguments import positive
 from eraft.errors import ConfigError
 from eraft.tools.bench import chart
 from eraft.tools.bench.chart import Panel
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.terminal.layout import columns
 
 BASES = {"SET": "replicas", "GET": "redis"}
 """The Redis with which eraft is compared: for writes one that has replicas too."""

@@ -33,12 +33,13 @@ from bench.memory import rss_bytes
 from bench.pipelines import WINDOW, Window, send, windows
 from bench.programs import BUILD, python_build, say
 from bench.systems import OLDER, Eraft, built, stop, wait_until
-from eraft.cli.arguments import CommandFailed
-from eraft.cli.bench_command import cpu_s
 from eraft.errors import ConfigError, EraftError
+from eraft.tools.bench.measuring import cpu_s
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.status_report import columns, group_rows
+from eraft.tools.cluster_client.status_report import group_rows
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.local_cluster import cluster_file
+from eraft.tools.terminal.layout import columns
 from eraft.types import BUCKETS
 
 GROWTH = 10

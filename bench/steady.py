@@ -22,8 +22,8 @@ from bench.part_rounds import Rounds, cell
 from bench.programs import say
 from bench.systems import Redis, Store
 from eraft import limits
-from eraft.cli.arguments import CommandFailed
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal.layout import columns
 
 RUN_S, QUICK_RUN_S = 60.0, 1.0
 JOB_WAITS_S = 3

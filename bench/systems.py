@@ -17,11 +17,11 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 from bench import certificates
 from bench.clients import HOST, Client, RedisBenchmark, SetAndWait
 from bench.programs import BUILD, compiled, program, say
-from eraft.cli.arguments import CommandFailed
-from eraft.cli.bench_command import cpu_s
 from eraft.errors import ConfigError, EraftError
+from eraft.tools.bench.measuring import cpu_s
 from eraft.tools.cluster_client import admin, status_report
 from eraft.tools.cluster_client.credentials import Credentials
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.local_cluster import cluster_file
 
 T = TypeVar("T")

@@ -25,9 +25,9 @@ from bench.scale import SET, ScaledSystem
 from bench.systems import stop, wait_until
 from eraft._impl import row_codec
 from eraft.cli.arguments import positive
-from eraft.cli.bench_command import cpu_s
 from eraft.node.monitoring.queues.meter import QueueMeter
 from eraft.storage.replica_rows import ReplicaRows
+from eraft.tools.bench.measuring import cpu_s
 from tests.shardkv.group import Group
 
 JOB = b"j" * 100

@@ -18,8 +18,8 @@ from bench.counts.record import Entry, Record
 from bench.counts.runs import Case, Run, possible_cases
 from bench.programs import BUILD
 from eraft._impl import IMPL, TRACED
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
+from eraft.tools.failures import CommandFailed
 
 SHELL = "/src/eraft/eraft/net/shell.cpython-311-x86_64-linux-gnu.so"
 FLUSH = "__pyx_f_5eraft_3net_5shell_5Shell_flush"

@@ -22,9 +22,9 @@ from bench.mix_rounds import MixRounds
 from bench.mixes import Mix, Setup
 from bench.systems import Route
 from eraft._impl import hashing
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
 from eraft.tools.cluster_client.credentials import Credentials
+from eraft.tools.failures import CommandFailed
 
 pytestmark = pytest.mark.system
 

@@ -33,8 +33,8 @@ from bench.programs import compiled, python_build
 from bench.redis import COMMANDS, NAMES, chosen, report
 from bench.systems import HOST, Floor, built, fsync_us
 from eraft._core import stamp
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
+from eraft.tools.failures import CommandFailed
 
 pytestmark = pytest.mark.system
 

@@ -16,7 +16,23 @@ PACKAGE = Path(eraft.__file__).parent
 LAYERS: tuple[tuple[str, ...], ...] = (
     ("__main__",),
     ("pytest_plugin",),
-    ("cli", "tools"),
+    ("cli",),
+    ("tools.learn",),
+    ("tools.demo",),
+    ("tools.bench",),
+    ("tools.dev",),
+    ("tools.importer",),
+    ("tools.archive",),
+    ("tools.backup",),
+    ("tools.recovery",),
+    ("tools.log_reader",),
+    ("tools.supervisor",),
+    ("tools.certificates",),
+    ("tools.cluster_client",),
+    ("tools.settings",),
+    ("tools.terminal",),
+    ("tools.files",),
+    ("tools",),
     ("client",),
     ("learn",),
     ("host",),
@@ -82,6 +98,8 @@ LEAVES = {"errors", "features", "limits", "fast_syntax"}
 
 # Packages that only decide. They get files, sockets, threads, randomness and time as arguments.
 DECIDING = {"learn", "node", "diagnosis", "jobs", "scripting", "shardkv", "metaserver", "raft"}
+WITH_IO = {"net", "host", "cli", "tools", "client"}
+SIMULATED_TOOLS = ("tools.archive.recording", "tools.archive.replaying")
 SHELL_MODULES = {"asyncio", "uvloop", "time", "threading", "socket", "selectors", "select"}
 IO_MODULES = SHELL_MODULES | {
     "_thread",
@@ -179,8 +197,12 @@ def violations(name: str, source: str, cython: bool = False) -> list[str]:
                 found.append(f"{where}: not below {layer or 'eraft'}")
         elif (name, top) in ALLOWED:
             continue
-        elif top in SHELL_MODULES and top_layer not in {"net", "host", "cli", "tools", "client"}:
-            found.append(f"{where}: only net, host, cli, tools and client may")
+        elif top == "argparse" and top_layer != "cli":
+            found.append(f"{where}: only cli knows the command line")
+        elif top in SHELL_MODULES and (
+            top_layer not in WITH_IO or name.startswith(SIMULATED_TOOLS)
+        ):
+            found.append(f"{where}: it must have no clock, socket or thread")
         elif top in IO_MODULES and top_layer in DECIDING:
             found.append(f"{where}: {top_layer} has no I/O")
         elif (
@@ -307,6 +329,9 @@ def test_no_files_import_each_other_in_a_circle() -> None:
         ("raft.group", "import random\nrandom.random()", False),
         ("raft.group", "x = hash('a')", False),
         ("node.node", "import os", False),
+        ("tools.backup.restoring", "from argparse import Namespace", False),
+        ("tools.backup.restoring", "from eraft.cli import arguments", False),
+        ("tools.archive.recording.tailer", "import time", False),
         ("storage.wal", "import asyncio.events", False),
         ("storage.wal", "from eraft.raft import RaftReplica", False),
         ("errors", "from eraft import types", False),

@@ -18,9 +18,10 @@ from bench.counts.record import Record
 from bench.counts.runs import REDIS, ROLES, Case, Counts, Run, possible_cases
 from bench.programs import BUILD, program, say
 from bench.systems import built
-from eraft.cli.arguments import interruptible, positive
+from eraft.cli.arguments import positive
 from eraft.cli.main import INTERRUPTED
 from eraft.errors import ConfigError, EraftError
+from eraft.tools.failures import interruptible
 
 
 def _names(known: Collection[str], text: str) -> list[str]:

@@ -16,9 +16,9 @@ from bench.counts.lock_step import LockStep
 from bench.programs import program
 from bench.systems import Eraft, Redis, free_port
 from eraft import limits
-from eraft.cli.arguments import CommandFailed
 from eraft.net.ticker import MEASURE_INTERVAL_S
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 
 Wrap = Callable[[int, list[str]], list[str]]

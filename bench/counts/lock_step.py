@@ -15,7 +15,7 @@ from enum import IntEnum
 from pathlib import Path
 
 from bench.programs import compiled
-from eraft.cli.arguments import CommandFailed
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle.processes import HUGE_PAGES, log_tail
 
 ROUND_NS = 50_000

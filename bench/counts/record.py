@@ -18,8 +18,8 @@ from bench.counts.report import spreads, total, typical
 from bench.counts.runs import Case, Counts
 from bench.programs import program, python_build
 from eraft._impl import resp
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
+from eraft.tools.failures import CommandFailed
 
 FILE = Path(__file__).with_name("recorded.toml")
 RUNS = 3

@@ -8,7 +8,7 @@ from statistics import median
 
 from bench.counts.charging import Account
 from bench.counts.runs import ROLES, Case, Counts, Profile
-from eraft.tools.cluster_client.status_report import columns
+from eraft.tools.terminal.layout import columns
 
 SHOWN_CAUSES = 4
 GROUPINGS: dict[str, Callable[[Account], str]] = {

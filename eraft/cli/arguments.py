@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import argparse
-import contextlib
-import signal
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from math import inf
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from eraft.cli import output
 from eraft.databases import MODES
-from eraft.errors import EraftError
 from eraft.tools.files import text_files
 
 if TYPE_CHECKING:
@@ -20,50 +17,6 @@ if TYPE_CHECKING:
 
 Commands: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
 Run = Callable[[argparse.Namespace], int]
-
-
-class CommandFailed(EraftError):
-    """A valid command has failed: exit status 1."""
-
-
-class Cancelled(CommandFailed):
-    """A thread gives up its part of a command that has failed or was interrupted."""
-
-
-@contextlib.contextmanager
-def restated(caught: type[Exception], raised: type[EraftError], context: str) -> Iterator[None]:
-    """Raise one kind of error for another, with the text `context: reason`."""
-    try:
-        yield
-    except caught as error:
-        reason = error.strerror if isinstance(error, OSError) else error
-        raise raised(f"{context}: {reason}") from error
-
-
-@contextlib.contextmanager
-def if_interrupted(hint: str) -> Iterator[None]:
-    """After Ctrl-C, print a hint: which work continues, or how to resume the command."""
-    try:
-        yield
-    except KeyboardInterrupt:
-        raise KeyboardInterrupt(hint) from None
-
-
-@contextlib.contextmanager
-def interruptible() -> Iterator[None]:
-    """Treat SIGTERM and SIGHUP like Ctrl-C, so that the command cleans up."""
-    numbers = [
-        number
-        for number in (signal.SIGTERM, signal.SIGHUP)
-        if signal.getsignal(number) == signal.SIG_DFL  # `nohup` ignores SIGHUP
-    ]
-    for number in numbers:
-        signal.signal(number, signal.default_int_handler)
-    try:
-        yield
-    finally:
-        for number in numbers:
-            signal.signal(number, signal.SIG_DFL)
 
 
 class _Formatter(argparse.RawDescriptionHelpFormatter):

@@ -12,11 +12,11 @@ import orjson
 from eraft.cli.arguments import Commands, add_command, add_json, seconds
 from eraft.diagnosis.advice import duration
 from eraft.quoting import counted, escaped
-from eraft.tools.cluster_client.status_report import size
 from eraft.tools.importer import source
 from eraft.tools.importer.check import findings, survey
 from eraft.tools.importer.check.findings import Level
 from eraft.tools.terminal import progress_line
+from eraft.tools.terminal.layout import size
 from eraft.tools.terminal.progress import Meter
 
 TEXT = """

@@ -6,11 +6,14 @@ import argparse
 import time
 from math import inf
 
-from eraft.cli.arguments import CommandFailed, Commands, add_command, if_interrupted
+from eraft.cli.arguments import Commands, add_command
+from eraft.cli.flags import cluster_flags
+from eraft.cli.flags.cluster_flags import add_nodes
 from eraft.errors import EraftError
-from eraft.tools.cluster_client import admin, status_report
-from eraft.tools.cluster_client.nodes import add_nodes
-from eraft.tools.cluster_client.status_report import Status, size
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.status_report import Status
+from eraft.tools.failures import CommandFailed, if_interrupted
+from eraft.tools.terminal.layout import size
 
 TEXT = """
 Frees the disk space of deleted keys by compacting the data of one node at a time. Clients can
@@ -30,7 +33,7 @@ def add_parser(commands: Commands) -> None:
 
 def run(args: argparse.Namespace) -> int:
     problems = []
-    for node in status_report.find(args)["nodes"]:
+    for node in cluster_flags.find_status(args)["nodes"]:
         name = f"node {node['node_id']}"
         try:
             with if_interrupted(f"{name} continues its compaction in the background"):

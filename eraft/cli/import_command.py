@@ -3,33 +3,25 @@
 from __future__ import annotations
 
 import argparse
-import hashlib
 import os
 import shlex
-import time
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from eraft.cli.arguments import (
-    CommandFailed,
-    Commands,
-    add_command,
-    add_switch,
-    if_interrupted,
-    interruptible,
-    restated,
-    whole,
-)
+from eraft.cli.arguments import Commands, add_command, add_switch, whole
+from eraft.cli.flags.cluster_flags import add_nodes, all_nodes
 from eraft.errors import ConfigError, EraftError
 from eraft.quoting import counted
 from eraft.tools.backup import restoring
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.nodes import Nodes, add_nodes, all_nodes
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import CommandFailed, if_interrupted, interruptible, restated
 from eraft.tools.files import text_files
 from eraft.tools.importer import file_import, redis_import, source, target, users
 from eraft.tools.importer.access import url
 from eraft.tools.importer.destination import Destination
+from eraft.tools.importer.follow import takeover
 from eraft.tools.importer.follow.live_import import Follower
 from eraft.tools.importer.follow.spool import Spool
 from eraft.tools.importer.left_behind import ReportFile
@@ -37,7 +29,6 @@ from eraft.tools.importer.soundness.flaws import Waiver
 from eraft.tools.importer.source import Server
 from eraft.tools.importer.target import Target
 from eraft.tools.terminal import progress_line
-from eraft.tools.terminal.progress import Meter
 
 TEXT = """
 Imports keys, their TTLs, and functions from one of these sources:
@@ -78,7 +69,6 @@ EXAMPLES = """
   zcat keys.resp.gz | eraft import - --node 10.0.0.1:26379
 """
 Accounts = dict[bytes, list[bytes]]
-_POLL_S: Final = 0.05
 _WAIVERS: Final = {
     Waiver.PARTIAL: "import the source even if it is only a part of the data",
     Waiver.STALE: "import the source even if it may lack the last writes",
@@ -262,7 +252,7 @@ def _follow(
     args: argparse.Namespace, server: Server, cluster: Target, accounts: Accounts | None
 ) -> _Result:
     """Follow, or wait for the process that does; return after the cut-over."""
-    path = Path(args.spool) if args.spool else _default_spool(cluster.nodes, cluster.only)
+    path = Path(args.spool) if args.spool else takeover.default_spool(cluster.nodes, cluster.only)
     hint = "the import is not complete: run the same command to continue"
     with ExitStack() as stack, if_interrupted(hint):
         try:
@@ -270,10 +260,10 @@ def _follow(
             earlier = spool.load()
             if args.cut_over:
                 if not args.without_source:
-                    _check_followed(spool, server)
+                    takeover.check_followed(spool, server)
                 stack.enter_context(spool.asking_for_cut_over(ignores_clients=args.ignore_clients))
             may_wait = args.cut_over and not args.without_source
-            _wait_for_spool(spool, server, stack, may_wait=may_wait)
+            takeover.wait_for_spool(spool, server, stack, may_wait=may_wait)
             follower = Follower(server, cluster, spool, _cut_over_command(args, server), earlier)
             if args.without_source:
                 follower.finish_without_source()
@@ -288,53 +278,6 @@ def _follow(
             raise CommandFailed(f"{path}: {error.strerror}; give another --spool") from error
     advice = "" if follower.replayer.left.lines() else ": start the application on eraft"
     return _Result(follower.replayer, f"cut over{advice}", follower.users)
-
-
-def _default_spool(nodes: Nodes, only: int | None) -> Path:
-    """Return a directory that is the same for all commands about this cluster and database."""
-    table = nodes.ask("STATUS", "TABLE")
-    cluster_id = nodes.ask("STATUS")["cluster_id"]
-    # Every `eraft dev` has the same cluster id.
-    stores = [it["store_id"] for it in table["nodes"].values()] if len(table["nodes"]) == 1 else []
-    name = hashlib.sha256(repr((cluster_id, stores, only)).encode()).hexdigest()[:12]
-    home = os.environ.get("XDG_STATE_HOME") or text_files.path("~/.local/state")
-    return Path(home, "eraft", f"follow-{name}")
-
-
-def _check_followed(spool: Spool, server: Server) -> None:
-    """Raise CommandFailed if the running importer would cut over from other data than a server's.
-
-    A master and its replicas share their replication id, until one of them is promoted.
-    """
-    while (followed := spool.followed) not in ("", server.name):
-        if history := spool.history:
-            with server.connect() as connection:
-                if source.identify(connection).get("master_replid") == history:
-                    return
-            raise CommandFailed(
-                f"the running importer follows {followed}, and {server.name} has other writes. If"
-                " the source has failed over, stop that importer, and run this command again"
-            )
-        time.sleep(_POLL_S)
-
-
-def _wait_for_spool(spool: Spool, server: Server, stack: ExitStack, *, may_wait: bool) -> None:
-    """Become the follower, after the one that runs. Meanwhile show what that one does."""
-    meter, told = Meter("import"), ""
-    while True:
-        with ExitStack() as attempt:
-            if attempt.enter_context(spool.as_follower(server.name)):
-                stack.push(attempt.pop_all())
-                return
-        if not may_wait:
-            raise CommandFailed(
-                f"another `eraft import --follow` is using {spool.path}: stop it first"
-            )
-        if (notice := spool.notice) and notice != told:
-            meter.say(notice)
-        told = notice
-        meter.show(lambda: spool.status)
-        time.sleep(_POLL_S)
 
 
 def _cut_over_command(args: argparse.Namespace, server: Server) -> str:

@@ -8,8 +8,9 @@ import webbrowser
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from eraft.cli.arguments import CommandFailed, Commands, add_command, add_switch, interruptible
+from eraft.cli.arguments import Commands, add_command, add_switch
 from eraft.errors import ConfigError
+from eraft.tools.failures import CommandFailed, interruptible
 
 if TYPE_CHECKING:
     from eraft.learn import Lesson

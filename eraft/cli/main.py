@@ -88,7 +88,7 @@ def build_parser(first_word: str = "") -> argparse.ArgumentParser:
 
     To import them all takes longer than most commands do. `--version` needs none.
     """
-    from eraft.tools.cluster_client import credentials
+    from eraft.cli.flags import login_flags
 
     parser = arguments.Parser(
         prog="eraft",
@@ -98,7 +98,7 @@ def build_parser(first_word: str = "") -> argparse.ArgumentParser:
     parser.add_argument(
         _VERSION, action="version", version=f"eraft {eraft.__version__} ({eraft.IMPL})"
     )
-    credentials.add_flags(parser)
+    login_flags.add_flags(parser)
     commands = parser.add_subparsers(
         title="commands", metavar="COMMAND", required=True, parser_class=_CommandParser
     )
@@ -128,15 +128,15 @@ def _plain_warning(message: Warning | str, *_: object, **__: object) -> str:
 def _run_command(argv: Sequence[str]) -> int:
     """Import and run a command. If an import fails for a dependency, say what to install."""
     try:
-        from eraft.tools.cluster_client import credentials
+        from eraft.cli.flags import login_flags
 
-        if credentials.word_after_flags(argv) not in (_VERSION, *MODULES):
+        if login_flags.word_after_flags(argv) not in (_VERSION, *MODULES):
             from eraft.tools.dev import image
 
             argv = image.with_command(argv)
         with imports.uncollected():
-            args = build_parser(credentials.word_after_flags(argv)).parse_args(argv)
-        credentials.take(args)
+            args = build_parser(login_flags.word_after_flags(argv)).parse_args(argv)
+        login_flags.take(args)
         run: arguments.Run = args.run
         return run(args)
     except ImportError:

@@ -13,17 +13,18 @@ from typing import Final
 import orjson
 
 from eraft import limits, quoting
-from eraft.cli.arguments import CommandFailed, Commands, add_command, add_count, add_json, whole
+from eraft.cli.arguments import Commands, add_command, add_count, add_json, whole
+from eraft.cli.flags.cluster_flags import add_nodes, named_nodes
 from eraft.cli.status import usage_status
-from eraft.cli.table import meta_request
 from eraft.databases import DATABASES, STANDALONE
 from eraft.diagnosis.advice import duration
 from eraft.errors import ConfigError
 from eraft.jobs.libraries import LIBRARIES
 from eraft.jobs.sources import State
-from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.nodes import Nodes, add_nodes, named_nodes
+from eraft.tools.cluster_client import admin, status_report
+from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.cluster_client.status_report import Status
+from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal import progress_line
 
 TEXT = """
@@ -250,7 +251,7 @@ def _watch(args: argparse.Namespace) -> int:
     raw = args.queue
     if any(os.fsdecode(raw) in (it["name"], it["key"]) for it in queues):  # as it was printed
         raw = _ESCAPE.sub(lambda it: it[2] or bytes.fromhex(it[1].decode()), raw)
-    meta_request.ask(nodes, "WATCH", database, raw, args.max_age)
+    status_report.ask_metaserver(nodes, "WATCH", database, raw, args.max_age)
     name = quoting.shown(raw) + f" in db{database}" * standalone
     if args.max_age == "NONE":
         print(f"{name} is no longer named")

@@ -6,6 +6,7 @@ import argparse
 
 from eraft.cli import imports
 from eraft.cli.arguments import Commands, add_command, add_path
+from eraft.cli.flags import setting_flags
 from eraft.tools.settings import node_settings
 from eraft.tools.supervisor.lifecycle import processes
 from eraft.tools.supervisor.machines import capacity
@@ -32,13 +33,13 @@ EXAMPLES = """
 def add_parser(commands: Commands) -> None:
     parser = add_command(commands, "serve", run, "run one node of a cluster", TEXT, EXAMPLES)
     add_path(parser, "--config", "FILE.toml", "read settings from this file; flags override them")
-    node_settings.add_flags(parser)
+    setting_flags.add_flags(parser)
 
 
 def run(args: argparse.Namespace) -> int:
     from eraft.net.process import dependencies
 
-    options = node_settings.load(args.config, node_settings.given_flags(args))
+    options = node_settings.load(args.config, setting_flags.given_flags(args))
     processes.ask_for_huge_pages()  # may run the command again, and then does not return
     dependencies.check()
     options = capacity.with_shares(options)

@@ -5,9 +5,12 @@ from __future__ import annotations
 import argparse
 
 from eraft import features
-from eraft.cli.arguments import CommandFailed, Commands, add_command, add_operations
-from eraft.tools.cluster_client import admin, status_report
-from eraft.tools.cluster_client.nodes import add_nodes, named_nodes
+from eraft.cli.arguments import Commands, add_command, add_operations
+from eraft.cli.flags import cluster_flags
+from eraft.cli.flags.cluster_flags import add_nodes, named_nodes
+from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal import layout
 
 TEXT = """
 Checks and finishes a rolling upgrade. Nodes with the old and the new version of eraft can run
@@ -41,7 +44,7 @@ def add_parser(commands: Commands) -> None:
 
 
 def run_status(args: argparse.Namespace) -> int:
-    report = status_report.find(args)
+    report = cluster_flags.find_status(args)
     table = named_nodes(args).ask("STATUS", "TABLE")
     rows: list[tuple[str, ...]] = [
         (
@@ -51,7 +54,7 @@ def run_status(args: argparse.Namespace) -> int:
         )
         for node in report["nodes"]
     ]
-    print("\n".join(status_report.columns(("node", "eraft", "formats and protocols"), rows)))
+    print("\n".join(layout.columns(("node", "eraft", "formats and protocols"), rows)))
     newest = max(node["protocol"] for node in table["nodes"].values())
     print(f"\nthe cluster uses version {table['protocol']} of formats and protocols")
     if newest > table["protocol"]:

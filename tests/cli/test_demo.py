@@ -5,9 +5,10 @@ from itertools import islice
 import pytest
 
 from eraft.cli import demo_command
-from eraft.cli.arguments import CommandFailed
-from eraft.cli.demo_command import Demo
+from eraft.tools.demo import steps
 from eraft.tools.demo.demo_writer import Writer
+from eraft.tools.demo.steps import Demo
+from eraft.tools.failures import CommandFailed
 from eraft.types import BUCKETS
 
 pytestmark = [pytest.mark.usefixtures("real_starts"), pytest.mark.system]
@@ -17,7 +18,7 @@ def test_keys_are_different_and_of_the_group():
     from eraft._impl import hashing
 
     table = {"buckets": [[0, 99, 1], [100, BUCKETS - 1, 2]]}
-    keys = list(islice(demo_command.keys_of(table, 1), 20))
+    keys = list(islice(steps.keys_of(table, 1), 20))
     assert len(set(keys)) == 20
     assert all(hashing.bucket_of(key.encode()) < 100 for key in keys)
 

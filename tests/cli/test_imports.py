@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
+from eraft.cli.flags.login_flags import word_after_flags
 from eraft.cli.main import MODULES
-from eraft.tools.cluster_client.credentials import word_after_flags
 from tests.cli.local import ERAFT
 
 OF_A_NODE = {"rocksdict", "eraft.shardkv.command_table.specs", "eraft.node.node"}

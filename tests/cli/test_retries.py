@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli.arguments import Cancelled, CommandFailed
 from eraft.tools.backup import group_copies
 from eraft.tools.cluster_client import admin, elections
 from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import Cancelled, CommandFailed
 from eraft.tools.terminal.progress import Meter
 
 CUT = b"$5\r\nab"

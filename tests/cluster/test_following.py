@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
+from eraft.cli.flags.cluster_flags import all_nodes
 from eraft.cli.main import build_parser, main
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.nodes import all_nodes
 from eraft.tools.importer import target
 from eraft.tools.importer.follow import fetching
 from eraft.tools.importer.left_behind import ReportFile

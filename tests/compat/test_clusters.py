@@ -8,8 +8,8 @@ import threading
 
 import pytest
 
-from eraft.cli.arguments import CommandFailed
 from eraft.tools.cluster_client.admin import encode
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.local_cluster import cluster_nodes
 from eraft.tools.supervisor.local_cluster.cluster_file import NodeEntry
 from tests.cli.local import SEGMENT_SIZE_BYTES, Local, eraft

@@ -7,20 +7,14 @@ import tempfile
 from contextlib import suppress
 
 from eraft.cli.archive import check_commands, extract_command, log_command, opening
-from eraft.cli.arguments import (
-    CommandFailed,
-    Commands,
-    add_command,
-    add_operations,
-    add_path,
-    interruptible,
-)
+from eraft.cli.arguments import Commands, add_command, add_operations, add_path
+from eraft.cli.flags.cluster_flags import add_nodes, all_nodes
 from eraft.errors import EraftError
 from eraft.tools import times
 from eraft.tools.archive.archiver import Archiver, Policy
 from eraft.tools.archive.stores import open_store
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.nodes import add_nodes, all_nodes
+from eraft.tools.failures import CommandFailed, interruptible
 from eraft.tools.terminal import logs
 
 TEXT = """

@@ -3,31 +3,23 @@
 from __future__ import annotations
 
 import argparse
-import hashlib
-import os
 import sys
-from collections import defaultdict
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
 from eraft.cli.archive import opening
-from eraft.cli.arguments import CommandFailed, Commands, add_command, add_switch, restated, whole
-from eraft.databases import BY_BUCKET
+from eraft.cli.arguments import Commands, add_command, add_switch, whole
 from eraft.errors import ConfigError
 from eraft.quoting import counted
-from eraft.shardkv import fence, replay
-from eraft.shardkv.ownership import runs_in
 from eraft.tools import times
 from eraft.tools.archive.objects import Damaged, TooNew
-from eraft.tools.archive.replaying import extraction
-from eraft.tools.archive.replaying.extraction import Moment, Share
+from eraft.tools.archive.replaying import backup_parts, extraction
+from eraft.tools.archive.replaying.extraction import Moment
 from eraft.tools.archive.replaying.machine import Scratch
 from eraft.tools.backup import format as backup_format
-from eraft.tools.backup.format import Manifest, Part
+from eraft.tools.backup.format import Manifest
+from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.files import text_files
-from eraft.tools.terminal import progress_line
-from eraft.tools.terminal.progress import Meter
 
 TEXT = """
 Replays the archive up to a moment, and writes a backup of it to DIR, which must be empty or not
@@ -38,8 +30,6 @@ _AFTER_DAMAGE: Final = (
     "Once any damaged object is moved out of the archive, `eraft archive status` shows the moments"
     " that are left"
 )
-_BEHIND_MS: Final = 3000
-"""A group whose archive ends so much earlier than another's is named."""
 
 
 def add_parser(commands: Commands) -> None:
@@ -90,12 +80,12 @@ def _extract(directory: Path, args: argparse.Namespace) -> None:
         moment = _replayed(scratch, args)
         shares = extraction.shares(scratch, moment)
         with restated(OSError, CommandFailed, str(directory)):
-            parts = tuple(_write_parts(directory, shares))
+            parts = tuple(backup_parts.write_parts(directory, shares))
             backup_format.check_buckets({part.gid: part.buckets for part in parts})
             newest, accounts = archive.newest, archive.accounts(moment.time_ms)
             manifest = Manifest(newest.cluster, moment.time_ms, parts, mode=newest.mode)
             backup_format.write(directory, manifest, accounts)
-        warnings = [*_warnings(moment, shares)]
+        warnings = [*backup_parts.caveats(moment, shares)]
         if accounts is None:
             warnings.append("the archive has no users and functions of that moment")
     for warning in warnings:
@@ -111,36 +101,3 @@ def _replayed(scratch: Scratch, args: argparse.Namespace) -> Moment:
     if args.before:
         return extraction.before(scratch, args.before, args.history)
     return extraction.at(scratch, args.at)
-
-
-def _write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
-    by_group, meter = defaultdict[int, list[Share]](list), Meter("write")
-    for share in shares:
-        by_group[share.replay.gid].append(share)
-    for gid, own in sorted(by_group.items()):
-        digest, keys = hashlib.sha256(), 0
-        with open(directory / f"group-{gid}.resp", "wb", opener=backup_format.private) as file:
-            for data in (it for by, buckets in own for it in by.copy(buckets, by.offset_ms)):
-                if isinstance(data, int):
-                    keys += data
-                else:
-                    file.write(data)
-                    digest.update(data)
-                    meter.add(len(data))
-            file.flush()
-            os.fsync(file.fileno())
-            ranges = tuple(sorted(it for share in own for it in runs_in(share.buckets)))
-            yield Part(gid, own[0].replay.index, ranges, keys, file.tell(), digest.hexdigest())
-    progress_line.clear()
-
-
-def _warnings(moment: Moment, shares: list[Share]) -> Iterator[str]:
-    for gid, end_ms in sorted(moment.ends_ms.items()):
-        if not end_ms:
-            yield f"the archive has no base of group {gid}"
-        elif moment.time_ms - end_ms > _BEHIND_MS:
-            yield f"the archive has group {gid} only up to {times.shown(end_ms)}"
-    for state, buckets in shares:
-        for bucket in (it for it in BY_BUCKET if buckets[it]):
-            if fence.read(state.rows, bucket).is_up or replay.is_under_way(state.rows, bucket):
-                yield f"database {BY_BUCKET[bucket]} was being restored or imported: it has a part"

@@ -10,9 +10,8 @@ import orjson
 
 from eraft import quoting, schema
 from eraft.cli.archive import opening
-from eraft.cli.arguments import CommandFailed, Commands, add_command, add_switch
+from eraft.cli.arguments import Commands, add_command, add_switch
 from eraft.cli.backup.restore_command import database_number
-from eraft.cli.log_command import command_text
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
 from eraft.shardkv.flushes import NAMES
@@ -20,6 +19,8 @@ from eraft.tools import times
 from eraft.tools.archive.contents import Archive
 from eraft.tools.archive.replaying import commands, pushes
 from eraft.tools.archive.replaying.commands import Filter, Write
+from eraft.tools.failures import CommandFailed
+from eraft.tools.log_reader import command_text
 from eraft.tools.terminal import progress_line
 
 TEXT = """

@@ -10,7 +10,7 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from typing import Final
 
-from eraft.cli.arguments import CommandFailed, add_path, interruptible, restated
+from eraft.cli.arguments import add_path
 from eraft.errors import ConfigError, StorageError
 from eraft.node import skipped_commands
 from eraft.node.skipped_commands import Position
@@ -19,6 +19,7 @@ from eraft.tools import times
 from eraft.tools.archive.contents import Archive
 from eraft.tools.archive.replaying.machine import Scratch
 from eraft.tools.archive.stores import open_store
+from eraft.tools.failures import CommandFailed, interruptible, restated
 from eraft.tools.files import text_files
 from eraft.tools.terminal import progress_line
 from eraft.tools.terminal.progress import Meter

@@ -5,30 +5,17 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from eraft.cli.arguments import (
-    CommandFailed,
-    Commands,
-    add_command,
-    add_count,
-    add_operations,
-    add_switch,
-    interruptible,
-)
+from eraft.cli.arguments import Commands, add_command, add_count, add_operations, add_switch
 from eraft.cli.backup import readers, restore_command
-from eraft.errors import ConfigError, EraftError
-from eraft.metaserver.users import Accounts
+from eraft.cli.flags.cluster_flags import add_nodes, all_nodes
+from eraft.errors import ConfigError
 from eraft.quoting import counted
+from eraft.tools.backup import creation, group_copies, retention
 from eraft.tools.backup import format as backup_format
-from eraft.tools.backup import group_copies, retention, stream
-from eraft.tools.backup.format import Manifest, Part
-from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.nodes import Nodes, add_nodes, all_nodes
+from eraft.tools.failures import interruptible
 from eraft.tools.files import text_files
 from eraft.tools.terminal import progress_line
 from eraft.tools.terminal.progress import Meter
@@ -92,15 +79,15 @@ def run_create(args: argparse.Namespace) -> int:
     nodes, meter = all_nodes(args), Meter("backup", bytes_per_s=args.bytes_per_s)
     began_ms = time.time_ns() // 1_000_000
     directory = Path(args.directory, retention.name(began_ms) if args.keep else "")
-    copy = partial(_copy, nodes, began_ms, with_users=not args.without_users)
+    copy = partial(creation.copy_cluster, nodes, began_ms, with_users=not args.without_users)
     with interruptible():
         if to_stream:
-            manifest = _to_stream(copy, nodes, meter)
+            manifest = creation.write_stream(copy, nodes, meter)
         else:
             with backup_format.prepared(directory):
                 copied = copy(lambda: group_copies.copy_all(nodes, directory, meter))
                 manifest = backup_format.write(directory, *copied)
-    _tell_nodes(nodes, began_ms)
+    creation.tell_nodes(nodes, began_ms)
     progress_line.clear()
     name, file = ("standard output", sys.stderr) if to_stream else (directory, sys.stdout)
     keys, groups = counted(manifest.keys, "key"), counted(len(manifest.parts), "group")
@@ -108,47 +95,6 @@ def run_create(args: argparse.Namespace) -> int:
     for old in retention.prune(directory, args.keep) if args.keep else ():
         print(f"deleted the old backup {old}")
     return 0
-
-
-CopyParts = Callable[[], tuple[Part, ...]]
-Copied = tuple[Manifest, Accounts | None]
-
-
-def _copy(nodes: Nodes, began_ms: int, copy_parts: CopyParts, *, with_users: bool) -> Copied:
-    with group_copies.moves_held(nodes):
-        parts = copy_parts()
-    backup_format.check_buckets({part.gid: part.buckets for part in parts})
-    accounts = group_copies.copy_accounts(nodes) if with_users else None
-    cluster_id = nodes.ask("STATUS")["cluster_id"]
-    version, mode = backup_format.format_of(nodes), backup_format.mode_of(nodes)
-    return Manifest(cluster_id, began_ms, parts, format=version, mode=mode), accounts
-
-
-def _to_stream(copy: Callable[[CopyParts], Copied], nodes: Nodes, meter: Meter) -> Manifest:
-    try:
-        with open(1, "wb", closefd=False) as file:
-            writer = stream.Writer(
-                file, backup_format.format_of(nodes), backup_format.mode_of(nodes)
-            )
-            manifest = backup_format.complete(
-                writer.add, *copy(lambda: writer.copy_all(nodes, meter))
-            )
-            writer.end()
-    except OSError as error:
-        why = f"standard output: {error.strerror}; the backup is not complete"
-        raise CommandFailed(why) from error
-    return manifest
-
-
-def _tell_nodes(nodes: Nodes, began_ms: int) -> None:
-    """Give the nodes the time of this backup, for their metrics. One that knows it is enough."""
-
-    def tell(where: str) -> None:
-        with suppress(EraftError):
-            admin.ask(where, "BACKED-UP", began_ms)
-
-    with ThreadPoolExecutor() as pool:
-        pool.map(tell, nodes.addresses.values())
 
 
 def run_verify(args: argparse.Namespace) -> int:

@@ -4,28 +4,18 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Callable, Iterable
-from contextlib import closing
 from functools import partial
 from pathlib import Path
-from typing import BinaryIO
 
 from eraft.cli import output
-from eraft.cli.arguments import (
-    CommandFailed,
-    Commands,
-    add_command,
-    add_count,
-    add_switch,
-    interruptible,
-)
-from eraft.errors import ConfigError, ProtocolError
-from eraft.quoting import counted, shown
-from eraft.tools.backup import command_reader, group_copies
+from eraft.cli.arguments import Commands, add_command, add_count, add_switch
+from eraft.cli.flags.cluster_flags import add_nodes, all_nodes
+from eraft.errors import ConfigError
+from eraft.quoting import counted
 from eraft.tools.backup import format as backup_format
-from eraft.tools.backup.rdb_writer import DIALECTS, RdbWriter
-from eraft.tools.backup.redis_commands import Exporter, library_command
-from eraft.tools.cluster_client.nodes import Nodes, add_nodes, all_nodes
+from eraft.tools.backup.export import OLDEST, export_commands, export_rdb, libraries_of
+from eraft.tools.backup.rdb_writer import DIALECTS
+from eraft.tools.failures import interruptible
 from eraft.tools.files import text_files
 from eraft.tools.files.replacing import replaced
 from eraft.tools.terminal import progress_line
@@ -48,7 +38,6 @@ EXAMPLES = """
   eraft export keys.resp --node 10.0.0.1:26379
   eraft export - --node 10.0.0.1:26379 | eraft import - --node 10.1.0.1:26379
 """
-_OLDEST = "7.0"
 
 
 def add_parser(commands: Commands) -> None:
@@ -66,7 +55,7 @@ def add_parser(commands: Commands) -> None:
         dest="dialect",
         choices=DIALECTS,
         help="the server that will load the RDB file"
-        f" (default {_OLDEST}, which cannot expire hash fields)",
+        f" (default {OLDEST}, which cannot expire hash fields)",
     )
     add_count(parser, "--bytes-per-s", "read at most N bytes per second", default=0)
     add_switch(parser, "--without-functions", "export only the keys")
@@ -82,9 +71,9 @@ def run(args: argparse.Namespace) -> int:
     meter = Meter("export", bytes_per_s=args.bytes_per_s)
     mode, libraries = (
         backup_format.mode_of(nodes),
-        [] if args.without_functions else _libraries(nodes),
+        [] if args.without_functions else libraries_of(nodes),
     )
-    export = partial(_export_rdb, args.dialect) if args.rdb else _export
+    export = partial(export_rdb, args.dialect) if args.rdb else export_commands
     to_stdout = output.is_stdout(args.file)
     if to_stdout:
         try:
@@ -103,56 +92,3 @@ def run(args: argparse.Namespace) -> int:
     messages = sys.stderr if to_stdout else sys.stdout
     print(f"{counted(keys, 'key')} exported, {meter.rate()}", file=messages)
     return 0
-
-
-def _libraries(nodes: Nodes) -> list[bytes]:
-    accounts = group_copies.copy_accounts(nodes)
-    return [library.code.encode("latin-1") for library in accounts.libraries]
-
-
-def _export(
-    nodes: Nodes, mode: str, libraries: Iterable[bytes], file: BinaryIO, meter: Meter
-) -> int:
-    """Write the commands of all groups; return the number of keys."""
-    exporter = Exporter(mode)
-    file.write(command_reader.BEGIN_MARK)
-    keys = _copy_groups(nodes, lambda data: file.write(exporter.translate(data)), meter)
-    file.writelines((exporter.finish(), *map(library_command, libraries), command_reader.END_MARK))
-    return keys
-
-
-def _export_rdb(
-    dialect: str | None,
-    nodes: Nodes,
-    mode: str,
-    libraries: Iterable[bytes],
-    file: BinaryIO,
-    meter: Meter,
-) -> int:
-    """Do the same as `_export`, as an RDB file."""
-    with closing(RdbWriter(file, mode, DIALECTS[dialect or _OLDEST])) as writer:
-        keys = _copy_groups(nodes, writer.add, meter)
-        if writer.ambiguous is not None and dialect is None:
-            raise CommandFailed(
-                f"the stream {shown(writer.ambiguous)} has a value whose size Redis 7 and later"
-                " servers encode differently: name the server with --for"
-            )
-        writer.finish(libraries)
-    return keys
-
-
-def _copy_groups(nodes: Nodes, write: Callable[[bytes], object], meter: Meter) -> int:
-    def write_known(data: bytes) -> None:
-        try:
-            write(data)
-        except ProtocolError as error:
-            raise CommandFailed(f"{error}: use the cluster's newer version of eraft") from error
-
-    with group_copies.moves_held(nodes):
-        gids = group_copies.leaders(nodes)
-        heads = [group_copies.copy_group(nodes, gid, write_known, meter) for gid in gids]
-    try:
-        backup_format.check_buckets({head["gid"]: head["buckets"] for head in heads})
-    except command_reader.Damaged as error:
-        raise CommandFailed(f"buckets moved during the export, so try again: {error}") from error
-    return sum(head["keys"] for head in heads)

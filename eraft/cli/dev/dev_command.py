@@ -8,19 +8,13 @@ from typing import Final
 
 from eraft import IMPL, __version__
 from eraft.cli import imports
-from eraft.cli.arguments import (
-    Commands,
-    add_command,
-    add_json,
-    add_path,
-    interruptible,
-    positive,
-    whole,
-)
-from eraft.cli.dev import command_line
+from eraft.cli.arguments import Commands, add_command, add_json, add_path, positive, whole
+from eraft.cli.dev import command_line, planning
+from eraft.cli.flags import setting_flags
 from eraft.errors import ConfigError
 from eraft.node.options import SETTINGS
-from eraft.tools.dev import image, plan, process_setup
+from eraft.tools.dev import image, process_setup
+from eraft.tools.failures import interruptible
 from eraft.tools.settings import node_settings
 from eraft.tools.supervisor.machines.up_settings import PORT
 
@@ -58,7 +52,7 @@ _MAX_PORT: Final = 65535
 _NODE_FLAGS: Final = [
     node_settings.flag(f"no_{name}" if it.default is True else name).removeprefix("--")
     for name, it in SETTINGS.items()
-    if name not in plan.WITHOUT
+    if name not in planning.WITHOUT
 ]
 _OWN_FLAGS: Final = ("help", "version", "port", "dir", "json", "parent", "config", *_NODE_FLAGS)
 
@@ -102,7 +96,7 @@ def _add_flags(parser: argparse.ArgumentParser, port_zero: str, *, as_redis: boo
         help="exit when the parent process, which has this PID, ends",
     )
     add_path(parser, "--config", "FILE.toml", "read eraft's own settings from this file")
-    node_settings.add_flags(parser, without=tuple(plan.WITHOUT))
+    setting_flags.add_flags(parser, without=tuple(planning.WITHOUT))
 
 
 def run(args: argparse.Namespace) -> int:
@@ -112,7 +106,7 @@ def run(args: argparse.Namespace) -> int:
         raise ConfigError("--dir is empty: name a directory, or leave the flag out")
     if args.as_redis:
         image.enter_redis_directory()
-    planned = plan.make(args)
+    planned = planning.make(args)
     dependencies.check()
     for line in planned.remarks:
         process_setup.say(line)

@@ -21,11 +21,11 @@ from eraft.cli.arguments import (
     add_timeout,
     positive,
 )
+from eraft.cli.flags import login_flags, setting_flags
 from eraft.cli.local_cluster import cluster_groups, cluster_members
 from eraft.cli.status import status_command
 from eraft.databases import CLUSTER
 from eraft.quoting import counted
-from eraft.tools.cluster_client import credentials
 from eraft.tools.settings import node_settings
 from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes, cluster_start
 
@@ -92,7 +92,7 @@ def add_parser(commands: Commands) -> None:
         "open a sentinel port and a replica port on each node, for Sentinel clients",
     )
     add_timeout(start, 60.0)
-    node_settings.add_flags(start, without=("data_dir", "peers_at", *node_settings.ADDRESSES))
+    setting_flags.add_flags(start, without=("data_dir", "peers_at", *node_settings.ADDRESSES))
     add_command(inner, "stop", run_stop, "stop all nodes cleanly (SIGTERM)")
     shown = add_command(
         inner,
@@ -116,7 +116,7 @@ def add_parser(commands: Commands) -> None:
     cluster_groups.add_parsers(inner)
     for operation in inner.choices.values():
         add_path(operation, "--dir", "DIR", "the cluster's directory", required=True)
-        credentials.add_flags(operation, again=True, tls=False)  # here --tls-* are the nodes' files
+        login_flags.add_flags(operation, again=True, tls=False)  # here --tls-* are the nodes' files
 
 
 def directory(args: argparse.Namespace) -> Path:
@@ -124,7 +124,7 @@ def directory(args: argparse.Namespace) -> Path:
 
 
 def run_start(args: argparse.Namespace) -> int:
-    settings = node_settings.given_flags(args)
+    settings = setting_flags.given_flags(args)
     for name in node_settings.PATHS:
         if path := settings.pop(name, ""):
             settings[name] = str(Path(path).absolute())  # nodes run in another directory

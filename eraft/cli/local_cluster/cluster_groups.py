@@ -9,22 +9,16 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from eraft.cli.arguments import (
-    CommandFailed,
-    Commands,
-    add_command,
-    add_json,
-    if_interrupted,
-    positive,
-)
-from eraft.cli.local_cluster.cluster_members import LocalMembers
+from eraft.cli.arguments import Commands, add_command, add_json, positive
+from eraft.cli.flags.cluster_flags import runnable
 from eraft.cli.table.meta_operations import joined
-from eraft.tools.cluster_client.nodes import runnable
+from eraft.tools.failures import CommandFailed, if_interrupted
 from eraft.tools.supervisor.lifecycle import move_progress
 from eraft.tools.supervisor.lifecycle.member_changes import LEADER_S
 from eraft.tools.supervisor.lifecycle.replica_placement import new_group
 from eraft.tools.supervisor.local_cluster import cluster_file
 from eraft.tools.supervisor.local_cluster.cluster_file import Cluster
+from eraft.tools.supervisor.local_cluster.local_members import LocalMembers
 
 ADD_TEXT = """
 Adds a group (shard), rebalances the buckets (hash slots), and waits until they have moved.
@@ -74,7 +68,7 @@ def add_parsers(inner: Commands) -> None:
 
 def run_add(args: argparse.Namespace) -> int:
     with cluster_file.changing_members(Path(args.dir).absolute()) as cluster:
-        members = LocalMembers(args, cluster, LEADER_S)
+        members = LocalMembers(args.dir, cluster, LEADER_S, as_json=args.json)
         named = [cluster.node(name).id for name in args.nodes or ()]
         nodes = named or _least_used(members.placement(), cluster)
         gid = members.join(nodes)
@@ -91,7 +85,7 @@ def run_add(args: argparse.Namespace) -> int:
 
 def run_remove(args: argparse.Namespace) -> int:
     with cluster_file.changing_members(Path(args.dir).absolute()) as cluster:
-        members = LocalMembers(args, cluster, LEADER_S)
+        members = LocalMembers(args.dir, cluster, LEADER_S, as_json=args.json)
         members.ask("LEAVE", args.gid)
         with if_interrupted(
             f"the buckets go on moving away from group {args.gid}; to watch:"

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from eraft import limits, schema
 from eraft.cli.arguments import Commands, add_command, add_path
+from eraft.cli.flags import setting_flags
 from eraft.databases import MODES
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.users import DEFAULT
@@ -119,7 +120,7 @@ _OTHER_VARIABLES: Final = ("config", "node")
 def add_parser(commands: Commands) -> None:
     parser = add_command(commands, "up", run, "run the nodes of this machine", TEXT, EXAMPLES)
     add_config(parser)
-    node_settings.add_flags(parser, _SETTINGS)
+    setting_flags.add_flags(parser, _SETTINGS)
 
 
 def add_config(parser: argparse.ArgumentParser) -> None:

@@ -9,23 +9,22 @@ from itertools import compress
 import orjson
 
 from eraft.cli.arguments import Commands, add_command, add_json
+from eraft.cli.flags.cluster_flags import add_nodes, find_status, runnable
 from eraft.cli.status import usage_status
 from eraft.databases import STANDALONE
 from eraft.diagnosis import from_status, problems, usage_problems
 from eraft.diagnosis.advice import duration, listed
 from eraft.diagnosis.problems import Level, Shown
-from eraft.tools.cluster_client import move_status, redundancy
-from eraft.tools.cluster_client.nodes import add_nodes, is_hosted, runnable
+from eraft.tools.cluster_client import move_status, redundancy, status_report
+from eraft.tools.cluster_client.nodes import is_hosted
 from eraft.tools.cluster_client.status_report import (
     Status,
     buckets_owned,
     changes_of,
-    columns,
     describe_databases,
-    find,
     leader_of,
-    size,
 )
+from eraft.tools.terminal.layout import columns, size
 from eraft.types import BUCKETS, METASERVER_GID
 
 TEXT = """
@@ -78,8 +77,8 @@ def add_output(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    report = redundancy.settled(lambda: find(args, count_keys=args.count_keys))
-    report |= usage_status.ask(report)
+    report = redundancy.settled(lambda: find_status(args, count_keys=args.count_keys))
+    report |= status_report.ask_usage(report)
     report["served"] = report["served"] and not report["restoring"]
     print(
         orjson.dumps(report).decode() if args.json else runnable("\n".join(describe(report)), args)
@@ -151,7 +150,7 @@ def _mixed_versions(nodes: list[Status]) -> list[str]:
 def alarms(report: Status) -> list[str]:
     """Return the problems as lines, the worst first."""
     found = [(it, 0) for it in problems.find(from_status.state(report))]
-    found += usage_problems.find(usage_status.NONE | report, report["mode"] == STANDALONE)
+    found += usage_problems.find(status_report.NO_USAGE | report, report["mode"] == STANDALONE)
     lines = []
     for problem, age_s in sorted(found, key=lambda it: [*Level].index(it[0].level)):
         if problem.shown != Shown.AFTERWARDS:

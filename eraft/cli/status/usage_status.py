@@ -2,29 +2,14 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Final
 
 from eraft.databases import STANDALONE
 from eraft.diagnosis.advice import duration
-from eraft.errors import EraftError
 from eraft.quoting import counted
-from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.status_report import STATUS_S, Status, columns, size
+from eraft.tools.cluster_client.status_report import NO_USAGE, Status
+from eraft.tools.terminal.layout import columns, size
 
-NONE: Final[Status] = {
-    "job_queues": [],
-    "omitted_queues": 0,
-    "push_refusal": None,
-    "queues": [],
-    "more_queues": False,
-    "databases": [],
-    "disks": [],
-    "restoring": [],
-    "stopped_scripts": [],
-    "archive": None,
-}
-"""The usage of a cluster whose nodes tell none."""
 _HIDDEN: Final = "(you may not read it)"
 _NAME_CHARS: Final = 60
 _QUEUE_TITLES: Final = (
@@ -33,19 +18,9 @@ _QUEUE_TITLES: Final = (
 )
 
 
-def ask(report: Status) -> Status:
-    """Return the usage as the node with the most peers sees it; earlier releases tell none."""
-    nodes = [it for it in report["nodes"] if "error" not in it]
-    for node in sorted(nodes, key=lambda it: (len(it.get("unconnected", ())), -it["uptime_s"])):
-        with suppress(EraftError):
-            found: Status = admin.ask(node["asked"], "STATUS", "USAGE", answer_s=STATUS_S)
-            return NONE | found
-    return NONE
-
-
 def describe(report: Status) -> list[str]:
     """Return the tables, each behind an empty line."""
-    usage, standalone = NONE | report, report["mode"] == STANDALONE
+    usage, standalone = NO_USAGE | report, report["mode"] == STANDALONE
     tables = [
         _databases(usage) if standalone else [],
         job_queues(usage, standalone),

@@ -11,7 +11,6 @@ from typing import Any
 import orjson
 
 from eraft.cli.arguments import (
-    CommandFailed,
     Commands,
     add_command,
     add_count,
@@ -20,13 +19,15 @@ from eraft.cli.arguments import (
     add_switch,
     positive,
 )
+from eraft.cli.flags.cluster_flags import add_nodes, named_nodes, runnable
 from eraft.cli.table import move_operations
-from eraft.cli.table.meta_request import ask, change, sends, show
+from eraft.cli.table.meta_request import change, sends, show
 from eraft.databases import MODES
 from eraft.quoting import counted
 from eraft.tools.cluster_client import admin, config_table, move_status
-from eraft.tools.cluster_client.nodes import Nodes, add_nodes, named_nodes, runnable
-from eraft.tools.cluster_client.status_report import describe_databases
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.cluster_client.status_report import ask_metaserver, describe_databases
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle.member_changes import Members
 
 START_S = 10.0
@@ -257,7 +258,7 @@ def run_adopt(args: argparse.Namespace) -> int:
 
 def run_query(args: argparse.Namespace) -> int:
     version = [] if args.version is None else [args.version]
-    table = ask(named_nodes(args), "QUERY", *version)
+    table = ask_metaserver(named_nodes(args), "QUERY", *version)
     print(orjson.dumps(table).decode() if args.json else runnable("\n".join(describe(table)), args))
     return 0
 
@@ -266,7 +267,7 @@ def run_log(args: argparse.Namespace) -> int:
     versions: list[dict[str, Any]] = []
     last = [] if args.version is None else [args.version]
     while True:
-        older = ask(named_nodes(args), "LOG", *last)["versions"]
+        older = ask_metaserver(named_nodes(args), "LOG", *last)["versions"]
         versions = older + versions
         if not args.all or not older or older[0]["version"] <= 1:
             break

@@ -3,41 +3,18 @@
 from __future__ import annotations
 
 import argparse
-import contextlib
 from typing import Any
 
 import orjson
 
-from eraft.cli.arguments import CommandFailed, Run
-from eraft.errors import EraftError
-from eraft.tools.cluster_client import admin, status_report
-from eraft.tools.cluster_client.nodes import Nodes, named_nodes, runnable
-from eraft.types import METASERVER_GID
-
-
-def ask(nodes: Nodes, *words: str | bytes | int) -> Any:
-    """Send a META command; if the metaserver has no leader, the error names the silent nodes."""
-    try:
-        return nodes.ask("META", *words)
-    except admin.Refused as error:
-        raise CommandFailed(f"{error}{why_silent(nodes)}") from error
-
-
-def why_silent(nodes: Nodes) -> str:
-    """Return the end of a sentence about the metaserver, if it has no leader."""
-    with contextlib.suppress(EraftError):
-        report = status_report.gather(nodes.addresses)
-        if not any(
-            group["gid"] == METASERVER_GID and status_report.leader_of(group)
-            for group in report["groups"]
-        ):
-            return f": it has no leader{status_report.silent_nodes(report)}"
-    return ""
+from eraft.cli.arguments import Run
+from eraft.cli.flags.cluster_flags import named_nodes, runnable
+from eraft.tools.cluster_client.status_report import ask_metaserver
 
 
 def change(args: argparse.Namespace, name: str, *words: str | int) -> int:
     """Send a META command that changes the config table, and print its answer."""
-    return show(args, name.lower(), ask(named_nodes(args), name, *words))
+    return show(args, name.lower(), ask_metaserver(named_nodes(args), name, *words))
 
 
 def sends(name: str, *fields: str) -> Run:

@@ -9,16 +9,9 @@ from collections.abc import Callable
 import orjson
 
 from eraft import limits
-from eraft.cli.arguments import (
-    CommandFailed,
-    Commands,
-    add_command,
-    add_switch,
-    if_interrupted,
-    positive,
-    whole,
-)
-from eraft.cli.table.meta_request import ask, sends, show
+from eraft.cli.arguments import Commands, add_command, add_switch, positive, whole
+from eraft.cli.flags.cluster_flags import named_nodes
+from eraft.cli.table.meta_request import sends, show
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError, EraftError, ProtocolError
 from eraft.metaserver import meta_command, operations
@@ -26,7 +19,9 @@ from eraft.metaserver.bucket_moves import outcome
 from eraft.metaserver.operations import Rebalance
 from eraft.tools.cluster_client import admin, move_status, status_report
 from eraft.tools.cluster_client.elections import through_elections
-from eraft.tools.cluster_client.nodes import Nodes, named_nodes
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.cluster_client.status_report import ask_metaserver
+from eraft.tools.failures import CommandFailed, if_interrupted
 from eraft.tools.supervisor.lifecycle import move_progress
 from eraft.types import BUCKETS
 
@@ -192,7 +187,7 @@ def _move(
 ) -> int:
     """Send a command that moves buckets; with --wait, return when they have moved."""
     nodes = named_nodes(args)
-    answer = ask(nodes, name, *words)
+    answer = ask_metaserver(nodes, name, *words)
     show(args, name.lower(), answer)
     if not args.json:
         for line in _leaderless(nodes):

@@ -6,20 +6,14 @@ import argparse
 import sys
 import time
 
-from eraft.cli.arguments import (
-    CommandFailed,
-    Commands,
-    add_command,
-    add_switch,
-    if_interrupted,
-    positive,
-    seconds,
-)
-from eraft.diagnosis.advice import listed, more_replicas, name_of
-from eraft.errors import ConfigError, EraftError
+from eraft.cli.arguments import Commands, add_command, add_switch, positive, seconds
+from eraft.cli.flags import cluster_flags
+from eraft.cli.flags.cluster_flags import add_nodes, runnable
+from eraft.diagnosis.advice import more_replicas, name_of
+from eraft.errors import ConfigError
+from eraft.tools import recovery
 from eraft.tools.cluster_client import admin, status_report
-from eraft.tools.cluster_client.nodes import add_nodes, runnable
-from eraft.tools.supervisor.lifecycle import processes
+from eraft.tools.failures import if_interrupted
 from eraft.types import METASERVER_GID
 
 ELECTION_S = 5.0
@@ -47,9 +41,6 @@ EXAMPLES = """
   eraft recover 3 --from 5 --accept-data-loss --node 10.0.0.3:26379    recover group 3 from node 5
   eraft machine balance --node 10.0.0.3:26379                          add replicas afterwards
 """
-
-Survivors = dict[int, tuple[int, ...]]
-"""The recency of each node's surviving state of a group, as a sort key."""
 
 
 def add_parser(commands: Commands) -> None:
@@ -104,19 +95,19 @@ def run(args: argparse.Namespace) -> int:
     if args.anew and args.gid is None:
         raise ConfigError("--anew needs the number of one group that has lost all its replicas")
     report = _after_elections(args)
-    chosen = _chosen(report, args.gid)
+    chosen = recovery.choose_groups(report, args.gid)
     if not chosen:
         print("every group has a leader: none needs to be recovered")
         return 0
     sources: dict[int, int] = {}
     for gid in chosen:
-        left = _survivors(report, gid)
+        left = recovery.survivors(report, gid)
         print("\n".join(_describe(report, gid, left)))
         if args.anew:
-            sources[gid] = _empty_start_node(report, gid, left, args.source)
+            sources[gid] = recovery.empty_start_node(report, gid, left, args.source)
             print(f"  it can restart, WITHOUT ANY DATA, on node {sources[gid]}")
         elif left:
-            sources[gid] = _source(gid, left, args.source)
+            sources[gid] = recovery.choose_source(gid, left, args.source)
             print(f"  it can be recovered from node {sources[gid]}")
         else:
             print("  NO REPLICA IS LEFT")
@@ -124,7 +115,7 @@ def run(args: argparse.Namespace) -> int:
         print("If nodes that are down can be started again, do that: then nothing is lost.")
     if args.accept_data_loss:
         if args.source is None:
-            _check_reach(report, chosen)
+            recovery.check_reach(report, chosen)
         sys.stdout.flush()
         with if_interrupted("to continue, run the command again"):
             _recover(args, report, sources)
@@ -144,7 +135,7 @@ def _recover(
     for gid, source in sources.items():
         accepted = "ACCEPT-TOTAL-LOSS" if args.anew else "ACCEPT-DATA-LOSS"
         admin.ask(asked[source], "RECOVER", gid, accepted)
-        _wait(gid, asked[source], args.timeout_s)
+        recovery.wait_served(gid, asked[source], args.timeout_s)
         print(f"{name_of(gid)} is recovered, with a single replica on node {source}", flush=True)
     if sources:
         machines = (node["machine"] for node in report["nodes"])
@@ -154,96 +145,19 @@ def _recover(
         )
 
 
-def _check_reach(report: status_report.Status, chosen: list[int]) -> None:
-    """Refuse to give up replicas on nodes that run, and only cannot be reached from here."""
-    for group in report["groups"]:
-        if group["gid"] in chosen and group["unreached"]:
-            raise CommandFailed(
-                f"{listed('node', group['unreached'])} is running and may have newer data of"
-                f" {name_of(group['gid'])}, but cannot be reached from here: see `eraft status`."
-                " To recover without it, name a node with --from"
-            )
-
-
 def _after_elections(args: argparse.Namespace) -> status_report.Status:
     """Return the cluster's status, after groups without a leader have had time to elect one."""
     until_s = time.monotonic() + ELECTION_S
-    report = status_report.find(args)
+    report = cluster_flags.find_status(args)
     if not all(map(status_report.leader_of, report["groups"])):
         print(f"waiting {ELECTION_S:.0f} s, in case groups are electing leaders", file=sys.stderr)
     while time.monotonic() < until_s and not all(map(status_report.leader_of, report["groups"])):
         time.sleep(0.5)
-        report = status_report.find(args)
+        report = cluster_flags.find_status(args)
     return report
 
 
-def _chosen(report: status_report.Status, gid: int | None) -> list[int]:
-    """Return the groups to recover, the metaserver first."""
-    leaders = {group["gid"]: status_report.leader_of(group) for group in report["groups"]}
-    lost = sorted(it for it, leader in leaders.items() if leader is None)
-    if gid is None:
-        return lost
-    if gid not in leaders:
-        raise CommandFailed(f"there is no group {gid}")
-    if gid not in lost:
-        raise CommandFailed(
-            f"{name_of(gid)} has a leader, on node {leaders[gid]}: it needs no recovery"
-        )
-    if METASERVER_GID in lost and gid != METASERVER_GID:
-        raise CommandFailed("the metaserver has no leader either: recover that first, as group 0")
-    return [gid]
-
-
-def _survivors(report: status_report.Status, gid: int) -> Survivors:
-    group = next(it for it in report["groups"] if it["gid"] == gid)
-    logs: Survivors = {
-        it["node_id"]: (int(not it["quarantined"]), it["last_term"], it["last_index"])
-        for it in group["replicas"]
-        if it["voters"]
-    }
-    if gid != METASERVER_GID:
-        return logs
-    return {  # each node has a copy of the metaserver's state, but a replica may be ahead
-        it["node_id"]: (it["table_version"], it["users_revision"], *logs.get(it["node_id"], ()))
-        for it in report["nodes"]
-        if not ("error" in it or it["quarantined"] or it.get("formatted_again"))
-    }
-
-
-def _source(gid: int, left: Survivors, wanted: int | None) -> int:
-    """Return the node to recover from, which must have the most recent state."""
-    best = max(sorted(left), key=lambda node_id: left[node_id])
-    if wanted is None:
-        return best
-    if wanted not in left:
-        raise CommandFailed(f"node {wanted} has no usable data of {name_of(gid)}")
-    if left[best] > left[wanted]:
-        raise CommandFailed(
-            f"node {best} has newer data of {name_of(gid)} than node {wanted}: name that node, or"
-            " stop it if its data is unusable"
-        )
-    return wanted
-
-
-def _empty_start_node(
-    report: status_report.Status, gid: int, left: Survivors, wanted: int | None
-) -> int:
-    """Return the node on which a group restarts empty: the one with the fewest replicas."""
-    if left or gid == METASERVER_GID:
-        raise CommandFailed(f"{name_of(gid)} still has data: recover it without --anew")
-    replicas = {
-        node["node_id"]: len(node["groups"])
-        for node in report["nodes"]
-        if "groups" in node and all(it["gid"] != gid for it in node["groups"])
-    }
-    if wanted is not None and wanted not in replicas:
-        raise CommandFailed(f"{name_of(gid)} cannot be restarted on node {wanted}")
-    if not replicas:
-        raise CommandFailed(f"there is no node on which {name_of(gid)} could be restarted")
-    return wanted or min(sorted(replicas), key=lambda node_id: replicas[node_id])
-
-
-def _describe(report: status_report.Status, gid: int, left: Survivors) -> list[str]:
+def _describe(report: status_report.Status, gid: int, left: recovery.Survivors) -> list[str]:
     group = next(it for it in report["groups"] if it["gid"] == gid)
     lines = [f"{name_of(gid)} has no leader"]
     for node_id in group["down"]:
@@ -258,19 +172,3 @@ def _describe(report: status_report.Status, gid: int, left: Survivors) -> list[s
                 f"  node {node_id} has its log up to entry {far[2]} of term {far[1]}{suspect}"
             )
     return lines
-
-
-def _wait(gid: int, where: str, timeout_s: float) -> None:
-    """Wait until a group is served by the node."""
-
-    def served() -> bool:
-        try:
-            groups = admin.ask(where, "STATUS")["groups"]
-        except EraftError:
-            return False
-        return any(group["gid"] == gid and group["serving"] for group in groups)
-
-    if not processes.wait_until(served, timeout_s):
-        raise CommandFailed(
-            f"{name_of(gid)} is not served after {timeout_s:g} s: see `eraft status`"
-        )

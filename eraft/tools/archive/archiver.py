@@ -17,7 +17,6 @@ from math import inf
 from typing import Final, TypeVar
 
 from eraft import features, limits
-from eraft.cli.arguments import CommandFailed, restated
 from eraft.errors import ConfigError, EraftError
 from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
@@ -33,6 +32,7 @@ from eraft.tools.archive.spool import Spool
 from eraft.tools.archive.stores.store import Store, StoreFailed
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import CommandFailed, restated
 
 logger = logging.getLogger("eraft.archive")
 

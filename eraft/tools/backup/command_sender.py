@@ -13,7 +13,6 @@ from typing import Any, Final
 
 from eraft import limits
 from eraft._impl import hashing
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import CLUSTER, STANDALONE, split_key
 from eraft.errors import EraftError
 from eraft.quoting import shown
@@ -22,6 +21,7 @@ from eraft.tools.backup.command_reader import Command
 from eraft.tools.backup.redis_commands import library_command
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.credentials import Credentials, mine
+from eraft.tools.failures import CommandFailed
 from eraft.types import BUCKETS
 
 _PIPELINE: Final = 4096

@@ -16,7 +16,6 @@ from typing import Annotated, Final
 import orjson
 
 from eraft import schema
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import BUCKET_OF
 from eraft.metaserver.table import ConfigTable
 from eraft.quoting import counted, shown
@@ -27,6 +26,7 @@ from eraft.tools.backup.command_reader import Command
 from eraft.tools.backup.command_sender import CommandSender
 from eraft.tools.backup.selection import Selection
 from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import CommandFailed
 
 _FENCED: Final = -2
 """The keys are as the clients have left them."""

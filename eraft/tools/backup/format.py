@@ -18,7 +18,6 @@ from typing import Annotated, Final
 import orjson
 
 from eraft import __version__, features, schema
-from eraft.cli.arguments import restated
 from eraft.databases import CLUSTER
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.parts import read_range
@@ -28,6 +27,7 @@ from eraft.tools.backup import collection_pieces, command_reader
 from eraft.tools.backup.command_reader import Command, Damaged
 from eraft.tools.cluster_client import config_table
 from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import restated
 from eraft.tools.files import text_files
 from eraft.tools.files.replacing import replace_file
 from eraft.types import BUCKETS

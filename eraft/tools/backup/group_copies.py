@@ -14,8 +14,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from eraft.cli.arguments import CommandFailed
-from eraft.cli.table.meta_request import why_silent
 from eraft.databases import BUCKET_OF
 from eraft.errors import EraftError
 from eraft.metaserver.table import ConfigTable
@@ -24,6 +22,8 @@ from eraft.tools.backup.format import Part, private
 from eraft.tools.cluster_client import admin, status_report
 from eraft.tools.cluster_client.elections import through_elections
 from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.cluster_client.status_report import why_silent
+from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal import progress_line
 from eraft.tools.terminal.progress import Meter
 from eraft.types import METASERVER_GID

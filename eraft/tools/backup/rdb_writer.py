@@ -10,7 +10,6 @@ from typing import IO, BinaryIO, Final, NamedTuple
 
 from eraft import limits
 from eraft._impl import bulk_ops
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import STANDALONE
 from eraft.quoting import shown
 from eraft.shardkv.rdb import dump_collections, dump_streams
@@ -20,6 +19,7 @@ from eraft.shardkv.types.elements import ENTRY, Element
 from eraft.shardkv.types.pieces import Piece
 from eraft.shardkv.types.value_types import PAGED_STRING, STREAM, Command
 from eraft.tools.backup.redis_commands import untagged
+from eraft.tools.failures import CommandFailed
 
 _LIBRARY, _EXPIRY_MS, _SELECT, _END, _STRING = b"\xf5", b"\xfc", b"\xfe", b"\xff", b"\0"
 _TIME: Final = struct.Struct("<q")

@@ -17,7 +17,6 @@ from collections.abc import Iterator
 from itertools import chain, groupby
 from typing import Final
 
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import CLUSTER, STANDALONE, split_key
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import CommandError, parse_int
@@ -34,6 +33,7 @@ from eraft.shardkv.types.value_types import (
     STREAM,
     Command,
 )
+from eraft.tools.failures import CommandFailed
 
 _ADDS: Final = {
     HASH: b"HSET",

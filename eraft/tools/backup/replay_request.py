@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
 from eraft import limits
-from eraft.cli.arguments import CommandFailed, restated
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed, restated
 
 BATCH_BYTES: Final = 256 * limits.KIB
 BATCH_COMMANDS: Final = limits.REPLAY_COMMANDS // 2

@@ -12,8 +12,6 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
-from eraft.cli.arguments import CommandFailed
-from eraft.cli.status import usage_status
 from eraft.errors import EraftError
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.setting_values import shown
@@ -28,6 +26,7 @@ from eraft.tools.cluster_client import admin, status_report
 from eraft.tools.cluster_client.credentials import Credentials, mine
 from eraft.tools.cluster_client.elections import is_permanent, through_elections
 from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import CommandFailed
 from eraft.types import METASERVER_GID
 
 _USER: Final = "eraft-restore-"
@@ -78,7 +77,9 @@ def reserved(nodes: Nodes) -> AbstractContextManager[tuple[CommandSender, admin.
 
     def check() -> None:
         # In a reserved cluster, nobody could end the restore of that database.
-        for database in usage_status.ask(status_report.gather(dict(nodes.addresses)))["restoring"]:
+        for database in status_report.ask_usage(status_report.gather(dict(nodes.addresses)))[
+            "restoring"
+        ]:
             raise Unfit(f"database {database} has an unfinished restore: finish or abandon that")
         _refuse_keys(_count_keys(nodes))
 

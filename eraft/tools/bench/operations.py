@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import argparse
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -64,7 +63,7 @@ def named(name: str) -> Operation:
     ratio = _RATIO.fullmatch(name)
     if ratio and (total := int(ratio[1]) + int(ratio[2])):
         return Operation(b"SET", value=True, get_share=int(ratio[2]) / total)
-    raise argparse.ArgumentTypeError(
+    raise ValueError(
         f"there is no operation {name!r}; there are {', '.join(NAMES)},"
         " and ratios of SETs to GETs such as 1:10, with up to 9 digits each and not both 0"
     )

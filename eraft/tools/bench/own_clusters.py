@@ -11,9 +11,9 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from eraft import _impl
-from eraft.cli.arguments import interruptible, restated
 from eraft.errors import ConfigError
 from eraft.tools.cluster_client import credentials, status_report
+from eraft.tools.failures import interruptible, restated
 from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes, cluster_start
 
 START_S = 60.0

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from eraft.tools.bench import chart
-from eraft.tools.cluster_client import status_report
+from eraft.tools.terminal import layout
 
 Report = dict[str, Any]
 Row = dict[str, Any]
@@ -84,7 +84,7 @@ def describe(report: Report) -> list[str]:
     lines = [
         summary(report),
         "",
-        *status_report.columns(TITLES, rows),
+        *layout.columns(TITLES, rows),
     ]
     if all(row["nodes_cpu_us_per_op"] is None for row in report["operations"]):
         lines.append("CPU: not all nodes run on this machine")
@@ -158,7 +158,7 @@ def comparison_table(both: dict[str, Report]) -> list[str]:
     return [
         f"{both[COMPILED]['nodes']} nodes, {_load(both[COMPILED])}",
         "",
-        *status_report.columns(COMPARED_TITLES, rows),
+        *layout.columns(COMPARED_TITLES, rows),
         *(f"{title}, {line}" for impl, title in IMPLS.items() for line in remarks(both[impl])),
     ]
 

@@ -6,9 +6,9 @@ import time
 from collections.abc import Callable
 from typing import Final, TypeVar
 
-from eraft.cli.arguments import Cancelled
 from eraft.errors import EraftError
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import Cancelled
 
 ELECTION_S: Final = 10.0
 _POLL_S: Final = 0.05

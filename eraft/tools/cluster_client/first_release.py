@@ -4,11 +4,11 @@ They do not talk with nodes of this program: all of them have to stop before the
 starts. Later releases work together, see `eraft upgrade`.
 """
 
-from eraft.cli.arguments import CommandFailed
 from eraft.diagnosis.from_status import Status
 from eraft.errors import EraftError
 from eraft.metaserver.table import ConfigTable
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
 
 
 def is_earlier(node: Status) -> bool:

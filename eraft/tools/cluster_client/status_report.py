@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from contextlib import suppress
+from typing import Any, Final
 
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import CLUSTER, STANDALONE, parts_of
 from eraft.diagnosis import from_status, inactive
 from eraft.diagnosis.advice import NodeState, buckets_to_move, is_alone, shared_machines, vital
 from eraft.diagnosis.faults import read_codes
 from eraft.errors import EraftError
 from eraft.tools.cluster_client import admin, config_table, first_release, move_status
-from eraft.tools.cluster_client.nodes import named_nodes
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import CommandFailed
 from eraft.types import METASERVER_GID
 
 STATUS_S = 3.0
@@ -26,12 +26,6 @@ Status = dict[str, Any]
 
 NEEDS_OPERATOR = ("formatted_again", "reserved_for", "inactive")
 """Faults that make the exit status 1, although all buckets are served."""
-
-
-def find(args: argparse.Namespace, *, count_keys: bool = False) -> Status:
-    """Return the report on the cluster that --node or --dir names."""
-    found = named_nodes(args)
-    return gather(found.addresses, found.cluster_id, count_keys=count_keys)
 
 
 def gather(addresses: dict[int, str], cluster_id: str = "", *, count_keys: bool = False) -> Status:
@@ -309,19 +303,45 @@ def describe_databases(mode: str, databases: Mapping[int, Sequence[int]]) -> lis
     ]
 
 
-def columns(titles: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[str]:
-    widths = [max(len(row[n]) for row in [titles, *rows]) for n in range(len(titles))]
-    return [
-        "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
-        for row in [titles, *rows]
-    ]
+def ask_metaserver(nodes: Nodes, *words: str | bytes | int) -> Any:
+    """Send a META command; if the metaserver has no leader, the error names the silent nodes."""
+    try:
+        return nodes.ask("META", *words)
+    except admin.Refused as error:
+        raise CommandFailed(f"{error}{why_silent(nodes)}") from error
 
 
-def size(size_bytes: int) -> str:
-    if size_bytes < 1024:
-        return f"{size_bytes} B"
-    if size_bytes < 1024 * 1024:
-        return f"{size_bytes / 1024:.0f} KiB"
-    if size_bytes < 1024**3:
-        return f"{size_bytes / 1024**2:.1f} MiB"
-    return f"{size_bytes / 1024**3:.1f} GiB"
+def why_silent(nodes: Nodes) -> str:
+    """Return the end of a sentence about the metaserver, if it has no leader."""
+    with contextlib.suppress(EraftError):
+        report = gather(nodes.addresses)
+        if not any(
+            group["gid"] == METASERVER_GID and leader_of(group) for group in report["groups"]
+        ):
+            return f": it has no leader{silent_nodes(report)}"
+    return ""
+
+
+NO_USAGE: Final[Status] = {
+    "job_queues": [],
+    "omitted_queues": 0,
+    "push_refusal": None,
+    "queues": [],
+    "more_queues": False,
+    "databases": [],
+    "disks": [],
+    "restoring": [],
+    "stopped_scripts": [],
+    "archive": None,
+}
+"""The usage of a cluster whose nodes tell none."""
+
+
+def ask_usage(report: Status) -> Status:
+    """Return the usage as the node with the most peers sees it; earlier releases tell none."""
+    nodes = [it for it in report["nodes"] if "error" not in it]
+    for node in sorted(nodes, key=lambda it: (len(it.get("unconnected", ())), -it["uptime_s"])):
+        with suppress(EraftError):
+            found: Status = admin.ask(node["asked"], "STATUS", "USAGE", answer_s=STATUS_S)
+            return NO_USAGE | found
+    return NO_USAGE

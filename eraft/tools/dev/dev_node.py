@@ -10,7 +10,6 @@ from typing import Any, Final
 
 import uvloop
 
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
 from eraft.metaserver import operations
@@ -30,6 +29,7 @@ from eraft.storage.directory import (
     is_formatted,
     open_directory,
 )
+from eraft.tools.failures import CommandFailed
 
 CLUSTER_ID: Final = "eraft-dev"
 _NODE: Final = 1

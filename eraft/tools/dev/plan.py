@@ -2,42 +2,18 @@
 
 from __future__ import annotations
 
-import argparse
-import os
-from dataclasses import dataclass, replace
-from typing import Any, Final
+from dataclasses import dataclass
+from typing import Final
 
 from eraft import limits
-from eraft.errors import ConfigError
-from eraft.net.ports.exposure import check_exposed, is_exposed
 from eraft.node.commands.persistence import Users
 from eraft.node.options import NodeOptions
-from eraft.storage.directory import is_formatted
-from eraft.tools.dev import conf_file, configured_users, data_directory, image, process_setup
-from eraft.tools.dev.directives import COMMAND_LINE, Directive, Report
 from eraft.tools.dev.endpoints import Endpoints
 from eraft.tools.dev.redis_settings import RedisSettings
-from eraft.tools.settings import node_settings
 from eraft.tools.supervisor.local_cluster.cluster_file import HOST
-from eraft.tools.supervisor.machines.up_settings import PORT
 
 DEV_SEGMENT_BYTES: Final = 16 * limits.MIB  # a first start writes a spare one
 ANY_PORT: Final = f"{HOST}:0"
-WITHOUT: Final = {
-    "data_dir": "give --dir",
-    "client": "give --bind and --port",
-    "loopback": "give --bind",
-    **dict.fromkeys(("peer", "advertise_peer", "peers_at"), "one node has no peers"),
-}
-"""The node settings that `eraft dev` does not take, each with the way out."""
-
-_DEFAULTS: Final[dict[str, Any]] = {
-    **dict.fromkeys(("client", "peer", "admin"), ANY_PORT),
-    # A single voter has no leader to wait for.
-    "election_ticks": 2,
-    "heartbeat_ticks": 1,
-    "segment_size_bytes": DEV_SEGMENT_BYTES,
-}
 
 
 @dataclass(slots=True, frozen=True)
@@ -59,119 +35,3 @@ class Plan:
     is_daemon: bool
     is_supervised: bool
     remarks: list[str]
-
-
-def make(args: argparse.Namespace) -> Plan:
-    """Return the plan; ConfigError lists all that is refused."""
-    report = Report()
-    flags = [
-        Directive(name, (os.fsencode(str(value)),))
-        for name, value in (("port", args.port), ("dir", args.dir))
-        if value is not None
-    ]
-    settings = RedisSettings(conf_file.read(args.file, [*args.foreign, *flags], report), report)
-    own = _own_settings(args)
-    endpoints = _endpoints(settings, own, report, as_redis=args.as_redis)
-    users = configured_users.read(settings, report)
-    is_supervised = settings.get("supervised") in ("auto", "systemd") and bool(
-        process_setup.systemd_socket()
-    )
-    if settings.get("supervised") == "upstart":
-        report.remark("supervised", "eraft tells only systemd that it is ready")
-    is_daemon = settings.get("daemonize") == "yes" and not is_supervised
-    if is_daemon and (image.is_inside() or args.parent):
-        report.remark("daemonize", "staying in the foreground: a daemon would end at once")
-        is_daemon = False
-    if args.as_redis and not os.path.isdir(settings.get("dir", ".")):
-        report.refuse(settings.last["dir"], f"{settings.get('dir')} is not a directory: create it")
-    report.check()
-    data_dir = _data_dir(settings, report, as_redis=args.as_redis)
-    options = _options(data_dir, settings, own, args)
-    return Plan(
-        settings,
-        _with_protected_mode(options, settings, report),
-        endpoints,
-        # Beside a Unix socket alone, a TCP port would be a way around its permissions.
-        has_admin=bool(endpoints.hosts or own.get("client_tls") or own.get("admin")),
-        users=users,
-        redis_directory=settings.get("dir", ".") if data_dir or args.as_redis else "",
-        has_file=args.file not in (None, conf_file.STDIN),
-        log_level=settings.get("loglevel", "notice" if args.as_redis else "warning"),
-        is_daemon=is_daemon,
-        is_supervised=is_supervised,
-        remarks=report.remarks,
-    )
-
-
-def _own_settings(args: argparse.Namespace) -> dict[str, Any]:
-    values = node_settings.read_file(args.config) if args.config else {}
-    if refused := [f"{name} ({WITHOUT[name]})" for name in values if name in WITHOUT]:
-        raise ConfigError(f"{args.config}: remove {', '.join(refused)}")
-    return values | node_settings.given_flags(args)
-
-
-def _endpoints(
-    settings: RedisSettings, own: dict[str, Any], report: Report, *, as_redis: bool
-) -> Endpoints:
-    hosts = settings.get("bind", "* -::*" if as_redis else HOST).split()
-    port, path = int(settings.get("port", str(PORT))), settings.path("unixsocket")
-    has_other = bool(path or own.get("client_tls"))
-    if port == 0 and (has_other or as_redis or settings.last["port"].where != COMMAND_LINE):
-        hosts = []
-    if not hosts and not has_other:
-        why = "no client could connect: give a port and an address, or a unixsocket"
-        report.refuse(settings.last["bind" if port else "port"], why)
-    mode = int(settings.get("unixsocketperm", "0"), 8)
-    return Endpoints(tuple(hosts), port, path, mode, settings.get("unixsocketgroup"))
-
-
-def _data_dir(settings: RedisSettings, report: Report, *, as_redis: bool) -> str:
-    """Return the directory of the node, "" for a temporary one."""
-    directory = settings.get("dir")
-    saves = settings.get("save", "by default" if as_redis else "")
-    if saves or settings.get("appendonly") == "yes" or (directory and not as_redis):
-        path = data_directory.choose(
-            directory or ".",
-            may_fill=bool(directory) and not as_redis,
-            other_files=map(settings.path, ("logfile", "pidfile", "unixsocket")),
-        )
-        data_directory.check_writable(path)
-        return path
-    unused = os.path.join(directory, data_directory.SUBDIRECTORY)
-    if as_redis and is_formatted(unused):
-        report.remark("save", f"WARNING: {unused} is not loaded, because persistence is off")
-    return ""
-
-
-def _options(
-    data_dir: str, settings: RedisSettings, own: dict[str, Any], args: argparse.Namespace
-) -> NodeOptions:
-    values = dict(_DEFAULTS)
-    if clients := settings.get("maxclients"):
-        values["connections"] = int(clients)
-    if size_bytes := settings.get("proto-max-bulk-len"):
-        values["value_size_bytes"] = min(int(size_bytes), limits.LARGEST_VALUE_BYTES)
-    options = NodeOptions(data_dir, **values | own)
-    flags = node_settings.given_flags(args)
-    named = {it: node_settings.flag(it) if it in flags else f"{args.config}: {it}" for it in own}
-    node_settings.check(options, named)
-    node_settings.check_registered(options, named)
-    check_exposed(options)
-    return options
-
-
-def _with_protected_mode(
-    options: NodeOptions, settings: RedisSettings, report: Report
-) -> NodeOptions:
-    """Let `protected-mode no` admit other machines without a password, but only as clients."""
-    mode = settings.get("protected-mode", "no" if image.is_inside() else "yes")
-    if mode == "yes" or options.insecure:
-        return options
-    if is_exposed(options.admin) or is_exposed(options.http):
-        why = (
-            "protected mode stays on, as the admin or HTTP port is exposed: give a password, or"
-            " --insecure"
-        )
-        report.remark("protected-mode", why)
-        return options
-    return replace(options, insecure=True)

@@ -17,7 +17,6 @@ from threading import Event
 from typing import Any, Final
 
 from eraft import limits
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
 from eraft.net.server import Server
 from eraft.node.options import PORTS, NodeOptions
@@ -27,6 +26,7 @@ from eraft.tools.dev import configured_users, data_directory, dev_node
 from eraft.tools.dev.plan import ANY_PORT
 from eraft.tools.dev.process_setup import say
 from eraft.tools.dev.redis_settings import RedisSettings
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer.soundness.flaws import Waiver
 from eraft.tools.settings import environment, node_settings
 

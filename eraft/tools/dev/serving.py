@@ -12,7 +12,6 @@ from typing import Final
 
 import orjson
 
-from eraft.cli.arguments import interruptible
 from eraft.metaserver.users import DEFAULT
 from eraft.net.server import Server
 from eraft.node.commands.persistence import Persistence
@@ -23,6 +22,7 @@ from eraft.tools.dev.configured_users import ConfiguredAclFile
 from eraft.tools.dev.endpoints import Sockets
 from eraft.tools.dev.plan import ANY_PORT, Plan
 from eraft.tools.dev.process_setup import Daemon, say
+from eraft.tools.failures import interruptible
 from eraft.tools.supervisor.local_cluster.cluster_file import HOST
 from eraft.tools.supervisor.local_cluster.free_ports import PORTS_BELOW, is_free
 from eraft.tools.supervisor.machines import capacity

@@ -13,12 +13,12 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import BinaryIO, cast
 
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError, EraftError
 from eraft.quoting import counted
 from eraft.shardkv.types import row_commands
 from eraft.tools.backup import collection_pieces, command_reader
 from eraft.tools.backup.command_reader import FUNCTION, SELECT, Command, Damaged
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import append_only, redis_files
 from eraft.tools.importer.append_only import Part
 from eraft.tools.importer.destination import Destination

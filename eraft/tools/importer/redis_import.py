@@ -8,7 +8,6 @@ from functools import partial
 from typing import Any, Final
 
 from eraft import limits
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import DATABASES
 from eraft.quoting import shown
 from eraft.shardkv.errors import INT64_MAX
@@ -17,6 +16,7 @@ from eraft.shardkv.types.elements import Element
 from eraft.shardkv.types.pieces import Cutter, Piece
 from eraft.shardkv.types.value_types import HASH, STREAM
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import source
 from eraft.tools.importer.destination import Destination
 from eraft.tools.importer.left_behind import PRODUCER_IDS, TOO_LARGE, UNSERVED, LeftBehind, of_type

@@ -10,11 +10,11 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
-from eraft.cli.arguments import CommandFailed, restated
 from eraft.errors import ConfigError, EraftError
 from eraft.net.ports.advertised import format_address
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.credentials import Credentials
+from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.importer.access import tls, url
 from eraft.tools.importer.access.connection import Connection, Dialing, is_socket
 from eraft.tools.settings import address

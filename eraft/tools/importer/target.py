@@ -8,7 +8,6 @@ import secrets
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError, EraftError
 from eraft.tools.backup import clock_offsets, group_copies, restoring
@@ -17,6 +16,7 @@ from eraft.tools.backup.command_sender import CommandSender
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.credentials import mine
 from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer.destination import Destination
 from eraft.tools.importer.left_behind import ReportFile
 from eraft.tools.importer.replay.checkpoints import Checkpoints

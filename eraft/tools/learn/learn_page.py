@@ -11,10 +11,10 @@ from urllib.parse import parse_qsl, urlsplit
 
 import eraft
 from eraft import limits
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
 from eraft.learn import LESSONS, clicks_of, find
 from eraft.net.http import document
+from eraft.tools.failures import CommandFailed
 from eraft.tools.learn.page_content import page_of, run_of
 
 OWN_HOSTS = ("127.0.0.1", "localhost")

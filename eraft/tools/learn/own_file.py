@@ -9,8 +9,8 @@ import traceback
 from collections.abc import Iterator
 
 from eraft import limits
-from eraft.cli.arguments import CommandFailed
 from eraft.learn import LESSONS, Lesson, play
+from eraft.tools.failures import CommandFailed
 from eraft.tools.learn.deciding_code import code_of
 
 

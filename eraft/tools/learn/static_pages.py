@@ -7,9 +7,9 @@ import re
 from pathlib import Path
 from urllib.parse import quote
 
-from eraft.cli.arguments import CommandFailed
 from eraft.learn import LESSONS
 from eraft.net.http import document
+from eraft.tools.failures import CommandFailed
 from eraft.tools.learn.page_content import FOLDER, page_of, run_of
 
 INDEX = "index.html"

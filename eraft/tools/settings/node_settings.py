@@ -1,9 +1,7 @@
 """A node's settings, from a TOML file and from flags. Flags override the file."""
 
-import argparse
 import difflib
 from collections.abc import Mapping
-from functools import partial
 from typing import Any, Final
 
 from eraft import schema
@@ -18,29 +16,6 @@ PATHS: Final = tuple(name for name, it in SETTINGS.items() if it.is_path)
 TLS_FILES: Final = ("tls_cert", "tls_key", "tls_ca")
 
 
-def add_flags(
-    parser: argparse.ArgumentParser,
-    settings: Mapping[str, Setting] = SETTINGS,
-    without: tuple[str, ...] = (),
-) -> None:
-    """Add a flag for each setting; the namespace has only the flags that are given."""
-    for name, it in settings.items():
-        if name in without:
-            continue
-        add = partial(parser.add_argument, dest=name, default=argparse.SUPPRESS)
-        text = it.text.replace("%", "%%") + (it.zero and f"; 0 for {it.zero}")
-        if it.default is True:
-            add(flag(f"no_{name}"), action="store_false", help=f"do not {text}")
-        elif it.kind is bool:
-            add(flag(name), action="store_true", help=text)
-        else:
-            text += f" (default {it.default})" if it.default != "" else ""
-            form = str(it.takes or "NAME") if it.kind is str else "N"
-            add(
-                flag(name), type=text_files.path if it.is_path else it.kind, metavar=form, help=text
-            )
-
-
 def flag(name: str) -> str:
     """Return the flag of a setting."""
     return "--" + name.replace("_", "-")
@@ -49,11 +24,6 @@ def flag(name: str) -> str:
 def flag_words(name: str, value: object) -> list[str]:
     """Return the words that give a setting on a command line."""
     return [flag(name)] if value is True else [flag(name), str(value)]
-
-
-def given_flags(args: argparse.Namespace) -> dict[str, Any]:
-    """Return the settings that were given as flags."""
-    return {name: value for name, value in vars(args).items() if name in SETTINGS}
 
 
 def load(path: str | None, flags: Mapping[str, Any]) -> NodeOptions:

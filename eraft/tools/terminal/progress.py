@@ -7,9 +7,9 @@ import threading
 import time
 from collections.abc import Callable
 
-from eraft.cli.arguments import Cancelled
-from eraft.tools.cluster_client.status_report import size
+from eraft.tools.failures import Cancelled
 from eraft.tools.terminal import progress_line
+from eraft.tools.terminal.layout import size
 
 _SHOW_S = 0.2
 _LINE_S = 10.0

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli.arguments import CommandFailed
-from eraft.cli.local_cluster.cluster_members import LocalMembers
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.local_cluster import cluster_start
 from eraft.tools.supervisor.local_cluster.cluster_file import Cluster, NodeEntry
+from eraft.tools.supervisor.local_cluster.local_members import LocalMembers
 from tests.tools.supervisor.machines import fake_cluster
 
 

@@ -5,16 +5,17 @@ import re
 
 import pytest
 
-from eraft.cli.arguments import CommandFailed
 from eraft.cli.machines.machine_command import machine_rows
 from eraft.cli.status import status_command
-from eraft.cli.table import recover_groups
 from eraft.diagnosis import from_status
 from eraft.diagnosis.advice import buckets_to_move, duration
 from eraft.diagnosis.job_records import Figures, JobQueue, Jobs
 from eraft.diagnosis.usage_records import Database, Disk, Queue, Usage
 from eraft.node.monitoring.usage import view
+from eraft.tools import recovery
 from eraft.tools.cluster_client import move_status, redundancy, status_report
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal import layout
 
 
 def group(gid, role, term=3, commit=10, applied=9, **more):
@@ -219,7 +220,7 @@ def test_nothing_is_given_up_that_is_only_out_of_reach():
     found = report(*out_of_reach([group(1, "follower")], []), known=known)
     assert "Ask from a machine that reaches node 3" in "".join(status_command.describe(found))
     with pytest.raises(CommandFailed, match="node 3 is running and may have newer data of group 1"):
-        recover_groups._check_reach(found, [1])
+        recovery.check_reach(found, [1])
 
 
 def test_quarantined_nodes_come_first():
@@ -429,7 +430,7 @@ def test_durations(seconds, shown):
     ("size_bytes", "shown"), [(0, "0 B"), (2048, "2 KiB"), (5 * 1024 * 1024, "5.0 MiB")]
 )
 def test_sizes(size_bytes, shown):
-    assert status_report.size(size_bytes) == shown
+    assert layout.size(size_bytes) == shown
 
 
 def test_changes_of_the_members_are_shown():

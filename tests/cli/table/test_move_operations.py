@@ -8,13 +8,14 @@ from dataclasses import replace
 
 import pytest
 
-from eraft.cli.arguments import CommandFailed
+from eraft.cli.flags.cluster_flags import runnable
 from eraft.cli.table import meta_operations, move_operations
 from eraft.metaserver.bucket_moves import outcome
 from eraft.metaserver.operations import Cancel, Done, Emptied, Leave, Move, Pause, Plan, Weight
 from eraft.metaserver.table import ConfigTable
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.nodes import Nodes, runnable
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle import move_progress
 from eraft.tools.terminal import progress_line
 from tests.cli.fixtures import Result

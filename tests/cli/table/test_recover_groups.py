@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from eraft.cli.arguments import CommandFailed
-from eraft.cli.table.recover_groups import _source, _survivors
+from eraft.tools.failures import CommandFailed
+from eraft.tools.recovery import choose_source, survivors
 
 
 def replica(
@@ -27,8 +27,8 @@ def test_a_group_recovers_from_the_sound_replica_with_the_newest_term() -> None:
         replica(3, 9, 99, "it differs"),
         replica(4, 9, 99, voters=0),
     ]
-    left = _survivors({"groups": [{"gid": 1, "replicas": replicas}], "nodes": []}, 1)
-    assert _source(1, left, None) == 2
+    left = survivors({"groups": [{"gid": 1, "replicas": replicas}], "nodes": []}, 1)
+    assert choose_source(1, left, None) == 2
     for wanted in (1, 3, 4):
         with pytest.raises(CommandFailed):
-            _source(1, left, wanted)
+            choose_source(1, left, wanted)

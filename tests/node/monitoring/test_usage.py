@@ -3,11 +3,11 @@
 import pytest
 
 from eraft import limits
-from eraft.cli.status import usage_status
 from eraft.diagnosis import problems, usage_problems
 from eraft.diagnosis.usage_records import Database, Disk, Usage
 from eraft.node.monitoring.usage import view
 from eraft.node.monitoring.usage.meter import DiskTrend
+from eraft.tools.cluster_client import status_report
 from tests.node.monitoring.site import SAMPLE, Site, jobs
 from tests.node.relay.fronts import answer, gid_of
 
@@ -101,5 +101,5 @@ def test_a_disk_that_fills_soon_is_a_problem() -> None:
         return Usage((), False, (Database(0, 1, 0, None, None),), Disk(1, 2, full_in_s))
 
     usage = view.of_cluster({1: sample(3600), 2: sample(limits.DISK_FILLS_S)}, {}, None, 0)
-    ((problem, _),) = usage_problems.find(usage_status.NONE | usage, standalone=True)
+    ((problem, _),) = usage_problems.find(status_report.NO_USAGE | usage, standalone=True)
     assert problem.what == "The disk of node 1 is full in about 1h00m."

@@ -12,13 +12,12 @@ import pytest
 from eraft import limits
 from eraft._impl import apply, resp
 from eraft._impl import row_codec as codec
-from eraft.cli.backup import export_command
 from eraft.errors import ProtocolError
 from eraft.node.moves.move_target import check_rows
 from eraft.shardkv.types.row_commands import RESTORE
 from eraft.shardkv.types.value_types import FIELDS, TYPES, Command, Field, ValueType
 from eraft.storage import rows as layout
-from eraft.tools.backup import command_reader, group_copies
+from eraft.tools.backup import command_reader, export, group_copies
 from eraft.tools.backup import format as backup_format
 from eraft.tools.backup.command_reader import Damaged
 from eraft.tools.backup.format import Manifest
@@ -222,7 +221,7 @@ def test_an_export_tells_them_to_any_redis(source: Group, monkeypatch: pytest.Mo
     monkeypatch.setattr(group_copies, "leaders", lambda nodes: [1])
     monkeypatch.setattr(group_copies, "copy_group", copy_group)
     file = BytesIO()
-    export_command._export(cast(Any, None), "cluster", [], file, Meter("export"))
+    export.export_commands(cast(Any, None), "cluster", [], file, Meter("export"))
     assert set(split(file.getvalue())) == {
         command_reader.BEGIN_MARK,
         command_reader.END_MARK,

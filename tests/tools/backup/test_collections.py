@@ -9,7 +9,6 @@ import pytest
 
 import eraft.node.node  # noqa: F401  declares all commands
 from eraft import limits
-from eraft.cli.arguments import CommandFailed
 from eraft.cli.backup import readers, restore_command
 from eraft.cli.main import build_parser
 from eraft.shardkv.rdb import dump_collections
@@ -21,6 +20,7 @@ from eraft.tools.backup import format as backup_format
 from eraft.tools.backup.command_reader import Command, Damaged
 from eraft.tools.backup.redis_commands import Exporter
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import redis_collections, redis_import
 from eraft.tools.importer import source as redis_source
 from eraft.tools.importer.destination import Destination

@@ -7,10 +7,9 @@ from typing import Any
 import pytest
 import uvloop
 
-from eraft.cli.backup import backup_command, export_command
 from eraft.metaserver.users import Accounts
 from eraft.node.table.meta_client import NO_METASERVER
-from eraft.tools.backup import group_copies, restoring
+from eraft.tools.backup import creation, export, group_copies, restoring
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.terminal.progress import Meter
@@ -49,14 +48,14 @@ def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, capsys, tmp_
 
     def check(nodes: Nodes) -> None:
         refused[:] = HOLD, RELEASE, USERS
-        _, accounts = backup_command._copy(
+        _, accounts = creation.copy_cluster(
             nodes, 0, lambda: group_copies.copy_all(nodes, tmp_path, Meter("")), with_users=True
         )
         assert accounts is not None
         assert not nodes.ask("META", "QUERY").get("held_until_ms")
 
         refused[:] = [USERS]
-        assert export_command._libraries(nodes) == []
+        assert export.libraries_of(nodes) == []
 
         refused[:] = [USERS]
         restoring.restore(nodes, [], lambda: None)

@@ -12,7 +12,6 @@ import pytest
 import uvloop
 
 from eraft._impl import TRACED, hashing
-from eraft.cli.bench_command import client_addresses, is_here, measurable
 from eraft.errors import ConfigError, EraftError
 from eraft.tools.bench.load_generator import (
     Latencies,
@@ -22,6 +21,7 @@ from eraft.tools.bench.load_generator import (
     Workload,
     reply_end,
 )
+from eraft.tools.bench.measuring import client_addresses, is_here, measurable
 from eraft.tools.bench.operations import NAMES
 from tests.cli.local import SEGMENT_SIZE_BYTES, Local, eraft
 

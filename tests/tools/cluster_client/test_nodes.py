@@ -2,8 +2,8 @@
 
 import pytest
 
+from eraft.cli.flags.cluster_flags import named_nodes
 from eraft.cli.main import build_parser
-from eraft.tools.cluster_client.nodes import named_nodes
 
 
 def test_the_flag_names_the_nodes_and_else_the_environment(monkeypatch: pytest.MonkeyPatch) -> None:

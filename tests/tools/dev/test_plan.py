@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from eraft.cli.dev import planning
 from eraft.cli.main import build_parser
 from eraft.errors import ConfigError
 from eraft.tools.dev import directive_table, image, plan
@@ -21,7 +22,7 @@ def _in_an_empty_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> N
 
 def planned(line: str) -> plan.Plan:
     words = shlex.split(line)
-    return plan.make(build_parser("dev").parse_args(words))
+    return planning.make(build_parser("dev").parse_args(words))
 
 
 def refusal(line: str) -> str:

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from eraft.cli.arguments import CommandFailed
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import redis_import
 from eraft.tools.importer import source as sources
 from eraft.tools.importer.destination import Destination

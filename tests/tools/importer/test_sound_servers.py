@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from eraft.cli.arguments import CommandFailed
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import redis_import, source, users
 from eraft.tools.importer.destination import Destination
 from eraft.tools.importer.soundness import servers

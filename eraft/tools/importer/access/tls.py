@@ -8,8 +8,8 @@ import os
 import ssl
 from typing import Final
 
-from eraft.cli.arguments import restated
 from eraft.errors import ConfigError
+from eraft.tools.failures import restated
 from eraft.tools.files import text_files
 from eraft.tools.importer.access.url import Options
 

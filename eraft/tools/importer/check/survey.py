@@ -11,11 +11,11 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 from eraft import limits
-from eraft.cli.arguments import CommandFailed, restated
 from eraft.databases import TAGS
 from eraft.shardkv.types import pieces
 from eraft.shardkv.types.value_types import PAGED_STRING
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.importer import source
 from eraft.tools.importer.destination import fits
 from eraft.tools.importer.redis_collections import SOURCES, as_dict

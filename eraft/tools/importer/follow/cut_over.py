@@ -6,10 +6,10 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import TAGS
 from eraft.quoting import counted, escaped, shown
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import source
 from eraft.tools.importer.follow import clients, fetching
 from eraft.tools.importer.follow.replica_link import ReplicaLink

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from eraft.cli.arguments import CommandFailed
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import redis_import
 from eraft.tools.importer.left_behind import LeftBehind, Reason
 from eraft.tools.importer.replay.replayer import Key, Replayer

@@ -11,14 +11,13 @@ from math import inf
 from typing import Final
 
 from eraft import limits
-from eraft.cli.arguments import CommandFailed, restated
 from eraft.errors import ConfigError, ProtocolError
 from eraft.quoting import counted, escaped, shown
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.errors import NOT_AN_INTEGER
 from eraft.shardkv.types.value_types import WRONG_TYPE
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.status_report import size
+from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.importer import source
 from eraft.tools.importer.follow import fetching, lineage
 from eraft.tools.importer.follow.cut_over import CutOver
@@ -31,6 +30,7 @@ from eraft.tools.importer.replay.command_stream import CommandStream
 from eraft.tools.importer.replay.replayer import Key, Loss
 from eraft.tools.importer.source import Info, Server
 from eraft.tools.importer.target import Target
+from eraft.tools.terminal.layout import size
 from eraft.tools.terminal.progress import Meter
 
 _IDLE_S: Final = 0.02

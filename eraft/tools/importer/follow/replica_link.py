@@ -16,8 +16,8 @@ from functools import partial
 from typing import BinaryIO, Final
 
 from eraft import limits
-from eraft.cli.arguments import CommandFailed
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import source
 from eraft.tools.importer.follow import lineage
 from eraft.tools.importer.follow.acknowledgements import HEARTBEAT_S, Acknowledger

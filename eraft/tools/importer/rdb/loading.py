@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import BinaryIO
 
-from eraft.cli.arguments import restated
 from eraft.errors import ProtocolError
 from eraft.shardkv.types.pieces import Cutter
 from eraft.tools.backup.command_reader import Damaged
+from eraft.tools.failures import restated
 from eraft.tools.importer.destination import Destination
 from eraft.tools.importer.left_behind import Unsupported
 from eraft.tools.importer.rdb import records

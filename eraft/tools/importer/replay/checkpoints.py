@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import TAGS, split_key
 from eraft.quoting import counted
 from eraft.shardkv import replay
@@ -26,6 +25,7 @@ from eraft.tools.backup.command_reader import Command
 from eraft.tools.backup.command_sender import CommandSender
 from eraft.tools.backup.replay_request import BATCH_BYTES, BATCH_COMMANDS
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
 
 _VALUE: Final = re.compile(rb"(\w+) (-?\d+) \w+")
 _IN_SNAPSHOT: Final = -1

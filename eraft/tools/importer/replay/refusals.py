@@ -5,11 +5,11 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final
 
-from eraft.cli.arguments import CommandFailed
 from eraft.quoting import escaped
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import COMMANDS
 from eraft.shardkv.errors import CommandError
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer.left_behind import Reason
 from eraft.tools.importer.replay.checkpoints import Failure
 

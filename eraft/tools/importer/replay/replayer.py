@@ -9,7 +9,6 @@ from typing import Final, NamedTuple
 
 import eraft.node.node  # noqa: F401  declares all commands
 from eraft import limits
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import STANDALONE, TAGS
 from eraft.quoting import escaped, shown
 from eraft.shardkv import replay
@@ -18,6 +17,7 @@ from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, parse_int
 from eraft.shardkv.types.row_commands import encode
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer.destination import Destination
 from eraft.tools.importer.left_behind import TOO_LARGE, Reason
 from eraft.tools.importer.replay import refusals

@@ -8,9 +8,9 @@ from functools import cache
 from typing import Any, Final, NamedTuple
 
 from eraft._impl import hashing
-from eraft.cli.arguments import CommandFailed
 from eraft.quoting import counted
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import source
 from eraft.tools.importer.soundness.flaws import Flaw, Waiver
 from eraft.tools.importer.source import Info, Master, Server

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from itertools import chain
 
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import CLUSTER
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.config_table import has_empty_group, unregistered
+from eraft.tools.failures import CommandFailed
 
 
 def make_groups(

@@ -10,12 +10,12 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from eraft.cli.arguments import CommandFailed
 from eraft.diagnosis.advice import name_of
 from eraft.errors import EraftError
 from eraft.tools.cluster_client import config_table, status_report
 from eraft.tools.cluster_client.config_table import Table
 from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle import processes
 
 Say = Callable[[str], None]

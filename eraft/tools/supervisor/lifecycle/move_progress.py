@@ -7,13 +7,13 @@ import sys
 import time
 from collections.abc import Callable, Iterable
 
-from eraft.cli.arguments import CommandFailed
 from eraft.databases import STANDALONE
 from eraft.errors import EraftError
 from eraft.metaserver.bucket_moves import ON_REQUEST
 from eraft.metaserver.table import ConfigTable
 from eraft.tools.cluster_client import admin, move_status, status_report
 from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal import progress_line
 from eraft.types import BUCKETS, METASERVER_GID
 

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from eraft.cli.arguments import CommandFailed
+from eraft.tools.failures import CommandFailed
 
 SERVE = (sys.executable, "-P", "-m", "eraft", "serve")
 """The command that starts a node, with the running interpreter."""

@@ -13,12 +13,12 @@ from typing import Any
 
 import orjson
 
-from eraft.cli.arguments import CommandFailed, restated
 from eraft.databases import CLUSTER
 from eraft.errors import ConfigError
 from eraft.storage.directory import read_pid
 from eraft.tools.cluster_client import config_table, credentials
 from eraft.tools.cluster_client.config_table import Table
+from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.files import text_files
 from eraft.tools.files.replacing import replace_file
 from eraft.tools.settings import node_settings

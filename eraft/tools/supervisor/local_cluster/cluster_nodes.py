@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Any
 
 from eraft import limits
-from eraft.cli.arguments import CommandFailed
 from eraft.storage.directory import QUICK_SEGMENT_BYTES, format_directory
 from eraft.tools.cluster_client import first_release, status_report
+from eraft.tools.failures import CommandFailed
 from eraft.tools.settings import node_settings
 from eraft.tools.supervisor.lifecycle import processes
 from eraft.tools.supervisor.local_cluster.cluster_file import HOST, Cluster, NodeEntry

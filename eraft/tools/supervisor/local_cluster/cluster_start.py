@@ -11,7 +11,6 @@ from typing import Any
 
 from eraft import limits
 from eraft._impl import hashing
-from eraft.cli.arguments import CommandFailed, restated
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.diagnosis.advice import buckets_to_move
 from eraft.errors import ConfigError, EraftError
@@ -23,6 +22,7 @@ from eraft.storage.free_space import FileSystem
 from eraft.storage.log_files import names_in
 from eraft.tools.cluster_client import admin, credentials, status_report
 from eraft.tools.cluster_client.config_table import Table, databases, unregistered
+from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.settings import node_settings
 from eraft.tools.supervisor.lifecycle import bootstrap, processes
 from eraft.tools.supervisor.lifecycle.replica_placement import in_turn, wanted_replicas

@@ -4,9 +4,9 @@ import os
 import random
 import socket
 
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
 from eraft.node.options import SENTINEL_PORTS
+from eraft.tools.failures import CommandFailed
 
 PORTS_BELOW = 32768
 """The start of the kernel's ephemeral port range."""

@@ -12,13 +12,13 @@ from typing import Any
 import orjson
 
 from eraft import limits, schema
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import ProtocolError
 from eraft.net.ports import binding
 from eraft.net.ports.acceptor import Context
 from eraft.net.ports.advertised import reason
 from eraft.net.ports.lookup import look_up
 from eraft.net.tls.remote_certificate import is_member
+from eraft.tools.failures import CommandFailed
 from eraft.tools.settings import address
 from eraft.tools.supervisor.machines.stream_server import StreamServer
 

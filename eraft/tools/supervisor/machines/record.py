@@ -9,9 +9,9 @@ from typing import Annotated
 import orjson
 
 from eraft import schema
-from eraft.cli.arguments import restated
 from eraft.errors import ConfigError, ProtocolError
 from eraft.storage.log_files import names_in, sync_directory
+from eraft.tools.failures import restated
 from eraft.tools.files.replacing import replace_file
 from eraft.tools.supervisor.machines.agreement import PLAN, Name, Plan
 

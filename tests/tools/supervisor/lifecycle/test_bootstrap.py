@@ -6,11 +6,11 @@ from typing import Any
 import orjson
 import pytest
 
-from eraft.cli.arguments import CommandFailed
 from eraft.metaserver import operations
 from eraft.metaserver.operation_kinds import Operation
 from eraft.metaserver.operations import Join, Open
 from eraft.tools.cluster_client import admin
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle import bootstrap
 from tests.metaserver.conftest import Metaserver, register
 

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from eraft.cli.arguments import CommandFailed
 from eraft.tools.cluster_client import status_report
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle.member_changes import Members
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from eraft.cli.arguments import CommandFailed
 from eraft.metaserver.operations import Replicas
+from eraft.tools.failures import CommandFailed
 from tests.tools.supervisor.machines.fake_cluster import Cluster
 
 

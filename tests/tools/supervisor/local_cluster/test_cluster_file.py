@@ -9,9 +9,9 @@ from dataclasses import asdict
 
 import pytest
 
-from eraft.cli.arguments import CommandFailed
 from eraft.cli.main import build_parser
 from eraft.errors import ConfigError
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes, cluster_start
 from eraft.tools.supervisor.local_cluster.cluster_file import Cluster
 from eraft.tools.supervisor.local_cluster.cluster_start import StartFlags

@@ -4,8 +4,8 @@ import socket
 
 import pytest
 
-from eraft.cli.arguments import CommandFailed
 from eraft.errors import ConfigError
+from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.local_cluster.free_ports import PORTS_BELOW, choose_base_port, is_free
 
 

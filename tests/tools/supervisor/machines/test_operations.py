@@ -11,6 +11,7 @@ import pytest
 
 from eraft.cli.machines import machine_command
 from eraft.tools.supervisor.lifecycle import move_progress, replica_placement
+from eraft.tools.supervisor.machines import operations
 from tests.tools.supervisor.machines.fake_cluster import Cluster
 
 pytestmark = pytest.mark.slow
@@ -29,7 +30,7 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Run:
             cluster.start(machine, len(old))
 
         monkeypatch.setattr(machine_command, "access", lambda args: cluster)
-        monkeypatch.setattr(machine_command, "_begin_anew", begin_anew)
+        monkeypatch.setattr(operations, "_begin_anew", begin_anew)
         monkeypatch.setattr(move_progress, "rebalance", lambda *_: cluster.ask("REBALANCE"))
         operation(Namespace(machine=name, node=None, wait_for=None, timeout_s=60))
 
@@ -77,7 +78,7 @@ def check_spread(cluster: Cluster) -> None:
 def test_balance_waits_for_at_least_so_many_nodes_that_serve() -> None:
     cluster = Cluster({"m1": 2, "m2": 2, "m3": 1})
     cluster.down = {5}
-    found = [machine_command._too_few(cluster, wanted) for wanted in (3, 4, 5)]
+    found = [operations.too_few(cluster, wanted) for wanted in (3, 4, 5)]
     assert found == ["", "", "4 of 5 nodes are serving"]
 
 

@@ -1,0 +1,70 @@
+"""The export of all keys and functions, as Redis's commands or as an RDB file."""
+
+from collections.abc import Callable, Iterable
+from contextlib import closing
+from typing import BinaryIO
+
+from eraft.errors import ProtocolError
+from eraft.quoting import shown
+from eraft.tools.backup import command_reader, group_copies
+from eraft.tools.backup import format as backup_format
+from eraft.tools.backup.rdb_writer import DIALECTS, RdbWriter
+from eraft.tools.backup.redis_commands import Exporter, library_command
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal.progress import Meter
+
+OLDEST = "7.0"
+
+
+def libraries_of(nodes: Nodes) -> list[bytes]:
+    accounts = group_copies.copy_accounts(nodes)
+    return [library.code.encode("latin-1") for library in accounts.libraries]
+
+
+def export_commands(
+    nodes: Nodes, mode: str, libraries: Iterable[bytes], file: BinaryIO, meter: Meter
+) -> int:
+    """Write the commands of all groups; return the number of keys."""
+    exporter = Exporter(mode)
+    file.write(command_reader.BEGIN_MARK)
+    keys = _copy_groups(nodes, lambda data: file.write(exporter.translate(data)), meter)
+    file.writelines((exporter.finish(), *map(library_command, libraries), command_reader.END_MARK))
+    return keys
+
+
+def export_rdb(
+    dialect: str | None,
+    nodes: Nodes,
+    mode: str,
+    libraries: Iterable[bytes],
+    file: BinaryIO,
+    meter: Meter,
+) -> int:
+    """Do the same as `export_commands`, as an RDB file."""
+    with closing(RdbWriter(file, mode, DIALECTS[dialect or OLDEST])) as writer:
+        keys = _copy_groups(nodes, writer.add, meter)
+        if writer.ambiguous is not None and dialect is None:
+            raise CommandFailed(
+                f"the stream {shown(writer.ambiguous)} has a value whose size Redis 7 and later"
+                " servers encode differently: name the server with --for"
+            )
+        writer.finish(libraries)
+    return keys
+
+
+def _copy_groups(nodes: Nodes, write: Callable[[bytes], object], meter: Meter) -> int:
+    def write_known(data: bytes) -> None:
+        try:
+            write(data)
+        except ProtocolError as error:
+            raise CommandFailed(f"{error}: use the cluster's newer version of eraft") from error
+
+    with group_copies.moves_held(nodes):
+        gids = group_copies.leaders(nodes)
+        heads = [group_copies.copy_group(nodes, gid, write_known, meter) for gid in gids]
+    try:
+        backup_format.check_buckets({head["gid"]: head["buckets"] for head in heads})
+    except command_reader.Damaged as error:
+        raise CommandFailed(f"buckets moved during the export, so try again: {error}") from error
+    return sum(head["keys"] for head in heads)

@@ -1,0 +1,170 @@
+"""Balancing, draining and replacing of machines while the cluster serves."""
+
+import asyncio
+import time
+from functools import partial
+from itertools import chain
+from typing import Any
+
+from eraft.errors import ProtocolError
+from eraft.tools.cluster_client import config_table, credentials
+from eraft.tools.failures import CommandFailed
+from eraft.tools.supervisor.lifecycle import move_progress, processes
+from eraft.tools.supervisor.lifecycle.member_changes import Members, Target
+from eraft.tools.supervisor.lifecycle.replica_placement import (
+    Change,
+    new_group,
+    next_changes,
+    successor,
+    surplus,
+)
+from eraft.tools.supervisor.machines import port
+from eraft.tools.supervisor.machines.up_settings import supervisor_of
+
+
+def _nodes_on(members: Members, machine: str) -> dict[int, dict[str, Any]]:
+    """Return the nodes of a machine by id; CommandFailed if there are none."""
+    nodes = members.table()["nodes"]
+    found = {int(key): it for key, it in nodes.items() if it["machine"] == machine}
+    if not found:
+        known = ", ".join(sorted({it["machine"] for it in nodes.values()} - {""}))
+        raise CommandFailed(f"no node is on machine {machine}; known machines: {known or 'none'}")
+    return found
+
+
+def serving_machines(members: Members) -> dict[int, str]:
+    """Return the machine of each node that serves."""
+    serving, nodes = members.serving(), members.table()["nodes"]
+    return {it: nodes[str(it)]["machine"] or str(it) for it in serving if str(it) in nodes}
+
+
+def _zones(members: Members) -> dict[int, str]:
+    return config_table.zones(members.table())
+
+
+def _carry_out(members: Members, changes: list[Change]) -> None:
+    for gid, add, remove in changes:
+        members.check(gid, add, remove)
+        members.change(gid, add, remove)
+    members.wait_completed()
+
+
+def drain(members: Members, machine: str) -> list[int]:
+    """Move all replicas off a machine, and return its nodes.
+
+    Other machines without replicas have been drained, or wait for their share: they are spared.
+    """
+    leaving = [*_nodes_on(members, machine)]
+    machine_of = {
+        node: where for node, where in serving_machines(members).items() if node not in leaving
+    }
+    used = {machine_of.get(node) for node in chain(*members.placement().values())}
+    spared = {*machine_of.values()} - used
+    choose = partial(successor, machine_of=machine_of, spared=spared, zone_of=_zones(members))
+    for node_id in leaving:
+        members.move(node_id, partial(choose, leaving=node_id))
+    while changes := surplus(members.placement(), machine_of, _zones(members)):
+        _carry_out(members, changes)
+    return leaving
+
+
+def balance(members: Members, patience_s: float) -> None:
+    """Balance, and again if nodes begin to serve meanwhile or within `patience_s` from now."""
+    until_s = time.monotonic() + patience_s
+    known: set[int] = set()
+
+    def none_new() -> str:
+        return "" if _learn_nodes(members) - known else "waiting for machines that may be starting"
+
+    while True:
+        known |= _learn_nodes(members)
+        _add_groups(members)
+        while changes := next_changes(
+            members.placement(), serving_machines(members), _zones(members)
+        ):
+            _carry_out(members, changes)
+        move_progress.rebalance(members.nodes, "balance")
+        is_early = time.monotonic() < until_s
+        if processes.wait_while(none_new, until_s, members.say) if is_early else none_new():
+            return
+
+
+def _learn_nodes(members: Members) -> set[int]:
+    """Learn the admin addresses of all registered nodes, and return the nodes that serve."""
+    for node_id, node in members.table()["nodes"].items():
+        members.nodes.know(int(node_id), node["admin"])
+    return {*serving_machines(members)}
+
+
+def too_few(members: Members, wanted: int) -> str:
+    """Return how many nodes serve, "" if those are enough."""
+    count = len(_learn_nodes(members))
+    return "" if count >= wanted else f"{count} of {wanted} nodes are serving"
+
+
+def _add_groups(members: Members) -> None:
+    """Add groups until there are as many as nodes, each on the nodes with the fewest replicas."""
+    machine_of = serving_machines(members)
+    for _ in range(len(machine_of) - (len(members.placement()) - 1)):
+        nodes = new_group(members.placement(), machine_of, zone_of=_zones(members))
+        gid = members.join(nodes)
+        members.say(f"created group {gid} on nodes {', '.join(map(str, nodes))}")
+
+
+def replace(members: Members, machine: str) -> list[int]:
+    """Give the replicas of a machine's lost nodes to new nodes there, and return those."""
+    every, serving = _nodes_on(members, machine), members.serving()
+    old = {it: node for it, node in every.items() if it not in serving}
+    new = [it for it in every if it in serving]
+    if not old:
+        raise CommandFailed(f"nothing to replace: all nodes of {machine} are serving")
+    if not new:
+        _begin_anew(machine, old, members.table()["removed_nodes"])
+        new = _wait_for_new(members, machine, old)
+    zones = _zones(members)
+    anywhere = partial(successor, machine_of=serving_machines(members), zone_of=zones)
+    for index, node_id in enumerate(sorted(old)):
+        stays = zones[node_id] in ("", zones[new[0]])
+        members.move(node_id, _among(new, index) if stays else partial(anywhere, leaving=node_id))
+        members.forget(node_id)
+    return new
+
+
+def _among(new: list[int], index: int) -> Target:
+    """Return the chooser of a replica's new node, which prefers the node at the same index."""
+    order = new[index % len(new) :] + new
+    return lambda placement, gid: next((it for it in order if it not in placement[gid]), None)
+
+
+def _begin_anew(name: str, old: dict[int, dict[str, Any]], removed: list[int]) -> None:
+    where = supervisor_of([node["peer"] for node in old.values()])
+    try:
+        asyncio.run(
+            port.ask(
+                where,
+                {"ask": "begin anew", "old": [*old, *removed]},
+                credentials.mine.context,
+            )
+        )
+    except ProtocolError as error:
+        raise CommandFailed(
+            f"{name} cannot start new nodes: {error}. If its data is lost, start `eraft up` there"
+            f" with an empty directory; if it does not come back: eraft machine remove {name}"
+        ) from error
+    print(f"{name} is starting new nodes", flush=True)
+
+
+def _wait_for_new(members: Members, name: str, old: dict[int, dict[str, Any]]) -> list[int]:
+    """Return the new nodes of a machine, once all of them serve."""
+    found: list[int] = []
+
+    def missing() -> str:
+        nodes = _nodes_on(members, name)
+        found[:] = sorted(nodes.keys() - old.keys())
+        for node_id in found:
+            members.nodes.know(node_id, nodes[node_id]["admin"])
+        ready = set(found) <= members.serving()
+        return "" if len(found) >= len(old) and ready else f"{name} has not started its new nodes"
+
+    members.wait(missing)
+    return found
