@@ -17,7 +17,7 @@ from eraft.tools.importer.check import findings, survey
 from eraft.tools.importer.check.findings import Level
 from eraft.tools.terminal import progress_line
 from eraft.tools.terminal.layout import size
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 TEXT = """
 Inspects a running Redis, Valkey or Redis Cluster without changing it. The report tells you
@@ -60,9 +60,9 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    server, meter = source.parse(args.source), Meter("check")
+    server, bar = source.parse(args.source), ProgressBar("check")
     facts = survey.take(
-        server, args.seconds, lambda it: meter.show(lambda: progress_line.bar(it, meter.elapsed_s))
+        server, args.seconds, lambda it: bar.show(lambda: progress_line.bar(it, bar.elapsed_s))
     )
     progress_line.clear()
     report = _report(facts)

@@ -22,7 +22,7 @@ from eraft.tools.importer import file_import, redis_import, source, target, user
 from eraft.tools.importer.access import url
 from eraft.tools.importer.destination import Destination
 from eraft.tools.importer.follow import takeover
-from eraft.tools.importer.follow.live_import import Follower
+from eraft.tools.importer.follow.live_import import LiveImport
 from eraft.tools.importer.follow.spool import Spool
 from eraft.tools.importer.left_behind import ReportFile
 from eraft.tools.importer.soundness.flaws import Waiver
@@ -235,14 +235,14 @@ def _bring(
 ) -> _Result:
     """Do the import. `accounts` are the users to bring."""
     if server is None:
-        destination, meter = file_import.load(args.source, cluster, args.waivers)
-        return _Result(destination, f"loaded, {meter.rate()}")
+        destination, bar = file_import.load(args.source, cluster, args.waivers)
+        return _Result(destination, f"loaded, {bar.rate()}")
     if args.follow or args.cut_over:
         return _follow(args, server, cluster, accounts)
     destination = cluster.destination()
     ahead_ms = source.clock_ahead_ms(lambda: cluster.sender.request(admin.encode("TIME")))
-    meter = redis_import.copy(server, destination, ahead_ms, args.waivers)
-    outcome = f"copied, {meter.rate()}; writes during the copy may be missing"
+    bar = redis_import.copy(server, destination, ahead_ms, args.waivers)
+    outcome = f"copied, {bar.rate()}; writes during the copy may be missing"
     notes = destination.left.notes
     brought = None if accounts is None else users.bring(accounts, cluster.nodes, notes)
     return _Result(destination, outcome, brought)
@@ -264,20 +264,20 @@ def _follow(
                 stack.enter_context(spool.asking_for_cut_over(ignores_clients=args.ignore_clients))
             may_wait = args.cut_over and not args.without_source
             takeover.wait_for_spool(spool, server, stack, may_wait=may_wait)
-            follower = Follower(server, cluster, spool, _cut_over_command(args, server), earlier)
+            importer = LiveImport(server, cluster, spool, _cut_over_command(args, server), earlier)
             if args.without_source:
-                follower.finish_without_source()
+                importer.finish_without_source()
             else:
-                follower.follow(may_begin=args.follow)
-            if accounts is not None and follower.users is None:
-                notes = follower.replayer.left.notes
+                importer.follow(may_begin=args.follow)
+            if accounts is not None and importer.users is None:
+                notes = importer.replayer.left.notes
                 with suppress(EraftError):  # they may have changed since this command began
                     accounts = users.read(server)
-                follower.note_users(users.bring(accounts, cluster.nodes, notes))
+                importer.note_users(users.bring(accounts, cluster.nodes, notes))
         except OSError as error:
             raise CommandFailed(f"{path}: {error.strerror}; give another --spool") from error
-    advice = "" if follower.replayer.left.lines() else ": start the application on eraft"
-    return _Result(follower.replayer, f"cut over{advice}", follower.users)
+    advice = "" if importer.replayer.left.lines() else ": start the application on eraft"
+    return _Result(importer.replayer, f"cut over{advice}", importer.users)
 
 
 def _cut_over_command(args: argparse.Namespace, server: Server) -> str:

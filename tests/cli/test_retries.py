@@ -10,7 +10,7 @@ from eraft.tools.backup import group_copies
 from eraft.tools.cluster_client import admin, elections
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import Cancelled, CommandFailed
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 CUT = b"$5\r\nab"
 LOADING = b"-LOADING the users have changed\r\n"
@@ -45,18 +45,18 @@ def test_a_permanent_error_is_not_retried(answering, answer: bytes, error: type[
 def test_a_backup_waits_only_once(answering, monkeypatch, capsys, tmp_path: Path) -> None:
     monkeypatch.setattr(group_copies, "LEADER_S", 0)
     with pytest.raises(CommandFailed, match="no node answers"):
-        group_copies._copy_part(Nodes({1: answering(CUT)}), tmp_path, 1, Meter("backup"))
+        group_copies._copy_part(Nodes({1: answering(CUT)}), tmp_path, 1, ProgressBar("backup"))
     assert "restarting the copy" not in capsys.readouterr().err
 
 
 def test_a_backup_outwaits_other_commands_until_it_is_cancelled(monkeypatch) -> None:
     monkeypatch.setattr(elections, "ELECTION_S", 0)
-    meter = Meter("backup")
+    bar = ProgressBar("backup")
     with ThreadPoolExecutor() as pool, socket.create_server(("127.0.0.1", 0)) as listener:
         nodes = Nodes({1: f"127.0.0.1:{listener.getsockname()[1]}"})
-        copy = pool.submit(group_copies.copy_group, nodes, 1, len, meter)
+        copy = pool.submit(group_copies.copy_group, nodes, 1, len, bar)
         with listener.accept()[0]:  # the first attempt, which fails
-            meter.stopped = True
+            bar.stopped = True
     assert isinstance(copy.exception(), Cancelled)
 
 

@@ -21,7 +21,7 @@ from eraft.tools.backup.group_copies import copy_group, leaders, moves_held
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Cluster, running
 from tests.shardkv.commands.redis_server import SERVER, redis_server
@@ -345,7 +345,7 @@ def test_an_import_brings_functions_and_names_the_databases_that_it_leaves(
 @pytest.mark.system
 def test_a_copy_waits_for_the_election_of_a_leader(cluster: Cluster) -> None:
     nodes = Nodes({node["id"]: node["admin"] for node in cluster.file()["nodes"]})
-    for read in (leaders, lambda nodes: copy_group(nodes, 1, len, Meter("copy"))):
+    for read in (leaders, lambda nodes: copy_group(nodes, 1, len, ProgressBar("copy"))):
         cluster.repair()
         os.kill(cluster.node(cluster.wait_for_leader(1))["pid"], signal.SIGKILL)
         assert read(nodes)

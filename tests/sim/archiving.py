@@ -14,7 +14,7 @@ from eraft.storage.replica_rows import MemoryStore
 from eraft.tools.archive.contents import Archive, Unrestorable
 from eraft.tools.archive.objects import Header
 from eraft.tools.archive.recording.recorder import Recorder, Written
-from eraft.tools.archive.recording.tailer import AskAnother, Conversation, Follower
+from eraft.tools.archive.recording.tailer import AskAnother, Conversation, Tailer
 from eraft.tools.archive.replaying import extraction, verification
 from eraft.tools.archive.replaying.machine import Replay, Scratch
 from tests.sim.checks import Violation
@@ -51,7 +51,7 @@ class DictStore:
 
 
 class Archiver:
-    """Drives the followers as the threads of `eraft archive run` do, through admin ports."""
+    """Drives the tailers as the threads of `eraft archive run` do, through admin ports."""
 
     def __init__(self, world: World, rng: PortableRandom, base_every_ms: int = DAY_MS) -> None:
         self.store = DictStore()
@@ -109,7 +109,7 @@ class Archiver:
         for gid, track in [*self.recorder.tracks.items()]:
             if gid not in self._tasks:
                 self._tasks[gid] = self._follow(
-                    Follower(gid, self.recorder, self.base_every_ms, self.now_ms)
+                    Tailer(gid, self.recorder, self.base_every_ms, self.now_ms)
                 )
             if gid not in self.paused and not track.is_removed:
                 next(self._tasks[gid], None)
@@ -123,24 +123,24 @@ class Archiver:
             name, data, _ = self._spool.popleft()
             assert self.store.create(name, data), f"{name} is written twice"
 
-    def _follow(self, follower: Follower) -> Generator[None, None, None]:
+    def _follow(self, tailer: Tailer) -> Generator[None, None, None]:
         world, turn = self._world, self._rng.randrange(3)
-        while (group := world.table.groups.get(follower.gid)) is not None:
+        while (group := world.table.groups.get(tailer.gid)) is not None:
             turn += 1
             node_id = group.node_ids[turn % len(group.node_ids)]
             if node_id in world.nodes:
                 link = _Link(world, node_id)
                 try:
                     while True:
-                        yield from link.converse(follower.fetch())
-                        if follower.wants_base:
-                            yield from link.converse(follower.begin_base())
-                        if follower.copying is not None:
-                            yield from link.converse(follower.copy_base())
+                        yield from link.converse(tailer.fetch())
+                        if tailer.wants_base:
+                            yield from link.converse(tailer.begin_base())
+                        if tailer.copying is not None:
+                            yield from link.converse(tailer.copy_base())
                         yield
                 except AskAnother:
                     link.close()
-                    follower.on_disconnected()
+                    tailer.on_disconnected()
             yield
 
 

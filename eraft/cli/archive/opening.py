@@ -22,7 +22,7 @@ from eraft.tools.archive.stores import open_store
 from eraft.tools.failures import CommandFailed, interruptible, restated
 from eraft.tools.files import text_files
 from eraft.tools.terminal import progress_line
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 _STALL_S: Final = 0.05
 
@@ -67,11 +67,11 @@ def now_ms() -> int:
 @contextmanager
 def opened(url: str, name: str) -> Iterator[Archive]:
     """Yield an archive, and show how far each pass over its objects has come."""
-    archive, meter = Archive(open_store(url)), Meter(name)
+    archive, bar = Archive(open_store(url)), ProgressBar(name)
 
     def on_read(size_bytes: int, share: float) -> None:
-        meter.share = lambda: share
-        meter.add(size_bytes)
+        bar.share = lambda: share
+        bar.add(size_bytes)
 
     archive.on_read = on_read
     try:

@@ -18,7 +18,7 @@ from eraft.tools.backup import format as backup_format
 from eraft.tools.failures import interruptible
 from eraft.tools.files import text_files
 from eraft.tools.terminal import progress_line
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 TEXT = """
 Creates, verifies and restores backups. A backup is a directory with all keys, functions and
@@ -76,22 +76,22 @@ def run_create(args: argparse.Namespace) -> int:
         raise ConfigError("--keep needs a directory")
     if to_stream and sys.stdout.isatty():
         raise ConfigError("cannot write a backup to a terminal: pipe it into a program or a file")
-    nodes, meter = all_nodes(args), Meter("backup", bytes_per_s=args.bytes_per_s)
+    nodes, bar = all_nodes(args), ProgressBar("backup", bytes_per_s=args.bytes_per_s)
     began_ms = time.time_ns() // 1_000_000
     directory = Path(args.directory, retention.name(began_ms) if args.keep else "")
     copy = partial(creation.copy_cluster, nodes, began_ms, with_users=not args.without_users)
     with interruptible():
         if to_stream:
-            manifest = creation.write_stream(copy, nodes, meter)
+            manifest = creation.write_stream(copy, nodes, bar)
         else:
             with backup_format.prepared(directory):
-                copied = copy(lambda: group_copies.copy_all(nodes, directory, meter))
+                copied = copy(lambda: group_copies.copy_all(nodes, directory, bar))
                 manifest = backup_format.write(directory, *copied)
     creation.tell_nodes(nodes, began_ms)
     progress_line.clear()
     name, file = ("standard output", sys.stderr) if to_stream else (directory, sys.stdout)
     keys, groups = counted(manifest.keys, "key"), counted(len(manifest.parts), "group")
-    print(f"{name}: {keys} from {groups}, {meter.rate()}", file=file)
+    print(f"{name}: {keys} from {groups}, {bar.rate()}", file=file)
     for old in retention.prune(directory, args.keep) if args.keep else ():
         print(f"deleted the old backup {old}")
     return 0
@@ -99,8 +99,8 @@ def run_create(args: argparse.Namespace) -> int:
 
 def run_verify(args: argparse.Namespace) -> int:
     backup = readers.open_backup(args.directory)
-    meter = readers.meter("verify", backup)
-    for _ in backup.commands(meter.add):
+    bar = readers.progress_bar("verify", backup)
+    for _ in backup.commands(bar.add):
         pass
     progress_line.clear()
     manifest = backup.manifest
@@ -108,5 +108,5 @@ def run_verify(args: argparse.Namespace) -> int:
     has_users = "with users" if manifest.users_sha256 else "without users"
     maker = f"made by eraft {manifest.eraft or 'of an unknown version'}"
     keys = counted(manifest.keys, "key")
-    print(f"backup OK: {keys}, {made}, {has_users}, {maker}, {meter.rate()}")
+    print(f"backup OK: {keys}, {made}, {has_users}, {maker}, {bar.rate()}")
     return 0

@@ -19,7 +19,7 @@ from eraft.tools.failures import interruptible
 from eraft.tools.files import text_files
 from eraft.tools.files.replacing import replaced
 from eraft.tools.terminal import progress_line
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 TEXT = """
 Writes all keys and functions to FILE as Redis commands. To load them into an eraft cluster of
@@ -68,7 +68,7 @@ def run(args: argparse.Namespace) -> int:
     if args.file.endswith(".rdb") and not args.rdb:
         print(f"eraft: {args.file} will not be an RDB file: add --rdb", file=sys.stderr)
     nodes = all_nodes(args)
-    meter = Meter("export", bytes_per_s=args.bytes_per_s)
+    bar = ProgressBar("export", bytes_per_s=args.bytes_per_s)
     mode, libraries = (
         backup_format.mode_of(nodes),
         [] if args.without_functions else libraries_of(nodes),
@@ -79,16 +79,16 @@ def run(args: argparse.Namespace) -> int:
         try:
             # With PYTHONUNBUFFERED, sys.stdout.buffer would write only a part of large data.
             with open(1, "wb", closefd=False) as file:
-                keys = export(nodes, mode, libraries, file, meter)
+                keys = export(nodes, mode, libraries, file, bar)
         except OSError as error:
             return output.lost(error) or 1
     else:
         try:
             with interruptible(), replaced(Path(args.file), 0o600) as file:
-                keys = export(nodes, mode, libraries, file, meter)
+                keys = export(nodes, mode, libraries, file, bar)
         except OSError as error:
             raise ConfigError(f"{args.file}: {error.strerror}") from error
     progress_line.clear()
     messages = sys.stderr if to_stdout else sys.stdout
-    print(f"{counted(keys, 'key')} exported, {meter.rate()}", file=messages)
+    print(f"{counted(keys, 'key')} exported, {bar.rate()}", file=messages)
     return 0

@@ -10,7 +10,7 @@ from eraft.tools.archive import objects
 from eraft.tools.backup import format as backup_format
 from eraft.tools.backup import retention, stream
 from eraft.tools.backup.command_reader import Damaged
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 Backup: TypeAlias = backup_format.Reader | stream.Reader
 
@@ -29,8 +29,8 @@ def open_backup(name: str) -> Backup:
     return backup_format.Reader(Path(name))
 
 
-def meter(name: str, backup: Backup) -> Meter:
-    """Return the meter of one pass over a backup."""
-    return Meter(
+def progress_bar(name: str, backup: Backup) -> ProgressBar:
+    """Return the progress bar of one pass over a backup."""
+    return ProgressBar(
         name, backup.manifest.size_bytes if isinstance(backup, backup_format.Reader) else 0
     )

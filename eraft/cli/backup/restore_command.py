@@ -114,7 +114,7 @@ def _restore(
     _check_backup(nodes, checked)
     needs = Needs()
     if isinstance(checked, backup_format.Reader) or is_partial or args.shift_ttls:
-        for commands in selection.of(checked.commands(readers.meter("verify", checked).add)):
+        for commands in selection.of(checked.commands(readers.progress_bar("verify", checked).add)):
             if is_partial:
                 needs.add(commands)
         progress_line.clear()
@@ -125,10 +125,10 @@ def _restore(
         raise CommandFailed("the backup has no such keys: nothing was changed")
     if args.shift_ttls:
         selection = replace(selection, shift_ms=max(now_ms - checked.manifest.began_ms, 0))
-    meter, tally = readers.meter("restore", backup), Tally(now_ms)
+    bar, tally = readers.progress_bar("restore", backup), Tally(now_ms)
 
     def batches(selected: Selection) -> Iterator[list[Command]]:
-        return tally.count(selected.of(backup.commands(meter.add)))
+        return tally.count(selected.of(backup.commands(bar.add)))
 
     if selection.database is not None:
         name = partial_restore.name_of(checked.manifest, selection.database)
@@ -145,7 +145,7 @@ def _restore(
         ):
             restoring.restore(nodes, batches(selection), lambda: backup.accounts)
     progress_line.clear()
-    rate = layout.size(tally.size_bytes) if is_partial else meter.rate()
+    rate = layout.size(tally.size_bytes) if is_partial else bar.rate()
     print(f"{counted(tally.keys, 'key was', 'keys were')} restored, {rate}")
     if tally.expired:
         print(f"{tally.expired} of them had expired since the backup; --shift-ttls keeps such keys")

@@ -14,7 +14,7 @@ from eraft.storage.directory import is_formatted
 from eraft.tools.dev import conf_file, configured_users, data_directory, image, process_setup
 from eraft.tools.dev.directives import COMMAND_LINE, Directive, Report
 from eraft.tools.dev.endpoints import Endpoints
-from eraft.tools.dev.plan import ANY_PORT, DEV_SEGMENT_BYTES, Plan
+from eraft.tools.dev.plan import ANY_PORT, DEV_SEGMENT_BYTES, StartPlan
 from eraft.tools.dev.redis_settings import RedisSettings
 from eraft.tools.settings import node_settings
 from eraft.tools.supervisor.local_cluster.cluster_file import HOST
@@ -37,7 +37,7 @@ _DEFAULTS: Final[dict[str, Any]] = {
 }
 
 
-def make(args: argparse.Namespace) -> Plan:
+def make(args: argparse.Namespace) -> StartPlan:
     """Return the plan; ConfigError lists all that is refused."""
     report = Report()
     flags = [
@@ -63,7 +63,7 @@ def make(args: argparse.Namespace) -> Plan:
     report.check()
     data_dir = _data_dir(settings, report, as_redis=args.as_redis)
     options = _options(data_dir, settings, own, args)
-    return Plan(
+    return StartPlan(
         settings,
         _with_protected_mode(options, settings, report),
         endpoints,

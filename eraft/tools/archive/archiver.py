@@ -1,7 +1,7 @@
 """The threads of `eraft archive run`: for each group and node, the clock, uploads and retention.
 
 So a group, a node or a store that hangs delays nothing else. A lock guards the recorder and the
-followers, and nobody waits for the network while holding it.
+tailers, and nobody waits for the network while holding it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from eraft.tools.archive.contents import Archive, Unrestorable, find_missing
 from eraft.tools.archive.objects import Header
 from eraft.tools.archive.recording import retention
 from eraft.tools.archive.recording.recorder import Recorder, Written
-from eraft.tools.archive.recording.tailer import Conversation, Follower
+from eraft.tools.archive.recording.tailer import Conversation, Tailer
 from eraft.tools.archive.spool import Spool
 from eraft.tools.archive.stores.store import Store, StoreFailed
 from eraft.tools.cluster_client import admin
@@ -329,7 +329,7 @@ class Archiver:
 
     def _follow(self, gid: int) -> None:
         with self._lock:
-            follower = Follower(gid, self._recorder, self._policy.base_every_ms, self._now_ms)
+            tailer = Tailer(gid, self._recorder, self._policy.base_every_ms, self._now_ms)
         fault, turn, answer_s = _Fault(f"read group {gid}"), gid, _ANSWER_S
         while (group := self._table.groups.get(gid)) is not None:
             nodes = self._table.nodes
@@ -339,7 +339,7 @@ class Archiver:
                 with admin.Connection(
                     members[turn % len(members)], answer_s=answer_s
                 ) as connection:
-                    for _ in self._rounds(follower, connection, is_alone=len(members) == 1):
+                    for _ in self._rounds(tailer, connection, is_alone=len(members) == 1):
                         fault.end()
                         answer_s = _ANSWER_S
             except EraftError as error:
@@ -347,10 +347,10 @@ class Archiver:
                 answer_s = min(answer_s * 1.5, _ANSWER_LONGEST_S)  # an entry may be large
                 time.sleep(_RETRY_S)
             with self._lock:
-                follower.on_disconnected()
+                tailer.on_disconnected()
 
     def _rounds(
-        self, follower: Follower, connection: admin.Connection, *, is_alone: bool
+        self, tailer: Tailer, connection: admin.Connection, *, is_alone: bool
     ) -> Iterator[None]:
         """Yield after each fetch; end if another replica would be better."""
         began_s = copied_s = time.monotonic()
@@ -360,31 +360,31 @@ class Archiver:
                     f"the spool is full: {self._spool.disk_error or 'see the store'}"
                 )
             asked_s = time.monotonic()
-            self._converse(follower.fetch(), connection)
-            due_s = asked_s + _POLL_S * follower.may_rest
-            if follower.is_complete:
-                self._caught_up_s[follower.gid] = asked_s
+            self._converse(tailer.fetch(), connection)
+            due_s = asked_s + _POLL_S * tailer.may_rest
+            if tailer.is_complete:
+                self._caught_up_s[tailer.gid] = asked_s
             yield
-            if follower.wants_base and not self._spool.has_backlog:
-                self._converse(follower.begin_base(), connection)
+            if tailer.wants_base and not self._spool.is_behind:
+                self._converse(tailer.begin_base(), connection)
                 copied_s = time.monotonic()
-            if self._copy_until(due_s, follower, connection):
+            if self._copy_until(due_s, tailer, connection):
                 copied_s = time.monotonic()
             time.sleep(max(due_s - time.monotonic(), 0))
-            if follower.copying is not None:
+            if tailer.copying is not None:
                 if time.monotonic() - copied_s > _BASE_WAIT_S:
                     raise CommandFailed("its base has waited too long for the store")
-            elif follower.is_at_leader and not is_alone and time.monotonic() - began_s > _LEADER_S:
+            elif tailer.is_at_leader and not is_alone and time.monotonic() - began_s > _LEADER_S:
                 return
 
-    def _copy_until(self, due_s: float, follower: Follower, connection: admin.Connection) -> bool:
+    def _copy_until(self, due_s: float, tailer: Tailer, connection: admin.Connection) -> bool:
         """Copy chunks of the base, at least one if the store keeps up; return whether any."""
         has_copied = False
-        while follower.copying is not None and not (has_copied and time.monotonic() >= due_s):
+        while tailer.copying is not None and not (has_copied and time.monotonic() >= due_s):
             with self._lock:
-                may_copy = self._rate.allows(time.monotonic()) and not self._spool.has_backlog
+                may_copy = self._rate.allows(time.monotonic()) and not self._spool.is_behind
             if may_copy:
-                size_bytes, has_copied = self._converse(follower.copy_base(), connection), True
+                size_bytes, has_copied = self._converse(tailer.copy_base(), connection), True
                 with self._lock:
                     self._rate.spend(size_bytes)
             elif time.monotonic() >= due_s:

@@ -47,7 +47,7 @@ class Spool:
         return bool(self.disk_error) or self.size_bytes >= limits.ARCHIVE_SPOOL_BYTES
 
     @property
-    def has_backlog(self) -> bool:
+    def is_behind(self) -> bool:
         """Whether a base would delay the log."""
         return self.size_bytes >= _MEMORY_BYTES or len(self._items) > limits.ARCHIVE_READS_AHEAD
 

@@ -12,7 +12,7 @@ from eraft.tools.backup.format import Manifest, Part
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 CopyParts = Callable[[], tuple[Part, ...]]
 Copied = tuple[Manifest, Accounts | None]
@@ -28,14 +28,14 @@ def copy_cluster(nodes: Nodes, began_ms: int, copy_parts: CopyParts, *, with_use
     return Manifest(cluster_id, began_ms, parts, format=version, mode=mode), accounts
 
 
-def write_stream(copy: Callable[[CopyParts], Copied], nodes: Nodes, meter: Meter) -> Manifest:
+def write_stream(copy: Callable[[CopyParts], Copied], nodes: Nodes, bar: ProgressBar) -> Manifest:
     try:
         with open(1, "wb", closefd=False) as file:
             writer = stream.Writer(
                 file, backup_format.format_of(nodes), backup_format.mode_of(nodes)
             )
             manifest = backup_format.complete(
-                writer.add, *copy(lambda: writer.copy_all(nodes, meter))
+                writer.add, *copy(lambda: writer.copy_all(nodes, bar))
             )
             writer.end()
     except OSError as error:

@@ -12,7 +12,7 @@ from eraft.tools.backup.rdb_writer import DIALECTS, RdbWriter
 from eraft.tools.backup.redis_commands import Exporter, library_command
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 OLDEST = "7.0"
 
@@ -23,12 +23,12 @@ def libraries_of(nodes: Nodes) -> list[bytes]:
 
 
 def export_commands(
-    nodes: Nodes, mode: str, libraries: Iterable[bytes], file: BinaryIO, meter: Meter
+    nodes: Nodes, mode: str, libraries: Iterable[bytes], file: BinaryIO, bar: ProgressBar
 ) -> int:
     """Write the commands of all groups; return the number of keys."""
     exporter = Exporter(mode)
     file.write(command_reader.BEGIN_MARK)
-    keys = _copy_groups(nodes, lambda data: file.write(exporter.translate(data)), meter)
+    keys = _copy_groups(nodes, lambda data: file.write(exporter.translate(data)), bar)
     file.writelines((exporter.finish(), *map(library_command, libraries), command_reader.END_MARK))
     return keys
 
@@ -39,11 +39,11 @@ def export_rdb(
     mode: str,
     libraries: Iterable[bytes],
     file: BinaryIO,
-    meter: Meter,
+    bar: ProgressBar,
 ) -> int:
     """Do the same as `export_commands`, as an RDB file."""
     with closing(RdbWriter(file, mode, DIALECTS[dialect or OLDEST])) as writer:
-        keys = _copy_groups(nodes, writer.add, meter)
+        keys = _copy_groups(nodes, writer.add, bar)
         if writer.ambiguous is not None and dialect is None:
             raise CommandFailed(
                 f"the stream {shown(writer.ambiguous)} has a value whose size Redis 7 and later"
@@ -53,7 +53,7 @@ def export_rdb(
     return keys
 
 
-def _copy_groups(nodes: Nodes, write: Callable[[bytes], object], meter: Meter) -> int:
+def _copy_groups(nodes: Nodes, write: Callable[[bytes], object], bar: ProgressBar) -> int:
     def write_known(data: bytes) -> None:
         try:
             write(data)
@@ -62,7 +62,7 @@ def _copy_groups(nodes: Nodes, write: Callable[[bytes], object], meter: Meter) -
 
     with group_copies.moves_held(nodes):
         gids = group_copies.leaders(nodes)
-        heads = [group_copies.copy_group(nodes, gid, write_known, meter) for gid in gids]
+        heads = [group_copies.copy_group(nodes, gid, write_known, bar) for gid in gids]
     try:
         backup_format.check_buckets({head["gid"]: head["buckets"] for head in heads})
     except command_reader.Damaged as error:

@@ -25,7 +25,7 @@ from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.cluster_client.status_report import why_silent
 from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal import progress_line
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 from eraft.types import METASERVER_GID
 
 HOLD_S: Final = 60
@@ -136,15 +136,15 @@ def _read_copy(connection: admin.Connection) -> admin.Reply:
         raise
 
 
-def copy_group(nodes: Nodes, gid: int, write: Write, meter: Meter) -> dict[str, Any]:
+def copy_group(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> dict[str, Any]:
     """Write the commands of a group; return the copy's header, with the count as `keys`."""
     connection, head = through_elections(
-        partial(_begin_copy, nodes, gid, meter.check), timeout_s=LEADER_S
+        partial(_begin_copy, nodes, gid, bar.check), timeout_s=LEADER_S
     )
     with connection:
         while isinstance(data := _read_copy(connection), bytes):
             write(data)
-            meter.add(len(data))
+            bar.add(len(data))
         return {**head, "keys": data}
 
 
@@ -162,40 +162,40 @@ def deletions(nodes: Nodes, database: int | None) -> Iterator[bytes]:
                 yield data
 
 
-def copy_all(nodes: Nodes, directory: Path, meter: Meter) -> tuple[Part, ...]:
+def copy_all(nodes: Nodes, directory: Path, bar: ProgressBar) -> tuple[Part, ...]:
     """Write the part of each group into the directory."""
     gids = list(leaders(nodes))
     with ThreadPoolExecutor(_AT_ONCE) as pool:
-        futures = [pool.submit(_copy_part, nodes, directory, gid, meter) for gid in gids]
+        futures = [pool.submit(_copy_part, nodes, directory, gid, bar) for gid in gids]
         try:
             return tuple(future.result() for future in futures)
         except BaseException:
             pool.shutdown(wait=False, cancel_futures=True)
-            meter.stopped = True
+            bar.stopped = True
             raise
 
 
-def _copy_part(nodes: Nodes, directory: Path, gid: int, meter: Meter) -> Part:
+def _copy_part(nodes: Nodes, directory: Path, gid: int, bar: ProgressBar) -> Part:
     """Write the part of a group; restart if the copy breaks off."""
     path = directory / f"group-{gid}.resp"
     for attempt in range(_RETRIES):
         try:
             with open(path, "wb", opener=private) as file:
-                part = copy_part(nodes, gid, file.write, meter)
+                part = copy_part(nodes, gid, file.write, bar)
                 file.flush()
                 os.fsync(file.fileno())
                 return part
         except OSError as error:
             raise CommandFailed(f"{path}: {error.strerror}; the backup is not complete") from error
         except _Interrupted as error:
-            if attempt == _RETRIES - 1 or meter.stopped:
+            if attempt == _RETRIES - 1 or bar.stopped:
                 raise
-            meter.say(f"restarting the copy of group {gid}: {error}")
-            meter.wait(_RETRY_S * 3**attempt)  # for a compaction, if the disk is full
+            bar.say(f"restarting the copy of group {gid}: {error}")
+            bar.wait(_RETRY_S * 3**attempt)  # for a compaction, if the disk is full
     raise AssertionError("the last attempt returns or raises")
 
 
-def copy_part(nodes: Nodes, gid: int, write: Write, meter: Meter) -> Part:
+def copy_part(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> Part:
     """Write the commands of a group; return what the manifest says of them."""
     digest, size_bytes = hashlib.sha256(), 0
 
@@ -205,6 +205,6 @@ def copy_part(nodes: Nodes, gid: int, write: Write, meter: Meter) -> Part:
         digest.update(data)
         size_bytes += len(data)
 
-    head = copy_group(nodes, gid, count, meter)
+    head = copy_group(nodes, gid, count, bar)
     ranges = tuple((first, last) for first, last in head["buckets"])
     return Part(gid, head["index"], ranges, head["keys"], size_bytes, digest.hexdigest())

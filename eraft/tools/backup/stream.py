@@ -24,7 +24,7 @@ from eraft.tools.backup import format as backup_format
 from eraft.tools.backup.command_reader import Command, Damaged
 from eraft.tools.backup.format import Manifest, Part
 from eraft.tools.cluster_client.nodes import Nodes
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 _NAME: Final = "standard input"
 _FIRST: Final = "eraft-backup"
@@ -51,13 +51,13 @@ class Writer:
         member.size, member.mode, member.mtime = len(data), 0o600, int(time.time())
         self._file.write(member.tobuf() + data + bytes(-len(data) % tarfile.BLOCKSIZE))
 
-    def copy_all(self, nodes: Nodes, meter: Meter) -> tuple[Part, ...]:
+    def copy_all(self, nodes: Nodes, bar: ProgressBar) -> tuple[Part, ...]:
         """Write the keys of one group after the other."""
-        return tuple(self._copy(nodes, gid, meter) for gid in group_copies.leaders(nodes))
+        return tuple(self._copy(nodes, gid, bar) for gid in group_copies.leaders(nodes))
 
-    def _copy(self, nodes: Nodes, gid: int, meter: Meter) -> Part:
+    def _copy(self, nodes: Nodes, gid: int, bar: ProgressBar) -> Part:
         names = (f"group-{gid}.{number:08}.resp" for number in itertools.count())
-        return group_copies.copy_part(nodes, gid, lambda data: self.add(next(names), data), meter)
+        return group_copies.copy_part(nodes, gid, lambda data: self.add(next(names), data), bar)
 
     def end(self) -> None:
         """Write the end of the archive, after the manifest."""

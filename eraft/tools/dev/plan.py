@@ -17,7 +17,7 @@ ANY_PORT: Final = f"{HOST}:0"
 
 
 @dataclass(slots=True, frozen=True)
-class Plan:
+class StartPlan:
     """Everything that a start does. Making a plan has no effect."""
 
     settings: RedisSettings

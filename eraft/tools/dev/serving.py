@@ -20,7 +20,7 @@ from eraft.storage.directory import is_formatted
 from eraft.tools.dev import dev_node, endpoints, image, process_setup, redis_data, temporary_data
 from eraft.tools.dev.configured_users import ConfiguredAclFile
 from eraft.tools.dev.endpoints import Sockets
-from eraft.tools.dev.plan import ANY_PORT, Plan
+from eraft.tools.dev.plan import ANY_PORT, StartPlan
 from eraft.tools.dev.process_setup import Daemon, say
 from eraft.tools.failures import interruptible
 from eraft.tools.supervisor.local_cluster.cluster_file import HOST
@@ -37,7 +37,7 @@ _PARENT_POLL_S: Final = 0.1
 class Start:
     """One run of the node."""
 
-    plan: Plan
+    plan: StartPlan
     as_json: bool
     as_redis: bool
     parent: int | None

@@ -18,7 +18,7 @@ from eraft.tools.importer.replay.command_stream import CommandStream
 from eraft.tools.importer.replay.replayer import Replayer
 from eraft.tools.importer.soundness.flaws import Waiver, warn
 from eraft.tools.importer.soundness.shards import Shard
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 _REPAIR: Final = "copy it again, or repair it with `redis-check-aof --fix`, which truncates it"
 
@@ -57,12 +57,12 @@ def check(parts: Sequence[Part], waivers: Collection[Waiver]) -> list[_Checked]:
 
     A crash can cut off only the last part. So no waiver covers another one, as in Redis.
     """
-    meter = Meter("check", sum(os.fstat(it.file.fileno()).st_size for it in parts))
+    bar = ProgressBar("check", sum(os.fstat(it.file.fileno()).st_size for it in parts))
     *earlier, last = parts
-    return [*(_check(it, meter, None) for it in earlier), _check(last, meter, waivers)]
+    return [*(_check(it, bar, None) for it in earlier), _check(last, bar, waivers)]
 
 
-def _check(part: Part, meter: Meter, waivers: Collection[Waiver] | None) -> _Checked:
+def _check(part: Part, bar: ProgressBar, waivers: Collection[Waiver] | None) -> _Checked:
     file, name = part
     end = file.seek(0, os.SEEK_END)
     snapshot = None
@@ -70,9 +70,9 @@ def _check(part: Part, meter: Meter, waivers: Collection[Waiver] | None) -> _Che
         if redis_files.kind_of(file) is Kind.BASE:
             snapshot = records.verify(file)
         elif records.is_rdb(os.pread(file.fileno(), records.FIELDS_BYTES, 0)):
-            snapshot = records.verify_preamble(file, meter.add)
+            snapshot = records.verify_preamble(file, bar.add)
         start = snapshot.end if snapshot else 0
-        stream = _stream(file, start, meter)
+        stream = _stream(file, start, bar)
         for _ in stream.read(end):
             pass
     except ProtocolError as error:
@@ -93,26 +93,26 @@ def _check(part: Part, meter: Meter, waivers: Collection[Waiver] | None) -> _Che
 
 def load(
     parts: Sequence[Part], checked: Sequence[_Checked], replayer: Replayer, shard: Shard
-) -> Meter:
+) -> ProgressBar:
     """Replay parts that are checked."""
-    meter = Meter("import", sum(it.commands.stop for it in checked))
+    bar = ProgressBar("import", sum(it.commands.stop for it in checked))
     for (file, name), (snapshot, commands) in zip(parts, checked, strict=True):
         if snapshot is not None:
-            loading.load_records(file, name, snapshot, replayer, meter, shard)
+            loading.load_records(file, name, snapshot, replayer, bar, shard)
         replayer.select(0)
-        for write in _stream(file, commands.start, meter).read(commands.stop):
+        for write in _stream(file, commands.start, bar).read(commands.stop):
             shard.add_write(write.args)
             replayer.apply(write)
-    return meter
+    return bar
 
 
-def _stream(file: BinaryIO, start: int, meter: Meter) -> CommandStream:
+def _stream(file: BinaryIO, start: int, bar: ProgressBar) -> CommandStream:
     reached = start
 
     def read_at(offset: int, size_bytes: int) -> bytes:
         nonlocal reached
         data = os.pread(file.fileno(), size_bytes, offset)
-        meter.add(max(offset + len(data) - reached, 0))
+        bar.add(max(offset + len(data) - reached, 0))
         reached = max(reached, offset + len(data))
         return data
 

@@ -28,10 +28,12 @@ from eraft.tools.importer.soundness import files, flaws
 from eraft.tools.importer.soundness.flaws import Waiver
 from eraft.tools.importer.soundness.shards import Shard
 from eraft.tools.importer.target import Target
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 
-def load(name: str, target: Target, waivers: Collection[Waiver] = ()) -> tuple[Destination, Meter]:
+def load(
+    name: str, target: Target, waivers: Collection[Waiver] = ()
+) -> tuple[Destination, ProgressBar]:
     """Load a file, the newest data in a directory, or "-" for standard input."""
     with ExitStack() as stack:
         with _before_any_effect(name):
@@ -84,7 +86,7 @@ def _parts(name: str, kind: Kind | None, file: BinaryIO, stack: ExitStack) -> li
 
 def _load(
     file: BinaryIO, name: str, kind: Kind | None, target: Target, shard: Shard
-) -> tuple[Destination, Meter]:
+) -> tuple[Destination, ProgressBar]:
     """Load a snapshot or an export."""
     destination = target.destination()
     with _counting_keys(name, destination):
@@ -169,14 +171,14 @@ def _rewound(file: BinaryIO, head: bytes, stack: ExitStack, *, seeks: bool) -> B
 
 def _replay(
     parts: Sequence[Part], target: Target, shard: Shard, waivers: Collection[Waiver]
-) -> tuple[Destination, Meter]:
+) -> tuple[Destination, ProgressBar]:
     """Load an append-only file, all of it or nothing."""
     replayer = target.replayer()
     with _before_any_effect(parts[0].name):
         checked = append_only.check(parts, waivers)
     try:
         replayer.checkpoints.begin(replayer.tags.values(), secrets.token_hex(8))
-        meter = append_only.load(parts, checked, replayer, shard)
+        bar = append_only.load(parts, checked, replayer, shard)
         replayer.checkpoints.flush()
     except (EraftError, OSError, KeyboardInterrupt) as error:
         target.sender.begin_clean_up()
@@ -191,7 +193,7 @@ def _replay(
             f"{error}; {note}"
         ) from error
     replayer.report(replayer.end())
-    return replayer, meter
+    return replayer, bar
 
 
 def _size_of(file: BinaryIO) -> int:
@@ -199,11 +201,11 @@ def _size_of(file: BinaryIO) -> int:
     return status.st_size if stat.S_ISREG(status.st_mode) else 0
 
 
-def _load_export(file: BinaryIO, name: str, destination: Destination) -> Meter:
+def _load_export(file: BinaryIO, name: str, destination: Destination) -> ProgressBar:
     """Load the commands of an export as they are read."""
-    meter = Meter("import", _size_of(file))
+    bar = ProgressBar("import", _size_of(file))
     marks, is_empty = command_reader.Marks(), True
-    batches = command_reader.commands(file, name, lambda it: meter.add(len(it)), marks)
+    batches = command_reader.commands(file, name, lambda it: bar.add(len(it)), marks)
     for commands in collection_pieces.assembled(batches, name):
         for command in commands:
             _add(command, name, destination)
@@ -213,7 +215,7 @@ def _load_export(file: BinaryIO, name: str, destination: Destination) -> Meter:
         if is_empty:
             raise Damaged(f"{name} is empty, so it is not a complete export")
         flaws.warn(f"{name} has no end mark: it is truncated, or was exported before eraft 0.4.0")
-    return meter
+    return bar
 
 
 def _add(command: Command, name: str, destination: Destination) -> None:

@@ -24,7 +24,7 @@ from eraft.tools.importer.redis_collections import SOURCES, Ask, has_producer_id
 from eraft.tools.importer.soundness import flaws, servers
 from eraft.tools.importer.soundness.flaws import Waiver
 from eraft.tools.importer.source import Info, Master, Server
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 _WRONG_TYPE: Final = "WRONGTYPE"
 _NAMES: Final = 500
@@ -37,13 +37,13 @@ _FIELDS_EXPIRE: Final = ("subexpiry", "keys_with_volatile_items")
 
 def copy(
     server: Server, destination: Destination, ahead_ms: int = 0, waivers: Collection[Waiver] = ()
-) -> Meter:
+) -> ProgressBar:
     """Copy the keys and the functions. The cluster's wall clock is `ahead_ms` of this one."""
     masters, found = servers.inspect(server)
     flaws.enforce(found, waivers, CommandFailed)
-    meter = Meter("import")
+    bar = ProgressBar("import")
     shares = [0.0] * len(masters)
-    destination.on_send, meter.share = meter.add, lambda: sum(shares) / len(shares)
+    destination.on_send, bar.share = bar.add, lambda: sum(shares) / len(shares)
     libraries: set[bytes] = set()
     for done, master in enumerate(masters):
         with source.connect(master, server) as connection:
@@ -55,7 +55,7 @@ def copy(
     for code in sorted(libraries):
         destination.add_library(code)
     destination.left.notes.update(_changes(server, masters, waivers))
-    return meter
+    return bar
 
 
 def copy_keys(connection: admin.Connection, destination: Destination, names: list[bytes]) -> None:

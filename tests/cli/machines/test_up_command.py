@@ -10,7 +10,7 @@ from eraft.cli.main import build_parser
 from eraft.errors import ConfigError
 from eraft.limits import MIB
 from eraft.tools.supervisor.machines import capacity, record
-from eraft.tools.supervisor.machines.agreement import Plan
+from eraft.tools.supervisor.machines.agreement import BootstrapPlan
 
 SETTINGS = 'machine = "m1"\nmachines = ["m1=127.0.0.1"]\ndata_dir = "data"\n'
 
@@ -194,7 +194,9 @@ def test_a_name_that_other_machines_would_refuse_is_refused_at_the_start(flag, t
 
 
 def test_a_machine_that_has_data_only_warns_of_its_zone(tmp_path, caplog):
-    record.write(tmp_path, record.Record("m1", Plan("c:1", {"m1": (1,)}, {1: "h:1"}), founded=True))
+    record.write(
+        tmp_path, record.Record("m1", BootstrapPlan("c:1", {"m1": (1,)}, {1: "h:1"}), founded=True)
+    )
     flags = "--machine", "m1", "--machines", "m1=127.0.0.1", "--data-dir", str(tmp_path)
     assert settings(*flags, "--zone", "Room 1").node_settings["zone"] == "Room 1"
     assert "--zone: only letters, digits" in caplog.text

@@ -7,7 +7,7 @@ import pytest
 
 from eraft.tools.backup import group_copies
 from eraft.tools.cluster_client.nodes import Nodes
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 from tests.net.serving import Stream, serving_tls
 
 pytestmark = pytest.mark.slow
@@ -22,7 +22,7 @@ async def test_a_copy_that_breaks_off_begins_again(capsys, tmp_path: Path, cause
         for operator in list(server.shell.traffic.operators):
             operator.abort()
 
-    class Cutting(Meter):
+    class Cutting(ProgressBar):
         def add(self, size_bytes: int) -> None:
             if size_bytes and not self.done_bytes:
                 asyncio.run_coroutine_threadsafe(break_off(), loop).result()

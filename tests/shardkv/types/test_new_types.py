@@ -22,7 +22,7 @@ from eraft.tools.backup import format as backup_format
 from eraft.tools.backup.command_reader import Damaged
 from eraft.tools.backup.format import Manifest
 from eraft.tools.cluster_client import admin
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 from eraft.types import BUCKETS
 from tests.hot.parsing import command
 from tests.shardkv.group import START_MS, Group
@@ -213,7 +213,7 @@ def test_a_backup_takes_them_along(
 
 
 def test_an_export_tells_them_to_any_redis(source: Group, monkeypatch: pytest.MonkeyPatch) -> None:
-    def copy_group(nodes: Any, gid: int, write: Callable[[bytes], object], meter: Meter) -> Any:
+    def copy_group(nodes: Any, gid: int, write: Callable[[bytes], object], bar: ProgressBar) -> Any:
         write(copy_of(source))
         return {"gid": gid, "keys": 5, "buckets": [[0, BUCKETS - 1]]}
 
@@ -221,7 +221,7 @@ def test_an_export_tells_them_to_any_redis(source: Group, monkeypatch: pytest.Mo
     monkeypatch.setattr(group_copies, "leaders", lambda nodes: [1])
     monkeypatch.setattr(group_copies, "copy_group", copy_group)
     file = BytesIO()
-    export.export_commands(cast(Any, None), "cluster", [], file, Meter("export"))
+    export.export_commands(cast(Any, None), "cluster", [], file, ProgressBar("export"))
     assert set(split(file.getvalue())) == {
         command_reader.BEGIN_MARK,
         command_reader.END_MARK,

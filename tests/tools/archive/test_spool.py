@@ -19,10 +19,10 @@ def test_objects_leave_in_order_from_memory_and_files(tmp_path: Path, monkeypatc
     for written in objects:
         assert not queue.is_full
         queue.put(written)
-    assert queue.is_full and queue.has_backlog and not [*tmp_path.iterdir()]
+    assert queue.is_full and queue.is_behind and not [*tmp_path.iterdir()]
     assert sum(len(it.written.data) for it in queue._items) == 20
     assert [(queue.first(), queue.pop())[0] for _ in objects] == objects
-    assert queue.wait_until_empty(0) and not queue.has_backlog
+    assert queue.wait_until_empty(0) and not queue.is_behind
 
 
 def test_a_disk_that_fails_loses_no_object(tmp_path: Path, monkeypatch) -> None:

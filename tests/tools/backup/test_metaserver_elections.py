@@ -12,7 +12,7 @@ from eraft.node.table.meta_client import NO_METASERVER
 from eraft.tools.backup import creation, export, group_copies, restoring
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.nodes import Nodes
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 from tests.net.serving import serving_tls
 
 pytestmark = pytest.mark.slow
@@ -49,7 +49,10 @@ def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, capsys, tmp_
     def check(nodes: Nodes) -> None:
         refused[:] = HOLD, RELEASE, USERS
         _, accounts = creation.copy_cluster(
-            nodes, 0, lambda: group_copies.copy_all(nodes, tmp_path, Meter("")), with_users=True
+            nodes,
+            0,
+            lambda: group_copies.copy_all(nodes, tmp_path, ProgressBar("")),
+            with_users=True,
         )
         assert accounts is not None
         assert not nodes.ask("META", "QUERY").get("held_until_ms")

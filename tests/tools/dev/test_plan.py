@@ -20,7 +20,7 @@ def _in_an_empty_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.chdir(tmp_path)
 
 
-def planned(line: str) -> plan.Plan:
+def planned(line: str) -> plan.StartPlan:
     words = shlex.split(line)
     return planning.make(build_parser("dev").parse_args(words))
 

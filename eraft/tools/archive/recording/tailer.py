@@ -53,7 +53,7 @@ class _Head(NamedTuple):
     fields: dict[str, Any]
 
 
-class Follower:
+class Tailer:
     """Records one group."""
 
     def __init__(

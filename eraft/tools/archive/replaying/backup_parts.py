@@ -15,14 +15,14 @@ from eraft.tools.archive.replaying.extraction import Moment, Share
 from eraft.tools.backup import format as backup_format
 from eraft.tools.backup.format import Part
 from eraft.tools.terminal import progress_line
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 _BEHIND_MS: Final = 3000
 """A group whose archive ends so much earlier than another's is named."""
 
 
 def write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
-    by_group, meter = defaultdict[int, list[Share]](list), Meter("write")
+    by_group, bar = defaultdict[int, list[Share]](list), ProgressBar("write")
     for share in shares:
         by_group[share.replay.gid].append(share)
     for gid, own in sorted(by_group.items()):
@@ -34,7 +34,7 @@ def write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
                 else:
                     file.write(data)
                     digest.update(data)
-                    meter.add(len(data))
+                    bar.add(len(data))
             file.flush()
             os.fsync(file.fileno())
             ranges = tuple(sorted(it for share in own for it in runs_in(share.buckets)))

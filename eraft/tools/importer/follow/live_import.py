@@ -31,7 +31,7 @@ from eraft.tools.importer.replay.replayer import Key, Loss
 from eraft.tools.importer.source import Info, Server
 from eraft.tools.importer.target import Target
 from eraft.tools.terminal.layout import size
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 _IDLE_S: Final = 0.02
 """Between two looks at the spool. Meanwhile writes gather for one request."""
@@ -78,7 +78,7 @@ def check_source(server: Server, say: Callable[[str], None]) -> None:
         )
 
 
-class Follower:
+class LiveImport:
     """The process that holds the spool. `how_to_end` is the command that asks for the cut-over.
 
     `earlier` is the spool's progress from before this process waited for the spool.
@@ -99,7 +99,7 @@ class Follower:
         self.replayer = target.replayer()
         self._how_to_end = how_to_end
         self._earlier_run = earlier.run if earlier and earlier.is_cut_over else None
-        self._meter = Meter("import")
+        self._bar = ProgressBar("import")
         self._status, self._status_s = "", 0.0
         self._notice, self._notice_s = "", 0.0
         target.sender.timeout_s = inf  # the spool keeps the source's writes meanwhile
@@ -127,9 +127,9 @@ class Follower:
         if not is_resumed and not may_begin:
             raise self._no_run()
         if is_resumed and self._progress.offset >= 0:
-            self._meter.say(f"resuming from offset {self._progress.offset}")
+            self._bar.say(f"resuming from offset {self._progress.offset}")
         else:
-            check_source(self._server, self._meter.say)
+            check_source(self._server, self._bar.say)
             self._begin(keeps_files=is_resumed)
         while True:
             try:
@@ -138,7 +138,7 @@ class Follower:
                     self._replay(link)
                 break
             except lineage.BacklogLost:
-                self._meter.say(
+                self._bar.say(
                     "the source no longer has the missed writes, so the copy starts again. To"
                     f" prevent that: {_LARGER_BACKLOG} repl-backlog-ttl 0"
                 )
@@ -165,7 +165,7 @@ class Follower:
                 "the writes that were still in the spool when this machine restarted"
             )
         self.replayer.remove(list(self.replayer.spoiled))
-        self._meter.say("the source's last writes may be missing; keys were not compared")
+        self._bar.say("the source's last writes may be missing; keys were not compared")
         self._finish()
 
     @property
@@ -272,7 +272,7 @@ class Follower:
             progress.keys = self.replayer.end()
             self._save(progress.offset)
         for remark in progress.remarks:
-            self._meter.say(remark)
+            self._bar.say(remark)
         self.replayer.report(progress.keys)
         self._spool.clear()
 
@@ -309,14 +309,14 @@ class Follower:
         self._spool.status = "the snapshot is being loaded"
         with open(name, "rb") as file:
             layout = loading.verify(file, name)
-            meter = Meter("import", len(layout.span))
+            bar = ProgressBar("import", len(layout.span))
             self.replayer.on_send = lambda _: _check_while_loading(link)
-            fields = loading.load_records(file, name, layout, self.replayer, meter)
+            fields = loading.load_records(file, name, layout, self.replayer, bar)
         self.replayer.checkpoints.flush()
         # A source that is a replica passes its master's stream on, without a SELECT of its own.
         self.replayer.select(max(int(fields.get(b"repl-stream-db", 0)), 0))
         self._save(offset)
-        meter.say(f"the snapshot is loaded: {counted(self.replayer.keys, 'key')}, {meter.rate()}")
+        bar.say(f"the snapshot is loaded: {counted(self.replayer.keys, 'key')}, {bar.rate()}")
         if self.replayer.spoiled:
             self._warn(*next(iter(self.replayer.spoiled.items())))
 
@@ -349,7 +349,7 @@ class Follower:
                 link.check()
                 if not is_told and not link.trouble and link.lag_s < _CAUGHT_UP_S:
                     is_told = True
-                    self._meter.say(f"caught up. Stop the application, then: {self._how_to_end}")
+                    self._bar.say(f"caught up. Stop the application, then: {self._how_to_end}")
                 if link.trouble or not spool.is_cut_over_wanted:
                     self._tell_clients([])
                 elif why := self._try_cut_over(cut_over):
@@ -414,7 +414,7 @@ class Follower:
         return f"no link ({link.trouble}); after a failover, start again with the new master's URL"
 
     def _show(self, status: str) -> None:
-        self._meter.show(lambda: status)
+        self._bar.show(lambda: status)
         if status != self._status and time.monotonic() - self._status_s >= _ROUND_S:
             self._status, self._status_s = status, time.monotonic()
             self._spool.status = status
@@ -428,7 +428,7 @@ class Follower:
             self._notice, self._notice_s = notice, time.monotonic()
             self._spool.notice = notice
             if notice:
-                self._meter.say(notice)
+                self._bar.say(notice)
 
     def _warn_once(self, reasons: set[Reason], key: Key, reason: Reason) -> None:
         if reason not in reasons:
@@ -436,7 +436,7 @@ class Follower:
             self._warn(key, reason)
 
     def _warn(self, key: Key, reason: Reason) -> None:
-        self._meter.say(
+        self._bar.say(
             f"keys {reason.keys} are left out, such as {shown(key[1])} in database {key[0]}:"
             f" {reason.advice}. The cut-over will try to fetch them from the source"
         )

@@ -1,10 +1,10 @@
-"""The directory of a follower: what the source has sent, and how much of it is applied.
+"""The directory of an importer: what the source has sent, and how much of it is applied.
 
-    lock              held by the follower
+    lock              held by the importer
     source            the address of the server that it follows
     cut-over          held by a command that asks for the cut-over
     ignore-clients    held by that command too, if it does not wait for the source's clients
-    status            the follower's last line, for that command
+    status            the importer's last line, for that command
     notice            the clients that the cut-over waits for, for that command
     progress.json     `Progress`
     history           the replication id
@@ -93,8 +93,8 @@ class Spool:
             yield is_held
 
     @contextmanager
-    def as_follower(self, source: str) -> Iterator[bool]:
-        """Be the follower of a server within the block; yield False if another process follows."""
+    def as_importer(self, source: str) -> Iterator[bool]:
+        """Be the importer of a server within the block; yield False if another process follows."""
         with self._locked(_LOCK, fcntl.LOCK_EX | fcntl.LOCK_NB) as is_held, ExitStack() as stack:
             if is_held:
                 self._replace(_SOURCE, os.fsencode(source))
@@ -136,7 +136,7 @@ class Spool:
 
     @property
     def status(self) -> str:
-        """The follower's last line."""
+        """The importer's last line."""
         return self._read(_STATUS).decode()
 
     @status.setter
@@ -145,7 +145,7 @@ class Spool:
 
     @property
     def notice(self) -> str:
-        """The follower's lines about the clients that the cut-over waits for, "" if none."""
+        """The importer's lines about the clients that the cut-over waits for, "" if none."""
         return self._read(_NOTICE).decode()
 
     @notice.setter

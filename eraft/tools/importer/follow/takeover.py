@@ -13,7 +13,7 @@ from eraft.tools.files import text_files
 from eraft.tools.importer import source
 from eraft.tools.importer.follow.spool import Spool
 from eraft.tools.importer.source import Server
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 _POLL_S: Final = 0.05
 
@@ -47,11 +47,11 @@ def check_followed(spool: Spool, server: Server) -> None:
 
 
 def wait_for_spool(spool: Spool, server: Server, stack: ExitStack, *, may_wait: bool) -> None:
-    """Become the follower, after the one that runs. Meanwhile show what that one does."""
-    meter, told = Meter("import"), ""
+    """Become the importer, after the one that runs. Meanwhile show what that one does."""
+    bar, told = ProgressBar("import"), ""
     while True:
         with ExitStack() as attempt:
-            if attempt.enter_context(spool.as_follower(server.name)):
+            if attempt.enter_context(spool.as_importer(server.name)):
                 stack.push(attempt.pop_all())
                 return
         if not may_wait:
@@ -59,7 +59,7 @@ def wait_for_spool(spool: Spool, server: Server, stack: ExitStack, *, may_wait: 
                 f"another `eraft import --follow` is using {spool.path}: stop it first"
             )
         if (notice := spool.notice) and notice != told:
-            meter.say(notice)
+            bar.say(notice)
         told = notice
-        meter.show(lambda: spool.status)
+        bar.show(lambda: spool.status)
         time.sleep(_POLL_S)

@@ -14,19 +14,21 @@ from eraft.tools.importer.left_behind import Unsupported
 from eraft.tools.importer.rdb import records
 from eraft.tools.importer.rdb.file_reader import FileReader
 from eraft.tools.importer.soundness.shards import Shard
-from eraft.tools.terminal.progress import Meter
+from eraft.tools.terminal.progress_bar import ProgressBar
 
 
-def load(file: BinaryIO, name: str, destination: Destination, shard: Shard | None = None) -> Meter:
+def load(
+    file: BinaryIO, name: str, destination: Destination, shard: Shard | None = None
+) -> ProgressBar:
     """Load a file that can seek, once it is known to be readable; Damaged if it is not."""
     layout = verify(file, name)
-    checking = Meter("check", len(layout.span))
+    checking = ProgressBar("check", len(layout.span))
     _read(file, name, layout, destination, checking, lambda _: None)
     if not layout.has_checksum:
         checking.say(f"{name} has no checksum (rdbchecksum no), so a damaged value goes unnoticed")
-    meter = Meter("import", len(layout.span))
-    load_records(file, name, layout, destination, meter, shard)
-    return meter
+    bar = ProgressBar("import", len(layout.span))
+    load_records(file, name, layout, destination, bar, shard)
+    return bar
 
 
 def verify(file: BinaryIO, name: str) -> records.Layout:
@@ -40,11 +42,11 @@ def load_records(
     name: str,
     layout: records.Layout,
     destination: Destination,
-    meter: Meter,
+    bar: ProgressBar,
     shard: Shard | None = None,
 ) -> dict[bytes, bytes]:
     """Load the records as they are read; return the fields that describe the file."""
-    fields = _read(file, name, layout, destination, meter, lambda it: _add(it, destination, shard))
+    fields = _read(file, name, layout, destination, bar, lambda it: _add(it, destination, shard))
     if shard is not None:
         shard.add_fields(fields)
     destination.flush()
@@ -56,17 +58,17 @@ def _read(
     name: str,
     layout: records.Layout,
     destination: Destination,
-    meter: Meter,
+    bar: ProgressBar,
     on_record: Callable[[records.Key | bytes], None],
 ) -> dict[bytes, bytes]:
     reader = FileReader(file, layout.span, destination.max_value_bytes)
-    reader.on_progress, reader.notes = meter.add, destination.left.notes
+    reader.on_progress, reader.notes = bar.add, destination.left.notes
     try:
         for record in records.read(reader, layout.magic):
             on_record(record)
     except ProtocolError as error:
         raise Damaged(f"{name}: byte {reader.offset}: {error}") from None
-    meter.add(reader.pos)
+    bar.add(reader.pos)
     return reader.fields
 
 

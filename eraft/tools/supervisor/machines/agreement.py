@@ -37,7 +37,7 @@ def _mapped(read_key: Callable[[str, str], _K], read: Reader[_V]) -> Reader[Mapp
 
 
 @dataclass(slots=True, frozen=True)
-class Plan:
+class BootstrapPlan:
     """The bootstrap configuration of a cluster, or of a machine that joins later."""
 
     cluster_id: Name
@@ -51,7 +51,7 @@ class Plan:
     mode: Mode = CLUSTER
 
 
-PLAN = Codec(Plan)
+PLAN = Codec(BootstrapPlan)
 
 
 @dataclass(slots=True, frozen=True)
@@ -65,7 +65,7 @@ class Report:
     """The configured machines: the address of each machine by name."""
     peers: Annotated[tuple[str, ...], array(schema.address, limits.MACHINE_NODES)]
     """The peer addresses that its nodes have, or will have."""
-    plan: Annotated[Plan | None, optional(PLAN.read)] = None
+    plan: Annotated[BootstrapPlan | None, optional(PLAN.read)] = None
     founded: bool = False
     """Whether the machine knows that all have stored the plan, so that its nodes may have
     started."""
@@ -93,7 +93,7 @@ class Wait:
 class Store:
     """Write this plan to the disk, then poll again."""
 
-    plan: Plan
+    plan: BootstrapPlan
 
 
 @dataclass(slots=True, frozen=True)
@@ -180,7 +180,7 @@ def _join(own: Report, founded: list[Report], anew: bool) -> Step:
     return Join(informed[0])
 
 
-def _plan(own: Report, reports: Mapping[str, Report], digits: str) -> Plan:
+def _plan(own: Report, reports: Mapping[str, Report], digits: str) -> BootstrapPlan:
     """Return a new cluster: node ids in the order of the machines."""
     everybody = sorted((own, *reports.values()), key=lambda it: it.name)
     node_ids: dict[str, tuple[int, ...]] = {}
@@ -194,7 +194,7 @@ def _plan(own: Report, reports: Mapping[str, Report], digits: str) -> Plan:
         {node: it.zone for node, it in firsts.items()},
     )
     metaserver = {node: firsts[node].peers[0] for node in sorted(members)}
-    return Plan(f"{own.cluster}:{digits}", node_ids, metaserver, own.mode)
+    return BootstrapPlan(f"{own.cluster}:{digits}", node_ids, metaserver, own.mode)
 
 
 def _shown(machines: Mapping[str, str]) -> str:

@@ -13,7 +13,7 @@ from eraft.errors import ConfigError, ProtocolError
 from eraft.storage.log_files import names_in, sync_directory
 from eraft.tools.failures import restated
 from eraft.tools.files.replacing import replace_file
-from eraft.tools.supervisor.machines.agreement import PLAN, Name, Plan
+from eraft.tools.supervisor.machines.agreement import PLAN, BootstrapPlan, Name
 
 _FILE = "machine.json"
 _TEMPORARY = (".eraft-", f"{_FILE}.tmp")
@@ -26,7 +26,7 @@ class Record:
     """The durable bootstrap state of a machine."""
 
     name: Name
-    plan: Annotated[Plan, PLAN.read]
+    plan: Annotated[BootstrapPlan, PLAN.read]
     founded: bool
     formatted: bool = False
     """Whether the nodes' directories were formatted. If so, a missing directory has been lost."""

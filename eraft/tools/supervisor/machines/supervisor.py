@@ -28,8 +28,8 @@ from eraft.tools.supervisor.machines.agreement import (
     PLAN,
     REPORT,
     Bootstrap,
+    BootstrapPlan,
     Join,
-    Plan,
     Report,
     Store,
     Wait,
@@ -100,7 +100,7 @@ class Supervisor:
             raise error
         return 0
 
-    def _check_mode(self, plan: Plan) -> None:
+    def _check_mode(self, plan: BootstrapPlan) -> None:
         if self._settings.mode not in ("", plan.mode):
             raise ConfigError(
                 f"--mode {self._settings.mode}: cluster {plan.cluster_id} is in {plan.mode} mode."
@@ -108,7 +108,7 @@ class Supervisor:
                 " and `eraft import`"
             )
 
-    def _warn_of_sentinel_ports(self, plan: Plan) -> None:
+    def _warn_of_sentinel_ports(self, plan: BootstrapPlan) -> None:
         if self._settings.sentinel_ports and plan.mode == CLUSTER:
             logger.warning(
                 "--sentinel-ports is ignored: %s is in cluster mode, which has no Sentinel",
@@ -150,7 +150,7 @@ class Supervisor:
             known.plan.mode if known else settings.mode or CLUSTER,
         )
 
-    def _invite(self, nodes: int) -> Plan:
+    def _invite(self, nodes: int) -> BootstrapPlan:
         """Return the plan for a machine that joins with so many nodes."""
         assert self._record is not None, "there are nodes, as there is a table"
         table = self._table
@@ -305,7 +305,7 @@ class Supervisor:
     def _directory(self, node_id: int) -> Path:
         return self._settings.data_dir / f"n{node_id}"
 
-    def _format(self, plan: Plan, node_id: int) -> None:
+    def _format(self, plan: BootstrapPlan, node_id: int) -> None:
         """Make the directory of a node, if that was not done before."""
         path = self._directory(node_id)
         if (path / "identity.json").exists():
@@ -315,7 +315,7 @@ class Supervisor:
 
     # The cluster
 
-    async def _open(self, plan: Plan) -> None:
+    async def _open(self, plan: BootstrapPlan) -> None:
         """Wait until the cluster is open. The machines try to open it one after the other."""
         await asyncio.sleep(sorted(plan.node_ids).index(self._name) * MACHINE_OPEN_S)
         loop = asyncio.get_running_loop()
@@ -326,7 +326,7 @@ class Supervisor:
             await self._pause()
         self._say("the cluster is open")
 
-    def _prevents_opening(self, plan: Plan) -> str:
+    def _prevents_opening(self, plan: BootstrapPlan) -> str:
         """Do the remaining bootstrap steps; return the obstacle, "" once the cluster is open.
 
         Any machine can do this, also several at the same time, or after a crash in the middle.

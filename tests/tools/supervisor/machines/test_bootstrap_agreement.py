@@ -9,8 +9,8 @@ import pytest
 from eraft.tools.supervisor.machines.agreement import (
     REPORT,
     Bootstrap,
+    BootstrapPlan,
     Join,
-    Plan,
     Report,
     Step,
     Store,
@@ -130,7 +130,7 @@ def test_a_new_machine_joins_and_a_removed_one_may_come_again(machines: list[Mac
         ({"cluster": "test"}, "m2 belongs to cluster 'test', not 'shop'"),
         ({"machines": {"m2": "h:1"}}, "m2 has another list of machines: m2=h:1"),
         (
-            {"plan": Plan("shop:other", {"m2": (1,)}, {1: "h:1"})},
+            {"plan": BootstrapPlan("shop:other", {"m2": (1,)}, {1: "h:1"})},
             "the machines are creating different clusters: shop:mine, shop:other",
         ),
     ],
@@ -140,7 +140,7 @@ def test_what_does_not_fit_is_named(
 ) -> None:
     one, two, _ = machines
     if "plan" in changes:
-        one.report = replace(one.report, plan=Plan("shop:mine", {"m1": (1,)}, {1: "h:1"}))
+        one.report = replace(one.report, plan=BootstrapPlan("shop:mine", {"m1": (1,)}, {1: "h:1"}))
     two.report = replace(two.report, **changes)  # type: ignore[arg-type]
     answers = {"m2": two.report, "m3": machines[2].report}
     assert next_step(one.report, answers, "") == Wait(complaint)

@@ -12,13 +12,13 @@ from eraft.errors import ConfigError
 from eraft.tools.cluster_client import admin, credentials
 from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from eraft.tools.supervisor.machines import port, record
-from eraft.tools.supervisor.machines.agreement import Plan
+from eraft.tools.supervisor.machines.agreement import BootstrapPlan
 from eraft.tools.supervisor.machines.record import Record
 from eraft.tools.supervisor.machines.supervisor import MACHINE_JOIN_STEPS, Supervisor
 from eraft.tools.supervisor.machines.up_settings import Settings
 from tests.tools.supervisor.machines.fake_cluster import Cluster
 
-PLAN = Plan("shop:1", {"m1": (1, 2, 3)}, {1: "10.0.0.1:16379"})
+PLAN = BootstrapPlan("shop:1", {"m1": (1, 2, 3)}, {1: "10.0.0.1:16379"})
 
 
 @pytest.fixture
@@ -31,7 +31,7 @@ def supervisor(tmp_path: Path) -> Supervisor:
 def test_machines_that_join_at_the_same_time_get_nodes_of_their_own(supervisor: Supervisor) -> None:
     supervisor._table = Cluster({"m1": 3}).table()
     joined = [supervisor._answer({"ask": "join", "nodes": nodes}) for nodes in (2, 1)]
-    assert [plan.node_ids for plan in joined if isinstance(plan, Plan)] == [
+    assert [plan.node_ids for plan in joined if isinstance(plan, BootstrapPlan)] == [
         {"": (4, 5)},
         {"": (6,)},
     ]

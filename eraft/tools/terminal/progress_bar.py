@@ -1,4 +1,4 @@
-"""Throughput meter and rate limiter for backups, exports and imports."""
+"""The progress bar and the rate limit of backups, exports and imports."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _SHOW_S = 0.2
 _LINE_S = 10.0
 
 
-class Meter:
+class ProgressBar:
     """A thread-safe byte counter that shows progress on standard error."""
 
     def __init__(self, name: str, total_bytes: int = 0, bytes_per_s: int = 0) -> None:
