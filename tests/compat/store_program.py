@@ -15,8 +15,6 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Any
 
-from eraft.cli import admin
-from eraft.cli.local_cluster.free_ports import choose_base_port
 from eraft.errors import NotApplied
 from eraft.host import Host, NodeOptions, ReplicaRows
 from eraft.storage.directory import format_directory
@@ -57,6 +55,8 @@ async def count(hosts: dict[int, Host[Ledger]], *names: bytes) -> None:
 
 
 async def join(address: str) -> None:
+    from eraft.cli import admin  # as that release names it
+
     while True:
         with suppress(admin.Refused, admin.Unreachable):
             await asyncio.to_thread(admin.ask, address, "META", "JOIN", GID, *IDS)
@@ -65,6 +65,8 @@ async def join(address: str) -> None:
 
 
 async def store(home: Path, archive: tarfile.TarFile) -> None:
+    from eraft.cli.local_cluster.free_ports import choose_base_port  # as that release names it
+
     base = choose_base_port(len(IDS))
     addresses = {n: [f"127.0.0.1:{base + 3 * (n - 1) + it}" for it in range(3)] for n in IDS}
     peers = {n: peer for n, (_, peer, _) in addresses.items()}

@@ -24,7 +24,7 @@ def test_an_interrupted_add_group_has_named_its_group(
     cluster_file.write(tmp_path, cluster_start.new_cluster(tmp_path, flags))
     members = Cluster(dict.fromkeys(("n1", "n2", "n3", "n4"), 1))
     members.say = print
-    monkeypatch.setattr(cluster_groups, "LocalMembers", lambda *words: members)
+    monkeypatch.setattr(cluster_groups, "LocalMembers", lambda *words, as_json: members)
     monkeypatch.setattr(move_progress, "rebalance", interrupted)
     result = cli("cluster", "add-group", "--nodes", "n4", "--dir", tmp_path)
     assert result.status == 130

@@ -146,7 +146,7 @@ def test_a_secret_that_a_container_has_mounted_is_read(secret):
     """Docker lets everybody in the container read it."""
     secret.chmod(0o444)
     program = (
-        "from eraft.cli.files import password_files; print(password_files.read('password').text)"
+        "from eraft.tools.files import password_files\nprint(password_files.read('password').text)"
     )
     steps = f"""
         mount -t tmpfs -o mode=755 none {secret.parent} && cd {secret.parent}

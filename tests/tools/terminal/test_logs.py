@@ -60,7 +60,7 @@ def test_a_name_that_is_not_utf_8_can_be_logged_as_json():
 def test_the_journal_learns_the_priority_of_each_line(tmp_path, log_format):
     program = (
         "import logging\n"
-        "from eraft.cli import logs\n"
+        "from eraft.tools.terminal import logs\n"
         f"logs.start({log_format!r})\n"
         "logger = logging.getLogger('eraft.node')\n"
         "logger.info('starts')\n"

@@ -215,7 +215,8 @@ def test_a_reader_never_sees_half_a_file(cluster, tmp_path):
 @pytest.mark.slow
 def test_the_lock_keeps_another_process_waiting(tmp_path):
     script = (
-        "import sys, pathlib; from eraft.cli.local_cluster import cluster_file\n"
+        "import sys, pathlib\n"
+        "from eraft.tools.supervisor.local_cluster import cluster_file\n"
         "print('asks', flush=True)\n"
         f"with cluster_file.locked(pathlib.Path({str(tmp_path)!r})): print('has it', flush=True)\n"
     )
