@@ -6,45 +6,6 @@
 
 #include "lua_api.h"
 
-typedef int (*lua_CFunction)(lua_State *);
-
-#define LUA_REGISTRYINDEX (-10000)
-#define LUA_FIRST_UPVALUE (-10003)
-#define LUA_EVERY_RESULT (-1)
-#define LUA_GCCOUNT 3
-#define LUA_NIL 0
-
-#define CALL_FUNCTIONS(DO) \
-    DO(void, lua_call, (lua_State *, int args, int results)) \
-    DO(int, lua_checkstack, (lua_State *, int count)) \
-    DO(void, lua_createtable, (lua_State *, int items, int fields)) \
-    DO(int, lua_error, (lua_State *)) \
-    DO(int, lua_gc, (lua_State *, int what, int data)) \
-    DO(int, lua_gettop, (lua_State *)) \
-    DO(void, lua_insert, (lua_State *, int pos)) \
-    DO(size_t, lua_objlen, (lua_State *, int pos)) \
-    DO(int, lua_pcall, (lua_State *, int args, int results, int handler)) \
-    DO(void, lua_pushboolean, (lua_State *, int)) \
-    DO(void, lua_pushcclosure, (lua_State *, lua_CFunction, int upvalues)) \
-    DO(void, lua_pushlightuserdata, (lua_State *, void *)) \
-    DO(void, lua_pushlstring, (lua_State *, const char *, size_t)) \
-    DO(void, lua_pushnil, (lua_State *)) \
-    DO(void, lua_pushnumber, (lua_State *, double)) \
-    DO(void, lua_pushvalue, (lua_State *, int pos)) \
-    DO(void, lua_rawget, (lua_State *, int pos)) \
-    DO(void, lua_rawgeti, (lua_State *, int pos, int number)) \
-    DO(void, lua_rawset, (lua_State *, int pos)) \
-    DO(void, lua_replace, (lua_State *, int pos)) \
-    DO(void, lua_settop, (lua_State *, int)) \
-    DO(int, lua_toboolean, (lua_State *, int pos)) \
-    DO(const char *, lua_tolstring, (lua_State *, int pos, size_t *)) \
-    DO(double, lua_tonumber, (lua_State *, int pos)) \
-    DO(void *, lua_touserdata, (lua_State *, int pos)) \
-    DO(int, lua_type, (lua_State *, int pos)) \
-    DO(int, luaL_ref, (lua_State *, int table))
-
-CALL_FUNCTIONS(DECLARE)
-
 static lua_State *reached;  /* the runtime that has called last */
 static int kept;            /* the number of the function that it gave */
 static void *offered;       /* a callable of Python */
@@ -140,7 +101,7 @@ static int call_command(lua_State *lua)
     }
     if (failed)
         return lua_error_(lua);
-    if (lua_gettop_(lua) != 1 || lua_type_(lua, 1) == LUA_NIL)
+    if (lua_gettop_(lua) != 1 || lua_type_(lua, 1) == LUA_TNIL)
         call_upvalue(lua, FINISH, 1);
     return 1;
 }
@@ -186,13 +147,6 @@ __attribute__((visibility("default"))) int eraft_lua_wrap(lua_State *lua)
     lua_pushlightuserdata_(lua, offered);
     lua_pushcclosure_(lua, function, 1);
     return 1;
-}
-
-/* Look up Lua's functions in lupa's module. Return 0 if one is missing. */
-static int eraft_lua_reach(const char *path)
-{
-    void *module = lupa_at(path);
-    return module != NULL CALL_FUNCTIONS(FIND);
 }
 
 #endif

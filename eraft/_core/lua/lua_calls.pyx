@@ -11,7 +11,7 @@ from cpython.tuple cimport PyTuple_New, PyTuple_SET_ITEM
 from eraft._core.kv.row_codec cimport Bulk, digits_of
 from eraft._core.lua.fast_calls cimport CallsBase
 from eraft._core.lua.lua_calls_h cimport (
-    eraft_lua_answer, eraft_lua_call, eraft_lua_offer, eraft_lua_reach, kept, lua_gettop,
+    eraft_lua_answer, eraft_lua_call, eraft_lua_find, eraft_lua_offer, kept, lua_gettop,
     lua_settop, lua_State, lua_toboolean, lua_tolstring, lua_tonumber, lua_type, reached,
 )
 from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES
@@ -156,7 +156,7 @@ cdef class Calls:
 
     def __init__(self, lua):
         module = sys.modules[type(lua).__module__]
-        if not eraft_lua_reach(module.__file__.encode()):
+        if not eraft_lua_find(module.__file__.encode()):
             raise ImportError(f"{module.__file__} does not offer the functions of Lua")
         load = lua.execute(b"return package.loadlib")
         self._keep = load(__file__.encode(), b"eraft_lua_keep")

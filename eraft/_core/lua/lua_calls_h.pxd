@@ -22,4 +22,4 @@ cdef extern from "lua_calls.h":
     void eraft_lua_answer(CallPython call, CallPython short_call) noexcept
     int eraft_lua_call(lua_State *lua, int number, tuple values) noexcept
     void eraft_lua_offer(void *callable) noexcept
-    bint eraft_lua_reach(const char *path) noexcept
+    bint eraft_lua_find(const char *path) noexcept

@@ -6,23 +6,7 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "lua_tables.h"
-
-typedef void (*lua_Hook)(lua_State *lua, void *activation);
-
-#define LUA_MASKCOUNT 8
-
-#define GUARD_FUNCTIONS(DO) \
-    DO(int, lua_sethook, (lua_State *, lua_Hook, int mask, int count)) \
-    DO(void, lua_pushstring, (lua_State *, const char *)) \
-    DO(int, lua_error, (lua_State *)) \
-    DO(int, lua_type, (lua_State *, int)) \
-    DO(double, lua_tonumber, (lua_State *, int)) \
-    DO(void, lua_rawgeti, (lua_State *, int, int)) \
-    DO(void, lua_rawseti, (lua_State *, int, int)) \
-    DO(const char *, luaL_checklstring, (lua_State *, int, size_t *))
-
-GUARD_FUNCTIONS(DECLARE)
+#include "lua_api.h"
 
 /* Instructions between two looks at the clock. A single one can copy megabytes: after a slow round,
  * every instruction is looked at. */
@@ -172,7 +156,7 @@ __attribute__((visibility("default"))) int eraft_lua_shift(lua_State *lua)
     int64_t at = (int64_t)lua_tonumber_(lua, 2), step = (int64_t)lua_tonumber_(lua, 4);
     for (int64_t left = ((int64_t)lua_tonumber_(lua, 3) - at) * step + 1; left > 0; left--, at += step) {
         lua_rawgeti_(lua, 1, (int)(at + step));
-        if (left % SHIFT_ITEMS == 0 || lua_type_(lua, -1) == NIL)
+        if (left % SHIFT_ITEMS == 0 || lua_type_(lua, -1) == LUA_TNIL)
             look(lua, NULL);
         lua_rawseti_(lua, 1, (int)at);
     }
@@ -184,16 +168,8 @@ static __thread lua_State *watched; /* the newest runtime */
 /* watch(): called once in a new runtime */
 __attribute__((visibility("default"))) int eraft_lua_watch(lua_State *lua)
 {
-    watch_tables(lua, end_script);
     watched = lua;
     return 0;
-}
-
-/* Look up Lua's functions in lupa's module. Return 0 if one is missing. */
-static int eraft_lua_find(const char *path)
-{
-    void *module = lupa_at(path);
-    return module != NULL GUARD_FUNCTIONS(FIND) TABLE_FUNCTIONS(FIND);
 }
 
 #endif

@@ -10,8 +10,12 @@ import sys
 from libc.stdint cimport int64_t
 
 from eraft._core.lua.lua_guard_h cimport (
-    Renew, eraft_lua_begin, eraft_lua_find, eraft_lua_used_s, lua_State, watched,
+    Renew, end_script, eraft_lua_begin, eraft_lua_find, eraft_lua_used_s, lua_State, watched,
 )
+
+
+cdef extern from "lua_tables.h":
+    void watch_tables(lua_State *lua, void (*on_refusal)(lua_State *, const char *) noexcept)
 
 
 cdef double _call_renew(void *callable) noexcept with gil:
@@ -35,6 +39,7 @@ cdef class Guard:
         self.follow = load(__file__.encode(), b"eraft_lua_follow")
         load(__file__.encode(), b"eraft_lua_watch")()
         self._lua = watched
+        watch_tables(self._lua, end_script)
 
     def begin(self, double instructions, double seconds, renew=None):
         cdef Renew call = NULL

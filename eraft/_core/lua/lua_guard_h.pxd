@@ -1,4 +1,4 @@
-# distutils: depends = eraft/_core/lua/lua_api.h eraft/_core/lua/lua_tables.h
+# distutils: depends = eraft/_core/lua/lua_api.h
 """Declarations of lua_guard.h."""
 
 from libc.stdint cimport int64_t
@@ -15,4 +15,5 @@ cdef extern from "lua_guard.h":
     void eraft_lua_begin(
         lua_State *lua, int64_t instructions, double seconds, Renew renew, void *callable
     ) noexcept
+    void end_script(lua_State *lua, const char *reason) noexcept
     double eraft_lua_used_s() noexcept

@@ -19,14 +19,7 @@
 
 #include "lua_api.h"
 
-typedef void *(*lua_Alloc)(void *data, void *block, size_t before, size_t size);
-typedef void (*EndScript)(lua_State *lua, const char *reason);
-
-#define TABLE_FUNCTIONS(DO) \
-    DO(lua_Alloc, lua_getallocf, (lua_State *, void **data)) \
-    DO(void, lua_setallocf, (lua_State *, lua_Alloc, void *data))
-
-TABLE_FUNCTIONS(DECLARE)
+typedef void (*OnRefusal)(lua_State *lua, const char *reason);
 
 /* An item of a table in Lua 5.1, whose layout is final. */
 typedef struct {
@@ -38,9 +31,6 @@ typedef struct {
     void *next;
 } Item;
 
-#define NIL 0
-#define NUMBER 3
-
 #define LARGE_TABLE 8192 /* items; smaller ones are moved within 20 ms in any case */
 #define LARGE_TABLES 288 /* more than fit into the memory of a long script */
 #define COMPARISONS 10000000 /* take about 20 ms */
@@ -49,7 +39,7 @@ typedef struct {
     lua_Alloc alloc; /* Lua's own */
     void *data;
     lua_State *lua;
-    EndScript end_script; /* called when a table is refused */
+    OnRefusal on_refusal;
     Item *tables[LARGE_TABLES]; /* the items of all large tables */
     size_t sizes[LARGE_TABLES];
 } Memory;
@@ -84,7 +74,7 @@ static int crowds(const Item *items, size_t count, size_t size)
         return 1;
     for (size_t i = 0; i < count; i++) {
         uint32_t bits[2];
-        if (items[i].value_type == NIL || items[i].key_type != NUMBER)
+        if (items[i].value_type == LUA_TNIL || items[i].key_type != LUA_TNUMBER)
             continue;
         memcpy(bits, &items[i].key, sizeof bits);
         comparisons += positions[(bits[0] + bits[1]) % (size - 1)]++;
@@ -102,7 +92,7 @@ static void *allocate(void *data, void *block, size_t before, size_t size)
         for (i = 0; i < LARGE_TABLES; i++)
             if (memory->tables[i] && is_table(memory, memory->tables[i], memory->sizes[i])
                 && crowds(memory->tables[i], memory->sizes[i], size / sizeof(Item))) {
-                memory->end_script(
+                memory->on_refusal(
                     memory->lua, "the numeric keys of a table have more than 10000000 hash collisions");
                 return NULL;
             }
@@ -129,14 +119,14 @@ static void *allocate(void *data, void *block, size_t before, size_t size)
 }
 
 /* Have the memory of this runtime come through here from now on. */
-static void watch_tables(lua_State *lua, EndScript end_script)
+static void watch_tables(lua_State *lua, OnRefusal on_refusal)
 {
     Memory *memory = calloc(1, sizeof *memory);
     if (memory == NULL)
         return;
     memory->alloc = lua_getallocf_(lua, &memory->data);
     memory->lua = lua;
-    memory->end_script = end_script;
+    memory->on_refusal = on_refusal;
     lua_setallocf_(lua, allocate, memory);
 }
 

@@ -9,13 +9,12 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "lua_calls.h"
+#include "lua_api.h"
 
 #define SHORT_BYTES 4096 /* of a string */
 #define SHORT_VALUES 256 /* of a flat list */
 #define SHORT_DEPTH 8
 
-enum { LUA_TNIL = 0, LUA_TNUMBER = 3, LUA_TSTRING = 4, LUA_TTABLE = 5 };
 enum { SCALAR_TAG = 1, LIST_TAG = 3 };
 
 /* Replies */
