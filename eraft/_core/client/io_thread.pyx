@@ -37,8 +37,8 @@ cdef extern from "<semaphore.h>" nogil:
 
 cdef extern from * nogil:
     int ACQUIRE "__ATOMIC_ACQUIRE", RELEASE "__ATOMIC_RELEASE"
-    int64_t atomic_load "__atomic_load_n"(int64_t *place, int order)
-    void atomic_store "__atomic_store_n"(int64_t *place, int64_t value, int order)
+    int64_t atomic_load "__atomic_load_n"(int64_t *address, int order)
+    void atomic_store "__atomic_store_n"(int64_t *address, int64_t value, int order)
 
 cdef enum:
     WAKE_SENDS = 64  # after so many, the thread begins although their batch goes on

@@ -16,7 +16,7 @@ from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk, new_key
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
-from eraft._core.wire.reply_codec cimport encode as encode_kept
+from eraft._core.wire.reply_codec cimport encode as encode_cached
 
 from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
@@ -145,7 +145,7 @@ cdef class Scanner:
         counts.misses += key.misses
         self.offset += _measure.size
         self.count += 1
-        return encode_kept(reply)
+        return encode_cached(reply)
 
     cdef bint _read(self) except -1:
         """Read the command at `offset`; return whether it is a small fast-path one."""

@@ -24,7 +24,6 @@ cdef class WriteBatch:
 
     cdef const unsigned char *data(self) noexcept
     cdef bint is_full(self) noexcept
-    cdef bint has_room(self, Py_ssize_t size_bytes) noexcept
     cpdef add(self, args)
     cpdef charge(self, Py_ssize_t size_bytes)
     cpdef list take_waiters(self)

@@ -8,7 +8,7 @@ from libc.string cimport memcpy
 
 from eraft._core.wire.checksum_h cimport eraft_checksum_init
 from eraft._core.wire.resp_h cimport eraft_bulk_bytes, eraft_write_bulk, eraft_write_length
-from eraft._core.kv.row_codec_h cimport ERAFT_KEY_HEADER_BYTES, eraft_write_key
+from eraft._core.kv.row_codec cimport new_key
 from eraft._shared.pending_replies cimport PendingReply
 
 from eraft import limits
@@ -42,13 +42,7 @@ cdef inline void _to_upper(unsigned char *text, Py_ssize_t size) noexcept:
 
 cdef bytes row_key(WriteBatch batch, int bucket, const unsigned char *key, Py_ssize_t size):
     """Return the key of the DATA row of a client's key in the write batch's group."""
-    cdef Py_ssize_t prefix_size = PyBytes_GET_SIZE(batch.prefix)
-    cdef bytes found = PyBytes_FromStringAndSize(NULL, prefix_size + ERAFT_KEY_HEADER_BYTES + size)
-    eraft_write_key(
-        <unsigned char *>PyBytes_AS_STRING(found), PyBytes_AS_STRING(batch.prefix),
-        <size_t>prefix_size, bucket, key, <size_t>size,
-    )
-    return found
+    return new_key(batch.prefix, bucket, key, size)
 
 
 cdef class WriteBatch:
@@ -81,15 +75,12 @@ cdef class WriteBatch:
         """Return where the commands are, until the next one is added."""
         return self._data
 
-    cdef bint has_room(self, Py_ssize_t size_bytes) noexcept:
-        return size_bytes <= _max_bytes - self.size_bytes
-
     cdef unsigned char *room(self, Py_ssize_t size_bytes) except NULL:
         """Count a command of that size, and return where it has to be written."""
         cdef Py_ssize_t start = self.size_bytes
         cdef Py_ssize_t needed = start + size_bytes
         cdef unsigned char *grown
-        if not self.has_room(size_bytes):
+        if size_bytes > _max_bytes - start:
             raise Overloaded(
                 f"a command of {size_bytes} bytes does not fit an entry of"
                 f" at most {_max_bytes + TIMESTAMP_BYTES} that has {start}"

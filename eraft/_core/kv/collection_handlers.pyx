@@ -426,7 +426,7 @@ register(b"LLEN", 2, 2, _llen)
 
 # Sorted sets
 
-cdef bint _is_plain(const Bulk *text) noexcept:
+cdef bint _is_decimal(const Bulk *text) noexcept:
     """Return whether a score has only digits, a sign, and an inner point."""
     cdef Py_ssize_t i, first = text.size > 0 and text.data[0] == b"-"
     cdef bint has_point = False
@@ -443,7 +443,7 @@ cdef bint _is_plain(const Bulk *text) noexcept:
 cdef uint64_t _score(const Bulk *text) except? 0:
     """Return the stored form of a plain score."""
     cdef char[SCORE_CHARS + 1] copy
-    if not _is_plain(text):
+    if not _is_decimal(text):
         raise SlowPath
     memcpy(copy, text.data, <size_t>text.size)
     copy[text.size] = 0
@@ -466,7 +466,7 @@ cdef object _zadd(Key key, const Bulk *args, int count):
     cdef uint64_t score
     cdef int i, added = 0
     cdef bytes old
-    if count % 2 or not _is_plain(&args[2]):
+    if count % 2 or not _is_decimal(&args[2]):
         return run_declared(key, args, count)
     for i in range(2, count, 2):
         score, member = _score(&args[i]), _hashed(key, &by_member, b"m", &args[i + 1])
@@ -562,7 +562,7 @@ cdef object _zrangebyscore(Key key, const Bulk *args, int count):
     cdef Tree tree = key.open(SORTED_SET)
     cdef uint64_t lowest, above
     cdef Name name
-    if not (_is_plain(&args[2]) and _is_plain(&args[3])):
+    if not (_is_decimal(&args[2]) and _is_decimal(&args[3])):
         return _read_declared(key, args, count)
     lowest, above = _score(&args[2]), _score(&args[3]) + 1
     if count > 4:

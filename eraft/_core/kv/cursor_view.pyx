@@ -29,7 +29,7 @@ cdef enum:
     # A write ends before it could have met the least room of `Budget.room_pages`.
     PAGES_PER_ELEMENT = 4
     # With more, most commands would be too much work for the view.
-    MAX_ARGS = 128
+    MAX_VIEW_ARGS = 128
 
 cdef dict _commands = {}
 cdef tuple _failures = ()
@@ -419,6 +419,6 @@ def declare(commands, tuple failures not None, type_of, least_budget, notify_cha
         declared = _commands[spec.name] = _Declared()
         declared.spec, declared.read, declared.writes = spec, spec.syntax.read, writes
         register_fallback(
-            spec.name, abs(spec.arity), spec.arity if spec.arity > 0 else MAX_ARGS,
+            spec.name, abs(spec.arity), spec.arity if spec.arity > 0 else MAX_VIEW_ARGS,
             run_declared if writes else _run_read,
         )

@@ -8,7 +8,7 @@ from libc.string cimport memcpy
 cimport eraft._core.constants as limits
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 from eraft._core.wire.reply cimport encode
-from eraft._core.wire.reply_codec cimport encode as encode_kept, weight
+from eraft._core.wire.reply_codec cimport encode as encode_cached, weight
 from eraft._core.kv.handler_table cimport (
     MAX_ARGS, Command, find_command, read_args, read_integer, register,
 )
@@ -218,7 +218,7 @@ cdef object _batch(Key key, const Bulk *args, int count):
         replies = _execute_all(key, &args[4], is_batch=True)
     finally:
         key.answers, key.reply_bytes, key.tag = answers, reply_bytes, b""
-    cached = args[3].data[:args[3].size] if args[3].size else encode_kept(replies)
+    cached = args[3].data[:args[3].size] if args[3].size else encode_cached(replies)
     digest = digest_row(key._digest, row_key, sequence)
     key._change(row_key, sequence + cached)
     key._digest = digest

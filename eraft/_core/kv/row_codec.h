@@ -46,11 +46,6 @@ static inline void eraft_write_row_header(
     eraft_update_row_header(pos, version, expiry_ms);
 }
 
-static inline int eraft_row_type(const unsigned char *row)
-{
-    return row[0] & 15;
-}
-
 /* Return where the value begins: each of the upper 4 bits of the flags says that the header has a
  * further field. */
 static inline size_t eraft_row_value_at(const unsigned char *row)

@@ -10,7 +10,6 @@ cdef extern from "row_codec.h" nogil:
         ERAFT_ROW_FIELD_BYTES
         ERAFT_ROW_HEADER_BYTES
         ERAFT_GENERATION_BYTES
-        ERAFT_STRING
     void eraft_write_key(
         unsigned char *pos, const void *prefix, size_t prefix_size,
         int bucket, const unsigned char *key, size_t size
@@ -21,7 +20,6 @@ cdef extern from "row_codec.h" nogil:
     void eraft_write_row_header(
         unsigned char *pos, uint64_t version, uint64_t expiry_ms
     ) noexcept
-    int eraft_row_type(const unsigned char *row) noexcept
     size_t eraft_row_value_at(const unsigned char *row) noexcept
     uint64_t eraft_row_version(const unsigned char *row) noexcept
     uint64_t eraft_row_expiry(const unsigned char *row) noexcept

@@ -14,7 +14,7 @@ from eraft._core.kv.row_codec cimport Bulk, bulk_of, digest_row, read_big_endian
 from eraft._core.kv.stream_handlers cimport has_new_entry
 from eraft._shared.ticket_index cimport Call, Ticket, TicketIndex
 from eraft._core.wire.checksum_h cimport eraft_checksum_init
-from eraft._core.wire.reply_codec cimport encode as encode_kept
+from eraft._core.wire.reply_codec cimport encode as encode_cached
 
 from eraft import features, limits
 from eraft._core.kv.key_cursor import SlowPath
@@ -51,7 +51,7 @@ eraft_checksum_init()
 cdef bytes _sessions = b"\x14"  # `eraft.storage.rows.SESSIONS`
 cdef object _WAITING = State.WAITING, _FILLED = State.FILLED
 cdef Py_ssize_t _reply_bytes = limits.LARGE_READ_BYTES
-cdef bytes _nothing = encode_kept(NO_ARRAY)
+cdef bytes _nothing = encode_cached(NO_ARRAY)
 cdef object _streams_7_4 = features.STREAMS_7_4
 
 
@@ -128,7 +128,7 @@ cdef bytes _execute(Key key, TicketIndex index, Call call):
         key.move(&args[1])
     key.answers, key.reply_bytes, key.tag = True, _reply_bytes, call.tag
     try:
-        reply = encode_kept(found.function(key, args, count))
+        reply = encode_cached(found.function(key, args, count))
     finally:
         key.answers, key.reply_bytes, key.tag = answers, reply_bytes, tag
     index.entry_bytes += len(reply)

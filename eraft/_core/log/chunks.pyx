@@ -43,32 +43,32 @@ cdef class Chunks:
 
     cdef void write(self, uint64_t position, const unsigned char *data, size_t size) noexcept:
         """Write `data` to where `reserve` has made room."""
-        cdef size_t place = position - self._origin
+        cdef size_t offset = position - self._origin
         cdef size_t part
         while size:
-            part = min(size, _CHUNK - place % _CHUNK)
-            memcpy(self._chunks[place // _CHUNK] + place % _CHUNK, data, part)
-            place += part
+            part = min(size, _CHUNK - offset % _CHUNK)
+            memcpy(self._chunks[offset // _CHUNK] + offset % _CHUNK, data, part)
+            offset += part
             data += part
             size -= part
 
     cdef bytes read(self, uint64_t position, uint64_t end):
-        cdef size_t place = position - self._origin
+        cdef size_t offset = position - self._origin
         cdef size_t size = end - position
         cdef size_t part
         result = PyBytes_FromStringAndSize(NULL, <Py_ssize_t>size)
         cdef char *target = PyBytes_AS_STRING(result)
         while size:
-            part = min(size, _CHUNK - place % _CHUNK)
-            memcpy(target, self._chunks[place // _CHUNK] + place % _CHUNK, part)
-            place += part
+            part = min(size, _CHUNK - offset % _CHUNK)
+            memcpy(target, self._chunks[offset // _CHUNK] + offset % _CHUNK, part)
+            offset += part
             target += part
             size -= part
         return result
 
     cdef unsigned char at(self, uint64_t position) noexcept:
-        cdef size_t place = position - self._origin
-        return self._chunks[place // _CHUNK][place % _CHUNK]
+        cdef size_t offset = position - self._origin
+        return self._chunks[offset // _CHUNK][offset % _CHUNK]
 
     cdef void keep(self, uint64_t start, uint64_t end) noexcept:
         """Free all chunks without a byte between `start` and `end`."""

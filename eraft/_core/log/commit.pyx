@@ -14,15 +14,15 @@ INDEX_MAX = INT64_MAX
 cdef int64_t _majority(int64_t *indexes, Py_ssize_t count) noexcept nogil:
     """Return the index that a majority has reached; sort `indexes`, by insertion: there are few."""
     cdef Py_ssize_t i
-    cdef Py_ssize_t place
+    cdef Py_ssize_t pos
     cdef int64_t index
     for i in range(1, count):
         index = indexes[i]
-        place = i
-        while place > 0 and indexes[place - 1] > index:
-            indexes[place] = indexes[place - 1]
-            place -= 1
-        indexes[place] = index
+        pos = i
+        while pos > 0 and indexes[pos - 1] > index:
+            indexes[pos] = indexes[pos - 1]
+            pos -= 1
+        indexes[pos] = index
     return indexes[(count - 1) // 2]
 
 
@@ -57,9 +57,9 @@ cdef class MatchTable:
         for half in (voters, outgoing):
             if len(set(half)) != len(half) or not all([0 <= r < 1 << 64 for r in half]):
                 raise ValueError(f"no half of a configuration can be {list(half)}")
-        cdef Py_ssize_t most = len(voters) + len(outgoing)
-        self._voters = <Voter *>calloc(most + 1, sizeof(Voter))
-        self._sorted = <int64_t *>calloc(most + 1, sizeof(int64_t))
+        cdef Py_ssize_t max_count = len(voters) + len(outgoing)
+        self._voters = <Voter *>calloc(max_count + 1, sizeof(Voter))
+        self._sorted = <int64_t *>calloc(max_count + 1, sizeof(int64_t))
         if self._voters == NULL or self._sorted == NULL:
             raise MemoryError
         for replica_id in voters:

@@ -282,24 +282,24 @@ cdef class EntryLog:
         return 0
 
     cpdef term(self, index):
-        cdef int64_t place = _clamped(index)
-        if place < self._base:
+        cdef int64_t clamped = _clamped(index)
+        if clamped < self._base:
             raise LogCompacted(f"entry {index} is gone from memory, the base is {self._base}")
-        if place - self._base > self._last:
+        if clamped - self._base > self._last:
             raise self._beyond(index)
-        return self._bounds[place - self._base].term
+        return self._bounds[clamped - self._base].term
 
     cdef object _beyond(self, object index):
         return IndexError(f"entry {index} is beyond the last one, {self.last_index}")
 
     cdef int64_t _item(self, object index) except -1:
         """Return the item of an entry that is in memory; raise as `payload` does."""
-        cdef int64_t place = _clamped(index)
-        if place <= self._base:
+        cdef int64_t clamped = _clamped(index)
+        if clamped <= self._base:
             raise LogCompacted(f"entry {index} is gone from memory, the base is {self._base}")
-        if place - self._base > self._last:
+        if clamped - self._base > self._last:
             raise self._beyond(index)
-        return place - self._base
+        return clamped - self._base
 
     def conflict(self, first_index, blob):
         cdef Py_buffer view
@@ -369,27 +369,27 @@ cdef class EntryLog:
             PyBuffer_Release(&view)
 
     def truncate(self, index):
-        cdef int64_t place = _clamped(index)
-        if place <= self._base:
+        cdef int64_t clamped = _clamped(index)
+        if clamped <= self._base:
             raise InvariantViolation(
                 f"what is compacted is committed: truncation at {index}, the base is {self._base}"
             )
-        if place - self._base <= self._last:
-            self._last = place - self._base - 1
+        if clamped - self._base <= self._last:
+            self._last = clamped - self._base - 1
             self._release()
 
     def compact(self, index):
-        cdef int64_t place = _clamped(index)
-        if place > self._base + self._last:
+        cdef int64_t clamped = _clamped(index)
+        if clamped > self._base + self._last:
             raise InvariantViolation(
                 f"only what is in the log is compacted: {index}, the last entry is "
                 f"{self.last_index}"
             )
-        if place <= self._base:
+        if clamped <= self._base:
             return
-        self._bounds += place - self._base
-        self._last -= place - self._base
-        self._base = place
+        self._bounds += clamped - self._base
+        self._last -= clamped - self._base
+        self._base = clamped
         self._release()
 
     cpdef tuple slice(self, first, last, limit_bytes):

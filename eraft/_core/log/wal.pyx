@@ -79,16 +79,10 @@ cpdef record_size(items):
 cpdef bytes encode_record(
     uint64_t salt, uint64_t segment_seq, uint64_t position, uint64_t durable_position, items
 ):
-    return _encode(salt, segment_seq, position, durable_position, items)
-
-
-cdef bytes _encode(
-    uint64_t salt, uint64_t segment_seq, uint64_t position, uint64_t durable_position, items
-):
     cdef Py_ssize_t size = _record_size(items)
     cdef bytes record = PyBytes_FromStringAndSize(NULL, size)
     cdef char *start = PyBytes_AS_STRING(record)
-    cdef Py_ssize_t place = _HEADER_BYTES
+    cdef Py_ssize_t pos = _HEADER_BYTES
     cdef Py_buffer view
     cdef Header header
     cdef ItemHeader item
@@ -99,18 +93,18 @@ cdef bytes _encode(
             item.gid = gid
             item.kind = kind
             item.first_index = first_index
-            if view.len > 0xFFFFFFFF or place + _ITEM_BYTES + view.len > size:
+            if view.len > 0xFFFFFFFF or pos + _ITEM_BYTES + view.len > size:
                 raise OverflowError("an item is larger than a record can hold")
             item.length = <uint32_t>view.len
-            memcpy(start + place, &item, _ITEM_BYTES)
-            memcpy(start + place + _ITEM_BYTES, view.buf, view.len)
-            place += _ITEM_BYTES + view.len
+            memcpy(start + pos, &item, _ITEM_BYTES)
+            memcpy(start + pos + _ITEM_BYTES, view.buf, view.len)
+            pos += _ITEM_BYTES + view.len
         finally:
             PyBuffer_Release(&view)
-    memset(start + place, 0, size - place)
-    if place - _HEADER_BYTES > 0xFFFFFFFF:
+    memset(start + pos, 0, size - pos)
+    if pos - _HEADER_BYTES > 0xFFFFFFFF:
         raise OverflowError("the items are larger than a record can hold")
-    header.length = <uint32_t>(place - _HEADER_BYTES)
+    header.length = <uint32_t>(pos - _HEADER_BYTES)
     header.body_checksum = _checksum(start + _HEADER_BYTES, header.length, salt)
     header.count = len(items)
     header.sequence = segment_seq
@@ -142,14 +136,14 @@ cdef tuple _scan(
 ):
     cdef Header header
     cdef const char *body
-    cdef Py_ssize_t place
+    cdef Py_ssize_t pos
     cdef bint empty = True
     cdef list items
     if size - offset < _HEADER_BYTES:
         return _bad(_EMPTY, offset)
     memcpy(&header, data + offset, _HEADER_BYTES)
-    for place in range(_HEADER_BYTES):
-        if data[offset + place] != 0:
+    for pos in range(_HEADER_BYTES):
+        if data[offset + pos] != 0:
             empty = False
             break
     if empty:

@@ -34,7 +34,7 @@ cdef class LogWriter:
     cdef pthread_t _thread
     cdef bint _running
     cdef uint64_t _position, _submitted, _released
-    # Keeps the data of each request alive and in place until it is written.
+    # Keeps the data of each request alive and in index until it is written.
     cdef Py_buffer[_QUEUE] _views
     cdef list _unsent
 
@@ -43,4 +43,4 @@ cdef class LogWriter:
     cpdef list take_unsent(self)
     cdef int _stop(self) except -1
     cdef int _release(self) except -1
-    cdef int _release_answers(self, int place, bint durable) except -1
+    cdef int _release_answers(self, int index, bint durable) except -1

@@ -75,13 +75,13 @@ cdef extern from "<semaphore.h>" nogil:
 
 cdef extern from * nogil:
     """
-    #define eraft_load(place) __atomic_load_n(place, __ATOMIC_ACQUIRE)
-    #define eraft_store(place, value) __atomic_store_n(place, value, __ATOMIC_RELEASE)
-    #define eraft_clear(place) __atomic_exchange_n(place, 0, __ATOMIC_ACQ_REL)
+    #define eraft_load(address) __atomic_load_n(address, __ATOMIC_ACQUIRE)
+    #define eraft_store(address, value) __atomic_store_n(address, value, __ATOMIC_RELEASE)
+    #define eraft_clear(address) __atomic_exchange_n(address, 0, __ATOMIC_ACQ_REL)
     """
-    uint64_t eraft_clear(uint64_t *place)
-    uint64_t eraft_load(uint64_t *place)
-    void eraft_store(uint64_t *place, uint64_t value)
+    uint64_t eraft_clear(uint64_t *address)
+    uint64_t eraft_load(uint64_t *address)
+    void eraft_store(uint64_t *address, uint64_t value)
 
 cdef enum:
     _BLOCK_BYTES = 4096
@@ -441,20 +441,20 @@ cdef class LogWriter:
     cdef int _release(self) except -1:
         """Release the data of requests that are written, or never will be."""
         cdef uint64_t durable = eraft_load(&self._shared.done), done = durable
-        cdef int place
+        cdef int index
         if eraft_load(&self._shared.error):
             # The thread no longer reads any data, not even of requests submitted meanwhile.
             done = self._submitted
         while self._released < done:
-            place = <int>(self._released % _QUEUE)
-            PyBuffer_Release(&self._views[place])
-            if self._shared.queue[place].answers:
-                self._release_answers(place, self._released < durable)
+            index = <int>(self._released % _QUEUE)
+            PyBuffer_Release(&self._views[index])
+            if self._shared.queue[index].answers:
+                self._release_answers(index, self._released < durable)
             self._released += 1
         return 0
 
-    cdef int _release_answers(self, int place, bint durable) except -1:
-        cdef Request *request = &self._shared.queue[place]
+    cdef int _release_answers(self, int index, bint durable) except -1:
+        cdef Request *request = &self._shared.queue[index]
         cdef object answers = <object>request.kept
         cdef int i
         Py_DECREF(answers)

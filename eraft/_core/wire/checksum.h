@@ -43,22 +43,22 @@ ERAFT_FOLDING static inline uint32_t eraft_crc32_folded(
     const __m128i by_64_bits = _mm_set_epi64x(0, 0x163cd6124);
     const __m128i polynomial = _mm_set_epi64x(0x1f7011641, 0x1db710641);
     const __m128i words = _mm_set_epi32(0, -1, 0, -1);
-    const __m128i *place = (const __m128i *)data;
+    const __m128i *pos = (const __m128i *)data;
     __m128i sums[4], sum, low;
 #pragma GCC unroll 4
     for (int lane = 0; lane < 4; lane++)
-        sums[lane] = _mm_loadu_si128(place++);
+        sums[lane] = _mm_loadu_si128(pos++);
     sums[0] = _mm_xor_si128(sums[0], _mm_cvtsi32_si128((int)crc));
     for (size -= 64; size >= 64; size -= 64)
 #pragma GCC unroll 4
         for (int lane = 0; lane < 4; lane++)
-            sums[lane] = eraft_crc32_fold(sums[lane], by_512_bits, _mm_loadu_si128(place++));
+            sums[lane] = eraft_crc32_fold(sums[lane], by_512_bits, _mm_loadu_si128(pos++));
     sum = sums[0];
 #pragma GCC unroll 4
     for (int lane = 1; lane < 4; lane++)
         sum = eraft_crc32_fold(sum, by_128_bits, sums[lane]);
     for (; size; size -= 16)
-        sum = eraft_crc32_fold(sum, by_128_bits, _mm_loadu_si128(place++));
+        sum = eraft_crc32_fold(sum, by_128_bits, _mm_loadu_si128(pos++));
     /* From 128 bits to 64, ... */
     sum = _mm_xor_si128(_mm_srli_si128(sum, 8), _mm_clmulepi64_si128(sum, by_128_bits, 0x10));
     low = _mm_clmulepi64_si128(_mm_and_si128(sum, words), by_64_bits, 0x00);
