@@ -1,4 +1,7 @@
-"""The values of the C variables in constants.pxd. `import *` assigns each by its name."""
+"""The values of the C variables in constants.pxd, which explains their use.
+
+Cython's `import *` assigns each imported name to the C variable of that name, if there is one.
+"""
 
 from eraft import limits
 from eraft.features import *  # no-cython-lint

@@ -1,1 +1,5 @@
-"""The hot paths in idiomatic Python: the baseline that eraft._core is compared with."""
+"""The hot paths in idiomatic Python: the twins of the modules in `eraft._core`.
+
+They run with `ERAFT_IMPL=python`, tests compare the compiled modules with them, and their
+docstrings are the contract of both.
+"""

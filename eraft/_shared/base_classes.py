@@ -23,7 +23,7 @@ class Budget:
 
     def __init__(self, work_bytes: int) -> None:
         self.left_bytes = work_bytes
-        """Set when a turn begins; below 0 if the last piece of work was larger than that."""
+        """The work that is left in this turn; below 0 if the last piece of work overdrew it."""
 
     @property
     def spent(self) -> bool:
@@ -42,11 +42,12 @@ class TurnBase:
         self.answer_s = answer_s
         """How long a command may take until it is answered."""
         self.answer_budget = budget
-        """For commands, until they are in an entry or ask for a read index."""
+        """The budget for admitting commands: their work until they are in an entry, or ask for a
+        read index."""
 
 
 class ClockBase:
-    """A clock that runs by elapsed time."""
+    """A clock that is set now and then, and advances with the monotonic time in between."""
 
     def __init__(self, now_s: float) -> None:
         self._ms = 0.0
@@ -54,7 +55,7 @@ class ClockBase:
         self._rate = 1000.0
 
     def read(self, now_s: float) -> int:
-        """Return the time; it is before `UNBOUNDED_MS`, whatever a hostile member has said."""
+        """Return the time in ms. It stays below `UNBOUNDED_MS`, whatever time a peer has sent."""
         clock_ms = self._ms + (now_s - self._at_s) * self._rate
         return int(clock_ms) if clock_ms < _unbounded_ms else _last_ms
 
@@ -70,9 +71,9 @@ class SessionBase:
 
     def __init__(self, now_s: float) -> None:
         self.active_s = now_s
-        """When something came from the client last."""
+        """The monotonic time of the client's last input."""
         self.protocol = 2
-        """The version of RESP that it speaks."""
+        """The version of RESP that the client speaks."""
         self.account: Any
 
     @property
@@ -87,7 +88,7 @@ class MemoryBase:
 
     def __init__(self) -> None:
         self.scarce = False
-        """Whether connections may have to wait; if not, nobody needs to ask which."""
+        """Whether memory is so short that some connections may have to wait."""
 
 
 class OwnershipBase:
@@ -95,11 +96,11 @@ class OwnershipBase:
 
     def __init__(self) -> None:
         self.version = 0
-        """Changes whenever other buckets are served."""
+        """A number that changes whenever the set of served buckets does."""
 
 
 class ReadsBase:
-    """The fields of a replica's read queue by which a read enters it."""
+    """The fields of a replica's read queue that the fast path needs to enqueue a read."""
 
     def __init__(self) -> None:
         self.collecting: list[Any] = []

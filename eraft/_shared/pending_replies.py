@@ -1,7 +1,9 @@
-"""Pending replies: in the order of the requests, whichever group answers first.
+"""Pending replies, which keep a connection's replies in the order of its requests.
 
-A connection keeps a queue of them, one for each run of commands that is answered at one moment.
-Each is filled once. Those that are filled at the head of the queue become output.
+The commands of a pipeline may go to several groups, and any of those may answer first. So a
+connection opens a placeholder in its `Queue` for each run of commands that is answered together.
+The replica or the relay that gets the results fills the placeholder, once. Filled placeholders at
+the head of the queue become output, which `sockets` sends.
 """
 
 from __future__ import annotations
@@ -9,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Protocol
 
-_SPARE_PLACES = 64  # in front of a queue's head, from which on its list is shortened
+_SPARE_PLACES = 64  # a queue drops the used items before its head once they are this many
 
 
 class Counts:
@@ -44,7 +46,11 @@ class Calls:
 
 
 class Editor(Protocol):
-    """Takes the answers to a pending reply, until it removes itself and fills that."""
+    """An interceptor of the answers to a pending reply.
+
+    While a pending reply has an editor, `fill` passes its data to the editor. When the final reply
+    is known, the editor clears `PendingReply.editor` and calls `fill` itself.
+    """
 
     def add_piece(self, piece: bytes) -> None:
         """Called with each piece of a large reply, before `on_reply`."""
@@ -93,7 +99,8 @@ class PendingReply:
         self.names: list[bytes] | None = None
         """The names of several commands whose errors are counted."""
         self.rides: dict[int, int | None] | None = None
-        """The riding reads among the commands: by offset, the reply to a missing key."""
+        """For each riding read, by its index among the commands: the reply that means a missing
+        key. Hits and misses are counted by it."""
         self.prefix = b""
         """Encoded replies that leave with these, and before them: those to MULTI and QUEUED."""
         self.data: bytes | None = None
@@ -119,7 +126,7 @@ class PendingReply:
             queue.on_exception(error)
 
     def fail(self, error: Any) -> None:
-        """Answer each of the commands with an error; riding reads with its form for reads."""
+        """Answer each command with an error. Riding reads get its variant in `read_errors`."""
         replies: list[Any] = [error] * self.count
         for offset in self.rides or ():
             replies[offset] = self.queue.read_errors.get(error, error)
@@ -146,8 +153,8 @@ class PendingReply:
 class Queue:
     """The pending replies of one connection, and its output.
 
-    Each reply updates these fields, so they are C fields. A subclass adds the memory limits.
-    `resp` is the twin of that name whose reply values the queue gets.
+    Each reply updates these fields, so they are C fields. A subclass adds the memory limits. `resp`
+    is the module `client.resp` of either `_core` or `_pure`, which encodes the replies.
     """
 
     __slots__ = (
@@ -199,13 +206,13 @@ class Queue:
         """Whether replies are dropped."""
         self.output: list[bytes] = []
         self.receipts: list[Callable[[bool], None]] = []
-        """Each is called once: with True when the kernel has all output, or else with False."""
+        """Callbacks that wait for the output to leave: see `add_receipt`."""
         self.size_bytes = 0
         """The size of the replies that wait."""
         self.recount_above_bytes = 0
-        """`on_large` is called when a reply makes them larger than this."""
+        """`on_large` is called when a reply raises `size_bytes` above this."""
         self.counted = False
-        """Whether the connection holds so much that it is counted."""
+        """Whether the connection is large enough to count towards the clients' memory limit."""
         self.taken = 0
         """Number of times that replies have left."""
         self.writing = 0
@@ -216,7 +223,7 @@ class Queue:
         self.on_ridden: Callable[[], None] | None = None
         """Called once, the next time that all riding reads are answered."""
         self.read_errors: Mapping[Any, Any] = {}
-        """By error of an entry: what its riding reads are answered instead."""
+        """Maps the error of a failed entry to the error that its riding reads get instead."""
         self._last_write: PendingReply | None = None
         self._rides = 0
         """The number of unfilled pending replies with riding reads."""
@@ -297,7 +304,7 @@ class Queue:
         self._pending.append(pending)
 
     def mark_last(self, number: int, pending: PendingReply) -> None:
-        """Let `writing` be this number until the pending reply is filled."""
+        """Set `writing` to `number`, until `pending` is filled."""
         self.writing, self._last_write = number, pending
 
     def add_before(self, pending: PendingReply, other: PendingReply) -> None:

@@ -16,21 +16,25 @@ _PAGE: Final = 4
 
 
 class ShadowPages:
-    """Those of one overlay. Their rows are among its `rows`, but not in its `size_hint`."""
+    """The shadow pages of one overlay. They are in its `rows`, but not in its `size_hint`."""
 
     def __init__(self) -> None:
         self.sizes: dict[bytes, int] = {}
         """By key, the newest last: the size of key and row."""
         self.size_bytes = 0
         self.room_bytes = 0
-        """From this size on, new pages are ordinary rows."""
+        """Once `size_bytes` reaches this limit, new pages become ordinary rows."""
         self.deletions = 0
-        """Of all pages, since somebody has reset it."""
+        """The number of deleted pages, shadow or not. The node reads and resets it to recognize a
+        busy queue."""
 
     def note(
         self, rows: dict[bytes, bytes | None], key: bytes, row: bytes | None, first_number: int
     ) -> int:
-        """Take a row of a tree that has just changed; return what that took of `size_hint`.
+        """Track a changed row of a tree, if it is a shadow page or can become one.
+
+        The caller has put the row into `rows`, and counted it in `size_hint`. Return the bytes that
+        the caller has to subtract there again.
 
         `first_number` is that of the first page that the command has added, 0 for none.
         """
@@ -53,7 +57,10 @@ class ShadowPages:
         return size_bytes - old_bytes
 
     def newest(self, max_bytes: int) -> list[bytes]:
-        """Return the keys of a slice. In a queue, the older pages are the next to be deleted."""
+        """Return the keys of the newest pages, about `max_bytes` of them, for spilling.
+
+        The older pages stay in memory, because a queue deletes those first.
+        """
         keys = []
         for key in reversed(self.sizes):
             keys.append(key)
@@ -63,7 +70,7 @@ class ShadowPages:
         return keys
 
     def forget(self, keys: Iterable[bytes]) -> int:
-        """Let these pages be shadow pages no longer; return their size."""
+        """Stop tracking these pages, and return their total size."""
         size_bytes = sum(map(self.sizes.pop, keys))
         self.size_bytes -= size_bytes
         return size_bytes

@@ -1,6 +1,9 @@
-"""The tickets of a group in memory, with their rows. `eraft.shardkv.tickets` has the rules.
+"""The in-memory index of a group's tickets, which are its blocked commands.
 
-The format of the rows is described in `records` there.
+Each ticket is a replicated row. With this index, a push finds the oldest ticket that waits for its
+key, and a front's message finds its own tickets, without reading rows. `eraft.shardkv.tickets` and
+the compiled `ticket_handlers` both update it. That package has the rules, and its `records`
+describes the rows.
 """
 
 from __future__ import annotations
@@ -29,15 +32,17 @@ class State(IntEnum):
     """The state of a ticket."""
 
     WAITING = 0
-    """It is in its lines."""
+    """The ticket waits in the line of each of its keys."""
     FILLED = 1
-    """It has the reply to its command."""
+    """The command was executed, and the ticket holds its reply."""
     FLUSHED = 2
-    """It has the reply, but a flush has come since: its elements are never returned."""
+    """Filled, but a flush has followed. The popped elements never return to their key."""
     AGAIN = 3
-    """Its command was not executed. In place of a reply it has the call to ask for next."""
+    """The command was not executed. In place of a reply, the ticket holds the call that its front
+    should send next."""
     LASTING = 4
-    """It has the reply to a move that an eviction could not undo, and that must not be repeated."""
+    """Filled by a move of an element that an eviction could not undo. The move must not be
+    repeated."""
 
 
 _WAITING: Final = State.WAITING
@@ -48,9 +53,10 @@ class Answer(NamedTuple):
 
     evictions: int
     kept: Sequence[int]
-    """The tickets that were to leave, but are filled."""
+    """The serial numbers of tickets that the front wanted to cancel, but that are already
+    filled."""
     evictions_before: int
-    """Those before the message was executed: the answer may be to a repeat of it."""
+    """The count of evictions before the message was first executed; this may answer a repeat."""
 
 
 class Rows(Protocol):
@@ -88,11 +94,14 @@ class Call:
         self.sources = sources
         """The row keys from which the command pops elements that can be returned, in its order."""
         self.keys = keys
-        """What it counts for limits.WAITED_KEYS."""
+        """The number of keys that the call counts towards limits.WAITED_KEYS."""
 
 
 class Ticket:
-    """A ticket without its reply. It belongs to the start in the session of its node."""
+    """A ticket in memory; its reply is only in its row.
+
+    It belongs to the process of its front, the one whose start is recorded in that node's session.
+    """
 
     def __init__(
         self, bucket: int, slot: int, node: int, serial: int, place: int, call: Call
@@ -102,13 +111,14 @@ class Ticket:
         self.node = node
         self.serial = serial
         self.place = place
-        """Higher than that of all tickets in its bucket when it was made, and again when filled."""
+        """The position in the order of its bucket's tickets. A ticket goes to the end when it is
+        issued, and again when it is settled."""
         self.call = call
         self.state = _WAITING
         self.expiry_ms = 0
-        """That of the key from which it has popped, 0 for none."""
+        """The expiry time of the key from which the command has popped, 0 for none."""
         self.key = b""
-        """That of its row, once an index has it."""
+        """The key of the ticket's row, which is set when the ticket enters an index."""
         self._of_front: dict[int, Ticket]
         self._home: _Bucket | None = None
         self._earlier: Ticket | None = None
@@ -116,7 +126,11 @@ class Ticket:
 
 
 class _Bucket:
-    """The tickets of one bucket. Its next place and slot follow from them alone."""
+    """The tickets of one bucket.
+
+    The next place and slot depend only on the present tickets, so a restarted replica chooses the
+    same ones as the others.
+    """
 
     def __init__(self) -> None:
         self.last: Ticket | None = None
@@ -125,7 +139,8 @@ class _Bucket:
         self.free_slots: list[int] = []
         """A heap of all free slots below the highest that was taken."""
         self.row_keys: dict[int, bytes] = {}
-        """By slot. Each job takes one of a few, and a key that is kept has its hash already."""
+        """The row key of each slot. Jobs reuse a few slots, and a reused key is not hashed
+        again."""
 
     def next_place(self) -> int:
         return 0 if self.last is None else self.last.place + 1
@@ -149,7 +164,9 @@ class _Bucket:
 
 
 class TicketIndex:
-    """Keeps `rows.awaited`, which has the lines of each row key by their condition.
+    """The tickets of one replica, by bucket, by front, and by the keys that they wait for.
+
+    The last of these is `rows.awaited`, which maps a row key and a condition to a `Line`.
 
     `read_call` and `put_row` are `calls.read` and `Records.put_row` of `eraft.shardkv.tickets`,
     which this layer cannot import.
@@ -165,7 +182,7 @@ class TicketIndex:
         self._read_call, self._put_row = read_call, put_row
         self._last_call: Call | None = None
         self.filled: list[Ticket] = []
-        """The tickets that were settled since the replica has cleared this."""
+        """Newly settled tickets. The node clears the list when it takes them for delivery."""
         self.entry_index = self.entry_bytes = 0
         """The last entry that has filled a ticket, and the size of its replies."""
         self.of_fronts: dict[tuple[int, int], dict[int, Ticket]] = {}
@@ -181,7 +198,7 @@ class TicketIndex:
         rows.awaited.clear()
 
     def read(self, encoded: bytes) -> Call:
-        """Return the call of a new ticket. It is usually that of the last one."""
+        """Decode the call of a new ticket. Workers repeat theirs, so the last one is cached."""
         if self._last_call is None or self._last_call.encoded != encoded:
             self._last_call = self._read_call(encoded, self._rows.data_prefix)
         return self._last_call
@@ -203,7 +220,7 @@ class TicketIndex:
         return ticket._home is not None and ticket._home is self._buckets.get(ticket.bucket)
 
     def restore(self, number: int, tickets: list[Ticket]) -> None:
-        """Take all tickets of a bucket, which are read from their rows."""
+        """Index all tickets of a bucket, which the caller has read from their rows."""
         bucket = self._buckets[number] = _Bucket()
         slots = {it.slot for it in tickets}
         bucket.free_slots = [it for it in range(max(slots, default=0)) if it not in slots]

@@ -1,5 +1,12 @@
 # cython: nonecheck=True
-"""Compiled twin of `eraft._pure.client.connection_input`, which has the documentation."""
+"""Connection input: the fast path from a client's bytes to the groups that serve its commands.
+
+`sockets` calls `ConnectionInput.take` with a pointer into the receive buffer, so the input needs no
+Python object. `take` runs the parser, and opens pending replies for the commands that it admits.
+Later a replica calls `serve`, which answers the small reads whose read index is confirmed.
+
+The twin `eraft._pure.client.connection_input` documents the interface.
+"""
 
 from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport PyBytes_FromStringAndSize
@@ -27,7 +34,7 @@ from eraft.types import BUCKETS
 cdef Py_ssize_t _inspection_bytes = limits.INSPECTION_WORK_BYTES
 cdef int64_t _call = ReplyShape.CALL
 cdef Py_ssize_t _call_offset = CALL_OFFSET
-cdef bytes _served = b"\1" * BUCKETS  # the version of the ownership tells that
+cdef bytes _served = b"\1" * BUCKETS  # all buckets: `serve` has checked the ownership already
 cdef Py_ssize_t _work_per_byte = limits.REQUEST_WORK_PER_BYTE
 cdef int64_t _max_reserved_bytes = limits.RESERVED_REPLY_BYTES
 
@@ -98,6 +105,7 @@ cdef class ConnectionInput:
             PyBuffer_Release(&view)
 
     cdef int take(self, const unsigned char *data, Py_ssize_t size) except -1:
+        """Do the work of `receive`. `data` has to stay valid only during the call."""
         cdef Budget budget = self._turn.answer_budget
         cdef list items
         self.counts.input_bytes += size
@@ -214,11 +222,11 @@ cdef class _Serving(RowFinder):
     cdef int64_t now_ms
     cdef Py_ssize_t piece_bytes
     cdef Py_ssize_t left_bytes
-    # None until a read needs a handler.
+    # The cursor for compiled handlers, None until a read needs one.
     cdef Key key
 
     cdef bytes look_up(self, PendingRead pending):
-        """Return the replies that follow from rows, nothing if that is left to Python."""
+        """Return the encoded replies to reads of whole rows; None or b"" for the slow path."""
         cdef list rows = self.find(pending.keys)
         if rows is None:
             return None
@@ -228,7 +236,7 @@ cdef class _Serving(RowFinder):
         )
 
     cdef bytes call(self, PendingRead pending):
-        """Return the replies of compiled handlers, nothing if that is left to Python."""
+        """Run compiled handlers, and return their encoded replies; None for the slow path."""
         cdef Counts counts = pending.client.counts
         cdef Bulk[MAX_ARGS] args
         cdef const Command *command
@@ -265,6 +273,7 @@ cdef class _Serving(RowFinder):
         return encode_replies(replies, 0, len(replies), pending.protocol)
 
     cdef bint answer(self, PendingRead pending) except -1:
+        """Fill a pending read; return False if it has to take the slow path."""
         cdef ConnectionInput client = pending.client
         cdef Queue queue = pending.queue
         cdef bytes data

@@ -9,7 +9,7 @@ from eraft._core.client.write_batch cimport WriteBatch
 cdef enum:
     MAX_COMMANDS = 192
     MAX_OPTIONS = 64
-    # Chains of the hash table: a power of two.
+    # The number of chains in the hash table: a power of two.
     HEADS = 256
     # As in eraft.fast_syntax.
     READ = 1
@@ -26,7 +26,7 @@ cdef struct Option:
     Word word
     unsigned char value
     bint copies
-    # The options that must not come with it, as bits by their index among the command's options.
+    # The options that conflict with this one: bit i stands for option i of the command.
     uint64_t excludes
 
 

@@ -1,4 +1,12 @@
-"""Compiled twin of `eraft._pure.client.fast_commands`, which has the documentation."""
+"""The table of fast-path commands, which recognizes a command without making a Python object.
+
+`eraft.shardkv` builds a table from the declarations of the commands that a user may call.
+`CommandTable.find` matches a measured command against it, and describes the command in a `Call`.
+The parser, the scanner of relayed commands and the calls of scripts all decide by that description
+whether a command may skip the checks in Python.
+
+The twin `eraft._pure.client.fast_commands` documents the interface.
+"""
 
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
@@ -28,6 +36,8 @@ cdef int64_t _range_limit = RANGE_LIMIT
 
 @cython.final
 cdef class _Pattern:
+    """A user's pattern of keys: `eraft.fast_syntax.KeyPattern` with C fields."""
+
     cdef int rights
     cdef Py_ssize_t key_bytes
     cdef bytes prefix
@@ -124,7 +134,10 @@ cdef class CommandTable:
         return bucket if CommandTable.allows(self, call, measure, data) else -1
 
     cdef bint find(self, Measure measure, const unsigned char *data, Call *call) noexcept:
-        """Read a command of at most FAST_ARGS arguments; return whether it takes the fast path."""
+        """Return whether a measured command takes the fast path; if so, describe it in `call`.
+
+        The command must have at most FAST_ARGS arguments.
+        """
         cdef Word arg = Word(data + measure.offsets[0], measure.sizes[0])
         cdef const FastCommand *fast
         cdef Py_ssize_t count = measure.args - 1, i, rest
@@ -193,7 +206,7 @@ cdef bint is_bounded(const Call *call, Measure measure, const unsigned char *dat
 
 
 cdef bint is_large(WriteBatch batch, bytes key, bint whole) except -1:
-    """Return whether an element at a row key may be large, or the `whole` value."""
+    """Return whether an element at a row key may be large; with `whole`, all of them together."""
     if batch.large_rows is None or key in batch.large_rows:
         return True
     return whole and (batch.may_be_paged is None or batch.may_be_paged(key))
@@ -215,7 +228,10 @@ cdef bint may_be_large(
 
 
 cdef object inspect(inspector, list args, FastCommand *fast, Call *call, bint in_script=False):
-    """Return the inspector's answer. Unless that is None, `fast` and `call` point into it."""
+    """Ask an inspector for the syntax of one call, and return that; None for the slow path.
+
+    This fills `fast` and `call`. They point into the result, so the caller has to keep it alive.
+    """
     cdef Py_ssize_t i
     command = inspector(args, True) if in_script else inspector(args)
     if command is None:
@@ -233,7 +249,7 @@ cdef object inspect(inspector, list args, FastCommand *fast, Call *call, bint in
 
 
 cdef int _describe(command, FastCommand *fast) except -1:
-    """Copy a `FastSyntax`, but for its options."""
+    """Fill `fast` from a `FastSyntax`, except for the options. `fast` borrows its strings."""
     cdef bytes name = command.name, kinds = command.kinds
     fast.name, fast.text, fast.kinds = _word(name), <PyObject *>name, _word(kinds)
     fast.repeats = command.repeats
@@ -251,7 +267,7 @@ cdef int _describe(command, FastCommand *fast) except -1:
 
 
 cdef bint is_named(Measure measure, const unsigned char *data, bytes name) noexcept:
-    """Whether the name of a measured command is this one, in upper case."""
+    """Return whether a measured command, in any case, has this upper-case name."""
     return _is_word(Word(data + measure.offsets[0], measure.sizes[0]), _word(name))
 
 
@@ -265,7 +281,7 @@ cdef bint _read_range(Measure measure, const unsigned char *data, Call *call) no
 
 
 cdef bint _read_options(Measure measure, const unsigned char *data, Call *call) noexcept:
-    """Read what follows the other arguments; return whether these are options that go together."""
+    """Return whether the remaining arguments are compatible options; note them in `call`."""
     cdef const FastCommand *fast = call.command
     cdef const Option *option
     cdef Py_ssize_t pos = fast.kinds.size + 1

@@ -1,4 +1,11 @@
-"""Compiled twin of `eraft._pure.client.fast_reads`, which has the documentation."""
+"""Replies to fast-path reads such as GET, EXISTS and TTL, encoded straight from their rows.
+
+`connection_input`, `relayed` and the node's slower reads call `encode` with the rows that they have
+found. One pass checks the rows and bounds the size of the replies. A second pass writes them, so
+each value is copied only once.
+
+The twin `eraft._pure.client.fast_reads` documents the interface.
+"""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_Check, PyBytes_GET_SIZE
 from cpython.ref cimport Py_DECREF, PyObject
@@ -41,9 +48,9 @@ cpdef Py_ssize_t count_replies(int64_t shape, Py_ssize_t keys) noexcept:
 cdef enum Outcome:
     FOUND
     MISSING
-    # The log's clock is behind the expiry time.
+    # The key has expired by now, but not yet by the log's clock. The read has to wait for that.
     BEHIND
-    # Another type than a string: only Python knows what such a row means.
+    # The row has further fields, or is not the string that the read needs. Python has to answer.
     OTHER
 
 cdef struct Found:
@@ -177,7 +184,7 @@ cpdef bytes encode(
 
 
 cdef bytes _cut(PyObject *made, Py_ssize_t size):
-    """Return new bytes, of which only so many are used."""
+    """Shrink a new `bytes` to its used size, and take over the caller's reference to it."""
     _PyBytes_Resize(&made, size)
     data = <bytes>made
     Py_DECREF(data)

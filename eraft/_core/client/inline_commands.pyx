@@ -1,4 +1,10 @@
-"""Compiled twin of `eraft._pure.client.inline_commands`, which has the documentation."""
+"""The splitter of inline commands, which are lines as a person types them into telnet.
+
+The parser calls `split` for input that does not begin with `*`. The tools use it for Redis's
+configuration files, which have the same quoting. It reads each byte once, so a long line is cheap.
+
+The twin `eraft._pure.client.inline_commands` documents the interface.
+"""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stdlib cimport free, malloc

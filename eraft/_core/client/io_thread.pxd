@@ -1,3 +1,5 @@
+"""The I/O thread and its ring of sends, for `sockets`; see io_thread.pyx."""
+
 cimport cython
 from libc.stdint cimport int64_t
 

@@ -1,7 +1,11 @@
-"""The I/O thread. Compiled twin of `eraft._pure.client.io_thread`, which has the documentation.
+"""The I/O thread, which takes the `send` calls for replies off the event loop of a busy node.
+
+`sockets` submits each send, and settles it before it uses that socket again.
 
 The sends are in a ring, and each has a mutex: the thread that locks a send first makes the call.
 The I/O thread holds the GIL only to start and to end.
+
+The twin `eraft._pure.client.io_thread` documents the interface.
 """
 
 import os
@@ -41,11 +45,11 @@ cdef extern from * nogil:
     void atomic_store "__atomic_store_n"(int64_t *address, int64_t value, int order)
 
 cdef enum:
-    WAKE_SENDS = 64  # after so many, the thread begins although their batch goes on
+    WAKE_SENDS = 64  # a long batch wakes the thread after this many sends, before it ends
 
 
 cdef bint _send_if_due(Send *it, int eventfd) noexcept nogil:
-    """Return whether this call has made the send. Either way, the send is over afterwards."""
+    """Make a send, unless the other thread has made it; return whether this call did."""
     cdef bint was_due
     pthread_mutex_lock(&it.mutex)
     was_due, it.is_due = it.is_due, False

@@ -25,9 +25,9 @@ cdef class Multi:
     # The client's commands in canonical form.
     cdef WriteBatch _inner
     cdef bint _writes
-    # The keys whose old values these copy or return, each with `takes_whole`.
+    # A pair (key, `takes_whole`) for each key whose old value a command copies or returns.
     cdef list _copied
-    # The arguments of the command for the log, before those commands.
+    # The arguments of the `_EXEC` or `_ONCE`, except for the last one, which is `_inner`.
     cdef list _args
 
     cdef Py_ssize_t read(

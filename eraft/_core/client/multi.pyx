@@ -1,11 +1,10 @@
 """Transactions and idempotent requests on the fast path: the log has each as one command.
 
-That is a whole transaction from MULTI to EXEC, as most clients send it, or a command with an
-idempotency token. In cluster mode the parser admits a transaction of bounded fast-path commands
-with a write among them, and a token with a fast-path write that returns no value. In standalone
-mode it admits only transactions, whose keys get the tag of their database. These may also publish,
-and need not be bounded: their leader looks at that.
-`eraft.shardkv.transactions` and `idempotency` say what the log has.
+Most clients send everything from MULTI to EXEC at once. The parser then calls `Multi.read` to look
+ahead through it, and `Multi.write` to append one `_EXEC` to the write batch. So no queued command
+passes through Python. ERAFT.ONCE becomes one `_ONCE` in the same way.
+
+The twin `eraft._pure.client.multi` says which requests qualify.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
@@ -63,6 +62,8 @@ cdef int append_tagged(
 
 
 cdef class Multi:
+    """The request that was read last. Each `read` overwrites it."""
+
     def __cinit__(self):
         self._measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
         self._inner = WriteBatch(b"", _max_bytes)
@@ -71,7 +72,10 @@ cdef class Multi:
         self, CommandTable table, bytes tag, Measure measure, const unsigned char *data,
         Py_ssize_t size, log_message,
     ) except -1:
-        """Read what begins with a measured command; return its size, 0 for the slow path."""
+        """Read the request that a measured MULTI or ERAFT.ONCE begins.
+
+        Return the size of the whole request in the input, or 0 for the slow path.
+        """
         cdef bint found = False
         if measure.args == 1:
             found = table.transactions and is_named(measure, data, b"MULTI")
@@ -101,7 +105,10 @@ cdef class Multi:
     cdef bint _transaction(
         self, CommandTable table, const unsigned char *data, Py_ssize_t size, log_message
     ) except -1:
-        """Read commands up to EXEC, where `_measure` then ends; False for the slow path."""
+        """Read the commands behind MULTI; return False for the slow path.
+
+        After a success, `_measure.size` is the size of all of them, including EXEC.
+        """
         cdef Measure measure = self._measure
         cdef Py_ssize_t pos = 0
         self.names.append(b"MULTI")
@@ -154,7 +161,7 @@ cdef class Multi:
     cdef bint _add(
         self, CommandTable table, const unsigned char *data, Py_ssize_t size, bint only_bounded
     ) except -1:
-        """Add the next command; return whether it is in the table, and has the same bucket."""
+        """Measure the next command and add it to `_inner`; return False if it does not qualify."""
         cdef Measure measure = self._measure
         cdef Call call
         cdef int bucket, at, values
@@ -214,7 +221,7 @@ cdef class Multi:
         return True
 
     cdef int write(self, WriteBatch batch) except -1:
-        """Append the one command to a write batch."""
+        """Append the request to a write batch, as one `_EXEC` or `_ONCE`."""
         cdef Py_ssize_t inner_size = self._inner.size_bytes
         cdef size_t size = eraft_bulk_bytes(<size_t>inner_size) + 4  # *N CR LF
         cdef unsigned char *pos

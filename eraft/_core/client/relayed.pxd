@@ -1,3 +1,5 @@
+"""The leader's scanner of relayed commands, for compiled callers; see relayed.pyx."""
+
 cimport cython
 from libc.stdint cimport uint64_t
 

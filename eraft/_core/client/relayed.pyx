@@ -1,4 +1,12 @@
-"""Compiled twin of `eraft._pure.client.relayed`, which has the documentation."""
+"""The leader's scanner of relayed commands.
+
+In standalone mode, a front sends its clients' commands to the leader in batches. The leader has to
+check each of them, which would be slow in Python. So it calls `skip_cheap` to pass over the writes
+that need no estimate of their cost, and `answer_reads` to answer the small reads. Both stop at the
+first command that needs Python.
+
+The twin `eraft._pure.client.relayed` documents the interface.
+"""
 
 from cpython.bytes cimport PyBytes_AS_STRING
 from libc.stdint cimport int64_t, uint64_t
@@ -35,14 +43,14 @@ cdef Py_ssize_t _reply_bytes = limits.LARGE_READ_BYTES
 cdef Py_ssize_t _command_bytes = limits.COMMAND_WORK_BYTES
 cdef Py_ssize_t _inspection_bytes = limits.INSPECTION_WORK_BYTES
 cdef int64_t _call_shape = ReplyShape.CALL
-cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
+cdef bytes _served = b"\1" * BUCKETS  # all buckets: the caller has checked the ownership
 
-# The command that any scanner has read last.
+# The present command, as `_read` leaves it. All scanners share these variables.
 cdef Measure _measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
 cdef Bulk[MAX_ARGS] _args
 cdef Call _call
 cdef const unsigned char *_start
-# If it is inspected: its syntax, and the object that this points into.
+# If an inspector has described that command: its syntax, and the object that owns the strings.
 cdef FastCommand _inspected
 cdef object _syntax
 
@@ -87,7 +95,7 @@ cdef class Scanner:
         while work_bytes < limit_bytes and self._read() and _call.shape:
             if _call.shape & 0xFF < _call_shape:
                 data = self._look_up(finder, run_keys, clock_ms, now_ms, counts)
-                if not data and run_keys > 1:  # one of them needs Python
+                if not data and run_keys > 1:  # a key needs Python: answer those before it singly
                     run_keys = 1
                     continue
                 work_bytes += finder.work_bytes

@@ -3,10 +3,12 @@
 from libc.stdint cimport int64_t
 
 cdef enum Measured:
-    # Malformed if `error` is set.
+    # More input is needed, or the command is malformed and `Measure.error` is set.
     INCOMPLETE
     ARRAY
+    # An inline command.
     LINE
+    # An array without elements, which is ignored.
     NOTHING
 
 cdef enum:
@@ -20,15 +22,15 @@ cdef bint read_number(const unsigned char *text, Py_ssize_t size, int64_t *value
 
 
 cdef class Measure:
-    # What is known so far of the current command. With fewer than `needed`
-    # bytes, measuring again finds nothing new.
+    # The part of the command that is measured so far has `size` bytes. Measuring again finds
+    # nothing new until the input has `needed` bytes.
     cdef Py_ssize_t size
     cdef Py_ssize_t needed
     cdef Py_ssize_t args
     cdef int[FAST_ARGS] offsets
     cdef int[FAST_ARGS] sizes
     cdef bytes error
-    # With the error: the `Limit` of a command that may be discarded from `size` on, or None.
+    # If `error` is about a limit and the command may be discarded: that `Limit`; otherwise None.
     cdef object exceeded
     cdef Py_ssize_t complete_args
     cdef Py_ssize_t _value_limit_bytes

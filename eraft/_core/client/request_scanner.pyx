@@ -1,7 +1,9 @@
-"""Where a command ends, and whether it is well-formed: the parser's first step.
+"""The parser's first step: finding where a command ends, and whether it is well-formed.
 
-Complete arguments are not read again, however slowly the rest arrives, and an
-announced size allocates nothing.
+To *measure* a command is to note its size and the offsets of its arguments, without copying them.
+`resp` and `multi` do that first, so that a fast-path command needs no Python object. Complete
+arguments are not read again, however slowly the rest arrives, and an announced size allocates
+nothing. In Python, `eraft._pure.client.request_reader` does this job.
 """
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
@@ -80,11 +82,14 @@ cdef class Measure:
     cdef void copy(
         self, const unsigned char *data, const unsigned char *name, unsigned char *pos
     ) noexcept:
-        """Write a measured command of at most FAST_ARGS arguments in canonical form."""
+        """Copy a measured command of at most FAST_ARGS arguments to `pos`, in canonical form.
+
+        That is the form of the log: the upper-case `name`, and CR LF at the end of each line.
+        """
         cdef unsigned char *arg
         cdef Py_ssize_t i
         memcpy(pos, data, <size_t>self.size)
-        # Only the name's case and the bytes in place of CR LF can differ from it.
+        # The input may have another case of the name, and other bytes in place of CR LF.
         memcpy(pos + self.offsets[0], name, <size_t>self.sizes[0])
         memcpy(pos + 2 + (self.args >= 10) + (self.args >= 100), b"\r\n", 2)
         for i in range(self.args):

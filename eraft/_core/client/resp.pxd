@@ -41,7 +41,7 @@ cdef class Parser:
     cdef public int64_t reserved_bytes
     cdef readonly Py_ssize_t inspections
     cdef public object log_message
-    # The command of `remember`, also as a client sends it.
+    # The command that was given to `remember`, and its encoding, to compare with the input.
     cdef list _repeated
     cdef bytes _repeated_bytes
     cdef list _batches
@@ -54,9 +54,11 @@ cdef class Parser:
     cdef Py_ssize_t _capacity
     # The first command in these bytes.
     cdef Measure _measure
-    # In its place, one that is being discarded.
+    # The `Oversized` command that is being discarded, or None.
     cdef object _oversized
-    # The items of this call, and the run that the next command may belong to.
+    # The items that this call of `parse` will return. Consecutive commands with the same target
+    # form a run, which shares one item. `_run` is that target, and the fields between are the
+    # item's lists.
     cdef list _items
     cdef list _names
     cdef dict _rides
@@ -64,7 +66,7 @@ cdef class Parser:
     cdef list _replies
     cdef int64_t _run
     cdef bint _reads_first
-    # As in `replies`, but with the commands of this call.
+    # `replies.writing` and `replies.riding`, updated for the commands of this call.
     cdef Py_ssize_t _writing
     cdef Py_ssize_t _riding
     # The last commands, which had the same name and are not in `calls` yet.

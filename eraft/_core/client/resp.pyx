@@ -1,7 +1,12 @@
-"""Compiled twin of `eraft._pure.client.resp`, which has the documentation.
+"""The RESP parser of a client's connection, which also admits the fast-path commands.
 
-A command is first measured, which detects malformed input and allocates nothing.
-Then it is admitted, or its arguments are returned.
+`connection_input` feeds it. The parser first measures a command (`request_scanner`), and then looks
+it up (`fast_commands`). It copies a fast-path write straight into its group's write batch, and
+reduces a fast-path read to its row keys. Only the other commands become lists of arguments, which
+the node dispatches in Python.
+
+Throughout, `k` is the number of a write batch, and methods that admit return an `Outcome`. The twin
+`eraft._pure.client.resp` documents the interface, and the rules of riding and relayed reads.
 """
 
 cimport cython
@@ -55,11 +60,11 @@ cdef enum:
     SPARE_BYTES = 16384
 
 cdef enum Outcome:
-    # A fast-path command, and done.
+    # The command is consumed, and the parser can go on.
     ADMITTED
     # Not consumed: a command that has to wait, or a malformed line.
     HELD
-    # To be returned as a command.
+    # The command takes the slow path: the caller gets its arguments.
     GENERAL
 
 eraft_checksum_init()
@@ -91,10 +96,11 @@ cdef int64_t _max_reserved_bytes = limits.RESERVED_REPLY_BYTES
 cdef int64_t _reserved_replies = limits.RESERVED_REPLY_BYTES // limits.CACHED_ROW_BYTES
 cdef Py_ssize_t _reply_charge_bytes = limits.CACHED_ROW_BYTES // limits.COPIES_PER_BYTE
 cdef Py_ssize_t _max_queued = limits.TRANSACTION_COMMANDS
-cdef Multi _command = Multi()  # of any parser: it keeps nothing of it
-cdef Measure _following = Measure(0, 0, 0, LINE_LIMIT_MIN_BYTES)  # shared by all parsers
-cdef Measure _logged = Measure(0, 0, 0, LINE_LIMIT_MIN_BYTES)  # of an inspected command
-cdef CBatch _tagged = CBatch(b"", 0)  # shared too
+# Scratch objects that all parsers share. Their content is used only within one command.
+cdef Multi _command = Multi()
+cdef Measure _following = Measure(0, 0, 0, LINE_LIMIT_MIN_BYTES)  # for looking ahead
+cdef Measure _logged = Measure(0, 0, 0, LINE_LIMIT_MIN_BYTES)  # for an inspected command
+cdef CBatch _tagged = CBatch(b"", 0)  # for a direct read with its tag
 cdef Py_ssize_t _reads_before_write = limits.READS_BEFORE_WRITE
 cdef dict _missing_key_replies = {int(shape): it for shape, it in MISSING_KEY_REPLIES.items()}
 cdef int64_t _values = ReplyShape.VALUES
@@ -106,7 +112,7 @@ cdef Py_ssize_t _call_offset = CALL_OFFSET
 cdef bytes _as_call(
     const Call *call, CBatch batch, int bucket, Measure measure, const unsigned char *data
 ):
-    """Return what stands for a read of `ReplyShape.CALL` among row keys."""
+    """Encode a read of `ReplyShape.CALL` for a list of row keys: prefix, bucket, command."""
     cdef bytes made = PyBytes_FromStringAndSize(NULL, _call_offset + measure.size)
     cdef unsigned char *pos = <unsigned char *>PyBytes_AS_STRING(made)
     if len(batch.prefix) + 2 != _call_offset:
@@ -185,6 +191,7 @@ cdef class Parser:
             PyBuffer_Release(&view)
 
     cdef list take(self, const unsigned char *data, Py_ssize_t size, bint reads_pending):
+        """Do the work of `feed_and_parse`. `data` has to stay valid only during the call."""
         cdef list items
         cdef Py_ssize_t pos
         if self._end > self._start or self.stopped == _BROKEN:
@@ -294,7 +301,7 @@ cdef class Parser:
         return pos
 
     cdef Py_ssize_t _give_up(self, Measure measure, const unsigned char *data) except -1:
-        """Begin to discard a command; return the size of its part that is measured."""
+        """Begin to discard an oversized command; return how many of its bytes are consumed."""
         cdef Py_ssize_t size = measure.size
         name = None
         if measure.complete_args:
@@ -305,7 +312,7 @@ cdef class Parser:
         return size
 
     cdef Py_ssize_t _discard(self, bytes data) except -1:
-        """Pass over more of that command, and make it an item at its end."""
+        """Skip the bytes of an oversized command. At its end, add an OVERSIZED item."""
         oversized = self._oversized
         cdef Py_ssize_t size = oversized.discard(data, 0)
         if oversized.is_malformed:
@@ -333,7 +340,7 @@ cdef class Parser:
         return outcome
 
     cdef int _fast(self, Measure measure, const unsigned char *data, Py_ssize_t size) except -1:
-        """Admit the command if it takes the fast path; the input has `size` bytes from it on."""
+        """Admit the command if it takes the fast path. `size` includes the input behind it."""
         cdef Call call
         if not self.fast or measure.args > FAST_ARGS:
             return GENERAL
@@ -342,6 +349,7 @@ cdef class Parser:
         return self._inspect(measure, data)
 
     cdef int _inspect(self, Measure measure, const unsigned char *data) except -1:
+        """Admit a command that the table does not match, if its inspector can describe it."""
         cdef FastCommand fast
         cdef Call call
         cdef bytes encoded
@@ -373,6 +381,7 @@ cdef class Parser:
     cdef int _admit_call(
         self, const Call *call, Measure measure, const unsigned char *data, Py_ssize_t size
     ) except -1:
+        """Pass a fast-path command to the relay, to the open transaction, or to its group."""
         cdef int bucket, outcome
         cdef Py_ssize_t k
         cdef CBatch batch
@@ -420,7 +429,8 @@ cdef class Parser:
         """Admit a fast-path command in standalone mode."""
         cdef CBatch batch = self.queue
         cdef Py_ssize_t k = QUEUE
-        if measure.size > _key_bytes or not self.table.allows(call, measure, data):  # so tags fit
+        # In a command of at most this size, no key can become too long by its tag.
+        if measure.size > _key_bytes or not self.table.allows(call, measure, data):
             return GENERAL
         if batch is None:
             k = _RELAYED_READS
@@ -542,7 +552,7 @@ cdef class Parser:
         return self.calls.setdefault(name, Calls())
 
     cdef int _emit(self, list args) except -1:
-        """Hand a command out, unless it has to wait for riding reads."""
+        """Add a COMMAND item for the slow path, unless it has to wait for riding reads."""
         if self._riding:
             self.stopped = _READS_FIRST
             return HELD
@@ -586,11 +596,11 @@ cdef class Parser:
         batch._charged_bytes += values * _reply_charge_bytes
 
     cdef void _may_append(self, Py_ssize_t size_bytes) noexcept:
-        """Note a write that may append to a value, which each of the later replies may have."""
+        """Reserve room for a write that may grow a value: each later reply may return that."""
         self.reserved_bytes += size_bytes * _reserved_replies
 
     cdef bint _waits(self, Py_ssize_t k, CBatch batch) noexcept:
-        """Return whether a write has to wait, and note for what."""
+        """Return whether a write has to wait; if so, set `stopped` to the reason."""
         if self._reads_first or (self._riding and self._riding != k):
             self.stopped = _READS_FIRST
         elif batch.is_full():
@@ -614,7 +624,7 @@ cdef class Parser:
     cdef bint _joins_write(
         self, Py_ssize_t k, const unsigned char *data, Py_ssize_t size
     ) except -1:
-        """Return whether a write to batch k is unanswered, or follows reads of that group."""
+        """Return whether a read has a write of batch k to ride with, before or behind it."""
         # Most pipelines of reads have no write at all, so their keys are not hashed twice.
         if (
             self._writing != k and self._finds_write(ANY_BATCH, data, size)
@@ -668,7 +678,7 @@ cdef class Parser:
         return ADMITTED
 
     cdef int _written(self, Py_ssize_t k, object name) except -1:
-        """Add a command of a write batch to the items."""
+        """Note in the items that a command with this name was appended to batch k."""
         if k != self._run:
             self._end_run()
             self._run = k
@@ -724,7 +734,7 @@ cdef class Parser:
         return ADMITTED
 
     cdef int _line(self, Measure measure, const unsigned char *data) except -1:
-        """Split an inline command, then admit it or hand it out."""
+        """Split an inline command, then admit it or pass it to the slow path."""
         cdef Py_ssize_t size = measure.size - 1
         cdef int outcome = GENERAL
         cdef bytes typed

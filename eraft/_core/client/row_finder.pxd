@@ -6,7 +6,7 @@ cdef class RowFinder:
     cdef object cached
     cdef Py_ssize_t large_bytes
     cdef Py_ssize_t command_bytes
-    # Of the last `find`.
+    # The work of the last successful `find`, for the turn's budget.
     cdef Py_ssize_t work_bytes
 
     cdef int open(self, rows) except -1

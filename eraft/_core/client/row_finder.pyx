@@ -1,4 +1,8 @@
-"""The rows of fast-path reads: from the overlay, the row cache, or the store if that is cheap."""
+"""The rows of fast-path reads: from the overlay, the row cache, or the store if that is cheap.
+
+`connection_input` and `relayed` answer reads without pausing. So they use this finder, which gives
+up on rows that may be large or slow to fetch. Such reads take the slow path.
+"""
 
 from cpython.bytes cimport PyBytes_GET_SIZE
 from cpython.dict cimport PyDict_GetItemWithError
@@ -14,7 +18,7 @@ cdef object _unknown = object()
 
 cdef class RowFinder:
     cdef int open(self, rows) except -1:
-        """Look at the rows of a replica, until they change."""
+        """Attach the finder to a replica's rows. It may be used until those change."""
         self.rows = rows
         self.unwritten, self.cached = rows.in_memory
         self.large_bytes = limits.LARGE_READ_BYTES

@@ -1,5 +1,13 @@
 # cython: nonecheck=True
-"""Compiled twin of `eraft._pure.client.sockets`, which has the documentation."""
+"""The sockets of all clients in one epoll set: reads requests and sends replies.
+
+An asyncio transport would cost several Python calls for each read and write. So the event loop
+watches only the epoll descriptor. The shell calls `Sockets.receive` when that is readable, and
+`Sockets.flush` when replies wait. Input goes straight to `connection_input`. Only flow control,
+errors and closing call the Python classes in `eraft.net.clients`.
+
+The twin `eraft._pure.client.sockets` documents the interface.
+"""
 
 import os
 
@@ -71,7 +79,7 @@ cpdef int count_unacknowledged(int fd) except -1:
 
 
 cdef bint _holds_input(ConnectionInput client_input, Py_ssize_t size) except -1:
-    """Return whether a connection waits with more than one small command, or for memory."""
+    """Return whether a stopped connection may need flow control for its input."""
     return client_input.awaits is not None and (
         client_input.parser.buffered() > 0 or size > _uncounted_bytes
         or client_input.memory.scarce
@@ -88,7 +96,8 @@ cdef class Socket:
     cdef public bint splits_next, is_local
     cdef public RecordLayer records
     cdef public bint _closing, _lost
-    # The records that are leaving, if any; how much of them has left; the size of their plaintext.
+    # The TLS records that are being sent, or None. `_batch_sent` bytes of them have left, and they
+    # encrypt `_batch_plaintext` bytes.
     cdef bytes _batch
     cdef Py_ssize_t _batch_sent, _batch_plaintext
     cdef IoThread _thread
@@ -325,7 +334,7 @@ cdef class Sockets:
         return 0
 
     cdef int _deliver(self, Socket socket, Py_ssize_t size) except -1:
-        """Let a connection have the input that is in the buffer."""
+        """Pass the first `size` bytes of the receive buffer to a connection."""
         cdef ConnectionInput client_input = socket.client_input
         if client_input is None or size == self._view.len:
             socket.connection.buffer_updated(size)
@@ -362,7 +371,7 @@ cdef class Sockets:
             self.thread.end_batch()
 
     cdef bint _flush(self, Endpoint connection) except -1:
-        """Send the replies of a connection; return False if it needs more than that."""
+        """Send the replies of a connection; return False if its own `flush` has to follow."""
         cdef object transport = connection.transport
         cdef Socket socket
         cdef ConnectionInput client_input

@@ -1,4 +1,11 @@
-"""Compiled twin of `eraft._pure.client.write_batch`, which has the documentation."""
+"""The write batch: a buffer of encoded commands that become one log entry.
+
+The parsers of all connections copy fast-path writes into their group's batch, through `room`. The
+leader calls `take` to get the entry's payload. So an entry needs one Python object, however many
+commands it has. Transactions, scripts and the relay collect their commands in such batches too.
+
+The twin `eraft._pure.client.write_batch` documents the interface.
+"""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.mem cimport PyMem_Free, PyMem_Realloc
@@ -72,11 +79,11 @@ cdef class WriteBatch:
         self._charged_bytes += size_bytes
 
     cdef const unsigned char *data(self) noexcept:
-        """Return where the commands are, until the next one is added."""
+        """Return a pointer to the commands, which is valid until the batch changes."""
         return self._data
 
     cdef unsigned char *room(self, Py_ssize_t size_bytes) except NULL:
-        """Count a command of that size, and return where it has to be written."""
+        """Make room for one more command, and return where the caller has to write it."""
         cdef Py_ssize_t start = self.size_bytes
         cdef Py_ssize_t needed = start + size_bytes
         cdef unsigned char *grown

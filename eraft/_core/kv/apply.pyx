@@ -1,4 +1,11 @@
-"""Compiled twin of `eraft._pure.kv.apply`, which has the documentation."""
+"""The loop that applies the commands of committed entries, through their compiled handlers.
+
+Every replica executes every write, so this loop reads the arguments in place, and makes no Python
+object for them. `eraft.shardkv.entry_executor` calls it. The loop stops when the work budget is
+spent, or at a command that needs Python. The caller executes that command, and calls again.
+
+The twin `eraft._pure.kv.apply` documents the interface and the format of payloads.
+"""
 
 from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -38,6 +45,7 @@ cdef const unsigned char *_apply(
     const unsigned char *pos, const unsigned char *end, Key key, list replies,
     Py_ssize_t work_bytes, weighed,
 ) except NULL:
+    """Execute commands from `pos` on; return the start of the first one that is not complete."""
     cdef const unsigned char *next_pos
     cdef const Command *command
     cdef Bulk[MAX_ARGS] args

@@ -1,4 +1,10 @@
-"""Compiled twin of `eraft._pure.kv.bulk_ops`, which has the documentation."""
+"""Loops over every byte of a value: bit counts, bit operations, CRC-64 and LZF decompression.
+
+BITCOUNT and BITOP call the first two. The code for Redis's dumps and RDB files calls the others.
+Values may have megabytes, so the loops take eight bytes at a time where they can.
+
+The twin `eraft._pure.kv.bulk_ops` documents the interface.
+"""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport uint64_t
@@ -19,7 +25,7 @@ cdef uint64_t[8][256] _crcs
 
 
 cdef void _fill_crcs() noexcept:
-    """Table i has what a byte adds to the checksum when i more bytes follow."""
+    """Fill the tables: `_crcs[i][byte]` is the CRC of that byte followed by i zero bytes."""
     cdef uint64_t crc
     cdef int byte, i
     for byte in range(256):
@@ -57,7 +63,7 @@ cdef inline uint64_t _combined(char operation, uint64_t one, uint64_t other) noe
 
 
 cdef void _combine(char operation, char *pos, const char *other, Py_ssize_t left) noexcept nogil:
-    """Combine so many bytes at `pos` with those at `other`."""
+    """Combine `left` bytes at `pos`, in place, with those at `other`."""
     cdef uint64_t one, another
     while left >= WORD_BYTES:
         memcpy(&one, pos, WORD_BYTES)
@@ -121,7 +127,7 @@ def crc64(bytes data not None, uint64_t crc=0):
 cdef bint _decompress(
     const unsigned char *pos, const unsigned char *end, char *found, Py_ssize_t size
 ) noexcept nogil:
-    """Fill `found` with so many bytes; return whether the data stands for exactly these."""
+    """Decompress into `found`; return whether the data is valid and yields exactly `size` bytes."""
     cdef Py_ssize_t done = 0, length, distance, start, step
     cdef unsigned char head
     while pos < end:
@@ -146,7 +152,7 @@ cdef bint _decompress(
         if distance > done or size - done < length:
             return False
         start = done - distance
-        while length:  # it may also repeat bytes that it has just made
+        while length:  # a back reference may overlap its own output
             step = min(done - start, length)
             memcpy(found + done, found + start, <size_t>step)
             done += step

@@ -1,8 +1,14 @@
-"""Compiled handlers of hashes, sets, lists and sorted sets; `handler_table` has the rules.
+"""Compiled handlers of hashes, sets, lists and sorted sets.
 
-Names and values in trees are as the classes in `eraft.shardkv.types` describe them. A tree keeps
-its changes until `Key.store`, so a handler may leave a command to Python, or to `run_declared`, at
-any time before that.
+They cover the forms of commands that job queues and caches send most. Each registers itself in
+`handler_table`, which has the rules for handlers and names their callers.
+
+A collection is a `tree` of items, whose names begin with a *section* byte. Hashes and sets use `f`.
+A sorted set has two items for each member: one in `m` to find its score, and one in `s` for the
+order. The items of a list have no names. `eraft.shardkv.types` has the details.
+
+A tree keeps its changes to itself until `Key.store`. Before that, a handler may still raise
+`SlowPath`, or pass the command to `run_declared`.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
@@ -26,17 +32,17 @@ cdef extern from "Python.h":
 
 cdef enum:
     NAME_BYTES = 512
-    # The section and the checksum, before a field or a member.
+    # The size of the section byte and the CRC-32, which precede a field or member in its name.
     HASHED = 5
     SCORE_BYTES = 8
-    # So few characters cannot overflow a double, or underflow.
+    # A decimal score of at most this length can neither overflow nor underflow a double.
     SCORE_CHARS = 32
     # The size of the name of a page or a row of garbage: bucket and number.
     PAGE_NAME = 10
     KIND_AT = 4
-    # A search among more elements may have to pause.
+    # The longest list that LREM searches here. A longer search may have to pause.
     SEARCHED = 1024
-    # Each member of a range has its own descent.
+    # The longest range that is read here, since each member costs a descent from the root.
     RANGED = 8
 
 cdef struct Name:
@@ -52,7 +58,10 @@ cdef Bulk _nothing = Bulk(b"", 0)
 cdef const Bulk *_named(
     Key key, Name *name, unsigned char section, uint64_t number, size_t size, const Bulk *text
 ) except NULL:
-    """Return the name of a section, a number of `size` bytes and a text, unless it is long."""
+    """Build an item's name in `name`: the section, `number` in `size` bytes, and the text.
+
+    Long names are stored in another form, so they raise SlowPath.
+    """
     name.bulk = Bulk(&name.data[0], 1 + <Py_ssize_t>size + text.size)
     if name.bulk.size > min(key._pages.name_bytes, NAME_BYTES):
         raise SlowPath
@@ -69,13 +78,13 @@ cdef inline const Bulk *_hashed(
 
 
 cdef object _read(Key key, object reply):
-    """End a read."""
+    """Count the work of a read, which has changed no page, and return its reply."""
     key.write_pages()
     return reply
 
 
 cdef object _read_declared(Key key, const Bulk *args, int count):
-    """Leave a read to its declared function, which opens the key and counts it again."""
+    """Pass an opened read to its declared function. Undo the hit or miss, which that recounts."""
     if key.value.size:
         key.hits -= 1
     else:
@@ -98,7 +107,10 @@ cdef bytes _lookup(Key key, int kind, unsigned char section, const Bulk *text):
 cdef object _change_all(
     Key key, int kind, const Bulk *args, int count, const Bulk *value, bytes notification
 ):
-    """Put the fields behind the key, or remove them without a value; return how many that did."""
+    """Add the fields in `args[2:]` with `value`, or remove them if `value` is NULL.
+
+    Return how many were added or removed.
+    """
     cdef Tree tree = key.open(kind)
     cdef const Bulk *field
     cdef Name name
@@ -192,7 +204,7 @@ register(b"HMGET", 3, MAX_ARGS, _hmget)
 
 
 cdef object _hgetall(Key key, const Bulk *args, int count):
-    """Handle only a hash that is all in its root."""
+    """Handle only a hash that fits into the row of its key."""
     cdef Tree tree = key.open(HASH)
     cdef dict fields = {}
     cdef bytes name, value
@@ -441,7 +453,7 @@ cdef bint _is_decimal(const Bulk *text) noexcept:
 
 
 cdef uint64_t _score(const Bulk *text) except? 0:
-    """Return the stored form of a plain score."""
+    """Return the stored form of a decimal score; SlowPath for any other notation."""
     cdef char[SCORE_CHARS + 1] copy
     if not _is_decimal(text):
         raise SlowPath
@@ -580,7 +592,7 @@ register(b"ZRANGEBYSCORE", 4, 7, _zrangebyscore)
 
 
 cdef object _range(Key key, const Bulk *args, int count, bint backwards):
-    """Handle only a few ranks."""
+    """Handle only a range by rank, of at most RANGED members."""
     cdef Tree tree = key.open(SORTED_SET)
     cdef int64_t length = <int64_t>tree.count() // 2, first = 0, number, rank
     cdef list found = []

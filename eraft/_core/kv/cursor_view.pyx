@@ -1,8 +1,13 @@
-"""The handler of all commands that have none of their own: it calls their declared functions.
+"""The fallback handler, which calls the declared Python function of a command from compiled code.
 
-These get a view on the cursor, in place of `eraft.shardkv.types.keyspace.Data`. The view changes
-nothing before the function has returned. So whatever is rare can still be left to Python: an error,
-a large value, much work, a second change of a string, or a method that the view lacks.
+Without it, each command that lacks a compiled handler would end the compiled loop over an entry or
+a batch. `eraft.shardkv.handlers` registers the commands with `declare`. Compiled handlers also call
+`run_declared`, for forms of their command that they do not cover.
+
+The function gets a `CursorView` in place of `eraft.shardkv.types.keyspace.Data`, which documents
+the methods. The view changes no row before the function has returned. So rare cases can still raise
+`SlowPath`: an error, a large value, much work, a second change of a string, or a method that the
+view lacks.
 """
 
 cimport cython
@@ -23,12 +28,13 @@ from eraft._core.wire.reply import ReplyError
 
 cdef enum:
     NAME_OFFSET = 11  # `eraft.storage.rows.NAME_OFFSET`
-    # Of a paged string's length, in its root.
+    # The offset and the size of a paged string's length, within its root.
     LENGTH_AT = 5
     LENGTH_BYTES = 4
-    # A write ends before it could have met the least room of `Budget.room_pages`.
+    # A write may touch limits.SMALL_CHANGE_PAGES / PAGES_PER_ELEMENT elements here. So it takes the
+    # slow path before it could exceed even the smallest `Budget.room_pages`.
     PAGES_PER_ELEMENT = 4
-    # With more, most commands would be too much work for the view.
+    # With more arguments, most commands would be too much work for the view.
     MAX_VIEW_ARGS = 128
 
 cdef dict _commands = {}
@@ -43,7 +49,10 @@ def _leave(*_):
 
 
 cdef void _bound(Pages pages, Py_ssize_t work_bytes, uint64_t max_count) noexcept:
-    """Count elements as work, as the interpreter has each in its hands, and limit both."""
+    """Make `pages` raise SlowPath beyond `work_bytes` of work, or `max_count` changed rows.
+
+    Each element counts as work, because an interpreted function handles it.
+    """
     pages._on_work, pages._told_bytes, pages._element_bytes = _leave, work_bytes, _element_bytes
     pages._refuse, pages._max_count = _leave, max_count
 
@@ -56,7 +65,7 @@ cdef void _unbound(Pages pages) noexcept:
 @cython.final
 @cython.freelist(4)
 cdef class Root:
-    """As `eraft.shardkv.types.roots.Root`."""
+    """An opened collection, with the interface of `eraft.shardkv.types.roots.Root`."""
 
     cdef readonly bytes row_key
     cdef readonly object type, old_expiry_ms
@@ -78,7 +87,7 @@ cdef class Root:
 @cython.final
 @cython.freelist(2)
 cdef class CursorView:
-    """The keys for one command, and also its `Roots`."""
+    """The keyspace as one command sees it. The same object also serves as its `Roots`."""
 
     cdef public int64_t reply_bytes, steps
     cdef readonly list notifications
@@ -88,7 +97,8 @@ cdef class CursorView:
     cdef list _opened
     # The key whose row the cursor has read.
     cdef bytes _read_key
-    # The one change of a whole row: its key, its expiry times, and a string or a row or neither.
+    # The one deferred change of a whole row. The key gets the string `_value`, or the complete row
+    # `_row`. If both are None, it is deleted.
     cdef bytes _changed_key, _value, _row
     cdef uint64_t _expiry_ms, _old_expiry_ms
     cdef list _reports
@@ -126,7 +136,7 @@ cdef class CursorView:
         return max(self._key.clock_ms, self._key.now_ms)
 
     def count_draw(self):
-        self._has_drawn = True  # `_save` counts it: Python may still have to draw the same
+        self._has_drawn = True  # counted in `_save`, so that the slow path draws the same
         return self._key._rows.draws.count
 
     def name_of(self, bytes row_key not None):
@@ -146,7 +156,10 @@ cdef class CursorView:
         pass
 
     def gather(self, Py_ssize_t size_bytes):
-        """Only reads may gather: a write would take room from the next commands of its entry."""
+        """Count an element that a read keeps in memory.
+
+        A write takes the slow path, because its memory counts against the rest of its entry.
+        """
         self._gathered_bytes += size_bytes + _element_bytes
         if self._writes or self._gathered_bytes > self.budget.room_bytes:
             raise SlowPath
@@ -200,7 +213,7 @@ cdef class CursorView:
         return 0
 
     cdef tuple _found(self):
-        """Return what `View.find` does, for the row that is read. No command needs its version."""
+        """Return the present row as `View.find` does, except for the unneeded version."""
         cdef Key key = self._key
         self._check_string()
         return None, key.expiry_ms, (<const char *>key.value.data)[:key.value.size]
@@ -310,7 +323,7 @@ cdef class CursorView:
         self._go_to(row_key)
         root.tree = key.open(root._kind, not self._opened, FIELD_EXPIRY * (root._kind == HASH))
         root.field_expiry_ms = root._old_field_expiry_ms = key.field_expiry_ms
-        if root._kind == PIECES:  # the command has looked the string up
+        if root._kind == PIECES:  # the lookup of the string has counted the hit already
             key.hits -= 1
             self._read_key = row_key if key.value.size else None
         if key.value.size:
@@ -345,8 +358,9 @@ cdef class CursorView:
         return 0
 
     cdef int _save(self) except -1:
+        """Write the deferred changes, after the command's function has succeeded."""
         cdef Key key = self._key
-        if not self._has_moved and self._changed_key is None:  # its bucket may not be served
+        if not self._has_moved and self._changed_key is None:  # no bucket was checked
             raise SlowPath
         if self._opened:
             self._save_roots()
@@ -367,7 +381,7 @@ cdef class _Declared:
 
 
 cdef object run_declared(Key key, const Bulk *args, int count):
-    """Execute a command. Its own handler calls this for the forms that it does not know."""
+    """Execute a command through its declared function, and return the reply; or raise SlowPath."""
     cdef list words = [
         PyBytes_FromStringAndSize(<const char *>args[i].data, args[i].size) for i in range(count)
     ]

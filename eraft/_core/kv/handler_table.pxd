@@ -41,7 +41,10 @@ cdef inline bint is_word(const Bulk *arg, bytes word) noexcept:
 cdef inline const unsigned char *read_args(
     const unsigned char *pos, const unsigned char *end, Bulk *args, int *count
 ) noexcept:
-    """Read a command; return where it ends, NULL if it is malformed or has too many arguments."""
+    """Point `args` to the arguments of an encoded command, and return where the command ends.
+
+    Return NULL if it is malformed, or has fewer than 2 or more than MAX_ARGS arguments.
+    """
     cdef int64_t number = 0, size = 0
     cdef int i
     if pos[0] != b"*":

@@ -1,8 +1,14 @@
 """The table of compiled handlers, and the readers of their arguments.
 
-A handler does what the command's declared function does, in the same order, because the digest
-covers all changes. Whatever is rare it leaves to that function, before it changes anything.
-Commands without a handler of their own have that of `cursor_view` as their fallback.
+A compiled handler executes one command without the interpreter. The `*_handlers` modules call
+`register` when they are imported. `apply` looks handlers up for logged commands, `connection_input`
+and `relayed` for reads, and `fast_calls` for scripts. Commands without a handler fall back to
+`cursor_view`.
+
+A handler gets the cursor and the command's arguments, with the name as `args[0]`, and returns the
+reply. If it is registered as `keyed`, the cursor is already at `args[1]`. It must make the same
+changes as the command's declared function, in the same order, because the digest covers them. For
+errors and rare cases it raises `SlowPath`, before it changes anything.
 """
 
 from cpython.mem cimport PyMem_Malloc
@@ -39,7 +45,7 @@ cdef inline const Command **_chain(uint64_t head) noexcept:
 
 
 cdef inline const Command *_named(const unsigned char *name, Py_ssize_t size, int count) noexcept:
-    """Return the first handler of a name that takes so many arguments, or ANY_COUNT."""
+    """Return the first handler of a name that takes `count` arguments; ANY_COUNT matches all."""
     cdef uint64_t head = _head(name, size)
     cdef const Command *command = _chain(head)[0]
     while command != NULL and not (
@@ -54,7 +60,8 @@ cdef inline const Command *_named(const unsigned char *name, Py_ssize_t size, in
 cdef const Command *find_command(const Bulk *args, int count) noexcept:
     """Return the command that has a handler for these arguments, NULL if there is none.
 
-    The arguments are those of `read_args`: the second one puts 8 more bytes behind the name.
+    The arguments must come from `read_args`. That ensures a second argument behind the name, so
+    `_head` can read 8 bytes even of a shorter name.
     """
     return _named(args[0].data, args[0].size, count)
 
@@ -74,7 +81,7 @@ cdef int register(
 
 
 cdef int register_fallback(bytes name, int min_args, int max_args, Handler function) except -1:
-    """Add a handler behind all others, which finds the keys by itself."""
+    """Add a handler that is chosen only if no other fits. It has to move the cursor itself."""
     cdef bytes padded = name + bytes(WORD_BYTES)
     cdef Command *command = _new_command(padded, min_args, max_args, function, False)
     cdef const Command **link = _chain(command.head)
@@ -105,7 +112,7 @@ def alias(bytes name not None, bytes original not None):
 
 
 cdef uint64_t read_positive(const Bulk *text, Py_ssize_t digits) except 0:
-    """Return a positive number of at most so many digits, up to 2**63-1."""
+    """Parse a number from 1 to 2**63-1 with at most `digits` digits; otherwise raise SlowPath."""
     cdef uint64_t number = 0
     cdef Py_ssize_t i
     if not 0 < text.size <= digits or text.data[0] == ZERO:
@@ -120,7 +127,7 @@ cdef uint64_t read_positive(const Bulk *text, Py_ssize_t digits) except 0:
 
 
 cdef int64_t read_integer(const Bulk *text) except? -1:
-    """Return an integer of at most 18 digits."""
+    """Parse an integer of at most 18 digits, or raise SlowPath. A sum of two cannot overflow."""
     cdef Bulk digits = text[0]
     cdef bint negative = text.size > 1 and text.data[0] == b"-"
     if text.size == 1 and text.data[0] == ZERO:

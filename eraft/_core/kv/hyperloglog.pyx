@@ -1,4 +1,10 @@
-"""Compiled twin of `eraft._pure.kv.hyperloglog`, which has the documentation."""
+"""HyperLogLog sketches, for PFADD, PFCOUNT and PFMERGE in `eraft.shardkv.commands.hyperloglogs`.
+
+These commands hash each element, or visit all 16,384 registers, which is slow in the interpreter. A
+sketch is copied only when its first register changes.
+
+The twin `eraft._pure.kv.hyperloglog` documents the interface and the format.
+"""
 
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.stdint cimport uint64_t
@@ -31,11 +37,11 @@ EMPTY = b"HYLL\1" + bytes(11) + b"\x7f\xff"
 
 
 cdef struct Sketch:
-    # The bytes as they were given, until the first change; then those of `own`.
+    # Points to the caller's bytes until the first change, and to the copy in `own` after it.
     const unsigned char *data
     Py_ssize_t size
     unsigned char own[DENSE_BYTES]
-    # Only while it is sparse.
+    # The decoded registers, one in each byte. They are valid only while the sketch is sparse.
     unsigned char registers[COUNT]
 
 
@@ -160,7 +166,7 @@ cdef void _join_runs(Sketch *sketch, unsigned char *pos) noexcept nogil:
 
 
 cdef bint _raise(Sketch *sketch, int index, int value) noexcept nogil:
-    """Let a register be at least this; return whether it has changed."""
+    """Raise a register to `value` if it is lower; return whether it has changed."""
     cdef bint is_sparse = sketch.data[ENCODING_AT]
     if value <= _register(sketch, index):
         return False

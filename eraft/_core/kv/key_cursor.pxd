@@ -23,6 +23,7 @@ cdef enum:
 
 @cython.final
 cdef class Key:
+    # The time by the log's clock, which decides whether a key has expired.
     cdef uint64_t clock_ms
     # For reads outside the log: the present time. A key that is due by then is left to Python.
     cdef uint64_t now_ms
@@ -32,30 +33,31 @@ cdef class Key:
     cdef uint64_t earliest_ms
     # Bytes of the rows that were read and written.
     cdef Py_ssize_t work_bytes
-    # So much of that work ends a turn. Only Python can pause within a command.
+    # The work budget of a whole turn. Beyond it commands take the slow path, which can pause.
     cdef Py_ssize_t turn_bytes
+    # Whether the replies are needed. If not, as at a follower, handlers may skip making them.
     cdef bint answers
     # Space left for values in replies.
     cdef Py_ssize_t reply_bytes
-    # See `eraft._pure.kv.apply.Entry`.
+    # The weight that further replies may have, as in `eraft._pure.kv.apply.Entry`.
     cdef Py_ssize_t room_bytes
     # Whether a row was read from the store, which counts work of its own.
     cdef bint fetched
     # Whether a command has written a key on which tickets wait. They are served next.
     cdef bint signalled
-    # See `eraft._pure.kv.apply.Entry`.
+    # The progress of a partly executed command (`eraft._pure.kv.apply.Begun`), or None.
     cdef tuple begun
-    # See `eraft._pure.kv.apply.Entry`; None outside of entries.
+    # The tag that replies strip from keys. While it is None, such replies take the slow path.
     cdef bytes tag
-    # See `eraft._pure.kv.apply.Entry`.
+    # The `TicketIndex` whose tickets are served after each command, or None.
     cdef object tickets
     cdef KeyIndex index
 
-    # The state of the present key:
+    # Whether this group serves the bucket of the present key.
     cdef bint owned
-    # 0 if it has none, or nobody has asked for it.
+    # After `probe` or `find`: the key's expiry time, 0 for none.
     cdef uint64_t expiry_ms
-    # After `read`.
+    # After `read` or `read_row`: the key's value, which points into `_row`.
     cdef Bulk value
     # After `open`: the `FIELD_EXPIRY` of a hash, 0 for none.
     cdef uint64_t field_expiry_ms
@@ -77,9 +79,10 @@ cdef class Key:
     cdef bytes _named
     cdef int _named_bucket
     cdef bytes _row
+    # Whether the key index covers the present key yet, and the key's position there.
     cdef bint _known
     cdef Position _pos
-    # None until a command needs them.
+    # These three are None until a command opens a collection.
     cdef Pages _pages
     cdef dict _awaited, _arrivals
     # None while keyspace notifications are off.

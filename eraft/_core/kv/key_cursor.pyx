@@ -1,8 +1,11 @@
 """The cursor of compiled handlers, which finds, reads, sets and deletes a key.
 
-`Key` does the same as `eraft.shardkv.types.keyspace.Data`, with the rows, the index of keys, the
-expiry index and the digest. It stands at one key at a time, and has the changes of a whole
-run of commands.
+`Key` is the compiled counterpart of `eraft.shardkv.types.keyspace.Data`. With each change it
+updates the overlay, the key index, the expiry index and the digest, so that no handler has to.
+
+A loop over commands makes one cursor, calls `begin` for each entry, and `move` for each key. A
+handler then calls `find`, `read` and `set` for a string, or `open` and `store` for a collection.
+Rows change at once. The digest and the counters reach the replica when the loop calls `save`.
 """
 
 cimport cython
@@ -56,8 +59,8 @@ cdef list _recent_keys = [b""] * RECENT_KEYS
 cdef bytes _interned(bytes prefix, const Bulk *tail, bytes made=None):
     """Return the row key of a prefix and a tail; `made` is that key, if the caller has it.
 
-    It is the same object as lately, if possible. That has its hash already, and a dict finds it
-    without a comparison.
+    A recently used key is returned as the same object again. Python has cached its hash, and a dict
+    finds it without comparing bytes.
     """
     cdef Py_ssize_t tail_at = PyBytes_GET_SIZE(prefix), size = tail_at + tail.size
     cdef size_t index = read_big_endian(tail.data + 2, 4) % RECENT_KEYS  # by the key's CRC-32
@@ -140,7 +143,10 @@ cdef class Key:
         return self._move(self._named, self._named_bucket)
 
     cdef int move_to_row(self, const Bulk *row_tail) except -1:
-        """Go to the key whose row has this key, from the bucket on: at least a header."""
+        """Go to a key, given its row key without the prefix: bucket, CRC-32 and name.
+
+        The caller has to check that `row_tail` has at least ERAFT_KEY_HEADER_BYTES.
+        """
         cdef int bucket = row_tail.data[0] << 8 | row_tail.data[1]
         if bucket >= _buckets:
             raise SlowPath
@@ -157,7 +163,7 @@ cdef class Key:
         return 0
 
     cdef int prefetch_row(self) except -1:
-        """Let the CPU's cache miss for the row overlap with that for the key index."""
+        """Prefetch the key's cell of the row cache, while the CPU waits for the key index."""
         if type(self._cached) is RowCache:
             (<RowCache>self._cached).prefetch_cell(self._row_key)
         return 0
@@ -182,7 +188,8 @@ cdef class Key:
     cdef int read_row(self, int fields=0) except -1:
         """Read the row of a key that exists, of any type; `value` is the rest behind its header.
 
-        `fields` has the flags of the further fields that the caller knows.
+        `fields` has the flags of the optional header fields that the caller can handle. Any other
+        field raises SlowPath, as does a large row.
         """
         cdef Py_ssize_t value_at
         cdef PyObject *found = PyDict_GetItemWithError(self._unwritten, self._row_key)
@@ -215,7 +222,7 @@ cdef class Key:
         return 0
 
     cdef object reply(self):
-        """Read the value of a key that exists, and return it if somebody wants it."""
+        """Read the string at a key that exists; return it as a reply, or None without `answers`."""
         self.read()
         if not self.answers:
             return None
@@ -225,7 +232,7 @@ cdef class Key:
         return PyBytes_FromStringAndSize(<const char *>self.value.data, self.value.size)
 
     cdef bytes returned(self, bytes value):
-        """Return an element for a reply, if there is room for it."""
+        """Charge an element to `reply_bytes` and return it; SlowPath if it does not fit."""
         if value is not None and self.answers:
             if PyBytes_GET_SIZE(value) > self.reply_bytes:
                 raise SlowPath
@@ -255,7 +262,7 @@ cdef class Key:
         return self.put_changed(row, expiry_ms)
 
     cdef int put_changed(self, bytes row, uint64_t expiry_ms) except -1:
-        """Put a changed copy of the key's row. A tree keeps its elements, large or not."""
+        """Put a changed copy of the key's row. A tree with large elements stays marked large."""
         cdef bint has_large = _flags(row) & PAGED and self._row_key in self._large
         return self._put(row, expiry_ms, has_large or PyBytes_GET_SIZE(row) > _large_row)
 
@@ -293,13 +300,16 @@ cdef class Key:
     # Keyspace notifications
 
     cdef int notify(self, bytes name) except -1:
-        """Report a change of the key, once nothing can leave the command to Python."""
+        """Send a keyspace notification. Call this only when no SlowPath can follow."""
         if self._notifier is not None and name in self._notified:
             self._notifier.notify(self._version, name, self._row_key)
         return 0
 
     cdef int _before_put(self) except -1:
-        """Let the notifier look at the old row, unless the index shows that it has no news."""
+        """Notify that the key is new or has expired, before its row is written.
+
+        The notifier has to read the old row only if the key is due, or not yet in the key index.
+        """
         if (
             not self._known
             or 0 < eraft_keytable_expiry(self._pos.table, self._pos.number) <= self.clock_ms
@@ -314,8 +324,8 @@ cdef class Key:
     cdef Tree open(self, int kind, bint is_first=True, int fields=0):
         """Return the tree of the key, which is empty if that does not exist.
 
-        Nothing changes until `store`. The first tree of a command drops what an earlier command has
-        changed without storing it. `fields` is for `read_row`.
+        No row changes until `store`. `is_first` marks the first tree of a command, and drops the
+        page changes that an abandoned command has left. `fields` is passed to `read_row`.
         """
         cdef Tree tree
         self.prefetch_row()
@@ -333,7 +343,7 @@ cdef class Key:
                 self.field_expiry_ms = read_big_endian(
                     self.value.data - ERAFT_ROW_FIELD_BYTES, ERAFT_ROW_FIELD_BYTES
                 )
-                if self.field_expiry_ms >= <uint64_t>INT64_MAX:  # a restore fills it
+                if self.field_expiry_ms >= <uint64_t>INT64_MAX:  # a restore is still filling it
                     raise SlowPath
             self.hits += 1
         elif may_be_paged(&self._pos):
@@ -354,7 +364,7 @@ cdef class Key:
         cdef unsigned char *header
         cdef Py_ssize_t changes = self._pages.count_changes()
         if changes and changes > limits.SMALL_CHANGE_PAGES:
-            raise SlowPath  # they may count for the memory budget
+            raise SlowPath  # Python has to charge so many pages to the memory budget
         self.write_pages()
         if not tree.changed:
             return 0
@@ -385,7 +395,7 @@ cdef class Key:
         return 0
 
     cdef int _count_arrivals(self, Tree tree, int kind) except -1:
-        """See `Root.arrivals` in Python."""
+        """Count the new elements of a monitored queue, as `Root.arrivals` does in Python."""
         cdef PyObject *counter = PyDict_GetItemWithError(self._arrivals, self._row_key)
         if counter != NULL:
             (<array>counter).data.as_longlongs[0] += (
@@ -432,7 +442,7 @@ cdef class Key:
         return 0
 
     cdef int _release_pages(self) except -1:
-        """Give up the rows that the key's root refers to, if it has one."""
+        """Free the pages of the key's old value, before the key is overwritten or deleted."""
         cdef Tree tree
         cdef Bulk root
         cdef Py_ssize_t value_at
@@ -510,7 +520,7 @@ cdef class Key:
         return expiry_key
 
     cdef int _change(self, bytes row_key, bytes row) except -1:
-        """Put a row, or delete it."""
+        """Put a row into the overlay, None to delete it, and add the change to the digest."""
         cdef Py_ssize_t size = PyBytes_GET_SIZE(row) if row is not None else 0
         cdef Py_ssize_t pending = len(self._unwritten)
         cdef PyObject *old = PyDict_SetDefault(self._unwritten, row_key, row)

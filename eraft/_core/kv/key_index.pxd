@@ -13,8 +13,8 @@ cdef enum:
 
 
 cdef struct Position:
-    # Where a key is in the index, whether it is there or not.
-    # The table is the first of two; the second one has the keys whose roots refer to pages.
+    # Where a key belongs in the index, whether or not it exists. `table` points to a pair of
+    # tables: the first has all keys, and the second only those whose values have pages.
     eraft_keytable *table
     uint64_t number
 

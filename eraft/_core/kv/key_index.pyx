@@ -1,12 +1,16 @@
-"""Compiled twin of `eraft._pure.kv.key_index`, which has the documentation.
+"""The key index: which keys a replica has, and when they expire, without a read of the store.
 
-Of each key there are only 57 bits of a hash, the one that Python keeps in every `bytes` object:
-SipHash with a secret of the process. So nobody can look for keys that collide. Among 10 million
-keys in all buckets, the probability that any two of one bucket do is 1 in 50 million.
+Each replica's overlay owns one. `key_cursor` asks and updates it for every command, and reads use
+it to skip the store for missing keys. The twin `eraft._pure.kv.key_index` documents the interface.
 
-The buckets share one *part* of 128 tables, each for 128 neighbours. The bucket of a database may
-have all keys, so it has a part of its own, in which 14 bits of a key's CRC-32 take the place of the
-bucket. So its tables grow in steps that are as short, and its keys collide as rarely.
+To save memory, the index stores no keys, but only 57 bits of the hash that Python caches in every
+`bytes` object. That is SipHash with a secret of the process, so a client cannot search for keys
+that collide. With 10 million keys spread over all buckets, the probability of any collision is 1 in
+50 million.
+
+A table stalls the node while it grows, so there are many small ones. A *part* has 128 tables, each
+for 128 neighbouring buckets, and most buckets share one part. But the bucket of a database may hold
+all keys. It gets a part of its own, in which 14 bits of a key's CRC-32 stand in for the bucket.
 """
 
 import sys
@@ -41,7 +45,8 @@ cdef int _buckets = BUCKETS
 cdef unsigned char _part_of[TABLES * ERAFT_KEYTABLE_BUCKETS]
 cdef int _bucket_of[PARTS]
 cdef unsigned char _all_wanted[TABLES * ERAFT_KEYTABLE_BUCKETS]
-# Empty pairs of tables. Each write set has an index, and needs a pair for nearly each of its keys.
+# A free list of pairs of tables. Each write set makes a short-lived index, which needs a new pair
+# for nearly every key.
 cdef eraft_keytable *_spare_pairs[TABLES]
 cdef int _spare_count = 0
 
@@ -73,7 +78,7 @@ cdef inline bint _begins(bytes key, bytes prefix) noexcept:
 
 
 cdef inline int _first(int table, int bucket) noexcept:
-    """Return where a range of buckets that begins with this one begins in a table."""
+    """Return the first bucket of a range, counted from the table's first one, and at least 0."""
     return max(bucket - table * ERAFT_KEYTABLE_BUCKETS, 0)
 
 
@@ -162,7 +167,7 @@ cdef class KeyIndex:
             _free(self._parts[i])
 
     cdef bint knows(self, bytes key) noexcept:
-        """Whether the key is before the cursor."""
+        """Return whether the index covers the key yet: it is loaded only up to `cursor`."""
         return self.cursor is None or _precedes(key, self.cursor)
 
     cdef int pos(self, bytes key, int bucket, Position *found) except -1:
@@ -196,7 +201,7 @@ cdef class KeyIndex:
         return self.pos(key, row_tail[0] << 8 | row_tail[1], found)
 
     cdef int end_absence(self, bytes key) except -1:
-        """Called when a key is deleted: so it has existed since it was watched."""
+        """Called when a key is deleted. A WATCH that saw the key missing has to notice that."""
         if self.absent:
             self.absent.pop(key[:PyBytes_GET_SIZE(self.prefix) + ERAFT_KEY_HEADER_BYTES], None)
         return 0
@@ -253,7 +258,7 @@ cdef class KeyIndex:
                 _drop(self._parts[i], 0, _buckets - 1)
 
     cdef int _bucket(self, bytes limit) noexcept:
-        """Return the first bucket with keys after a limit of a range."""
+        """Convert the start or the end of a range of row keys into the number of a bucket."""
         cdef Py_ssize_t size = PyBytes_GET_SIZE(self.prefix)
         cdef const unsigned char *row_tail = (
             <const unsigned char *>PyBytes_AS_STRING(limit) + size

@@ -1,9 +1,13 @@
-/* A set of keys, each with an expiry time or without one: those of neighbouring buckets.
+/* A compact hash table from keys to expiry times, for the keys of 128 neighbouring buckets.
  *
- * Of a key there is a number: a hash in the upper bits, and in the lower ones the bucket, counted
- * from the first of the table. The table has open addressing with linear probing. A number belongs
- * at the cell `number * cells / 2**64`, so the numbers are almost in order, and a table grows in
- * one pass over memory. The expiry times take memory only once a key has one. */
+ * key_index.pyx keeps every key of a replica in such tables, so a cell takes only 8 bytes, or 16
+ * once any key of the table expires. row_cache.pyx stores addresses in place of the expiry times.
+ *
+ * A key is represented by its *number*: a hash in the upper bits, and the bucket within the table
+ * in the lowest 7. The table uses open addressing with linear probing. A number belongs at the cell
+ * `number * cells / 2**64`, so the numbers are almost in order, and a table grows in one pass over
+ * memory.
+ */
 #ifndef ERAFT_KEYTABLE_H
 #define ERAFT_KEYTABLE_H
 
@@ -16,7 +20,7 @@
 typedef struct {
     uint64_t *numbers;   /* 0 where a cell is free */
     uint64_t *expiries;  /* 0 where a key has none; NULL if no key ever had one */
-    uint64_t earliest;   /* no expiry time is before this one; only if there are expiry times */
+    uint64_t earliest;   /* a lower bound of all expiry times; valid only with `expiries` */
     uint32_t cells;
     uint32_t count;
     uint32_t expiring; /* keys with an expiry time */
@@ -40,8 +44,8 @@ static inline uint32_t eraft_keytable_home(const eraft_keytable *table, uint64_t
     return (uint32_t)(((unsigned __int128)number * table->cells) >> 64);
 }
 
-/* Begin to load the cell of a number from memory, for a call that follows soon. GCC leaves out
- * calls of functions that only do this, unless it has to put them inline. */
+/* Prefetch the cell of a number, for a lookup that follows soon. Without `always_inline`, GCC would
+ * see a function without effect, and drop its calls. */
 __attribute__((always_inline)) static inline void eraft_keytable_prefetch(const eraft_keytable *table, uint64_t number)
 {
     uint32_t home;
@@ -83,7 +87,7 @@ static inline void eraft_keytable_clear(eraft_keytable *table)
     memset(table, 0, sizeof *table);
 }
 
-/* Return -1, without a change, if there is no memory. */
+/* Move the keys to a table of `cells` cells. Return -1, without a change, if there is no memory. */
 static inline int eraft_keytable_resize(eraft_keytable *table, uint32_t cells)
 {
     eraft_keytable old = *table;
@@ -153,7 +157,8 @@ static inline void eraft_keytable_remove(eraft_keytable *table, uint64_t number)
     table->counts[eraft_keytable_bucket(number)]--;
     if (table->expiries)
         table->expiring -= table->expiries[hole] != 0;
-    /* Each key behind the hole that may be there moves into it. */
+    /* Backward-shift deletion: move a later key into the hole, unless its home is behind the
+     * hole. */
     for (cell = hole;;) {
         cell = cell + 1 == table->cells ? 0 : cell + 1;
         if (table->numbers[cell] == 0)

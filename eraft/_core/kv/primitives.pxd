@@ -1,4 +1,4 @@
-"""Scores as they are stored; see primitives.pyx."""
+"""The stored form of scores: unsigned integers that sort as the doubles do, with -0 as 0."""
 
 from libc.stdint cimport uint64_t
 from libc.string cimport memcpy

@@ -1,4 +1,10 @@
-"""Compiled twin of `eraft._pure.kv.primitives`, which has the documentation."""
+"""Small steps that commands repeat for each argument or element: integers, item names and scores.
+
+The types in `eraft.shardkv.types` are interpreted, and call these functions in their inner loops.
+Compiled handlers use the inline functions of primitives.pxd instead.
+
+The twin `eraft._pure.kv.primitives` documents the interface.
+"""
 
 from libc.stdint cimport int64_t
 

@@ -1,4 +1,11 @@
-"""Compiled handlers of the log's requests: messages, tokens, transactions and batches."""
+"""Compiled handlers of messages, idempotent requests, transactions and relayed batches.
+
+`_ONCE`, `_EXEC` and `_BATCH` wrap the commands of clients, and relayed writes arrive in a `_BATCH`.
+With these handlers, `apply` reaches the inner commands without leaving compiled code.
+
+`handler_table` has the rules, with one exception: `_EXEC` and `_BATCH` may raise `SlowPath`
+half-way. They then leave their progress in `Key.begun`, from where Python continues.
+"""
 
 from cpython.bytearray cimport PyByteArray_AS_STRING, PyByteArray_GET_SIZE
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -51,7 +58,7 @@ alias(b"_SPUBLISH", b"_PUBLISH")
 
 
 cdef bint _bit(bytearray bits, uint32_t hashed, bint mark) except -1:
-    """Return whether the bit of a hash is set; with `mark`, set it."""
+    """Return whether a filter of idempotency tokens has the bit of a hash; with `mark`, set it."""
     cdef unsigned char *positions = <unsigned char *>PyByteArray_AS_STRING(bits)
     cdef uint64_t bit = hashed % (8 * <uint64_t>PyByteArray_GET_SIZE(bits))
     cdef unsigned char mask = <unsigned char>(1 << (bit & 7))
@@ -62,7 +69,7 @@ cdef bint _bit(bytearray bits, uint32_t hashed, bint mark) except -1:
 
 
 cdef object _execute_within(Key key, const Bulk *command):
-    """Execute the command in an argument; one whose reply has a value is left to Python."""
+    """Execute the command within a `_ONCE`; SlowPath if its reply would contain a value."""
     cdef Bulk[MAX_ARGS] args
     cdef int count = 0
     cdef const unsigned char *end = command.data + command.size
@@ -140,10 +147,10 @@ register(b"_ONCE", 6, 6, _once)
 
 
 cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
-    """Execute the commands in an argument, and return their replies if somebody wants them.
+    """Execute the commands within an `_EXEC` or `_BATCH`; return their replies if needed.
 
-    Python goes on behind the last command that was executed here. It also decides on the rest of a
-    batch whose replies have used their room.
+    After SlowPath, Python continues at `key.begun`. It also takes over the rest of a batch whose
+    replies have reached limits.BATCH_REPLY_BYTES.
     """
     cdef Bulk[MAX_ARGS] inner
     cdef int inner_count = 0
@@ -200,7 +207,10 @@ register(b"_EXEC", 4, 4, _exec)
 
 
 cdef object _batch(Key key, const Bulk *args, int count):
-    """`_BATCH tag id replies commands` that is new, but no node's first: see `shardkv.batches`."""
+    """`_BATCH tag id replies commands`: see `eraft.shardkv.batches`.
+
+    A repeated batch takes the slow path, as does the first batch of a node.
+    """
     cdef Bulk node = Bulk(args[2].data, NODE_BYTES)
     cdef Py_ssize_t reply_bytes = key.reply_bytes
     cdef bint answers = key.answers
@@ -219,6 +229,7 @@ cdef object _batch(Key key, const Bulk *args, int count):
     finally:
         key.answers, key.reply_bytes, key.tag = answers, reply_bytes, b""
     cached = args[3].data[:args[3].size] if args[3].size else encode_cached(replies)
+    # The digest covers the sequence number, but not the cached replies.
     digest = digest_row(key._digest, row_key, sequence)
     key._change(row_key, sequence + cached)
     key._digest = digest

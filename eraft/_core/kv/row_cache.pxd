@@ -9,14 +9,14 @@ from eraft._core.kv.key_table_h cimport eraft_keytable
 
 
 cdef packed struct Record:
-    # The key follows, and then the row or its header.
+    # In memory, this struct is followed by the key, and then by the row or only its header.
     uint64_t hash
-    # The number of deleted ranges that are known not to concern it.
+    # The value of `_deletions` when the key was last checked against the deleted ranges.
     uint32_t checked
     uint32_t key_bytes
     # The size of the whole row, -1 if there is none.
     int32_t row_bytes
-    # How much of the row is here.
+    # The number of cached bytes: all of a small row, or the header of a large one.
     uint16_t kept_bytes
     unsigned char live
 

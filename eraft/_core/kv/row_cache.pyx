@@ -1,11 +1,15 @@
-"""Compiled twin of `eraft._pure.kv.row_cache`, which has the documentation.
+"""The row cache, which keeps recently read rows in front of RocksDB.
+
+`eraft.storage.rocks` fills and updates it. Compiled handlers and fast-path reads look here after
+the overlay. The rows lie in C memory, as Python objects would take more room than small rows do.
+The twin `eraft._pure.kv.row_cache` documents the interface.
 
 Rows are appended to a queue of segments, and the oldest segment is evicted as a whole. Segments
 have one size, so the heap does not fragment, whatever the sizes of the rows.
 
-The tables of `key_table.h` find a record: in the place of an expiry time they have its address.
-They are many, so that each grows in a moment. As in the key index, the hash is Python's SipHash
-with a secret of the process. Of two keys with the same hash only the later one is cached.
+The hash tables of key_table.h map a key to the address of its record. There are many tables, so
+that growing one takes little time. As in the key index, the hash is Python's SipHash with a secret
+of the process. Of two keys with the same hash, only the later one is cached.
 """
 
 cimport cython
@@ -234,7 +238,7 @@ cdef class RowCache:
         return <Record *>record
 
     cdef void _forget(self, Record *record) noexcept:
-        """Take a record out of its table. Its room is free when its segment is."""
+        """Remove a record from its table. Its memory is freed later, with its segment."""
         cdef eraft_keytable *table = self._table(record.hash)
         cdef Py_ssize_t cells = table.cells
         eraft_keytable_remove(table, _number(record.hash))

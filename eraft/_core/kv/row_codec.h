@@ -1,5 +1,8 @@
-/* Keys and headers of DATA rows, integers big-endian, and the digest of changes.
- * Needs checksum.h's tables. */
+/* Keys and headers of DATA rows, and the digest of changes.
+ *
+ * Compiled modules inline these functions, mostly through row_codec.pxd. A module that makes keys
+ * or digests has to call `eraft_checksum_init` first. `eraft._pure.kv.row_codec` has the formats.
+ */
 #ifndef ERAFT_ROWS_H
 #define ERAFT_ROWS_H
 
@@ -68,7 +71,8 @@ static inline uint64_t eraft_row_expiry(const unsigned char *row)
     return __builtin_bswap64(expiry_ms);
 }
 
-/* What is shorter goes through the checksum in one piece. */
+/* A change up to this size is copied together, because one call of the checksum is faster than
+ * three. */
 #define ERAFT_DIGEST_PIECE_BYTES 512
 
 /* Return the digest after one more change; a deleted row is NULL. `key` has at least a

@@ -17,6 +17,7 @@ from eraft._core.kv.row_codec_h cimport (
 from eraft._core.wire.resp_h cimport eraft_bulk_bytes, eraft_write_number
 
 
+# Borrowed bytes, such as one argument of a command. Their owner has to outlive this view.
 cdef struct Bulk:
     const unsigned char *data
     Py_ssize_t size

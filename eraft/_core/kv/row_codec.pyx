@@ -1,4 +1,11 @@
-"""Compiled twin of `eraft._pure.kv.row_codec`, which has the documentation."""
+"""The encoding of row keys and rows, and the digest of their changes, for callers in Python.
+
+`eraft.shardkv` and `eraft.storage` call these functions for each row that they handle. Compiled
+modules use the same code inline, from row_codec.pxd. `sorted_rows` orders the overlay for scans and
+for writes to RocksDB.
+
+The twin `eraft._pure.kv.row_codec` documents the interface and the formats.
+"""
 
 from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport (
@@ -168,7 +175,7 @@ cdef int _compare(const void *one, const void *other) noexcept nogil:
 cdef void _sort_by_byte(
     const SortedRow *rows, SortedRow *target, Py_ssize_t count, int shift
 ) noexcept nogil:
-    """Copy the rows in the order of one byte of their keys; rows with the same byte keep theirs."""
+    """Copy the rows to `target`, stably sorted by one byte of their keys: a counting sort."""
     cdef Py_ssize_t[257] offsets
     cdef Py_ssize_t i, byte
     memset(offsets, 0, sizeof(offsets))

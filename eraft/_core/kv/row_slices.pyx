@@ -1,4 +1,11 @@
-"""Compiled twin of `eraft._pure.kv.row_slices`, which has the documentation."""
+"""Loops over many rows at once, which would be slow in the interpreter.
+
+Scans of the keyspace (`eraft.shardkv.scan`) take rows in slices, and filter them as lists.
+`eraft.storage` calls `note_lengths` and `note_matches` on changed rows, to keep track of the
+longest collections and of the keys that monitoring looks for.
+
+The twin `eraft._pure.kv.row_slices` documents the interface.
+"""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.string cimport memcmp

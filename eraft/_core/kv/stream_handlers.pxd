@@ -1,4 +1,4 @@
-"""What tickets need to know of streams."""
+"""The check by which `ticket_handlers` knows that a blocked XREADGROUP can be served."""
 
 from eraft._core.kv.key_cursor cimport Key
 

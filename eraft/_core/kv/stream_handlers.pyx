@@ -1,4 +1,12 @@
-"""Compiled handlers of streams, as `collection_handlers` has them for the other types."""
+"""Compiled handlers of streams: XADD, XTRIM, XREADGROUP and XACK, as job queues send them.
+
+Each registers itself in `handler_table`, which has the rules for handlers and names their callers.
+Other forms of these commands go to `run_declared`.
+
+One `tree` holds a whole stream. The first byte of an item's name is its section: `c` for consumers,
+`g` for groups, `o` and `p` for pending entries, and `x` for entries. `eraft.shardkv.types.streams`
+has the format. In this file, a group is a consumer group.
+"""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport INT32_MAX, INT64_MAX, UINT64_MAX, int64_t, uint64_t
@@ -22,10 +30,11 @@ from eraft._core.wire.reply import NO_ARRAY, NamedPairs
 
 cdef enum:
     ID_BYTES = 16
+    # The size of a stream's state: its last id, its highest deleted id, and the entries ever added.
     STREAM_STATE = 40
     DELETED_AT = 16
     ADDED_AT = 32
-    # So few entries fit any reply and any memory budget.
+    # The max entries of one XREADGROUP here. They fit any reply and any memory budget.
     DELIVERED = 8
     GROUP_BYTES = 24
     PENDING_BYTES = 16
@@ -34,13 +43,13 @@ cdef enum:
     TEXT_BYTES = 1 + 2 * 256 + ID_BYTES
 
 cdef struct Text:
-    # The name or the value of a group's item: see `eraft.shardkv.types.stream_groups`.
+    # A buffer in which the name or the value of an item is built; `bulk` is its used part.
     Bulk bulk
     unsigned char[TEXT_BYTES] data
 
 cdef Bulk _entries = Bulk(b"x", 1), _nothing = Bulk(b"", 0)
 cdef unsigned char _name_bytes = limits.CONSUMER_NAME_BYTES
-cdef uint64_t MAX_READ = 1ULL << 62  # a group's count of entries that is known, and cannot overflow
+cdef uint64_t MAX_READ = 1ULL << 62  # counts of entries below this are valid, and cannot overflow
 cdef uint64_t UNKNOWN = UINT64_MAX  # see `eraft.shardkv.types.stream_groups`
 cdef uint64_t SEEN_STEP_MS = limits.CONSUMER_SEEN_MS
 cdef int _redis_7_4 = features.REDIS_7_4, _streams_7_4 = features.STREAMS_7_4
@@ -72,7 +81,8 @@ cdef inline bint _is_approximate(const Bulk *args) noexcept:
 cdef int64_t _trim(Key key, Tree tree, int64_t wanted, bytes last) except -1:
     """Apply `MAXLEN ~` with a positive length, and return how many entries go.
 
-    `last` is the last entry, if the caller has it.
+    Entries go in blocks, whose length depends on the size of the stream's last entry. `last` is the
+    value of that entry, or None to look it up.
     """
     cdef int64_t first, excess, block = limits.TRIM_SLACK
     cdef uint64_t added
@@ -81,7 +91,7 @@ cdef int64_t _trim(Key key, Tree tree, int64_t wanted, bytes last) except -1:
     if key._rows.protocol >= _redis_7_4:
         last = tree.items(tree.count() - 1, 1)[0][1] if last is None else last
         block = min(max(<int64_t>limits.TRIM_SLACK_BYTES // max(len(last), 1), 1), block)
-    if <int64_t>tree.count() - wanted < block:  # the items of groups count too, but need no search
+    if <int64_t>tree.count() - wanted < block:  # an upper bound, which saves the search below
         return 0
     first = <int64_t>tree.rank_below(&_entries)
     excess = <int64_t>tree.count() - first - wanted
@@ -168,7 +178,7 @@ cdef inline const Bulk *_add(Text *text, const unsigned char *data, Py_ssize_t s
 
 
 cdef const Bulk *_add_name(Text *text, const Bulk *name, bint sized) except NULL:
-    """Add the name of a group or a consumer, perhaps behind its size."""
+    """Append the name of a group or a consumer; with `sized`, put its length byte first."""
     cdef unsigned char size = <unsigned char>name.size
     if name.size > _name_bytes:
         raise SlowPath
@@ -191,7 +201,7 @@ cdef const Bulk *_consumer_name(Text *text, const Bulk *group, const Bulk *consu
 cdef const Bulk *_pending_name(
     Text *text, const Bulk *group, const Bulk *owner, const unsigned char *entry_id
 ) except NULL:
-    """Return the name of a pending entry among those of its owner, or with NULL, of its group."""
+    """Return a pending entry's name: in section `o` with an `owner`, in section `p` with NULL."""
     _begin(text, c"p" if owner == NULL else c"o")
     _add_name(text, group, sized=True)
     if owner != NULL:
@@ -200,7 +210,7 @@ cdef const Bulk *_pending_name(
 
 
 cdef list _fields(bytes array):
-    """Return the arguments of `_array`."""
+    """Decode the fields and values of an entry, which `_array` has encoded."""
     cdef Bulk given = bulk_of(array)
     cdef const unsigned char *end = given.data + given.size
     cdef const unsigned char *pos = NULL
@@ -247,7 +257,7 @@ cdef bint has_new_entry(Key key, bytes group) except -1:
 
 
 cdef bytes _position(Tree tree, const Bulk *group):
-    """Return the last id of a consumer group that exists, and how many entries it has read."""
+    """Return a group's stored position: its last delivered id, and its count of entries read."""
     cdef Text name
     cdef bytes position = tree.lookup(_group_name(&name, group))
     if position is None or len(position) != GROUP_BYTES or len(tree.state) != STREAM_STATE:
@@ -282,7 +292,10 @@ cdef const unsigned char *_id_in(bytes name) except NULL:
 cdef uint64_t _read_after(
     Tree tree, bytes position, int64_t rank, int64_t count, const unsigned char *last_id
 ) except? 0:
-    """Return a group's count after the entries from a rank to an id, with no gap among them."""
+    """Return a group's count of entries read, after it gets `count` entries from `rank` on.
+
+    `last_id` is the id of the last of them. No entry between them may have been deleted.
+    """
     cdef uint64_t read = _number(position, ID_BYTES), added = _number(tree.state, ADDED_AT)
     cdef uint64_t left = tree.count() - <uint64_t>rank, from_first = added - left + count
     if not left <= added < MAX_READ:
@@ -291,7 +304,8 @@ cdef uint64_t _read_after(
         read += count
     else:
         read = UNKNOWN if memcmp(last_id, _at(tree.state, 0), ID_BYTES) else added
-    # A read of the first entry counts anew. Mostly both counts agree, and that needs no search.
+    # A read that begins at the stream's first entry resets the count to `from_first`. Mostly the
+    # two counts agree, and then the search for the first entry is skipped.
     if read != from_first and rank == <int64_t>tree.rank_below(&_entries):
         return from_first
     return read
@@ -314,14 +328,17 @@ cdef int _add_pending(
 
 
 cdef bint _was_just_seen(Key key, bytes consumer) noexcept:
-    """Return whether a consumer with this value, if any, needs no new time for getting nothing."""
+    """Return whether a consumer was seen so recently that an empty read need not update it.
+
+    `consumer` is the value of its item, or None if it does not exist.
+    """
     return consumer is not None and len(consumer) >= TIME_BYTES and (
         key.clock_ms - _number(consumer, 0) < SEEN_STEP_MS
     )
 
 
 cdef object _xreadgroup(Key key, const Bulk *args, int count):
-    """Handle only a few new entries of one stream or none, with no gap among them."""
+    """Handle only a read of a few new entries of one stream, with none deleted among them."""
     cdef int64_t wanted = _count_of_new(args, count), rank
     cdef bint is_as_in_7_4 = key._rows.protocol >= _streams_7_4
     cdef uint64_t read

@@ -1,4 +1,9 @@
-"""Compiled handlers of the commands on strings and on any key; `handler_table` has the rules."""
+"""Compiled handlers of strings, of expiry, and of the commands that work on any key.
+
+They cover the usual forms of the commands of caches, counters and locks, and the log's own `_PUT`
+and `_EXPIRE`. Each registers itself in `handler_table`, which has the rules for handlers and names
+their callers.
+"""
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t, uint64_t
@@ -19,7 +24,7 @@ from eraft._core.kv.key_cursor import SlowPath
 
 cdef enum:
     WORD_BYTES = 8
-    # As clients may write them: longer TTLs could lead to expiry times beyond 63 bits.
+    # The max digits of a TTL here. A longer one could give an expiry time beyond 63 bits.
     TIME_DIGITS = 10
     EXPIRY_DIGITS = 19
 
@@ -39,7 +44,7 @@ cdef inline uint64_t _word(const unsigned char *text, Py_ssize_t size) noexcept:
 
 
 cdef inline uint64_t _option(const Bulk *text) noexcept:
-    """Return a word as `_word` does, in upper case."""
+    """Return an option as `_word` does, in upper case. Admission has checked its spelling."""
     return _word(text.data, text.size) & 0xDFDFDFDFDFDFDFDFULL
 
 
@@ -274,7 +279,7 @@ register(b"DECRBY", 3, 3, _decrby)
 cdef object _delete(Key key, const Bulk *args, int count):
     cdef int i, found = 0
     if count > 2 and key.index.cursor is not None:
-        raise SlowPath  # or it could be too late, after the first deletion
+        raise SlowPath  # the key index is incomplete, so `find` could raise after a deletion
     for i in range(1, count):
         if i > 1:
             key.move(&args[i])

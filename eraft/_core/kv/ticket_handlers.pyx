@@ -1,7 +1,11 @@
 """Compiled handlers for the ordinary steps of a ticket: it waits, is filled, and is deleted.
 
-`eraft.shardkv.tickets.ticket_table` has the rules. Each step is done whole or not at all, and
-Python goes on behind the last one.
+A ticket is a blocked command, such as a worker's BRPOP, so each job takes these steps. The handler
+of `_TICKETS` issues and deletes the tickets of a front. `apply` and `_BATCH` call `serve` after a
+command has *signalled* a key, that is written one for which tickets wait.
+
+`eraft.shardkv.tickets.ticket_table` has the rules. Each step is done whole or not at all, so after
+`SlowPath` Python can continue with the next one.
 """
 
 from libc.stdint cimport uint32_t, uint64_t
@@ -40,7 +44,8 @@ cdef enum:
     SERIAL_BYTES = 8
     SESSION_BYTES = 32
     ROW_HEAD_BYTES = 37  # `ticket_index.HEAD`
-    # Each ticket is found by a look at all signalled keys and their lines. Python has a heap.
+    # `_oldest_ready` searches all signalled keys and their lines for each ticket. Beyond this many,
+    # Python takes over, which uses a heap.
     MAX_LOOKS = 8
     # The work of a step, and of each key that its ticket waits for.
     STEP_BYTES = 1024
@@ -72,7 +77,10 @@ cdef int _go_to(Key key, bytes row_key) except -1:
 
 
 cdef bint _holds(Key key, bytes row_key, condition) except -1:
-    """See `eraft.shardkv.waits`, where only the condition of streams is a tuple."""
+    """Return whether a key has the element that a condition of `eraft.shardkv.waits` asks for.
+
+    This layer cannot import those classes. It knows the condition of streams by its being a tuple.
+    """
     cdef bint holds
     _go_to(key, row_key)
     if not isinstance(condition, tuple):
@@ -85,6 +93,7 @@ cdef bint _holds(Key key, bytes row_key, condition) except -1:
 
 
 cdef int _put(Key key, Ticket ticket, bytes reply) except -1:
+    """Write the row of a ticket. The digest covers all of it except the reply."""
     cdef unsigned char[ROW_HEAD_BYTES] head
     cdef uint32_t digest
     cdef bytes covered
@@ -166,7 +175,7 @@ cdef Ticket _oldest_ready(Key key, dict signalled, dict awaited):
 
 
 cdef bint serve(Key key) except -1:
-    """Fill the tickets for which the signalled keys have something; False if Python has to."""
+    """Fill the tickets that the signalled keys can serve; return False if Python has to finish."""
     cdef dict signalled = key._rows.signalled
     cdef TicketIndex index = key.tickets
     cdef uint64_t expiry_ms
@@ -196,6 +205,7 @@ cdef bint _has_to_wait(Key key, dict awaited, tuple conditions) except -1:
 
 
 cdef int _issue(Key key, TicketIndex index, tuple front, serial, Call call) except -1:
+    """Make a ticket, and fill it at once if its command can be served. Otherwise it waits."""
     cdef tuple conditions = call.conditions
     cdef uint64_t expiry_ms
     cdef Ticket ticket
@@ -224,7 +234,7 @@ cdef int _issue(Key key, TicketIndex index, tuple front, serial, Call call) exce
 
 
 cdef list _delete(Key key, TicketIndex index, tuple front, const Bulk *serials, bint spares_filled):
-    """Delete tickets; return the serial numbers of those that are spared."""
+    """Delete tickets. With `spares_filled`, keep the filled ones and return their serials."""
     cdef dict tickets = index.of_fronts.get(front, {})
     cdef list spared = []
     cdef Ticket ticket
@@ -243,7 +253,11 @@ cdef list _delete(Key key, TicketIndex index, tuple front, const Bulk *serials, 
 
 
 cdef uint64_t _advance_session(Key key, const Bulk *head) except? 0:
-    """Note a message that simply follows its front's last one; return the count of evictions."""
+    """Record a front's message in its session's row, and return the session's count of evictions.
+
+    Only the next message of a known session is handled. A repeat, a gap or a restart of the front
+    raises SlowPath.
+    """
     cdef bytes row_key = key._prefix[:GENERATION_BYTES] + _sessions + head.data[:START_AT]
     cdef bytes row = key._unwritten.get(row_key) or key._rows.get(row_key)
     cdef const unsigned char *session
@@ -263,7 +277,11 @@ cdef uint64_t _advance_session(Key key, const Bulk *head) except? 0:
 
 
 cdef object _tickets(Key key, const Bulk *args, int count):
-    """`_TICKETS head new done back leave [call ...]`."""
+    """`_TICKETS head new done back leave [call ...]`: one message of a front.
+
+    Issue the tickets in `new`, delete those whose pops `done` confirms, and cancel those in
+    `leave`. The jobs in `back` return to their queues, which only Python does.
+    """
     cdef TicketIndex index = key.tickets
     cdef const unsigned char *new = args[NEW].data
     cdef Py_ssize_t issued = 0, at

@@ -18,15 +18,15 @@ cdef struct Buffered:
 
 
 cdef struct Change:
-    # NULL for a value without a name, which has a rank.
+    # The item is found by its name, or by its rank if `name` is NULL.
     const Bulk *name
     uint64_t rank
-    # Whether an item that has the name or the rank gets the value.
+    # Whether to overwrite an existing item. If not, a name stays as it is, and a rank inserts.
     bint replaces
     # NULL to remove the item.
     const Bulk *value
-    # The outcome: whether an item has changed, by how much the number of elements has, and at which
-    # edge of the tree.
+    # The results: whether an item has changed, the change of the number of elements, and whether
+    # the item is the FIRST or LAST of the whole tree.
     bint is_done
     int growth
     int edge
@@ -42,7 +42,7 @@ cdef class Pages:
     cdef readonly uint64_t count
     # Whether a row was read from the store.
     cdef bint fetched
-    # The exception for a damaged tree.
+    # The exception to raise for a damaged tree: DamagedTree, or SlowPath in a compiled handler.
     cdef object damaged
     # The first changed PAGE rows, in the order of their numbers. Most commands change only a few,
     # and these need neither a dict nor sorting.
@@ -85,7 +85,7 @@ cdef class Tree:
     cdef public bytes state
     cdef public bint changed
     cdef readonly int64_t added, removed
-    # The page of the root, and the bytes that have it: the key's row until the first change.
+    # The root's page, and the object that it points into: the key's row until the first change.
     cdef Bulk page
     cdef bytes _holder
     # The number of elements, 0 until it is counted.

@@ -1,4 +1,13 @@
-"""Compiled twin of `eraft._pure.kv.tree`, which has the documentation."""
+"""The B-trees that store all collections, with their pages as rows.
+
+Compiled handlers get a `Tree` from `Key.open`, and the types in `eraft.shardkv.types` make their
+own. `Pages` buffers the rows that one command changes, so a command that gives up leaves no trace.
+Unlike the twin, this code searches and splices pages in their encoded form (tree_page.pxd), without
+an object for each item.
+
+The twin `eraft._pure.kv.tree` documents the interface and the format. Both must write the same
+bytes, because the digest covers them.
+"""
 
 cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -31,7 +40,8 @@ __all__ = [
 
 cdef enum:
     ROOT_HEAD = 5
-    # The prefix of a row's key, and its bucket.
+    # A row key begins with generation, kind and bucket: the offset of the kind, and the size of all
+    # three.
     KIND_AT = 4
     PREFIX = 7
     PAGE_KIND = 4
@@ -47,9 +57,11 @@ eraft_checksum_init()
 
 cdef object _unknown = object()
 cdef bytes _empty_page = bytes(PAGE_HEAD)
-# The commands of a queue pass the same pages. A key that is kept has its hash already.
+# Recently used row keys of pages. A queue's commands visit the same pages, and Python does not hash
+# a reused key again.
 cdef list _recent_keys = [bytes(PREFIX + 8)] * RECENT_KEYS
-# A handler reads any small value. Of large ones it reads so much, with all other rows.
+# A compiled handler reads a value above `_small_bytes` only if the command's total work stays
+# within `_handled_bytes`.
 cdef Py_ssize_t _small_bytes = limits.CACHED_ROW_BYTES, _handled_bytes = limits.LARGE_READ_BYTES
 cdef Bulk _no_name = Bulk(b"", 0)
 
@@ -68,7 +80,7 @@ def check_page(bytes page not None, *, bint ordered=True):
 @cython.final
 cdef class Pages:
     def __init__(self, rows, bytes row_key not None, on_work):
-        """Compiled handlers have no `on_work`: no loop of the interpreter adds to their work."""
+        """Compiled handlers pass None as `on_work`. Then only bytes count as work, not elements."""
         self.damaged = DamagedTree
         self._rows = rows
         self._unwritten, self._cached = rows.in_memory
@@ -217,7 +229,7 @@ cdef class Pages:
         return changed
 
     cdef int write_counter(self) except -1:
-        """Add the bucket's next number to the changes, if the command has taken any."""
+        """Add the bucket's page counter to the changes, if the command has allocated pages."""
         cdef bytes counter
         if self.next_number:
             counter = PyBytes_FromStringAndSize(NULL, 8)
@@ -245,7 +257,7 @@ cdef class Tree:
         self.load(pages, root, &given, unordered)
 
     cdef int load(self, Pages pages, bytes row, const Bulk *root, bint unordered) except -1:
-        """Begin with a root that lies within a row, or is empty."""
+        """Load the tree from `root`, which points into `row`. An empty root is an empty tree."""
         cdef Py_ssize_t page_at
         self._pages, self._unordered = pages, unordered
         self.state, self.page = b"", bulk_of(_empty_page)
@@ -308,7 +320,7 @@ cdef class Tree:
         return root
 
     cdef int _set_root(self, bytes page) except -1:
-        """Take a page as the root, or its only child."""
+        """Make a page the root. While the root has only one child, that child replaces it."""
         cdef Cursor at
         cdef uint64_t number
         while data_of(page)[0] and length_of(bulk_of(page)) == 1 and seek(&at, bulk_of(page), 0):
@@ -323,7 +335,7 @@ cdef class Tree:
     # Reading
 
     cdef inline bytes _child(self, const Cursor *at, int height):
-        """Return the child of a page of this height."""
+        """Read the child to which the item `at` refers. `height` is that of the parent."""
         cdef bytes page = self._pages.read(number_of(at))
         if PyBytes_GET_SIZE(page) < PAGE_HEAD or data_of(page)[0] != height - 1:
             raise self._pages.damaged(f"page {number_of(at)} has not the height {height - 1}")
@@ -353,7 +365,7 @@ cdef class Tree:
             size_bytes = <Py_ssize_t>read_big_endian(at.value.data + 8, 4)
             if size_bytes > _small_bytes and self._pages.damaged is not DamagedTree and (
                 self._pages.work_bytes + size_bytes > _handled_bytes
-            ):  # only Python can pause
+            ):  # in a compiled handler, `damaged` is SlowPath
                 raise self._pages.damaged
             return self._pages.read(number_of(at))[1:]
         return PyBytes_FromStringAndSize(<const char *>at.value.data, at.value.size)
@@ -383,7 +395,10 @@ cdef class Tree:
         return before + <uint64_t>at.index
 
     cdef bytes _leaf_of(self, int64_t rank, Bulk *leaf, Py_ssize_t *index):
-        """Find the leaf that has a rank, and the index there; return the bytes that hold it."""
+        """Set `leaf` and `index` to the item with a rank.
+
+        Return the object that `leaf` points into, which the caller has to keep alive.
+        """
         cdef bytes holder = self._holder
         cdef Bulk page = self.page
         cdef uint64_t rest = <uint64_t>rank
@@ -464,7 +479,7 @@ cdef class Tree:
         self.change_at(rank, &given, True)
 
     cdef int change(self, const Bulk *name, const Bulk *value) except -2:
-        """Put a name, or remove it without a value; return by how much the tree has grown."""
+        """Set a name, or remove it if `value` is NULL; return the change of the item count."""
         cdef Change change = Change(name, 0, True, value, False, 0, NEITHER, False)
         if name.size >= IS_LONG:
             raise ValueError(f"a name of {name.size} bytes")
@@ -484,7 +499,7 @@ cdef class Tree:
         return self._apply(&change)
 
     cdef bytes take(self, const Bulk *name, uint64_t rank=0):
-        """Remove a name, or with NULL a rank; return its value, None if there is none."""
+        """Remove an item, by rank if `name` is NULL; return its value, None if it is missing."""
         cdef Change change = Change(name, rank, True, NULL, False, 0, NEITHER, True)
         self._taken = None
         self._apply(&change)
@@ -596,7 +611,11 @@ cdef class Tree:
         )
 
     cdef bytes _split(self, Bulk page, int edge, uint64_t number, const Bulk *name):
-        """Write the two parts of a page with a number and a name; return the parent's items."""
+        """Split a page and write both parts; return the two encoded items for its parent.
+
+        The first part keeps the page's `number` and `name`. A root has the number 0, and gets a new
+        one.
+        """
         cdef bytes first, second, children
         cdef Bulk before = _no_name, separator
         cdef unsigned char *pos
@@ -692,7 +711,7 @@ cdef class Tree:
 
 
 cdef bytes _leaf_named(Tree tree, const Bulk *name, Bulk *leaf, uint64_t *before):
-    """Find the leaf that may have a name; return the bytes that hold it.
+    """Set `leaf` to the leaf where a name belongs; return the object that `leaf` points into.
 
     The number of elements before the leaf is added to `before`, unless that is NULL.
     """
@@ -712,10 +731,10 @@ cdef bytes _leaf_named(Tree tree, const Bulk *name, Bulk *leaf, uint64_t *before
 
 
 cdef bytes _extended(Tree tree, bytes page, object items):
-    """Return the last page of its height with further items, until it is too large or they end.
+    """Append items below a rightmost page, until they end or it is too large; return the new page.
 
-    It is the same page if there are none. A page is changed once for each split of its last child,
-    not for each item.
+    Without any items, the result is `page` itself. An inner page is rewritten once for each split
+    of its last child, not for each item.
     """
     cdef bytes old, child, made
     cdef Cursor at

@@ -1,4 +1,6 @@
-"""Inline functions on one page of a tree; `eraft._pure.kv.tree` has the format.
+"""Inline functions with which tree.pyx searches and changes one page.
+
+`eraft._pure.kv.tree` has the format.
 
 Pages stay encoded: they are searched from their start, and a change makes a new one. A page is
 passed as a `Bulk`, so that a root needs no copy out of its row; the caller keeps those bytes alive.
@@ -24,7 +26,7 @@ cdef enum:
     # The size of an inner page's item without a name.
     UNNAMED = ITEM_HEAD + REFERENCE
     IS_LONG = 0x8000
-    # A search by name first compares only one of so many items: about the root of a page's count.
+    # The step of the jump search by name: about the square root of the items in a page.
     STRIDE = 6
 
 
@@ -57,7 +59,7 @@ cdef inline void rewind(Cursor *at, Bulk page) noexcept:
 
 
 cdef inline bint advance(Cursor *at) noexcept:
-    """Go to the next item. Behind the last one return False, and stand at the empty rest."""
+    """Go to the next item. If there is none, return False, with `start` behind the last one."""
     cdef const unsigned char *start = at.next
     cdef Py_ssize_t size
     at.start = start
@@ -89,7 +91,7 @@ cdef inline Py_ssize_t item_size(const unsigned char *item) noexcept:
 
 
 cdef inline Py_ssize_t skip(Bulk page, Py_ssize_t offset, Py_ssize_t count) noexcept:
-    """Return the offset so many items on. If the page has fewer, that is beyond its end."""
+    """Return the offset `count` items further on; beyond the page's end if it has fewer."""
     while count:
         if offset > page.size - ITEM_HEAD:
             return page.size + 1
@@ -125,7 +127,8 @@ cdef inline uint64_t skip_ranks(Cursor *at, Bulk page, uint64_t rank) noexcept:
         index = <Py_ssize_t>min(rank, <uint64_t>max(length_of(page) - 1, 0))
         stand_before(at, page, skip(page, offset, index), index)
         return <uint64_t>index
-    # The children of a list have no names, so no step has to wait for the size of the one before.
+    # The items of a list's inner page all have one size. So the CPU can compute each offset without
+    # waiting for the item before it.
     cdef bint has_names = page.size != PAGE_HEAD + UNNAMED * length_of(page)
     following = max(skip(page, offset, 1), offset + UNNAMED)
     while following <= page.size - UNNAMED:
@@ -237,7 +240,7 @@ cdef inline bint seek_name(Cursor *at, Bulk leaf, const Bulk *name, bint unorder
 
 
 cdef inline bint seek_rank(Cursor *at, Bulk page, uint64_t *rank) noexcept:
-    """Go to the child with a rank, or else to the last; the rank becomes that in the child."""
+    """Go to the child with a rank, or else to the last; make `rank` relative to that child."""
     rank[0] -= skip_ranks(at, page, rank[0])
     while advance(at):
         if rank[0] < count_below(at) or at.next == at.end:
@@ -270,9 +273,10 @@ cdef inline bytes spliced(
     Bulk page, const unsigned char *start, const unsigned char *end, Py_ssize_t size,
     Py_ssize_t growth, const unsigned char *items=NULL,
 ):
-    """Return a page with `size` bytes in place of some items, and `growth` items more.
+    """Return a copy of a page in which `size` bytes replace those from `start` to `end`.
 
-    Without `items` the caller has to write those bytes.
+    The page's count of items changes by `growth`. The new bytes come from `items`; if that is NULL,
+    the caller has to write them.
     """
     cdef Py_ssize_t head = start - page.data
     cdef Py_ssize_t tail = page.data + page.size - end

@@ -1,5 +1,5 @@
 # cython: cdivision=True
-"""A byte buffer in chunks of equal size, for `entry_log`.
+"""A byte buffer in chunks of equal size, in which `entry_log` keeps its entries.
 
 Appending never moves existing bytes, and dropping bytes at either end frees
 memory. Positions only grow; the caller knows which of them are in use.

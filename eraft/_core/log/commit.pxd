@@ -1,3 +1,5 @@
+"""The match indexes of the voters, for compiled callers; see commit.pyx."""
+
 from libc.stdint cimport int64_t, uint64_t
 
 
@@ -11,7 +13,7 @@ cdef struct Voter:
 cdef class MatchTable:
     cdef Voter *_voters
     cdef Py_ssize_t _count
-    # Room for the match indexes of one half.
+    # Scratch space to sort the match indexes of the incoming or the outgoing voters.
     cdef int64_t *_sorted
     cdef bint _joint
     cdef int64_t _committed

@@ -1,4 +1,11 @@
-"""The commit index. Compiled twin of `eraft._pure.log.commit`, which has the documentation."""
+"""The commit index: the last entry that a majority of the voters has.
+
+A leader in `eraft.raft` calls `MatchTable.record` for each acknowledgement. The same count confirms
+its reads and leases. A group has few voters, so they lie in a C array that is searched and sorted
+in the simplest way.
+
+The twin `eraft._pure.log.commit` documents the interface.
+"""
 
 from cpython.long cimport PyLong_AsLongLongAndOverflow
 from libc.stdint cimport INT64_MAX, int64_t, uint64_t
@@ -12,7 +19,7 @@ INDEX_MAX = INT64_MAX
 
 
 cdef int64_t _majority(int64_t *indexes, Py_ssize_t count) noexcept nogil:
-    """Return the index that a majority has reached; sort `indexes`, by insertion: there are few."""
+    """Sort `indexes` in place, and return the largest one that a majority has reached."""
     cdef Py_ssize_t i
     cdef Py_ssize_t pos
     cdef int64_t index

@@ -1,10 +1,13 @@
 # cython: binding=True
 # cython: cdivision=True
-"""The in-memory Raft log. Compiled twin of `eraft._pure.log.entry_log`.
+"""The in-memory part of a group's Raft log.
 
-The twin has the documentation. The encoded entries are contiguous in chunks of memory: appending
-never moves existing bytes, compaction frees memory, and a slice copies a few ranges. One small C
-struct per entry has its term and its end.
+`eraft.raft` appends to it, and slices of it go to the followers, to the write-ahead log and to the
+state machine. All of these use the same encoding, so the entries stay encoded, one after the other
+in `chunks`. A slice is then only a copy of bytes. One small C struct for each entry has its term
+and its end.
+
+The twin `eraft._pure.log.entry_log` documents the interface and the format.
 """
 
 from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
@@ -87,7 +90,10 @@ def check_entries(blob):
 cdef Py_ssize_t _walk(
     const unsigned char *blob, Py_ssize_t total, Py_ssize_t *bad, uint64_t *bad_previous
 ) noexcept nogil:
-    """Return the number of entries; -1, and the offset of the first malformed one in `bad`."""
+    """Return the number of entries, or -1 if one is malformed.
+
+    In that case, `bad` gets its offset, and `bad_previous` the term of the entry before it.
+    """
     cdef Py_ssize_t offset = 0
     cdef Py_ssize_t count = 0
     cdef uint64_t previous = 1
@@ -293,7 +299,7 @@ cdef class EntryLog:
         return IndexError(f"entry {index} is beyond the last one, {self.last_index}")
 
     cdef int64_t _item(self, object index) except -1:
-        """Return the item of an entry that is in memory; raise as `payload` does."""
+        """Return the position of an entry in `_bounds`; raise as `payload` does."""
         cdef int64_t clamped = _clamped(index)
         if clamped <= self._base:
             raise LogCompacted(f"entry {index} is gone from memory, the base is {self._base}")

@@ -1,3 +1,5 @@
+"""The encoder of the write-ahead log's records, for compiled callers; see wal.pyx."""
+
 from libc.stdint cimport uint64_t
 
 

@@ -1,4 +1,11 @@
-"""Write-ahead log records. Compiled twin of `eraft._pure.log.wal`, which has the documentation."""
+"""The encoding and checking of the write-ahead log's records.
+
+`eraft.storage` calls `encode_record` for each sync, and `scan` when it recovers or reads the log.
+Every logged byte passes through here, so a record is built in one buffer, with one copy of each
+payload.
+
+The twin `eraft._pure.log.wal` documents the interface and the format.
+"""
 
 from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize

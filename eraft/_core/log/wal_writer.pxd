@@ -1,3 +1,5 @@
+"""The log writer and its peer connections, for compiled callers; see wal_writer.pyx."""
+
 from libc.stdint cimport int64_t, uint64_t
 
 from eraft._core.wire.tls_records cimport RecordLayer

@@ -1,7 +1,10 @@
-"""The log writer thread. Compiled twin of `eraft._pure.log.wal_writer`.
+"""The log writer thread, which syncs records and then sends their acknowledgements to peers.
 
-The twin has the documentation. This is a POSIX thread that holds the GIL only to encrypt an
-answer: a sync does not wait for Python, nor Python for a sync.
+`eraft.net.shell` submits each record, and the event loop works on while the disk syncs. This is a
+POSIX thread that holds the GIL only to encrypt an answer. So a sync does not wait for Python, nor
+Python for a sync. The two threads share a ring of requests, and a `Line` for each peer connection.
+
+The twin `eraft._pure.log.wal_writer` documents the interface.
 """
 
 import os
@@ -98,7 +101,7 @@ cdef struct Line:
 
 
 cdef void _lock(Line *line) noexcept:
-    """Take the mutex with the GIL, which its holder may need."""
+    """Lock the mutex. Release the GIL while waiting, as the log writer may need it to encrypt."""
     if pthread_mutex_trylock(&line.mutex):
         with nogil:
             pthread_mutex_lock(&line.mutex)
@@ -111,7 +114,7 @@ cdef ssize_t _send(Line *line, const char *data, size_t size) noexcept nogil:
 
 
 cdef bint _send_encrypted(Line *line, const char *data, size_t size) noexcept with gil:
-    """Return whether all of it has left."""
+    """Encrypt and send an answer; return whether the kernel has taken all of it."""
     cdef bytes record
     try:
         record = (<RecordLayer>line.records).encrypt(data[:size])
@@ -231,7 +234,8 @@ cdef struct Request:
     const char *data
     size_t size
     uint64_t position
-    # A reference to the answers that the collector does not see, so it cannot take them away.
+    # Keeps the answers alive for the thread. The garbage collector does not see this reference, so
+    # it never clears them.
     PyObject *kept
     int answers
     Answer[_ANSWERS] answer

@@ -1,4 +1,12 @@
-"""Compiled twin of `eraft._pure.lua.fast_calls`, which has the documentation."""
+"""The fast path of `redis.call`: a script's commands, executed by their compiled handlers.
+
+The leader runs a script on a write set, and logs only the commands that wrote. Job libraries make
+many calls for each job, so these should not pass through the interpreter. `lua_calls` gives each
+command to `CallsBase.call`, and transactions on a write set come the same way. `FastCalls` checks
+the command and runs its handler. All that it cannot do goes to the subclass's `call_declared`.
+
+The twin `eraft._pure.lua.fast_calls` documents the interface.
+"""
 
 from libc.stdint cimport uint64_t
 from libc.string cimport memcpy
@@ -26,7 +34,7 @@ eraft_checksum_init()
 
 cdef frozenset _deletions = DELETIONS
 cdef object _left = object()  # in place of a reply: the declared function has to execute it
-cdef bytes _served = b"\1" * BUCKETS  # the caller looks at the bucket
+cdef bytes _served = b"\1" * BUCKETS  # all buckets: `_execute` checks that of each key
 cdef Py_ssize_t _max_bytes = limits.CACHED_ROW_BYTES
 
 
@@ -46,7 +54,7 @@ cdef class FastCalls:
         self._measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
 
     cdef bint _encode(self, const Bulk *words, int count) except -1:
-        """Let `_encoded` and `_measure` have a command; return False if it is too large."""
+        """Encode the command into `_encoded`, and measure it; return False if it is too large."""
         cdef Measure measure = self._measure
         cdef size_t size = array_bytes(words, count)
         cdef unsigned char *start
@@ -68,9 +76,9 @@ cdef class FastCalls:
         self, CommandTable table, const Bulk *words, int count, int bucket, bytes tag,
         WriteBatch writes,
     ):
-        """Return the reply to a command, or `_left` without a change.
+        """Execute a command and return its reply; or change nothing, and return `_left`.
 
-        `writes` takes the command as it is logged if it writes; it is None if it must not write.
+        A write is appended to `writes`, in its logged form. A read-only script passes None.
         """
         cdef Measure measure = self._measure
         cdef WriteBatch encoded = self._encoded, logged = self._logged
@@ -93,7 +101,7 @@ cdef class FastCalls:
             if syntax is None or syntax.name != name or call.keys == 0:
                 return _left
         name, keys, is_write = <object>call.command.text, call.keys, not call.shape
-        if call.key_at[keys - 1] != keys:  # values are between them
+        if call.key_at[keys - 1] != keys:  # the loop below needs the keys to come first
             return _left
         if not table.allows(&call, measure, encoded.data()):
             return _left
@@ -108,7 +116,7 @@ cdef class FastCalls:
             return _left
         if is_write and name in _deletions:
             existing = []
-        for at in range(keys, 0, -1):  # a handler begins at the first key
+        for at in range(keys, 0, -1):  # backwards, to leave the cursor at the first key
             if eraft_bucket(bulks[at].data, <size_t>bulks[at].size) != bucket:
                 return _left
             key.move(&bulks[at])
@@ -133,7 +141,10 @@ cdef class FastCalls:
         return reply
 
     cdef bint _known(self, int bucket) except -1:
-        """Let the write set's index know the present key; return whether that is possible."""
+        """Copy the state of the cursor's key from the replica's key index into the write set's.
+
+        Return False for the slow path: the key is not yet indexed, is large, or has expired.
+        """
         cdef Key key = self._key
         cdef Position pos
         cdef uint64_t expiry_ms
@@ -163,7 +174,11 @@ cdef class CallsBase:
         return self.call(words, count, args)
 
     cdef object call(self, const Bulk *words, int count, list args):
-        """Return the reply to a command. With `args`, `words` may be none; otherwise vice versa."""
+        """Execute a command, on the fast path if possible, and return its reply.
+
+        The fast path reads `count` arguments from `words`, and is skipped if `count` is 0. The slow
+        path needs them as a list: that is `args`, or is made from `words` if `args` is None.
+        """
         cdef bint is_before_writes = self.writes.count == 0
         reply = _left
         if count and self.fast is not None and self.fast_path_commands is not None:

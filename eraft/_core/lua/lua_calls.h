@@ -1,4 +1,8 @@
-/* Calls between Python and Lua, without the objects that lupa makes for each. */
+/* The C half of lua_calls.pyx: the functions that push values onto Lua's stack, or that Lua calls.
+ *
+ * Lua raises errors by longjmp, which would skip Cython's reference counting. So all code that can
+ * raise one is here. lua_calls.pyx loads the exported functions with `package.loadlib`.
+ */
 #ifndef ERAFT_LUACALLS_H
 #define ERAFT_LUACALLS_H
 
@@ -6,14 +10,16 @@
 
 #include "lua_api.h"
 
-static lua_State *reached;  /* the runtime that has called last */
-static int kept;            /* the number of the function that it gave */
-static void *offered;       /* a callable of Python */
+/* lupa cannot pass C pointers, so the setup of a runtime passes them through these variables. */
+static lua_State *reached;  /* the runtime of the last keep() */
+static int kept;            /* the registry index of the function of the last keep() */
+static void *offered;       /* the Python object for the next wrap() */
 
-/* Calls a callable with Lua's stack. Returns a borrowed reference to its result, or to an error text. */
+/* Calls a Python callable with the values on Lua's stack. Returns a borrowed reference to the
+ * result; after an exception, sets `failed` and returns the error's text. */
 typedef PyObject *(*CallPython)(lua_State *, void *callable, int *failed);
 static CallPython call_python;
-/* The same for the words of a command. Returns NULL unless they are short. */
+/* Executes the command on Lua's stack. Returns NULL if the command is not short. */
 static CallPython call_short;
 
 static void eraft_lua_answer(CallPython call, CallPython short_call)
@@ -79,13 +85,13 @@ static int call_out(lua_State *lua)
 /* Call the function in an upvalue with all values of the stack. */
 static void call_upvalue(lua_State *lua, int upvalue, int results)
 {
-    lua_checkstack_(lua, 1); /* it refuses only 8000 arguments, behind which Lua has left room */
+    lua_checkstack_(lua, 1); /* fails only at 8000 values, and Lua has spare room even then */
     lua_pushvalue_(lua, upvalue);
     lua_insert_(lua, 1);
     lua_call_(lua, lua_gettop_(lua) - 1, results);
 }
 
-/* redis.call(...), whose upvalues are those of new_command, and its arguments. */
+/* redis.call(...). Its upvalues are the `Calls` object and the three arguments of new_command. */
 static int call_command(lua_State *lua)
 {
     enum { CALLS = LUA_FIRST_UPVALUE, MEMORY_KIB = CALLS - 1, SLOW = CALLS - 2, FINISH = CALLS - 3 };
@@ -106,7 +112,7 @@ static int call_command(lua_State *lua)
     return 1;
 }
 
-/* new_command(memory_kib, slow, finish) */
+/* new_command(memory_kib, slow, finish): returns a redis.call. */
 static int new_command(lua_State *lua)
 {
     lua_pushvalue_(lua, LUA_FIRST_UPVALUE);
@@ -131,7 +137,7 @@ static int eraft_lua_call(lua_State *lua, int number, PyObject *values)
     return status ? status : lua_pcall_(lua, (int)PyTuple_GET_SIZE(values), LUA_EVERY_RESULT, 0);
 }
 
-/* keep(function) */
+/* keep(function): stores a function in Lua's registry, for `eraft_lua_call`. */
 __attribute__((visibility("default"))) int eraft_lua_keep(lua_State *lua)
 {
     reached = lua;
@@ -140,7 +146,7 @@ __attribute__((visibility("default"))) int eraft_lua_keep(lua_State *lua)
     return 0;
 }
 
-/* wrap(for_commands): returns a function that calls what is offered */
+/* wrap(for_commands): returns new_command, or else a Lua function that calls `offered`. */
 __attribute__((visibility("default"))) int eraft_lua_wrap(lua_State *lua)
 {
     lua_CFunction function = lua_toboolean_(lua, 1) ? new_command : call_out;

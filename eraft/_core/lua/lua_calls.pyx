@@ -1,5 +1,12 @@
 # cython: boundscheck=True, wraparound=True
-"""Compiled twin of `eraft._pure.lua.lua_calls`, which has the documentation."""
+"""Calls between Python and Lua, directly on Lua's stack.
+
+`eraft.scripting.runtime` uses them to start a script, and to give it `redis.call`. lupa would make
+Python objects for each call. Here, the arguments of a short command reach `fast_calls` as pointers
+into Lua's strings. This file only reads the stack; lua_calls.h has the code that pushes values.
+
+The twin `eraft._pure.lua.lua_calls` documents the interface.
+"""
 
 import sys
 
@@ -23,7 +30,7 @@ cdef enum:
     _BOOLEAN = 1
     _NUMBER = 3
     _STRING = 4
-    # How much a short command has.
+    # The limits of a short command, which is passed on without copying its arguments.
     _SHORT_WORDS = 32
     _SHORT_BYTES = 16384
 
@@ -35,7 +42,7 @@ cdef inline bint _is_whole(double number) noexcept:
 
 
 cdef object _taken(lua_State *lua, int pos):
-    """Return a value of Lua's stack."""
+    """Convert the value at `pos` of Lua's stack to Python; None if its type cannot pass."""
     cdef int kind = lua_type(lua, pos)
     cdef size_t size = 0
     cdef const char *data
@@ -75,7 +82,10 @@ cdef PyObject *_call_python(lua_State *lua, void *callable, int *failed) noexcep
 
 
 cdef bint _read_word(lua_State *lua, int pos, Bulk *word, unsigned char *line) noexcept:
-    """Point to a string of Lua, or to the digits of an integer in `line`; False for all else."""
+    """Point `word` to an argument on Lua's stack; return False unless it is a string or integer.
+
+    The digits of an integer are written into `line`.
+    """
     cdef int kind = lua_type(lua, pos)
     cdef size_t size = 0
     cdef double number
@@ -121,12 +131,12 @@ eraft_lua_answer(_call_python, _call_short)
 
 
 cdef class _Entry:
-    """A function of Lua."""
+    """A Python callable that calls one function of Lua."""
 
     cdef lua_State *_lua
     cdef int _number
     cdef object _error
-    cdef Calls _calls  # has what it may call
+    cdef Calls _calls  # keeps alive the Python functions that Lua may call back
 
     def __call__(self, *values):
         cdef lua_State *lua = self._lua

@@ -1,4 +1,10 @@
-/* The hook that stops Lua scripts, and how much CPU time they take. */
+/* The hook that stops a Lua script at its limits, and the measurement of its CPU time.
+ *
+ * lua_guard.pyx calls `eraft_lua_begin` before each script, and Lua then calls `look` every few
+ * instructions. The hook is in C because it raises Lua errors, by longjmp. Its state is
+ * thread-local, since a long script runs in a fiber. `eraft._pure.lua.lua_guard` documents stop,
+ * follow and shift.
+ */
 #ifndef ERAFT_LUAGUARD_H
 #define ERAFT_LUAGUARD_H
 
@@ -8,31 +14,31 @@
 
 #include "lua_api.h"
 
-/* Instructions between two looks at the clock. A single one can copy megabytes: after a slow round,
- * every instruction is looked at. */
+/* The instructions between two checks of the limits. A single instruction can copy megabytes. So
+ * after a step that took more than SLOW_NS, the next check comes after one instruction. */
 #define STEP 32
 #define SLOW_NS 200000
 
-#define SHIFT_ITEMS 128 /* that are moved between two looks at the clock */
+#define SHIFT_ITEMS 128 /* the items that shift() moves between two checks */
 
-/* Asking for the CPU time of a thread is a system call, and costs as much as a short script. In
- * between it goes on like the wall clock. */
+/* Reading a thread's CPU time is a system call, and costs as much as a short script. So
+ * `cpu_time_ns` reads it at most once in ASK_NS, and extrapolates by the wall clock in between. */
 #define ASK_NS 1000000
 
-static __thread int64_t asked_ns; /* by the wall clock */
-static __thread int64_t ahead_ns; /* how far the CPU time was ahead of it */
+static __thread int64_t asked_ns; /* the wall clock at the last reading */
+static __thread int64_t ahead_ns; /* the CPU time minus the wall clock, at that reading */
 
 /* Calls a callable of Python when the time is over. Returns the seconds that follow, 0 for none. */
 typedef double (*Renew)(void *callable);
 
 /* The script that this thread runs. */
 static __thread struct {
-    int64_t instructions; /* that are left */
-    int64_t began_ns;  /* by the CPU time of this thread */
-    int64_t end_ns;    /* of the CPU time of this thread: others may hold it up */
-    int64_t due_ns;    /* by the wall clock, which is faster to read: look at the CPU time then */
-    int64_t looked_ns; /* by the wall clock */
-    Renew renew;       /* NULL if its time is final */
+    int64_t instructions; /* how many it may still execute */
+    int64_t began_ns;  /* the thread's CPU time at its start */
+    int64_t end_ns;    /* its limit, in CPU time so that a busy machine does not count */
+    int64_t due_ns;    /* the earliest wall time at which it can reach that limit */
+    int64_t looked_ns; /* the wall time of the last check */
+    Renew renew;       /* NULL if its time cannot be extended */
     void *callable;
     int step;
     int is_stopped;
@@ -129,7 +135,8 @@ static void eraft_lua_begin(
     lua_sethook_(lua, look, LUA_MASKCOUNT, STEP);
 }
 
-/* Return the CPU time of the script. If the thread had to wait, the clock may have been ahead. */
+/* Return the CPU time of the script, at least 1 us: an extrapolated start may have been too
+ * late. */
 static double eraft_lua_used_s(void)
 {
     int64_t used_ns = cpu_time_ns(clock_ns(CLOCK_MONOTONIC)) - guarded.began_ns;
@@ -150,7 +157,8 @@ __attribute__((visibility("default"))) int eraft_lua_follow(lua_State *lua)
     return 0;
 }
 
-/* shift(t, first, last, step). A write into a hole can rehash the table, so each hole costs a look. */
+/* shift(t, first, last, step). A write into a hole can rehash the table, so the limits are checked
+ * at each hole. */
 __attribute__((visibility("default"))) int eraft_lua_shift(lua_State *lua)
 {
     int64_t at = (int64_t)lua_tonumber_(lua, 2), step = (int64_t)lua_tonumber_(lua, 4);
@@ -165,7 +173,7 @@ __attribute__((visibility("default"))) int eraft_lua_shift(lua_State *lua)
 
 static __thread lua_State *watched; /* the newest runtime */
 
-/* watch(): called once in a new runtime */
+/* watch(): puts the calling runtime into `watched`, since lupa does not expose its lua_State. */
 __attribute__((visibility("default"))) int eraft_lua_watch(lua_State *lua)
 {
     watched = lua;

@@ -1,8 +1,12 @@
 # cython: boundscheck=True, wraparound=True
-"""Compiled twin of `eraft._pure.lua.lua_guard`, which has the documentation.
+"""The guard that stops a Lua script after too many instructions or too much CPU time.
 
-Its hook looks at the limits more often, so that fewer slow instructions fit between. And the
-slowest one, which makes a table larger, gets no memory if it would take too long: see lua_tables.h.
+An endless script would otherwise stall its node. `eraft.scripting.runtime` makes a `Guard` for each
+runtime, and calls `begin` before each script. This module connects two independent parts. The hook
+in lua_guard.h checks the limits between instructions, more often than the twin's does. The
+allocator in lua_tables.h prevents the slowest single instruction, the rehash of a hostile table.
+
+The twin `eraft._pure.lua.lua_guard` documents the interface.
 """
 
 import sys

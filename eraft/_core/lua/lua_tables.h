@@ -1,10 +1,10 @@
-/* Refuses memory for tables that Lua would fill too slowly.
+/* An allocator for Lua that refuses to grow a table whose rehash would take too long.
  *
- * Nothing can stop Lua while it moves the items of a table to a larger one. There, the node of a
- * number follows from its bits and the size. So a script can choose numbers that all get the same
- * node, and each is compared with all before it, which can take seconds. Therefore Lua's memory
- * comes through here: before there is a new table, the numbers in all large ones are counted by
- * the nodes that they would get.
+ * No hook runs while Lua moves the items of a table to a larger one. The hash of a numeric key
+ * depends only on its bits and the table's size. So a script can choose numbers that all collide,
+ * and a single rehash takes seconds. Therefore lua_guard.pyx installs this allocator with
+ * `watch_tables`. Before it allocates a large table, it counts the collisions that the keys of each
+ * existing large table would have at the new size.
  *
  * Lua does not tell an allocator what a block is for, and a string can have the size of a table. So
  * the padding of each item gets a stamp. Lua never writes there in a table; any other content
@@ -44,7 +44,7 @@ typedef struct {
     size_t sizes[LARGE_TABLES];
 } Memory;
 
-/* Whether a block of this size has the items of a large table: a power of two. */
+/* Whether a block of this size may be a large table, whose number of items is a power of two. */
 static int has_items(size_t bytes)
 {
     size_t count = bytes / sizeof(Item);
@@ -65,7 +65,7 @@ static int is_table(const Memory *memory, const Item *items, size_t count)
     return 1;
 }
 
-/* Whether the numbers among these items would crowd a table of another size. */
+/* Whether the numeric keys of these items would collide too often in a table of `size` items. */
 static int crowds(const Item *items, size_t count, size_t size)
 {
     uint32_t *positions = calloc(size, sizeof *positions);
@@ -118,7 +118,7 @@ static void *allocate(void *data, void *block, size_t before, size_t size)
     return result;
 }
 
-/* Have the memory of this runtime come through here from now on. */
+/* Install the allocator in a runtime. It calls `on_refusal` before it refuses a table. */
 static void watch_tables(lua_State *lua, OnRefusal on_refusal)
 {
     Memory *memory = calloc(1, sizeof *memory);

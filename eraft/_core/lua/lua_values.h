@@ -1,7 +1,9 @@
-/* Conversions of short values, which job queues make for each job.
+/* Fast paths for two conversions that job libraries need for each job: a script's reply into a flat
+ * list, and MessagePack into Lua values.
  *
- * values.lua and cmsgpack.lua have the rules. These functions return nothing for whatever is long,
- * rare or wrong, and leave it to them. So no call takes long, though the guard cannot stop one.
+ * lua_calls.pyx loads both functions into Lua. values.lua and cmsgpack.lua, which have the rules,
+ * try them first. For a long, rare or malformed value they return nothing, and those files convert
+ * it. So no call takes long, which matters because the guard cannot stop a C function.
  */
 #ifndef ERAFT_LUAVALUES_H
 #define ERAFT_LUAVALUES_H
@@ -35,7 +37,9 @@ static int is_list(lua_State *lua, int table)
     return 1;
 }
 
-/* Make a flat list of the two values on top of the stack: SCALAR_TAG and any value. */
+/* Flatten the value on top of the stack, below which the caller has pushed SCALAR_TAG. A scalar
+ * stays as it is. For a list, the two become LIST_TAG and its length, and its flattened items
+ * follow. Return 0 if the value is not short and simple. */
 static int flatten_top(lua_State *lua, int depth)
 {
     int top = lua_gettop_(lua), type = lua_type_(lua, top), count = 0;
@@ -116,7 +120,7 @@ static int read_table(Message *message, uint64_t count, int is_map, int depth)
 
 static int read_value(Message *message, int depth)
 {
-    /* Of the number behind a first byte. */
+    /* For each type byte, the size of the number or length that follows it. */
     static const unsigned char sizes[256] = {
         [0xcb] = 8, [0xcc] = 1, [0xcd] = 2, [0xce] = 4, [0xd9] = 1, [0xda] = 2, [0xdc] = 2, [0xde] = 2,
     };
@@ -156,7 +160,7 @@ static int read_value(Message *message, int depth)
     }
 }
 
-/* unpack_short(s): returns the value of a message that has just one */
+/* unpack_short(s): decodes a message that consists of exactly one value */
 __attribute__((visibility("default"))) int eraft_lua_unpack_short(lua_State *lua)
 {
     size_t size;

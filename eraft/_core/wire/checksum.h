@@ -1,9 +1,13 @@
-/* CRC-32 (as zlib's) and CRC16/XMODEM, several bytes per step by table
- * ("slicing", Kounavis and Berry, 2005): calling zlib through Python costs
- * more than the checksum of a small value. Where the processor multiplies
- * polynomials, CRC-32 of 64 bytes and more is "folded" (Gopal et al., Fast CRC
- * Computation for Generic Polynomials Using PCLMULQDQ Instruction, 2009),
- * several times as fast as zlib. */
+/* CRC-32 (as zlib's) for frames, log records, row keys and digests; CRC16/XMODEM for buckets.
+ *
+ * Compiled modules inline these functions through checksum_h.pxd, because calling zlib through
+ * Python costs more than the checksum of a small value.
+ *
+ * Both take several bytes per step by table ("slicing", Kounavis and Berry, 2005). Where the
+ * processor multiplies polynomials, CRC-32 of 64 bytes and more is "folded", several times as fast
+ * as zlib (Gopal et al., Fast CRC Computation for Generic Polynomials Using PCLMULQDQ Instruction,
+ * 2009).
+ */
 #ifndef ERAFT_CHECKSUM_H
 #define ERAFT_CHECKSUM_H
 

@@ -1,3 +1,5 @@
+"""Frames between nodes, for compiled callers; see frames.pyx."""
+
 from cpython.ref cimport PyObject
 from libc.stdint cimport int64_t, uint32_t
 

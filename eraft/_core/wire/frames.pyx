@@ -1,4 +1,11 @@
-"""Compiled twin of `eraft._pure.wire.frames`, which has the documentation."""
+"""The framing of connections between nodes, and the encoding of Raft messages.
+
+A node encodes all that it sends to a peer here. `eraft.net.peers` feeds the arriving bytes to a
+`FrameReader`, which checks each frame and returns its body. Every replicated byte passes both, so
+headers are copied as packed C structs, and a body grows in the object that the reader returns.
+
+The twin `eraft._pure.wire.frames` documents the interface, the format and the kinds of frames.
+"""
 
 from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport (
@@ -22,7 +29,7 @@ from eraft.errors import ChecksumMismatch, FrameTooLarge, ProtocolError
 from eraft.types import MessageKind
 
 cdef extern from "Python.h":
-    # With pointers that Cython does not count: only the sole owner of bytes may resize them.
+    # These take raw pointers, so that Cython adds no reference: only a sole owner may resize bytes.
     PyObject *_new_bytes "PyBytes_FromStringAndSize"(const char *data, Py_ssize_t size) except NULL
     int _PyBytes_Resize(PyObject **data, Py_ssize_t size) except -1
     Py_ssize_t Py_SIZE(PyObject *data)
@@ -98,7 +105,7 @@ cdef bytes _new_frame(Py_ssize_t length):
 
 
 cdef int _seal(bytes frame, const unsigned char *rest=NULL, Py_ssize_t rest_size=0) except -1:
-    """Write the header of a frame whose last bytes, `rest`, are sent separately."""
+    """Write a frame's length and checksum. They also cover `rest`, which is sent separately."""
     cdef FrameHeader header
     data = <unsigned char *>PyBytes_AS_STRING(frame)
     cdef Py_ssize_t size = PyBytes_GET_SIZE(frame) - _FRAME_HEADER
@@ -317,7 +324,10 @@ cdef class FrameReader:
     cdef int _add_to_body(
         self, const unsigned char *data, Py_ssize_t size, Py_ssize_t full_size
     ) except -1:
-        """Add bytes to the body, which has at most twice the room that the arrived ones need."""
+        """Append bytes to the body of the arriving frame.
+
+        The body takes at most twice the bytes that have arrived, whatever size was announced.
+        """
         cdef Py_ssize_t needed = self._body_size + size
         cdef Py_ssize_t capacity = min(2 * needed, full_size)
         if self._body == NULL:

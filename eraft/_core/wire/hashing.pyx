@@ -1,4 +1,10 @@
-"""Compiled twin of `eraft._pure.wire.hashing`, which has the documentation."""
+"""The bucket of a key, which is its hash slot in Redis Cluster.
+
+The node's slow path and the tools call this to route a key. It only wraps `eraft_bucket` of
+checksum.h, which compiled modules call directly.
+
+The twin `eraft._pure.wire.hashing` documents the interface.
+"""
 
 from cpython.buffer cimport PyBUF_SIMPLE, PyBuffer_Release, PyObject_GetBuffer
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_GET_SIZE

@@ -1,3 +1,5 @@
+"""The memory layout of `eraft.types.Message`; see raft_message.pyx."""
+
 from cpython.object cimport PyObject
 
 cdef enum:

@@ -1,4 +1,9 @@
-"""`eraft.types.Message` as a C struct: compiled code reads its fields without a lookup."""
+"""`eraft.types.Message` as a C struct: compiled code reads its fields without a lookup.
+
+The class stays a Python dataclass, whose constructor is interpreted. So `frames` and the Raft core
+call `new_message`, which fills the slots directly. The import fails if Python lays them out in
+another order than raft_message.pxd expects.
+"""
 
 from cpython.object cimport PyObject, PyTypeObject
 from cpython.ref cimport Py_INCREF

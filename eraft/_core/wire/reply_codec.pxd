@@ -1,4 +1,4 @@
-"""Replies as rows keep them."""
+"""The encoding of cached replies, for compiled callers; see reply_codec.pyx."""
 
 cpdef bytes encode(reply)
 cpdef Py_ssize_t weight(reply) except -1

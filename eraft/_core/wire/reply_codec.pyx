@@ -1,4 +1,11 @@
-"""Compiled twin of `eraft._pure.wire.reply_codec`, which has the documentation."""
+"""The encoding of replies that are cached in rows or sent between nodes, and their weight.
+
+The leader encodes the replies to relayed batches, tickets and idempotent requests without knowing
+the client's version of RESP. The front decodes them, and encodes them again for its client. In
+standalone mode most replies take this way.
+
+The twin `eraft._pure.wire.reply_codec` documents the interface and the format.
+"""
 
 cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize, PyBytes_GET_SIZE
@@ -34,7 +41,7 @@ cdef dict _lines = {
 
 
 cdef bint _is_resp3(reply) except -1:
-    """Return whether a reply is kept as RESP3 has it."""
+    """Return whether a reply has only scalars and simple lists, so that RESP3 can encode it."""
     if type(reply) is list or type(reply) is tuple:
         for item in reply:
             if not _is_resp3(item):

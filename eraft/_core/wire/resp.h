@@ -1,4 +1,8 @@
-/* The numbers in RESP: reading lengths, writing lengths and integers; those of a GETRANGE. */
+/* The smallest parts of RESP: reading lengths, and writing numbers and bulk strings.
+ *
+ * The parser, the handlers and the encoders inline these functions through resp_h.pxd. The writers
+ * check no bounds: callers make room first, by ERAFT_LINE_BYTES or `eraft_bulk_bytes`.
+ */
 #ifndef ERAFT_RESP_H
 #define ERAFT_RESP_H
 
@@ -74,7 +78,8 @@ static inline unsigned char *eraft_write_bulk(
     return pos + length + 2;
 }
 
-/* As eraft.fast_syntax.range_shape and range_of; `shape` is that of all GETRANGEs. */
+/* Pack the start and end of a GETRANGE into its reply shape, as eraft.fast_syntax.range_shape
+ * does. */
 static inline int64_t eraft_range_shape(int shape, int64_t start, int64_t end)
 {
     return (int64_t)((uint64_t)end << 32 | ((uint64_t)start & 0xFFFFFF) << 8 | (uint64_t)shape);

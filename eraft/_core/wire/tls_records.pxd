@@ -1,3 +1,5 @@
+"""The record layer of a TLS connection, for compiled callers; see tls_records.pyx."""
+
 cdef class RecordLayer:
     cdef readonly object incoming, outgoing, tls
     cdef readonly bint ended

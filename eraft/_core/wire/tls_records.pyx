@@ -1,4 +1,11 @@
-"""Compiled twin of `eraft._pure.wire.tls_records`, which has the documentation."""
+"""The record layer of a TLS connection, which encrypts and decrypts in memory.
+
+`sockets`, the log writer and the connections to peers do their own I/O, so they cannot use the
+event loop's TLS. They pass their bytes through a `RecordLayer`, which calls the C object behind
+Python's `ssl` directly.
+
+The twin `eraft._pure.wire.tls_records` documents the interface.
+"""
 
 import ssl
 
@@ -50,7 +57,8 @@ cdef class RecordLayer:
     cdef Py_ssize_t _read_all(self, buffer, Py_ssize_t filled) except -1:
         """Append the plaintext of all complete records; return how much `buffer` has then."""
         cdef Py_ssize_t found
-        # To read in vain is slow. OpenSSL does not read ahead, and each call takes a whole record.
+        # A read without input raises an exception, which is slow. So stop once `incoming` is empty.
+        # That misses nothing: OpenSSL does not read ahead, and each call takes a whole record.
         try:
             while True:
                 found = self._read(_record_bytes, buffer[filled:] if filled else buffer)

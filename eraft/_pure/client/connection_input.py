@@ -127,7 +127,7 @@ class PendingRead(PendingReply):
         self.after_writes = False
         """Whether writes that the group has admitted before have to be applied first."""
         self.barrier = 0
-        """The index of the last one of these."""
+        """The log index of the last write that has to be applied first."""
         self.now_ms = 0
         """The group's time at the first attempt, if the log's clock was behind it."""
 
@@ -154,10 +154,10 @@ class ConnectionInput:
         self.closed = False
         """Whether nothing more is taken from the client; replies may still be sent."""
         self.output_full = False
-        """Whether the client does not read its replies: until it does, nothing is done for it, but
-        its input is buffered."""
+        """Whether the client does not read its replies. Its input is only buffered meanwhile."""
         self.blocked = False
-        """Whether a blocking command waits: input is buffered, so that its end is seen."""
+        """Whether a blocking command waits. Input is still read and buffered, so that the node
+        notices if the client disconnects."""
         self.awaits: object = None
         """The event that has to come before more is parsed, None if nothing."""
         self.backlog: object = None
@@ -165,7 +165,7 @@ class ConnectionInput:
         self.reads = 0
         """Number of reads that are not answered yet."""
         self.unanswered_bytes = 0
-        """About how much memory these take."""
+        """The approximate memory that the unanswered reads take."""
         self.reads_large = True  # until its first read has shown otherwise
         """Whether its last read was large."""
         self.postponed: Sized = {}
@@ -242,7 +242,7 @@ class ConnectionInput:
     # Reads
 
     def _read_keys(self, subject: int, keys: list[bytes]) -> None:
-        """Let a group read keys. Its number is in the lowest byte of `subject`, then the shape."""
+        """Queue a read of row keys at a group. `subject` is `group's number | shape << 8`."""
         shard = self._shards[subject & 0xFF]
         assert shard is not None, "the parser admits commands only where there is a replica"
         reads = shard.reads
@@ -257,7 +257,7 @@ class ConnectionInput:
             shard.read(pending)
             return
         reads.collecting.append(pending)
-        if len(reads.collecting) == 1:  # those after it are asked for together with it
+        if len(reads.collecting) == 1:  # later reads share the read index of the first
             reads.on_first()
 
     def begin_read(self) -> bool:
@@ -280,7 +280,7 @@ class ConnectionInput:
 
 
 class _Rows(Protocol):
-    """What `serve` needs of `ReplicaRows`."""
+    """The part of `ReplicaRows` that `serve` needs."""
 
     key_index: KeyIndex
     large_rows: set[bytes] | None
@@ -302,10 +302,9 @@ def serve(
 ) -> list[_T]:
     """Serve the fast-path reads that are small and wait for nothing; return all others.
 
-    Their rows are together not larger than limits.LARGE_READ_BYTES. Those that are not in memory
-    are read from the store, unless they may be large, its reads are slow, or the key index knows
-    that there are none. The reads are answered next on their connections, which have space for
-    more replies.
+    A read is small if its rows have at most limits.LARGE_READ_BYTES together. A row that is not in
+    memory is fetched only if it is known to be small, and the store is fast at present. The read
+    must also be next in its connection's queue, and that connection must have room for replies.
 
     Args:
         reads: Reads whose read index is confirmed.

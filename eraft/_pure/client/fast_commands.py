@@ -44,7 +44,7 @@ _FITS: Final[dict[int, Callable[[bytes], object]]] = {
     ord("o"): re.compile(rb"0|[1-9]\d{0,8}").fullmatch,
     ord("b"): re.compile(rb"[01]").fullmatch,
 }
-"""By kind of argument: whether this is one."""
+"""For each kind of argument, the function that checks an argument of that kind."""
 
 MISSING_KEY_REPLIES: Final[dict[int, int | None]] = {
     ReplyShape.VALUE: None,
@@ -73,12 +73,12 @@ class Call(NamedTuple):
 
     @property
     def whole(self) -> bool:
-        """Whether it may take all that its keys have, as do the reads that cannot ride."""
+        """Whether it may touch all elements of its keys. Any read that cannot ride counts so."""
         return self.shape not in MISSING_KEY_REPLIES if self.shape else self.command.whole
 
     @property
     def values(self) -> int:
-        """How many values its reply may have: the whole one of its key, or elements of its keys."""
+        """The max number of values or elements in its reply, for which room is reserved."""
         if self.whole:
             return len(self.keys)
         if self.shape:
@@ -114,10 +114,12 @@ def may_be_large(batch: WriteBatch, call: Call) -> bool:
 
 
 class CommandTable:
-    """The fast-path commands, on the keys that a prefix or a pattern allows; without any, on all.
+    """The fast-path commands of one user.
 
-    `wrappers` are the names of commands around others that the user may call. `inspectors` are by
-    the first word of a command, in upper case.
+    Their keys have to match one of the `prefixes` or `patterns`; if both are empty, all keys do.
+    `wrappers` says which of MULTI, EXEC and ERAFT.ONCE the user may call. An *inspector* is a
+    Python function that works out the syntax of a single call, for a command that the table cannot
+    describe. `inspectors` maps the first word of such a command, in upper case, to that function.
 
     Raises:
         ValueError: a command that the parser could not tell apart or read, or too many of them.
@@ -144,7 +146,7 @@ class CommandTable:
             for name, command in self._commands.items()
             if not command.kinds[1:].strip(b"v")
         }
-        """The commands whose arguments behind the key may be anything, by their beginning."""
+        """The commands that need no check beyond their key, by their encoded count and name."""
 
     def covers(self, key: bytes, rights: int) -> bool:
         """Return whether a command that needs these rights on this key takes the fast path."""
@@ -162,7 +164,7 @@ class CommandTable:
         return all(self.covers(key, rights) for key in call.keys)
 
     def find(self, args: Sequence[bytes]) -> Call | None:
-        """Return the fast-path command that these arguments are, None if they are none."""
+        """Match a command against the table; return None if it has to take the slow path."""
         command = self._commands.get(args[0].upper())
         if command is None or len(args) > FAST_ARGS:
             return None
@@ -224,7 +226,7 @@ def _matches(pattern: KeyPattern, key: bytes) -> bool:
 def _read_options(
     options: tuple[FastOption, ...], args: Sequence[bytes]
 ) -> Iterable[FastOption] | None:
-    """Return the options that these arguments are, None if they are none or exclude each other."""
+    """Parse arguments as options; return None if one is invalid, or if two conflict."""
     by_word = {option.word: option for option in options}
     chosen: dict[int, FastOption] = {}
     rest = iter(args)

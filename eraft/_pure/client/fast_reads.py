@@ -48,7 +48,7 @@ def encode(
 
     Returns:
         The replies; None if an expiry time is after `clock_ms` and at or before `now_ms`: the state
-        machine's clock has to pass that expiry time first. Nothing if a row has further fields, or
+        machine's clock has to pass that expiry time first. b"" if a row has further fields, or
         the shape needs a string and finds none: then the functions of the commands have to answer.
 
     Raises:

@@ -27,13 +27,13 @@ class Sender(Protocol):
 
 
 class IoThread:
-    """Takes the sends of each batch that has at least `min_batch` of them."""
+    """The thread and its queue. It is used for batches of at least `min_batch` sends."""
 
     def __init__(self, min_batch: int) -> None:
         self.takes_sends = False
         """Whether a batch is under way that is worth waking the thread."""
         self.sends = 0
-        """How many of the settled sends the thread has made, since its reader last cleared this."""
+        """The number of settled sends that the thread has made. Each tick counts and resets it."""
         self._min_batch = min_batch
         self._submitted = 0
         self._unsettled: dict[int, tuple[Future[int], int, bytes, Sender, bytes]] = {}

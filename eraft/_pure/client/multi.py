@@ -4,7 +4,7 @@ That is a whole transaction from MULTI to EXEC, as most clients send it, or a co
 idempotency token. In cluster mode the parser admits a transaction of bounded fast-path commands
 with a write among them, and a token with a fast-path write that returns no value. In standalone
 mode it admits only transactions, whose keys get the tag of their database. These may also publish,
-and need not be bounded: their leader looks at that.
+and need not be bounded: the leader checks that when it gets them.
 `eraft.shardkv.transactions` and `idempotency` say what the log has.
 """
 
@@ -64,7 +64,10 @@ def read(
     limit: Limits,
     log_message: LogMessage | None,
 ) -> Multi | None:
-    """Return what begins with a command, None for the slow path; `data` goes on at `pos`."""
+    """Return the request that a MULTI or ERAFT.ONCE in `args` begins; None for the slow path.
+
+    The input behind that command starts at `data[pos]`.
+    """
     name = args[0].upper()
     if name == b"MULTI" and len(args) == 1 and table.transactions:
         return _transaction(table, tag, commands_from(data, pos, limit), log_message)

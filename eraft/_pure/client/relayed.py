@@ -1,6 +1,7 @@
-"""Passes over relayed commands, which are in canonical form and have the tag of their database.
+"""The leader's scanner of relayed commands.
 
-Each stops at the first command that needs Python, and so at any that is malformed.
+These commands are in canonical form, and their keys have the tag of their database. Each method
+stops at the first command that needs the checks in Python, which includes any malformed one.
 """
 
 from collections.abc import Iterator
@@ -61,7 +62,7 @@ class Scanner:
         counts: Counts,
         limit_bytes: int,
     ) -> int:
-        """Answer the next fast-path reads, up to so much work; return the work.
+        """Answer the next fast-path reads, within `limit_bytes` of work; return the work done.
 
         `parts` takes their replies, as `reply_codec` encodes them.
         Pure Python has no faster way than their declared functions, so it leaves all to those.

@@ -43,7 +43,7 @@ _DOLLAR = ord("$")
 
 
 class RequestReader:
-    """The part of `resp.Parser` that knows no command."""
+    """The base of `resp.Parser`: it splits the input into commands, and interprets none."""
 
     def __init__(
         self,
@@ -149,7 +149,7 @@ class RequestReader:
         return pos
 
     def _exceed(self, limit: Limit, size: int, what: bytes) -> None:
-        """Give up the command at an argument of this size."""
+        """Handle an argument that exceeds a limit: discard its command, or else fail."""
         if not self.discards or size > limits.DISCARDED_VALUE_BYTES:
             self._fail(what)
             return
@@ -158,7 +158,7 @@ class RequestReader:
         self._oversized = oversized
 
     def _discard(self, oversized: Oversized, data: bytes | bytearray, pos: int) -> int:
-        """Pass over a command that is given up, and make it an item at its end."""
+        """Skip the bytes of an oversized command. At its end, add an OVERSIZED item."""
         pos = oversized.discard(data, pos)
         if oversized.is_malformed:
             self._fail(b"invalid bulk length")

@@ -121,7 +121,8 @@ _Following: TypeAlias = Iterable[tuple[list[bytes], int]]
 
 _ROW_KEY = struct.Struct(">HI")
 _INSPECTED = limits.RELAY_BATCH_BYTES // limits.RELAY_INSPECTIONS // limits.RELAY_COMMAND_BYTES
-"""An inspected command counts as so many for each value: then the leader takes the whole batch."""
+"""For each value in its reply, an inspected command fills a relayed batch like this many others. So
+no batch needs more inspections than the leader allows."""
 _OWNED = 1
 """The state of a bucket that is served, and does not move."""
 
@@ -169,21 +170,21 @@ class Parser(RequestReader):
         """Whether transactions and commands with a token are admitted, as far as the table allows:
         the cluster has them, and the client watches no keys."""
         self.admits_tokens = True
-        """False if only transactions are."""
+        """False to limit `admits_multi` to transactions."""
         self.queue: WriteBatch | None = None
         """The connection's transaction, which takes fast-path commands instead of `batches`."""
         self.tag = b""
         """The tag of the connection's database if commands are relayed, otherwise empty."""
         self.relayed: tuple[WriteBatch, ...] = ()
-        """The batches that take its writes and its reads then, instead of `batches`."""
+        """With a `tag`: the relay's batches for writes and for reads, which replace `batches`."""
         self.queue_bucket = -1
-        """The bucket of the commands that it has taken."""
+        """The bucket of the commands in `queue`, or -1. With a `tag`, that of the database."""
         self.replies: Queue | None = None
         """The pending replies of the connection; without them no read rides."""
         self.reserved_bytes = 0
         """How large the replies to the commands in write batches can become. From
-        limits.RESERVED_REPLY_BYTES on, writes that return a value are returned, and no read
-        rides. The caller resets it when all are answered."""
+        limits.RESERVED_REPLY_BYTES on, writes that return a value take the slow path, and no read
+        rides. The caller resets this when all commands are answered."""
         self.inspections = 0
         """How many commands the last call has given to an inspector."""
         self.log_message: multi.LogMessage | None = None
@@ -196,7 +197,7 @@ class Parser(RequestReader):
         """Whether the input ends with the present command, which is not inline."""
         self._reads_first = False
         self._writing = self._riding = 0
-        """As in `replies`, but with the commands of this call."""
+        """`replies.writing` and `replies.riding`, updated for the commands of this call."""
 
     @property
     def buffered_bytes(self) -> int:
@@ -204,7 +205,11 @@ class Parser(RequestReader):
         return self._taken_bytes + len(self._pending)
 
     def remember(self, args: list[bytes] | None) -> None:
-        """Return this very list for the same command from now on. It must take no fast path."""
+        """Remember a slow-path command that the client repeats, such as a worker's pop.
+
+        Whenever the same command arrives, its item has this very list, so the caller can recognize
+        it with `is`. None forgets the command.
+        """
         self._repeated = args
 
     def feed(self, data: bytes | bytearray | memoryview) -> None:
@@ -375,7 +380,8 @@ class Parser(RequestReader):
 
     def _relay(self, call: Call, encoded: bytes, following: _Following) -> bool:
         """Admit a command in standalone mode; False if it has to wait or take the slow path."""
-        if len(encoded) > limits.KEY_SIZE_BYTES or not self.table.allows(call):  # so tags fit
+        # In a command of at most this size, no key can become too long by its tag.
+        if len(encoded) > limits.KEY_SIZE_BYTES or not self.table.allows(call):
             return False
         if self.queue is not None:
             k, batch = QUEUE, self.queue
@@ -433,7 +439,7 @@ class Parser(RequestReader):
         return False
 
     def _read_multi(self, data: bytes | bytearray, pos: int) -> int | None:
-        """Admit what begins with the command in `_args`, and return where it ends.
+        """Admit the request that a MULTI or ERAFT.ONCE in `_args` begins; return where it ends.
 
         Return None if it has to wait or take the slow path.
         """
@@ -509,7 +515,7 @@ class Parser(RequestReader):
         batch.append(encoded)
         self._reserve(batch, values)
         if any(call.appends for call in calls):
-            # It may append to a value, which each of the later replies may have.
+            # The write may grow a value, and each later reply may return that value.
             replies = limits.RESERVED_REPLY_BYTES // limits.CACHED_ROW_BYTES
             self.reserved_bytes += len(encoded) * replies
         self._names(k).append(name)
@@ -522,7 +528,7 @@ class Parser(RequestReader):
         batch.charge(values * (limits.CACHED_ROW_BYTES // limits.COPIES_PER_BYTE))
 
     def _names(self, k: int) -> list[bytes]:
-        """Return the names in the last item, which is a new one unless it is for `batches[k]`."""
+        """Return the names of the last item, after adding one if that is not for batch k."""
         items = self._items
         if not items or items[-1][:2] not in ((WRITES, k), (MIXED, k)):
             items.append((WRITES, k, []))
@@ -544,7 +550,7 @@ class Parser(RequestReader):
         )
 
     def _joins_write(self, k: int, following: _Following) -> bool:
-        """Return whether a write to `batches[k]` is unanswered, or follows reads of that group."""
+        """Return whether a read has a write of batch k to ride with, before or behind it."""
         if self._writing == k:
             return True
         for args, _ in islice(() if self._is_inline else following, limits.READS_BEFORE_WRITE):
@@ -623,7 +629,7 @@ class Parser(RequestReader):
         return admitted
 
     def _inspect(self, args: list[bytes]) -> Call | None:
-        """Return what an inspector makes of a small command that is in no transaction."""
+        """Ask an inspector to describe a command, if that is small and outside a transaction."""
         if self.queue is not None or self.inspections >= limits.PARSED_INSPECTIONS:
             return None
         if (

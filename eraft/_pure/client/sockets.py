@@ -74,7 +74,7 @@ class Transport(Protocol):
 
 
 class Encrypted(Protocol):
-    """What a `Transport` with `records` has besides."""
+    """The further method of a `Transport` that speaks TLS."""
 
     def on_tls_message(self) -> None:
         """Called when close_notify has come, or something that TLS itself answers."""
@@ -95,7 +95,7 @@ class Socket:
         self.is_local = False
         """Whether it is a Unix socket, whose output no other machine has to acknowledge."""
         self._acknowledged_bytes = 0
-        """The kernel's last answer, which outlasts the socket."""
+        """The last result of `count_acknowledged`, which is still needed after the close."""
         self.splits_next = False
         """Whether the next write is to leave in two segments."""
         self.records: RecordLayer | None = None
@@ -106,7 +106,7 @@ class Socket:
         self._ciphertext = b""
         """Records that the kernel has not taken yet."""
         self._plaintext_bytes = 0
-        """How much was encrypted to make them."""
+        """The size of the plaintext of those records."""
         self._thread: IoThread | None = None
         self._send_number = 0
         """The number of the last send that the I/O thread got."""
@@ -161,7 +161,7 @@ class Socket:
         encrypted already, so the next call has to give all the rest again, perhaps with more behind
         it. If there is no rest, b"" sends what TLS itself has to say.
         """
-        if isinstance(data, bytes) and self._submit(data):  # a view is a slow client's rest
+        if isinstance(data, bytes) and self._submit(data):  # a view follows a short send
             return len(data)
         if self.records is None:
             return self._write(data)
@@ -264,8 +264,8 @@ class Sockets:
                 self.thread.settle_all()
             socket = self._sockets.get(fd)
             if socket is None:
-                continue  # another one has ended it meanwhile
-            if events & ~select.EPOLLIN:  # or it is broken, which sending shows
+                continue  # an earlier event of this round has closed it
+            if events & ~select.EPOLLIN:  # writable or broken; a send will tell which
                 socket.on_writable()
             if events & select.EPOLLIN and fd in self._sockets:
                 self._receive(

@@ -21,7 +21,7 @@ class WriteBatch:
     Args:
         prefix: the beginning of the group's DATA row keys on this node.
         limit_bytes: the size at which the write batch is `full`.
-        on_waiter: called with the first waiter, and as each `rearm` says.
+        on_waiter: called with the first waiter, and once more after each `rearm`.
     """
 
     def __init__(
@@ -100,7 +100,7 @@ class WriteBatch:
             self.deadline_s = waiter.deadline_s
 
     def rearm(self, size_bytes: int) -> None:
-        """Have `on_waiter` called with the next waiter that finds that size, or a full batch."""
+        """Call `on_waiter` at the first `enqueue` at which the batch has this size, or is full."""
         self._armed = True
         self._wake_bytes = size_bytes
 

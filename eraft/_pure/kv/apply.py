@@ -99,15 +99,15 @@ class Entry(Protocol):
     left_bytes: int
     """Space left for values in replies."""
     room_bytes: int
-    """The weight that replies may still have. Once it is used, Python decides on each command."""
+    """The weight that further replies may have. At 0 or less, all commands take the slow path."""
     weighed: Container[bytes] | None
-    """The commands whose large replies take that room; None if each reply does."""
+    """The names of the commands whose large replies reduce `room_bytes`; None if all replies do."""
     tag: bytes
-    """Within a batch, that of its database. Replies name keys without it."""
+    """Within a relayed batch, the tag of its database. Replies name keys without the tag."""
     tickets: TicketIndex | None
     """The tickets that are served after each command; None within a transaction."""
     begun: Begun | None
-    """Set if a part of the next command is executed. Nobody may read before the rest."""
+    """Set if the next command is partly executed. No read may see the rows until it is done."""
 
 
 def apply_fast_path(
@@ -121,7 +121,7 @@ def apply_fast_path(
 
     Args:
         rows: What the commands change.
-        entry: It says where to begin, and afterwards where to go on.
+        entry: Its `offset` says where to begin, and is advanced past the executed commands.
         clock_ms: The time by the log's clock.
         replies: Takes the replies, unless it is None.
         work_bytes: The work after which to stop, as `limits.COMMAND_WORK_BYTES` counts it.
@@ -184,7 +184,7 @@ def apply_entries(
         work_bytes: The work after which to stop; the size of a payload counts too.
 
     Returns:
-        The index after the last entry that is done, the size of those that are, the time by the
+        The index after the last entry that is done, the size of the done entries, the time by the
         log's clock, and the earliest time of a new expiry index entry, 0 if there is none.
     """
     pos = 0

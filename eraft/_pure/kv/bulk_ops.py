@@ -1,4 +1,4 @@
-"""Work on every byte of values, which may have millions of them."""
+"""Loops over every byte of a value: bit counts, bit operations, CRC-64 and LZF decompression."""
 
 from collections.abc import Sequence
 from functools import reduce
@@ -10,7 +10,7 @@ __all__ = ["combine_bits", "count_bits", "crc64", "decompress"]
 _POLYNOMIAL: Final = 0x95AC9329AC4BC9B5
 _LITERAL: Final = 32
 _LONG: Final = 7
-"""As the length of a repetition: another byte is to be added."""
+"""If a repetition has this length field, the next byte is added to its length."""
 _SHORTEST: Final = 2
 """A repetition has so many bytes more than its length says."""
 _OPERATIONS: Final = {b"AND": and_, b"OR": or_, b"XOR": xor}
@@ -53,7 +53,7 @@ def crc64(data: bytes, crc: int = 0) -> int:
 
 
 def decompress(data: bytes, size_bytes: int) -> bytes:
-    """Return what LibLZF has compressed.
+    """Decompress data in the format of LibLZF.
 
     A byte below 32 comes before literal bytes, and is their number less one. Any other one begins a
     repetition of earlier bytes, and has 3 bits of its length and 5 of the distance.
@@ -77,7 +77,7 @@ def decompress(data: bytes, size_bytes: int) -> bytes:
                 pos += 1
             distance = (head % _LITERAL << 8) + data[pos] + 1
             pos += 1
-            for _ in range(length + _SHORTEST):  # also of bytes that it makes itself
+            for _ in range(length + _SHORTEST):  # a repetition may overlap its own output
                 found.append(found[-distance])
     except IndexError:
         raise ValueError("damaged compressed data") from None

@@ -20,7 +20,7 @@ def declare(
     notify_changes: Callable[..., None],
     read_pieces: Callable[..., bytes],
 ) -> None:
-    """Give commands a handler, for all forms that no handler of their own takes.
+    """Register the declared functions as fallbacks, for all forms that lack a compiled handler.
 
     `failures` are the exceptions that Python turns into error replies. The other arguments are the
     functions of `eraft.shardkv.types` that the view needs, and this layer cannot import.

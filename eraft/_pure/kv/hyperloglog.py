@@ -34,7 +34,7 @@ _SPARSE_BYTES: Final = 3000
 _ENCODING_AT, _OUTDATED_AT = 4, 15
 _MAX_SPARSE_VALUE, _MAX_VALUE_RUN, _MAX_SHORT_RUN = 32, 4, 64
 _JOINED_RUNS: Final = 5
-"""After a change, so many runs are looked at that may join the next one."""
+"""After a change, this many runs are checked for whether they can merge with the next run."""
 _RUN: Final = re.compile(rb"[\x40-\x7f].|.", re.DOTALL)
 _SEED, _FACTOR, _SHIFT, _MASK = 0xADC83B19, 0xC6A4A7935BD1E995, 47, 2**64 - 1
 
@@ -51,7 +51,10 @@ def add(sketch: bytes, elements: Iterable[bytes]) -> bytes | None:
 
 
 def raise_to(sketch: bytes, registers: bytes | bytearray, dense: bool) -> bytes:
-    """Return a sketch with at least these registers, one in each byte; if asked, a dense one."""
+    """Return the sketch with each register raised to its byte in `registers`.
+
+    With `dense`, the result has the dense encoding in any case.
+    """
     changed = _Sketch(sketch)
     _check(registers)
     if dense:

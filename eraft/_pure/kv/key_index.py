@@ -28,10 +28,10 @@ class KeyIndex:
         """Make an empty index; the keys of DATA rows begin with `prefix`."""
         self.prefix = prefix
         self.cursor: bytes | None = prefix
-        """The first key that is not known, nor are those after it; None if all are."""
+        """The index covers only the keys below this one. None once it covers all."""
         self.absent: dict[bytes, int] = {}
-        """Watched keys that did not exist, each with the index since which it was not deleted: see
-        `eraft.shardkv.watching`. A row key counts up to the end of its hash."""
+        """For each watched key that was missing: a log index since which it has not been deleted.
+        The row keys here are cut off behind their hash. See `eraft.shardkv.watching`."""
         self._buckets: defaultdict[int, dict[bytes, int]] = defaultdict(dict)
         """By bucket: the expiry time of each key, 0 for none."""
         self._paged: set[bytes] = set()
@@ -116,7 +116,7 @@ class KeyIndex:
         return self._buckets[int.from_bytes(key[pos : pos + 2], "big")]
 
     def _first(self, limit: bytes) -> int:
-        """Return the first bucket with keys after a limit of a range."""
+        """Convert the start or the end of a range of row keys into the number of a bucket."""
         pos = len(self.prefix)
         if not limit.startswith(self.prefix):
             return BUCKETS

@@ -22,7 +22,7 @@ __all__ = [
 T = TypeVar("T")
 
 REPLY_OVERHEAD_BYTES: Final = 8
-"""Of an element in a reply. Logs depend on it."""
+"""The size that each element adds to a reply, beside its bytes. Logged commands depend on it."""
 
 _INTEGER: Final = re.compile(rb"0|-?[1-9]\d{0,18}")
 _DOUBLE, _BITS = struct.Struct(">d"), struct.Struct(">Q")
@@ -48,7 +48,7 @@ def encode_score(score: float) -> bytes:
 
 
 def decode_score(stored: bytes) -> float:
-    """Return the argument of `encode_score`; ValueError unless it has eight bytes."""
+    """Decode a stored score; ValueError unless it has eight bytes."""
     if len(stored) != _BITS.size:
         raise ValueError(f"a score of {len(stored)} bytes")
     (bits,) = _BITS.unpack(stored)
@@ -62,7 +62,7 @@ def scored_member(name: bytes) -> tuple[bytes, float]:
 
 
 def charge_reply(view: Any, refuse: Callable[[], NoReturn], element: T) -> T:
-    """Take the size of an element from `view.roots.reply_bytes`; `refuse` if that is less."""
+    """Charge an element to `view.roots.reply_bytes` and return it; `refuse` if it does not fit."""
     view.roots.reply_bytes -= _reply_bytes(element)
     if view.roots.reply_bytes < 0:
         refuse()

@@ -28,7 +28,7 @@ class _Entry:
     large_bytes: int
     """The size of a large row, 0 for any other."""
     checked: int
-    """The number of deleted ranges that are known not to concern it."""
+    """The value of `_deletions` when the key was last checked against the deleted ranges."""
 
 
 class RowCache:
@@ -92,8 +92,9 @@ class RowCache:
     def delete(self, ranges: Sequence[tuple[bytes, bytes]]) -> None:
         """Forget the rows of ranges that were just deleted from the store.
 
-        To look for them would take long. Instead a row is compared with the new ranges when it is
-        next asked for. One that has missed more than limits.CACHE_DELETED_RANGES is forgotten.
+        Searching the cache for them would take long. Instead, the next lookup of a row checks it
+        against the ranges that were deleted meanwhile. If those are more than
+        limits.CACHE_DELETED_RANGES, the row is dropped unchecked.
         """
         self._ranges = [*self._ranges, *ranges][-limits.CACHE_DELETED_RANGES :]
         self._deletions += len(ranges)

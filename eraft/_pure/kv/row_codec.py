@@ -5,9 +5,9 @@ bucket, u32 crc32(key), key -> u8 flags, u64 version (index of the last
 write), u64 expiry time in ms (0 for none), u64 for each further field, value.
 The lower 3 bits of the flags are the type of the value, 0 for a string, and the
 next one says that the value refers to other rows. Each of the upper 4 says that
-there is a further field, in the order of the bits. So rows with new types and
-fields are read by code that does not know these:
-`eraft.shardkv.types.value_types` does.
+there is a further field, in the order of the bits. So this module finds the
+value of any row without knowing its type or its fields.
+`eraft.shardkv.types.value_types` defines those.
 
 The digest of a replica's changes is the CRC-32 of all changes in their order.
 Each change is `u32 size of the key, u32 size of the row` (little-endian, 2**32-1
@@ -68,7 +68,7 @@ def value_at(flags: int) -> int:
 
 
 def decode_header(row: bytes | bytearray | memoryview) -> tuple[int, int, int]:
-    """Return flags, version and expiry time in ms (0 for none) of a row, of which this may be all.
+    """Return flags, version and expiry time in ms (0 for none) of a row, or of just its header.
 
     Raises:
         InvariantViolation: the store holds something that is not a row.
@@ -135,7 +135,7 @@ def sorted_rows(
 ) -> tuple[list[bytes], list[bytes | None]]:
     """Return the keys with start <= key < end in order, and the row of each.
 
-    Thousands of pairs instead would keep the garbage collector busy.
+    The result is two lists, because thousands of tuples would keep the garbage collector busy.
     """
     keys = sorted([key for key in rows if start <= key and (end is None or key < end)])
     return keys, [rows[key] for key in keys]

@@ -12,8 +12,9 @@ __all__ = ["Pattern", "headers", "note_lengths", "note_matches", "tails", "take"
 _TYPES = 8
 
 Pattern: TypeAlias = tuple[int, bytes, bool, bool, dict[bytes, None]]
-"""A type; the end of keys; whether that text may be anywhere in them; whether deleted keys match
-too; and the keys that have matched."""
+"""(type, text, anywhere, transient, found). A key of that type matches if it ends with `text`, or
+with `anywhere` if it contains it. With `transient`, deleted keys match too. `found` collects the
+matches."""
 
 
 def take(
@@ -53,10 +54,12 @@ def note_lengths(
 ) -> None:
     """Bring `known` up to date with the DATA rows among these, whose keys have the prefix.
 
-    `known` has items, type and version of some trees, by key. A tree is added once it has as many
-    items as its floor, and removed when its key has no tree of a type with a floor any longer.
-    `floors` has for a bucket, or else for -1, the floor of each of the 8 types. It is 0,
-    for all buckets alike, if the type is of no interest.
+    `known` maps the key of a long collection to its number of items, its type and its version. A
+    collection enters once its items reach the *floor* of its type. It leaves when its key is
+    deleted, or gets a type without a floor.
+
+    `floors` maps a bucket to the floors of the 8 types; -1 stands for all other buckets. A type
+    that is not tracked has the floor 0 in every bucket.
     """
     for key, row in rows.items():
         if not key.startswith(prefix):

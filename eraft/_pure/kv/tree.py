@@ -57,7 +57,7 @@ __all__ = [
 CHILD: Final = struct.Struct(">QQ")
 """The value of an inner page's item."""
 LONG: Final = struct.Struct(">QII")
-"""The value of a leaf's item that has a long one."""
+"""The reference that a leaf's item has in place of a long value."""
 LONG_MARK: Final = b"\xff"
 """The first byte of a long value's row. No page is so high."""
 
@@ -161,11 +161,12 @@ class Pages:
         self.work_bytes = 0
         """The work that `on_work` has not been told of."""
         self.first_number = self.next_number = 0
-        """The range of the new numbers, both 0 without any."""
+        """The range of the page numbers that the command has allocated; both 0 if there are
+        none."""
         self.has_garbage = False
         """Whether the changes have a new row of garbage."""
         self.count = 0
-        """How many rows have changed since `limit`, but for long values that were written."""
+        """How many rows have changed since `limit`. Writes of long values do not count."""
         self._rows = rows
         self._on_work = on_work
         self._prefix = row_key[_GENERATION] + _PAGE_KIND + row_key[_BUCKET]
@@ -271,7 +272,8 @@ class Tree:
 
     def __init__(self, pages: Pages, root: bytes = b"", unordered: bool = False) -> None:
         self.largest_bytes, self.state, page = decode_root(root) if root else (0, b"", bytes(3))
-        """No long value is larger; and at most 255 bytes of the type's own."""
+        """`largest_bytes` is an upper bound of the long values. `state` has up to 255 bytes that
+        the collection's type may use."""
         self.height, self._items = decode_page(page)
         self.changed = False
         self.added = self.removed = 0
@@ -304,10 +306,10 @@ class Tree:
     def items(
         self, rank: int, count: int, backwards: bool = False, long_values: bool = True
     ) -> list[tuple[bytes, bytes]]:
-        """Return the first of `count` names and values, from an existing rank on.
+        """Return up to `count` pairs of name and value, from an existing rank on.
 
-        They end with their leaf, or once they have limits.ROWS_FETCHED_BYTES of values. Without
-        `long_values` those are not read, and are empty.
+        The result stops early at the end of the leaf, or after limits.ROWS_FETCHED_BYTES of values.
+        Without `long_values`, each long value is returned as b"", and its row is not read.
         """
         found, size_bytes = [], 0
         for item in self._rest_of_leaf(rank, backwards)[:count]:
@@ -320,7 +322,7 @@ class Tree:
         return found
 
     def find(self, value: bytes, rank: int, count: int, backwards: bool = False) -> int:
-        """Return the first of `count` existing ranks from `rank` on that has a value, or -1."""
+        """Search `count` existing items from `rank` on; return the first rank of `value`, or -1."""
         signature = LONG.pack(0, len(value), crc32(value))[_NUMBER.size :]
         while count:
             for item in self._rest_of_leaf(rank, backwards)[:count]:
@@ -366,8 +368,9 @@ class Tree:
     def remove_ranks(self, rank: int, count: int) -> None:
         """Remove `count` existing ranks from `rank` on.
 
-        Of more than limits.REMOVED_AT_ONCE, whole children become garbage without being read: one
-        row for each page that loses any, after the rows for its other children.
+        If they are more than limits.REMOVED_AT_ONCE, whole subtrees become garbage without being
+        read. Each page that loses subtrees gets one row of garbage, which is numbered after those
+        of its remaining children.
         """
         if not 0 <= rank <= rank + count <= len(self):
             raise IndexError(f"{count} ranks from {rank} on, of {len(self)}")
@@ -427,7 +430,7 @@ class Tree:
         return [*path, _Node(number, 0, items, at)], names[at : at + 1] == [name]
 
     def _to_rank(self, rank: int, ranks: int) -> list[_Node]:
-        """Return the path to one of so many ranks. That behind all others is in the last leaf."""
+        """Return the path to a rank below `ranks`. The rank of an append is in the last leaf."""
         if not 0 <= rank < ranks:
             raise IndexError(f"rank {rank} of {ranks}")
         self._pages.add_work(limits.ELEMENT_WORK_BYTES)

@@ -120,7 +120,7 @@ def scan(buffer: bytes | mmap, offset: int, salt: int, segment_seq: int) -> Scan
 
     Without a valid record, the items are empty, the last value is `offset`
     itself, and the positions are 0. Only with BAD_BODY the positions are those of
-    the header, whose own checksum is right. No bytes at `offset` raise an error.
+    the header, whose own checksum is right. Damaged bytes never raise an error.
     """
     end = offset + RECORD_HEADER_BYTES
     header = bytes(buffer[offset:end])

@@ -1,4 +1,9 @@
-"""The log writer thread, which syncs records and then sends the acknowledgements to peers."""
+"""The log writer thread, which syncs records and then sends the acknowledgements to peers.
+
+A *request* is one record to write and sync. Its *answers* are the frames that acknowledge it. The
+thread sends them itself, so that a leader need not wait for its follower's event loop. A *quiet*
+request does not even wake that loop, which learns of it at its next call of `heard`.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +47,7 @@ class Wire:
     def __init__(
         self, fd: int, link: Any, transport: Any, records: RecordLayer | None = None
     ) -> None:
-        """`records` encrypts the frames; the transport carries what comes of that."""
+        """With TLS, `records` encrypts the frames, and the transport carries the ciphertext."""
         self.link = link
         """Sends the frames that cannot leave at once."""
         self._transport = transport
@@ -54,7 +59,8 @@ class Wire:
     def send(self, data: bytes) -> int:
         """Send without blocking, and return the number of bytes sent; OSError if it is broken.
 
-        The transport's buffer must be empty. After a partial send it has the rest.
+        The transport's buffer must be empty. After a partial send, the caller has to give the rest
+        to the transport.
         """
         with self._lock:
             sent_bytes = self._send(data)
@@ -64,8 +70,8 @@ class Wire:
     def post(self, frames: list[bytes]) -> bool:
         """Send frames at once. Return False if the link has to send them.
 
-        Without TLS that goes for several frames, which would have to be copied. The link hears of
-        errors.
+        That is so while the transport has buffered data. Without TLS it is also so for several
+        frames, because joining them would copy them. An error closes the link.
         """
         try:
             records = self.records
@@ -97,7 +103,7 @@ class Wire:
             self._held = True
 
     def answer(self, data: bytes) -> bool:
-        """Send all of this for the log writer; return False if it has to wait.
+        """Send an answer from the log writer's thread; return False if the event loop has to.
 
         If only a part can leave, the peer has not read for long. The connection ends, and is made
         anew.
@@ -107,7 +113,7 @@ class Wire:
                 return False
             try:
                 if self.records is not None:
-                    if not self._has_room():  # a record that is made cannot be left to the link
+                    if not self._has_room():  # once encrypted, the answer has to leave from here
                         return False
                     data = self.records.encrypt(data)
                 sent_bytes = self._send(data)
@@ -179,7 +185,10 @@ class LogWriter:
         return self._eventfd
 
     def heard(self) -> bool:
-        """Return whether a request has finished since the last call; none stays quiet."""
+        """Return whether a request has finished since the last call.
+
+        A quiet request that is still under way becomes an ordinary one, and will write the eventfd.
+        """
         was_quiet, self.quiet, self.late_s = self.quiet, False, 0.0
         if was_quiet and not self._unheard.acquire(blocking=False):
             self.late_s = time.monotonic() - self._done_s
@@ -246,7 +255,7 @@ class LogWriter:
         self._queue.put((fd, offset, data, position, answers))
 
     def take_unsent(self) -> list[tuple[Wire, bytes]]:
-        """Return answers to requests that are done which the thread could not send."""
+        """Return and forget the answers that the thread could not send after their sync."""
         return [self._unsent.get() for _ in range(self._unsent.qsize())]
 
     def close(self) -> None:

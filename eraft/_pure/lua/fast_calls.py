@@ -19,16 +19,17 @@ class FastCalls:
     """Executes the commands that have a compiled handler, but for MSET and MSETNX of several keys.
 
     Args:
-        write_set: The rows that the commands see and change. Its index of keys knows those of
-            `rows` only after they were used here.
+        write_set: The rows that the commands see and change. Its key index learns of a key
+            in `rows` only when a command uses that key.
         rows: The replica's present rows, which stay as they are.
         index: The index of the entry that will have the commands.
-        clock_ms: Its time.
+        clock_ms: The time of that entry.
     """
 
     def __init__(self, write_set: Rows, rows: Rows, index: int, clock_ms: int) -> None:
         self.left_bytes = 0
-        """The work that may still be done here, so that this needs no check for each command."""
+        """The work that the fast path may still do. After that, commands take the slow path, which
+        checks the script's limits."""
         self.size_bytes = 0
         """The size of the rows that were changed here; the write set does not count them."""
 
@@ -62,7 +63,7 @@ class CallsBase:
     writes: WriteBatch
     """The commands that have written, as they are logged: DEL has only the keys that existed."""
     write_reply: Any
-    """The reply to the first of them, if a script has called that."""
+    """The reply to the first command in `writes`, if a script has called that command."""
 
     def __call__(self, args: list[bytes]) -> Any:
         """Return the reply to a command."""

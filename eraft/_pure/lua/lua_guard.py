@@ -97,7 +97,7 @@ return begin, stop, shift, follow, sethook
 
 
 class Guard:
-    """The limits of what runs in one runtime of lupa."""
+    """The limits of the scripts in one runtime of lupa."""
 
     __slots__ = ("_began_s", "_begin", "_sethook", "follow", "shift", "stop")
 
@@ -106,7 +106,7 @@ class Guard:
         self._begin, self.stop, self.shift, self.follow, self._sethook = lua.execute(
             _SOURCE, thread_time, name=b"=[sandbox]"
         )
-        """`stop(reason)` is a function of Lua that ends what runs.
+        """`stop(reason)` is a function of Lua that ends the running script.
 
         `shift(t, first, last, step)` gives each index from `first` to `last` the value of the next
         index in that direction, within the limits. It moves the end of a list: either `step` is 1
@@ -121,10 +121,10 @@ class Guard:
     def begin(
         self, instructions: float, seconds: float, renew: Callable[[], float] | None = None
     ) -> None:
-        """Give these limits to what runs next. The seconds are CPU time of this thread.
+        """Set the limits of the next script. The seconds are CPU time of this thread.
 
-        Whenever they are over, `renew` returns further ones, or 0. It never raises. While it waits,
-        other threads may use other runtimes.
+        When the time is used up, `renew` is called. It returns further seconds, or 0 to stop the
+        script, and must not raise. While it blocks, other threads may use other runtimes.
         """
         self._began_s = thread_time()
         self._sethook()  # otherwise the last limits would count for the first steps of `_begin`

@@ -1,7 +1,8 @@
-"""Replies as rows keep them: in RESP3, but for one null.
+"""The encoding of replies that are cached in rows or sent between nodes.
 
-RESP3 writes NO_ARRAY as any other null, so that is kept as in RESP2. Then clients of both protocols
-get a cached reply in the same form as the first one. For that reason pairs have marks of their own.
+A decoded reply must look like the original to clients of both RESP2 and RESP3. So the encoding is
+RESP3, except where that loses a difference that RESP2 shows: NO_ARRAY is `*-1`, `Pairs` begin with
+`&`, and `NamedPairs` with `@`.
 """
 
 from collections.abc import Callable, Mapping

@@ -42,8 +42,8 @@ class RecordLayer:
     def decrypt(self, data: bytes, buffer: memoryview) -> int:
         """Put the plaintext of all records that are complete now into `buffer`; return its size.
 
-        Only an incomplete record stays behind, so there is no input of which the socket does not
-        tell. For that, `buffer` needs RECORD_BYTES more than `data` has. What follows
+        Only an incomplete record stays buffered, so the caller may wait for the socket to become
+        readable again. For that, `buffer` needs RECORD_BYTES more than `data` has. Input behind
         close_notify is dropped.
 
         Raises:
