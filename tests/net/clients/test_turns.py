@@ -6,7 +6,6 @@ import asyncio
 import errno
 import socket
 from itertools import pairwise
-from statistics import median
 
 import pytest
 
@@ -30,15 +29,27 @@ UNFINISHED = command("ECHO", bytes(16 * limits.RECEIVE_BUFFER_BYTES))[:-1]
 async def test_between_turns_only_a_few_busy_senders_are_read_from(
     node: Node, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A sender is busy if it has filled a buffer in the last turn, or waits to be read from.
+
+    Any other sender has run out of data. The node has to read from it once to learn that it has
+    more, as from a new one, and the kernel decides how many of those come in one turn.
+    """
+    busy: set[RespConnection] = set()
+    filled: list[RespConnection] = []
     again = [0]
-    """By turn: full buffers of connections that had filled one before."""
+    """By turn: the buffers that busy senders have filled."""
     updated, turn = RespConnection.buffer_updated, ServedNode.drain
 
     def count(connection: RespConnection, size_bytes: int) -> None:
-        again[-1] += connection.full_buffers > 0 and size_bytes == limits.RECEIVE_BUFFER_BYTES
+        if size_bytes == limits.RECEIVE_BUFFER_BYTES:
+            again[-1] += connection in busy or connection in filled
+            filled.append(connection)
         updated(connection, size_bytes)
 
     def count_turn(served: ServedNode) -> object:
+        nonlocal busy
+        busy = {it for it in busy if it in it.traffic.waiting_to_read}.union(filled)
+        filled.clear()
         again.append(0)
         return turn(served)
 
@@ -58,8 +69,7 @@ async def test_between_turns_only_a_few_busy_senders_are_read_from(
         for stream in streams:
             stream.writer.close()
     assert sum(again) > SENDERS
-    # A sender whose data was late is not paused, and so can add one buffer to a later turn.
-    assert median(filter(None, again)) < 2 * FULL_BUFFERS and max(again) < FULL_BUFFERS + SENDERS
+    assert max(again) < 2 * FULL_BUFFERS
 
 
 @pytest.mark.system
