@@ -169,6 +169,31 @@ def test_a_damaged_stream_and_a_full_disk_change_nothing(
     source.check(3)
 
 
+def test_a_restore_that_has_begun_to_delete_goes_on_at_a_full_disk(
+    source: Source, monkeypatch
+) -> None:
+    """The disk has room once the old keys are gone. Before that, it would refuse a dry run."""
+    flags = ("--database", 3, "--replace", "--match", "[qu]*")
+    send, old_keys = replay_request.send, 3
+
+    def filling_up(request, key, expected, wanted, commands):
+        nonlocal old_keys
+        deletes = any(b"\r\nDEL\r\n" in it for it in commands)
+        if commands and not deletes and 0 < old_keys < 3:
+            raise admin.Refused("OOM the disk is full")
+        reply = send(request, key, expected, wanted, commands)
+        old_keys -= deletes
+        if deletes and old_keys == 2:
+            raise KeyboardInterrupt
+        return reply
+
+    monkeypatch.setattr(replay_request, "BATCH_COMMANDS", 1)
+    monkeypatch.setattr(replay_request, "send", filling_up)
+    assert source.restore(*flags) == 130
+    assert source.restore(*flags) == 0
+    source.check(3)
+
+
 def test_times_to_live_run_on_unless_they_are_shifted(source: Source, tmp_path, capsys) -> None:
     own, source.backup = source.clients[9], tmp_path / "short"
     own.set("short", 1, px=1500)
@@ -224,9 +249,17 @@ def test_a_value_that_the_cluster_would_refuse_changes_nothing(
         assert "value_size_bytes" in capsys.readouterr().err and own.keys() == [b"later"]
 
 
-@pytest.mark.parametrize("denied", ["set", "eraft.fill"])
-def test_a_user_who_may_flush_but_not_load_changes_nothing(source: Source, denied, capsys) -> None:
+@pytest.mark.parametrize(
+    ("denied", "is_fenced"), [("set", False), ("eraft.fill", False), ("set", True)]
+)
+def test_a_user_who_may_flush_but_not_load_changes_nothing(
+    source: Source, denied, is_fenced, monkeypatch, capsys
+) -> None:
     own = source.clients[3]
+    if is_fenced:
+        with monkeypatch.context() as patch:
+            interrupt_at(patch, 5, lambda: None)
+            assert source.restore("--database", 3, "--replace") == 130
 
     def change_rights(rule: str) -> None:
         own.execute_command("ACL", "SETUSER", "default", rule)
@@ -240,6 +273,8 @@ def test_a_user_who_may_flush_but_not_load_changes_nothing(source: Source, denie
     finally:
         change_rights("+@all")
     assert "NOPERM" in capsys.readouterr().err
+    if is_fenced:
+        assert source.restore("--database", 3, "--abandon") == 0
     source.check(3)
 
 

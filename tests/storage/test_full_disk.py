@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import time
 from collections.abc import Iterator
@@ -14,6 +15,7 @@ import pytest
 from eraft import limits
 from eraft.errors import StoreStalled
 from eraft.storage.rocks import RocksStore
+from eraft.storage.rocks_options import BLOB_RENEWED
 
 pytestmark = pytest.mark.ci
 
@@ -33,6 +35,37 @@ def disk(tmp_path: Path) -> Iterator[Path]:
     subprocess.run(["umount", "-l", path], check=True)
 
 
+def fill(disk: Path) -> Path:
+    """Return a new file that takes all free space."""
+    filler = disk / "filler"
+    with pytest.raises(OSError, match="No space left"), filler.open("wb", buffering=0) as file:
+        while True:
+            file.write(bytes(4096))
+    return filler
+
+
+def renewed_share(store: RocksStore) -> float:
+    """Return RocksDB's own setting. It shows its settings only in a file, after each change."""
+    store._database.set_options({"report_bg_io_stats": "true"})
+    store._database.set_options({"report_bg_io_stats": "false"})
+    options = max(Path(store.path).glob("OPTIONS-*[0-9]")).read_text()
+    return float(re.search(r"blob_garbage_collection_age_cutoff=(.*)", options)[1])
+
+
+@pytest.mark.system
+def test_a_setting_is_taken_back_although_it_did_not_reach_the_options_file(disk: Path) -> None:
+    """Otherwise each later compaction would copy all blobs."""
+    store = RocksStore(str(disk / "state"), write_buffer_bytes=limits.MIB)
+    filler = fill(disk)
+    with pytest.raises(Exception, match="Unable to persist options"):
+        store._renew(1.0)
+    filler.unlink()
+    assert renewed_share(store) == 1.0
+    store.plan_compaction(free_bytes=100 * limits.MIB)
+    assert renewed_share(store) == BLOB_RENEWED
+    store.close()
+
+
 @pytest.mark.system
 def test_it_resumes_once_there_is_space(disk: Path) -> None:
     chance = Random(1)
@@ -45,10 +78,7 @@ def test_it_resumes_once_there_is_space(disk: Path) -> None:
         expected.update(rows)
 
     write()
-    filler = disk / "filler"
-    with pytest.raises(OSError, match="No space left"), filler.open("wb", buffering=0) as file:
-        while True:
-            file.write(bytes(4096))
+    filler = fill(disk)
     with pytest.raises(StoreStalled, match="cannot flush"):
         store.flush()
     with pytest.raises(StoreStalled, match="No space left"):
