@@ -10,6 +10,7 @@ import signal
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
+from itertools import permutations
 from math import inf
 from random import Random
 
@@ -296,6 +297,11 @@ def deaf(target: Target) -> AbstractContextManager[None]:
 def cut_off(target: Target) -> AbstractContextManager[None]:
     """Drop all packets between the node and the other nodes. Clients still reach all nodes."""
     return _cut(target, both_ways(target.victim.name, [other.name for other in target.others]))
+
+
+def cut_all(target: Target) -> AbstractContextManager[None]:
+    """Drop all packets between any two nodes. Clients still reach all nodes."""
+    return _cut(target, [*permutations(target.names, 2)])
 
 
 def away(target: Target) -> AbstractContextManager[None]:

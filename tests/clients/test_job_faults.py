@@ -114,8 +114,12 @@ def test_each_job_runs_behind_the_balancer(tmp_path: Path, name: str) -> None:
 
 @pytest.mark.parametrize("name", GUIDED)
 def test_with_patience_no_library_notices_an_outage(tmp_path: Path, name: str) -> None:
-    # The kills come first: after a cut, RQ's new connections go to a master that would be killed.
-    report = tried(tmp_path, guided(name), OUTAGES[::-1])
+    """The majority is lost twice: by kills before a cut, and without any after it.
+
+    Patience helps only at a node that keeps running. After a cut, a library can have its old
+    connections at one node and new ones at another, so no two nodes could be killed.
+    """
+    report = tried(tmp_path, guided(name), [*OUTAGES[::-1], Step("cut_all", True, LONG_S)])
     assert (report.lost, report.without_result, report.errors, report.exits) == ([], {}, 0, 0)
 
 

@@ -64,7 +64,9 @@ def _group_of_jobs(cluster: ChaosCluster) -> int:
 
 
 OUTAGES = (faults.kill, faults.pause, faults.cut_off, faults.away, lose_majority)
-FAULTS = {it.__name__: it for it in (*OUTAGES, faults.answers_lost, move, rolling_restart)}
+FAULTS = {
+    it.__name__: it for it in (*OUTAGES, faults.cut_all, faults.answers_lost, move, rolling_restart)
+}
 
 
 class Harm(NamedTuple):
