@@ -26,10 +26,10 @@ from eraft.net.patient_task import PatientTask, finished
 from eraft.net.process import dependencies, descriptors
 from eraft.net.process import signals as process_signals
 from eraft.net.server import EXIT_FAILED, Server
-from eraft.node.leading.member_setup import MemberSetup, Plan
 from eraft.node.monitoring.health import unjoined_reasons
 from eraft.node.node import Node
 from eraft.node.options import NodeOptions
+from eraft.node.placement.member_setup import MemberSetup, Plan
 from eraft.node.shards.hosted_replica import HostedRead, HostedReplica, not_leader
 from eraft.storage.directory import DataDirectory, open_directory, unformat_directory
 from eraft.storage.hosted_rows import ReplicaRows, StateMachine

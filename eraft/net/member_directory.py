@@ -11,8 +11,8 @@ from eraft.errors import ConfigError
 from eraft.metaserver.initial_table import bootstrap_table
 from eraft.net.ports.advertised import format_address, unusable
 from eraft.net.ports.exposure import check_exposed
-from eraft.node.leading.member_setup import Plan
 from eraft.node.options import NodeOptions
+from eraft.node.placement.member_setup import Plan
 from eraft.storage.directory import Identity, format_directory, is_formatted
 from eraft.types import split_address
 

@@ -10,6 +10,7 @@ from eraft.errors import LogCorrupt
 from eraft.metaserver.initial_table import bootstrap_table
 from eraft.metaserver.table import ConfigTable
 from eraft.node.auth.authenticator import RESTORING, Authenticator
+from eraft.node.auth.tls_expiry import Expiry
 from eraft.node.clients.service import Service
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.disk.disk_speed import DiskSpeed
@@ -22,11 +23,8 @@ from eraft.node.disk.pins import Pins
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.disk.throttle import Throttle
 from eraft.node.disk.writing import Writing
-from eraft.node.leading.leadership import Leadership
-from eraft.node.leading.planner import Planner
-from eraft.node.leading.reconcile import Reconcilers
-from eraft.node.lease_switch import LeaseSwitch
 from eraft.node.moves.mover import Mover
+from eraft.node.moves.planner import Planner
 from eraft.node.node import Node
 from eraft.node.options import NodeOptions
 from eraft.node.peers.channel import Channel
@@ -36,15 +34,20 @@ from eraft.node.peers.known import Peer, Peers
 from eraft.node.peers.link_health import LinkHealth
 from eraft.node.peers.node_load import LoadMeter
 from eraft.node.peers.outbox import Outbox
+from eraft.node.placement.leadership import Leadership
 from eraft.node.placement.placement import Placement
+from eraft.node.placement.reconcile import Reconcilers
 from eraft.node.relay.relays import Relays
 from eraft.node.relay.starts import Start
 from eraft.node.relay_leader.batch_server import BatchServer
 from eraft.node.relay_leader.context import LeaderContext
 from eraft.node.relay_leader.older_fronts import OlderFronts
 from eraft.node.replica.disk_space import DiskSpace
+from eraft.node.replica.lease_switch import LeaseSwitch
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import StoredReplica
+from eraft.node.replica.snapshots.receiving import SnapshotReceiver
+from eraft.node.replica.snapshots.sending import SnapshotSender
 from eraft.node.replica_events import ReplicaEvents
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.master_choice import MasterChoice
@@ -52,13 +55,10 @@ from eraft.node.routing.router import Router
 from eraft.node.shards.forwarding import Forwarding
 from eraft.node.shards.hosted_replica import HostedReplica
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.node.snapshots.receiving import SnapshotReceiver
-from eraft.node.snapshots.sending import SnapshotSender
 from eraft.node.table.catalog import Catalog
 from eraft.node.table.meta_client import MetaClient
 from eraft.node.table.meta_replica import MetaReplica
 from eraft.node.ticking import Ticking
-from eraft.node.tls_expiry import Expiry
 from eraft.storage.directory import Identity
 from eraft.storage.replica_rows import ReplicaRows, StateStore
 from eraft.storage.rows import NODE_GENERATION

@@ -14,7 +14,7 @@ from eraft.node.commands.other_clients import execute_for_peer
 from eraft.node.node import Node
 from eraft.node.replica.divergence import DigestReport
 from eraft.node.replica.fast_path import FastPath
-from eraft.node.snapshots import snapshot_frames
+from eraft.node.replica.snapshots import snapshot_frames
 from eraft.node.table.meta_client import COPY_ID, Answer, encode_answer
 from eraft.types import Message
 

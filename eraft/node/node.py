@@ -16,6 +16,7 @@ from eraft import features, limits
 from eraft._impl import resp
 from eraft.metaserver.table import ConfigTable
 from eraft.node.auth.authenticator import Authenticator
+from eraft.node.auth.tls_expiry import Expiry
 from eraft.node.clients import command_handlers
 from eraft.node.clients.connection import Connection
 from eraft.node.clients.service import Service
@@ -30,12 +31,8 @@ from eraft.node.disk.prefetching import Prefetching
 from eraft.node.disk.throttle import Throttle
 from eraft.node.disk.writing import Writing
 from eraft.node.events.node_events import NodeEvents
-from eraft.node.leading.leadership import Leadership
-from eraft.node.leading.member_setup import MemberSetup
-from eraft.node.leading.planner import Planner
-from eraft.node.leading.reconcile import Reconcilers
-from eraft.node.lease_switch import LeaseSwitch
 from eraft.node.moves.mover import Mover
+from eraft.node.moves.planner import Planner
 from eraft.node.options import NodeOptions
 from eraft.node.outputs import Outputs
 from eraft.node.peers.gossip import Announcement, Gossip, Lead
@@ -44,26 +41,29 @@ from eraft.node.peers.known import Peers
 from eraft.node.peers.link_health import LinkHealth
 from eraft.node.peers.node_load import LoadMeter
 from eraft.node.peers.outbox import Outbox
+from eraft.node.placement.leadership import Leadership
+from eraft.node.placement.member_setup import MemberSetup
 from eraft.node.placement.placement import Placement
+from eraft.node.placement.reconcile import Reconcilers
 from eraft.node.relay.relays import Relays
 from eraft.node.relay_leader.batch_server import BatchServer
 from eraft.node.relay_leader.older_fronts import OlderFronts
 from eraft.node.replica.disk_space import DiskSpace
+from eraft.node.replica.lease_switch import LeaseSwitch
 from eraft.node.replica.replica import Replica
+from eraft.node.replica.snapshots.receiving import SnapshotReceiver
+from eraft.node.replica.snapshots.sending import SnapshotSender
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.session.session import Port, Session
 from eraft.node.shards.forwarding import Forwarding
 from eraft.node.shards.shard_base import ShardListener
-from eraft.node.snapshots.receiving import SnapshotReceiver
-from eraft.node.snapshots.sending import SnapshotSender
 from eraft.node.table.catalog import Catalog
 from eraft.node.table.known_stores import stores_digest
 from eraft.node.table.meta_client import MetaClient, OnAnswer
 from eraft.node.table.meta_replica import RETRY, MetaReplica
 from eraft.node.ticking import Ticking
-from eraft.node.tls_expiry import Expiry
 from eraft.node.turn import Turn, hold_of
 from eraft.raft import Leasing, fast_path
 from eraft.shardkv.ownership import Ownership

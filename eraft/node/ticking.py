@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from math import ceil
 
 from eraft.node.disk.disk_speed import DiskSpeed
-from eraft.node.leading.leadership import Leadership
+from eraft.node.placement.leadership import Leadership
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
 

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from eraft.node.histogram import BOUNDS_S
+from eraft.node.timings import BOUNDS_S
 from tests.hot.twin import Twin
 
 COMPILED, PURE = Twin("cython"), Twin("python")

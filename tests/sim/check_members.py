@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from eraft.metaserver.parts import Group
 from eraft.metaserver.table import ConfigTable
-from eraft.node.leading.reconcile import PROMOTE_WITHIN_ENTRIES
 from eraft.node.node import Node
+from eraft.node.placement.reconcile import PROMOTE_WITHIN_ENTRIES
 from eraft.node.replica.replica import Replica
 from eraft.types import ConfState
 from tests.sim.check_state import Violation

@@ -11,7 +11,7 @@ from eraft import databases, limits
 from eraft._impl import row_codec as codec
 from eraft.node.node import Node
 from eraft.node.peers import handshake
-from eraft.node.snapshots.receiving import SNAPSHOT_KEEP_S
+from eraft.node.replica.snapshots.receiving import SNAPSHOT_KEEP_S
 from eraft.storage.snapshots import generations
 from tests.linear.checker import explain_all
 from tests.sim.archiving import ArchiveCheck

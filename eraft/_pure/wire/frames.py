@@ -49,7 +49,7 @@ With the request id `report` it is the sender's state: `eraft.node.monitoring.no
 DIGEST: Final = 8
 """A replica's digest at a CHECK entry, for the leader: `eraft.node.replica.divergence`."""
 SNAPSHOT_REQUEST: Final = 9
-"""The receiver of a snapshot asks for chunks: `eraft.node.snapshots.snapshot_frames`."""
+"""The receiver of a snapshot asks for chunks: `eraft.node.replica.snapshots.snapshot_frames`."""
 SNAPSHOT_CHUNK: Final = 10
 """The sender answers with a chunk: see `snapshot_frames`."""
 SNAPSHOT_END: Final = 11
@@ -81,7 +81,7 @@ TICKETS: Final = 23
 TICKETED: Final = 24
 """The leader's answer, or the replies of tickets: see `ticket_frames`."""
 TRACK: Final = 25
-"""A node asks a group's leader for the keys that change: `eraft.node.tracking.change_frames`."""
+"""A node asks a group's leader for the keys that change: `eraft.node.events.tracking.change_frames`."""
 CHANGES: Final = 26
 """The next frame of the leader's answer: see `change_frames`."""
 MONITOR: Final = 27

@@ -12,8 +12,8 @@ from typing import Final
 
 from eraft.cli.arguments import add_path
 from eraft.errors import ConfigError, StorageError
-from eraft.node import skipped_commands
-from eraft.node.skipped_commands import Position
+from eraft.node.replica import skipped_commands
+from eraft.node.replica.skipped_commands import Position
 from eraft.storage.replica_rows import RocksStore
 from eraft.tools import times
 from eraft.tools.archive.contents import Archive

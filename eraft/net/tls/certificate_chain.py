@@ -9,7 +9,7 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 
 from eraft import limits
-from eraft.node.tls_expiry import Expiry
+from eraft.node.auth.tls_expiry import Expiry
 
 
 def with_warnings(chain: Expiry, now_s: float) -> Expiry:

@@ -14,8 +14,8 @@ from cryptography.x509.oid import NameOID
 
 from eraft.errors import ConfigError
 from eraft.net.tls.certificate_chain import longest, with_warnings
+from eraft.node.auth.tls_expiry import Expiry
 from eraft.node.options import NodeOptions
-from eraft.node.tls_expiry import Expiry
 from eraft.types import cluster_name
 
 logger = logging.getLogger("eraft.net")

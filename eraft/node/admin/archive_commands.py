@@ -16,8 +16,8 @@ from eraft.errors import LogCompacted, ProtocolError, StoreStalled
 from eraft.node.admin.copy_command import HOSTED, LATE
 from eraft.node.node import Node
 from eraft.node.replica.read_request import AnsweredRead
+from eraft.node.replica.snapshots.sending import SNAPSHOT_SLICE_ROWS
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.node.snapshots.sending import SNAPSHOT_SLICE_ROWS
 from eraft.node.table.meta_client import OnAnswer
 from eraft.node.turn import Job
 from eraft.storage import rows as layout

@@ -43,13 +43,13 @@ from eraft.node.clients.standalone import relayed_commands, relayed_transactions
 from eraft.node.commands import transactions
 from eraft.node.commands.context import Later
 from eraft.node.commands.error_texts import NO_REPLY
+from eraft.node.commands.statistics import NO_COMMAND
 from eraft.node.replica.proposals import NEVER
 from eraft.node.routing import router
 from eraft.node.scripts.script_cache import BY_TEXT
 from eraft.node.session.reply_queue import PendingReply
 from eraft.node.session.session import Port, Session
-from eraft.node.statistics.statistics import NO_COMMAND
-from eraft.node.wrong_mode import NOT_STANDALONE
+from eraft.node.session.wrong_mode import NOT_STANDALONE
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import error, is_limit_error

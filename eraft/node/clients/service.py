@@ -11,9 +11,13 @@ from eraft.node.clients.blocking.polling import Polling
 from eraft.node.clients.waiting_clients import WaitingClients
 from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.commands.context import ServerContext, Usage
+from eraft.node.commands.statistics import Statistics
 from eraft.node.events.monitors import Monitors
 from eraft.node.events.node_events import NodeEvents
 from eraft.node.events.slow_subscribers import SlowSubscribers
+from eraft.node.events.tracking.change_feed import ChangeFeed
+from eraft.node.events.tracking.change_source import ChangeSource
+from eraft.node.events.tracking.tracking_table import TrackingTable
 from eraft.node.peers.channel import Channel
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.availability import Availability
@@ -26,14 +30,10 @@ from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.reply_queue import ClientMemory, ReplyQueue
 from eraft.node.session.session import Session
 from eraft.node.shards.shard_base import ShardHost
-from eraft.node.statistics.statistics import Statistics
 from eraft.node.tickets.front import Front
 from eraft.node.tickets.graces import Graces
 from eraft.node.tickets.ticket_server import TicketServer
 from eraft.node.tickets.verdicts import OUTAGE_ERRORS, Verdicts
-from eraft.node.tracking.change_feed import ChangeFeed
-from eraft.node.tracking.change_source import ChangeSource
-from eraft.node.tracking.tracking_table import TrackingTable
 from eraft.shardkv import pubsub, scan
 from eraft.shardkv.command_table.specs import COMMANDS
 from eraft.shardkv.errors import CommandError

@@ -8,8 +8,8 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.commands.error_texts import NO_REPLY, error, misused, read_timeout_ms
+from eraft.node.commands.statistics import NO_COMMAND
 from eraft.node.session.session import ReplyMode, Session
-from eraft.node.statistics.statistics import NO_COMMAND
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import SYNTAX_ERROR
 

@@ -10,7 +10,7 @@ from eraft.node.commands import acl, client_subcommands, info, replication
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.commands.error_texts import error, wrong_arity
 from eraft.node.session.session import Session
-from eraft.node.wrong_mode import NO_SELECT
+from eraft.node.session.wrong_mode import NO_SELECT
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import NOT_AN_INTEGER, parse_int
 

@@ -9,9 +9,13 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS, Redeliver
 from eraft.node.auth.authenticator import Authenticator
+from eraft.node.commands.command_times import CommandTimes
 from eraft.node.commands.persistence import Persistence
 from eraft.node.commands.settings import Settings
+from eraft.node.commands.statistics import Statistics
 from eraft.node.events.subscriber_counts import SubscriberCounts
+from eraft.node.events.tracking.change_feed import ChangeFeed
+from eraft.node.events.tracking.tracking_table import TrackingTable
 from eraft.node.options import NodeOptions
 from eraft.node.peers.channel import Channel
 from eraft.node.peers.client_broadcast import ClientBroadcast
@@ -28,10 +32,6 @@ from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.pause import Pause
 from eraft.node.session.reply_queue import ClientMemory
 from eraft.node.session.session import Session
-from eraft.node.statistics.command_times import CommandTimes
-from eraft.node.statistics.statistics import Statistics
-from eraft.node.tracking.change_feed import ChangeFeed
-from eraft.node.tracking.tracking_table import TrackingTable
 from eraft.node.turn import Turn
 
 _REDELIVER: Final = CLUSTER_SETTINGS[b"redeliver"]

@@ -9,9 +9,9 @@ from eraft._impl import resp
 from eraft.node.commands import info
 from eraft.node.commands.context import Args, ServerContext
 from eraft.node.commands.error_texts import NO_REPLY, misused
-from eraft.node.histogram import BOUNDS_S, Histogram
 from eraft.node.peers.node_load import percentile_us
 from eraft.node.session.session import Session
+from eraft.node.timings import BOUNDS_S, Histogram
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import parse_int
 

@@ -1,4 +1,4 @@
-"""The subcommands of CLIENT for client-side caching; `eraft.node.tracking` does the work."""
+"""The subcommands of CLIENT for client-side caching; `eraft.node.events.tracking` does the work."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 cimport cython
 from libc.stdint cimport int64_t
 
-from eraft.node.histogram cimport Histogram
+from eraft.node.timings cimport Histogram
 from eraft.node.peers.outbox cimport Outbox
 from eraft.node.turn cimport Turn
 from eraft.storage.write_ahead_log cimport WriteAheadLog as CWriteAheadLog

@@ -13,7 +13,7 @@ from eraft.node.commands.client_subcommands import describe
 from eraft.node.commands.context import Later, ServerContext
 from eraft.node.events.monitors import Monitors
 from eraft.node.session.session import Session
-from eraft.node.wrong_mode import NOT_STANDALONE
+from eraft.node.session.wrong_mode import NOT_STANDALONE
 from eraft.scripting import Script
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import error

@@ -13,13 +13,13 @@ from prometheus_client.metrics_core import Metric
 from eraft import IMPL, __version__, limits
 from eraft.diagnosis.usage_records import Usage
 from eraft.jobs.sources import State
-from eraft.node.histogram import BOUNDS_S, Histogram
 from eraft.node.monitoring import health, node_reports
 from eraft.node.monitoring.cluster_watch import Watch
 from eraft.node.monitoring.usage import view
 from eraft.node.node import Node
 from eraft.node.replica.replica import Replica
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.timings import BOUNDS_S, Histogram
 from eraft.node.turn import Job
 from eraft.shardkv import internal_errors
 from eraft.shardkv.permissions import Permissions

@@ -4,5 +4,5 @@ The leader of the target group drives the move (`move_target.py`): it pulls one 
 another. The leader of the source group answers (`move_source.py`). Neither has state of its own
 that matters: the next step follows from the applied state of its group and from the config table,
 so a new leader resumes where the last one stopped. `mover.py` calls both in each turn, and
-`move_frames.py` has the frames between the two.
+`move_frames.py` has the frames between the two. `planner.py` opens moves, at the metaserver.
 """

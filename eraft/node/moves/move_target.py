@@ -15,9 +15,9 @@ from eraft.metaserver.parts import Move
 from eraft.metaserver.table import ConfigTable
 from eraft.node.moves.move_frames import MoveOutcome, Page, Pull, Send
 from eraft.node.moves.move_proposals import MoveProposals, Reports
+from eraft.node.replica.snapshots.rate import Rate
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.node.snapshots.rate import Rate
 from eraft.shardkv import batches, idempotency
 from eraft.shardkv.moves.bucket_transfer import ChunkHead, Import, after_chunk
 from eraft.shardkv.ownership import Run, State

@@ -12,10 +12,10 @@ from eraft.node.moves.move_frames import MoveOutcome, Page, Pull
 from eraft.node.moves.move_proposals import MoveProposals, Reports
 from eraft.node.moves.move_source import Exporter
 from eraft.node.moves.move_target import Importer
+from eraft.node.replica.snapshots.rate import Rate
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_base import ShardHost
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.node.snapshots.rate import Rate
 from eraft.node.table.catalog import Catalog
 from eraft.node.table.meta_client import MetaClient
 

@@ -7,7 +7,7 @@ from typing import Annotated, NamedTuple
 
 from eraft import limits, schema
 from eraft.errors import ProtocolError
-from eraft.node.histogram import BOUNDS_S, Histogram
+from eraft.node.timings import BOUNDS_S, Histogram
 from eraft.node.turn import Turn
 
 

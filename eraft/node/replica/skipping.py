@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from eraft._impl import entry_log
 from eraft.errors import InvariantViolation
-from eraft.node.skipped_commands import Position, parse
+from eraft.node.replica.skipped_commands import Position, parse
 from eraft.raft.kinds import COMMANDS
 from eraft.shardkv import logged_commands
 

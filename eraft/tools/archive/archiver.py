@@ -20,7 +20,7 @@ from eraft import features, limits
 from eraft.errors import ConfigError, EraftError
 from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
-from eraft.node.snapshots.rate import Rate
+from eraft.node.replica.snapshots.rate import Rate
 from eraft.tools import times
 from eraft.tools.archive import objects
 from eraft.tools.archive.contents import Archive, Unrestorable, find_missing

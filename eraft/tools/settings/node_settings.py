@@ -6,8 +6,8 @@ from typing import Any, Final
 
 from eraft import schema
 from eraft.errors import ConfigError, ProtocolError
-from eraft.node import skipped_commands
 from eraft.node.options import PORTS, SETTINGS, NodeOptions, Setting
+from eraft.node.replica import skipped_commands
 from eraft.tools.files import text_files, toml_file
 from eraft.tools.settings import address
 

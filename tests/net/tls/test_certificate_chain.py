@@ -9,7 +9,7 @@ import pytest
 from cryptography import x509
 
 from eraft.net.tls.certificate_chain import longest
-from eraft.node.tls_expiry import Expiry
+from eraft.node.auth.tls_expiry import Expiry
 from eraft.tools.certificates import ca
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from eraft import limits
 from eraft._shared import pending_replies
-from eraft.node.statistics.statistics import Statistics
+from eraft.node.commands.statistics import Statistics
 from tests.sim.opening import opened
 
 ASKED = """

@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from eraft._shared import pending_replies
+from eraft.node.commands.statistics import KeyspaceStatistics
 from eraft.node.peers.gossip import KeyspaceCounts
-from eraft.node.statistics.statistics import KeyspaceStatistics
 from tests.node.relay.fronts import FRONT, answer, leader_of, standalone
 from tests.sim.commands import parse
 from tests.sim.conversation import Conversation, encoded

@@ -9,9 +9,9 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.node.commands.context import Link, Usage
 from eraft.node.commands.error_texts import NO_REPLY
+from eraft.node.commands.statistics import Rates, Statistics
 from eraft.node.routing.cluster_view import node_name
 from eraft.node.session.session import ReplyMode, Session
-from eraft.node.statistics.statistics import Rates, Statistics
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS
 from eraft.types import BUCKETS
 from tests.node.commands.local_node import Do, LocalNode

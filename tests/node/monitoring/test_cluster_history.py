@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from eraft import limits
-from eraft.node.histogram import BOUNDS_S
 from eraft.node.monitoring.cluster_history import History, NodeSecond
 from eraft.node.monitoring.node_reports import Report
 from eraft.node.peers.node_load import NONE, UNKNOWN, Latencies, percentile_us
+from eraft.node.timings import BOUNDS_S
 
 SECONDS = int(limits.HISTORY_POINT_S)
 

@@ -7,7 +7,7 @@ import pytest
 
 from eraft import IMPL, limits
 from eraft.errors import ConfigError
-from eraft.node import skipped_commands
+from eraft.node.replica import skipped_commands
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
 from tests.sim import planted_exceptions as planted

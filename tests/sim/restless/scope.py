@@ -8,7 +8,7 @@ from tests.sim.restless.exceptions import EXCEPTIONS
 
 NODE_TESTS = Path(__file__).parents[2] / "node"
 PATTERNS = (
-    *(f"{it}/test_*.py" for it in ("relay", "events", "tracking", "execution", "tickets")),
+    *(f"{it}/test_*.py" for it in ("relay", "events", "events/tracking", "execution", "tickets")),
     "clients/test_expired_in_scans.py",
     "clients/test_server_commands_in_transactions.py",
     "clients/test_waiting_readers.py",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from eraft import databases
-from eraft.node.skipped_commands import Position
+from eraft.node.replica.skipped_commands import Position
 from eraft.schema import U63
 from eraft.shardkv.types import pieces, row_commands
 from eraft.tools.archive.contents import Archive

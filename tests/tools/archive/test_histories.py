@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from eraft.databases import BUCKET_OF
-from eraft.node.skipped_commands import Position
+from eraft.node.replica.skipped_commands import Position
 from eraft.shardkv.ownership import State
 from eraft.tools.archive import objects
 from eraft.tools.archive.contents import Unrestorable

@@ -4,7 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft.metaserver.users import Accounts
-from eraft.node.skipped_commands import Position
+from eraft.node.replica.skipped_commands import Position
 from eraft.tools.archive.contents import Unrestorable
 from eraft.tools.archive.replaying import extraction
 from tests.tools.archive.site import Site, keys_of

@@ -9,7 +9,7 @@ from eraft.cli.archive import opening
 from eraft.cli.main import main
 from eraft.errors import ConfigError
 from eraft.metaserver.users import Accounts
-from eraft.node.skipped_commands import Position
+from eraft.node.replica.skipped_commands import Position
 from eraft.schema import U63
 from eraft.storage.replica_rows import MemoryStore
 from eraft.tools import times

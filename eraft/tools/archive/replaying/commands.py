@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from eraft import databases
-from eraft.node.skipped_commands import Position
+from eraft.node.replica.skipped_commands import Position
 from eraft.raft.kinds import COMMANDS
 from eraft.shardkv import batches, fence, flushes, logged_commands
 from eraft.shardkv.command_table import tags, validation

@@ -13,7 +13,7 @@ from functools import partial
 from typing import NamedTuple
 
 from eraft import databases
-from eraft.node.skipped_commands import Position
+from eraft.node.replica.skipped_commands import Position
 from eraft.raft.kinds import COMMANDS
 from eraft.shardkv import logged_commands
 from eraft.shardkv.ownership import SERVED, Run, State

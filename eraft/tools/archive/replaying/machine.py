@@ -10,7 +10,7 @@ from typing import TypeVar
 from eraft import limits
 from eraft.errors import EraftError, ProtocolError, StorageError, StoreStalled
 from eraft.node.replica.divergence import Check, Verdict
-from eraft.node.skipped_commands import Position
+from eraft.node.replica.skipped_commands import Position
 from eraft.raft.kinds import CHECK, COMMANDS
 from eraft.shardkv import logged_commands
 from eraft.shardkv.key_copy import KeyCopy

@@ -1,6 +1,6 @@
 """Nodes whose machines are unknown do not count as sharing one."""
 
-from eraft.node.leading.leadership import next_transfer
+from eraft.node.placement.leadership import next_transfer
 
 
 def test_a_leader_stays_on_a_node_whose_machine_is_unknown() -> None:

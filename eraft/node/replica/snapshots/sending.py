@@ -12,9 +12,9 @@ from eraft._impl import frames
 from eraft.errors import StoreStalled
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
-from eraft.node.snapshots import snapshot_frames
-from eraft.node.snapshots.rate import Rate
-from eraft.node.snapshots.snapshot_frames import Reason, Transfer
+from eraft.node.replica.snapshots import snapshot_frames
+from eraft.node.replica.snapshots.rate import Rate
+from eraft.node.replica.snapshots.snapshot_frames import Reason, Transfer
 from eraft.storage.snapshots import ROWS_PER_CHECK, Cursor, SnapshotSource
 
 logger = logging.getLogger("eraft.snapshots")

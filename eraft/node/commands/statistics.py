@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from eraft._shared import pending_replies
 from eraft.node.peers.gossip import KeyspaceCounts
-from eraft.node.wrong_mode import Advice
+from eraft.node.session.wrong_mode import Advice
 
 _REJECTIONS = (
     *(b"-MOVED ", b"-CLUSTERDOWN ", b"-TRYAGAIN ", b"-CROSSSLOT ", b"-MISCONF ", b"-READONLY "),

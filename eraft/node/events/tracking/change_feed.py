@@ -6,9 +6,9 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
 from eraft import databases, limits
+from eraft.node.events.tracking import change_frames
+from eraft.node.events.tracking.tracking_table import TrackingTable
 from eraft.node.routing.router import Router
-from eraft.node.tracking import change_frames
-from eraft.node.tracking.tracking_table import TrackingTable
 from eraft.node.turn import Turn
 from eraft.types import METASERVER_GID
 

@@ -8,10 +8,9 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 
-from eraft.node.histogram import Histogram
+from eraft.node.commands.statistics import Statistics
 from eraft.node.routing.router import Router
-from eraft.node.statistics.statistics import Statistics
-from eraft.node.timings import READ, WRITE, Timings
+from eraft.node.timings import READ, WRITE, Histogram, Timings
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
 
 SETTLE_S = 1.0  # between two estimates

@@ -12,8 +12,8 @@ from eraft.node.disk.flushing import Flushing
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
-from eraft.node.snapshots import snapshot_frames
-from eraft.node.snapshots.snapshot_frames import Reason, Transfer
+from eraft.node.replica.snapshots import snapshot_frames
+from eraft.node.replica.snapshots.snapshot_frames import Reason, Transfer
 from eraft.raft import SnapshotOffer
 from eraft.storage.snapshots import SnapshotSink
 

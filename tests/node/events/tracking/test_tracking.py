@@ -5,7 +5,7 @@ import pytest
 from eraft import databases, limits
 from eraft._impl import frames, hashing
 from eraft.errors import ProtocolError
-from eraft.node.tracking import change_frames
+from eraft.node.events.tracking import change_frames
 from tests.node.events.subscribers import cluster, owner_of
 from tests.node.relay.fronts import FRONT, OK, answer, deliver, intercept, leader_of, move, release
 from tests.sim.conversation import encoded

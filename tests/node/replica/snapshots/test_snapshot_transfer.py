@@ -11,9 +11,9 @@ from eraft import limits
 from eraft._impl import frames
 from eraft.node.inbound import Inbound
 from eraft.node.node import Node
-from eraft.node.snapshots.receiving import SNAPSHOT_KEEP_S
-from eraft.node.snapshots.sending import SNAPSHOT_SILENT_S
-from eraft.node.snapshots.snapshot_frames import Transfer
+from eraft.node.replica.snapshots.receiving import SNAPSHOT_KEEP_S
+from eraft.node.replica.snapshots.sending import SNAPSHOT_SILENT_S
+from eraft.node.replica.snapshots.snapshot_frames import Transfer
 from eraft.raft.confchange import Change, ChangeKind
 from eraft.storage import rows as layout
 from eraft.storage.snapshots import Cursor, generations

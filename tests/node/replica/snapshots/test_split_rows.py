@@ -5,7 +5,7 @@ import random
 import pytest
 
 from eraft import features, limits
-from eraft.node.leading.member_setup import MemberSetup, Plan
+from eraft.node.placement.member_setup import MemberSetup, Plan
 from eraft.storage.snapshots import generations
 from eraft.types import PROTOCOL
 from tests.node.hosted_groups import GID, Answers, replica

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from eraft.metaserver.parts import Group
-from eraft.node.leading.reconcile import (
+from eraft.node.placement.reconcile import (
     DONE,
     PROMOTE_WITHIN_ENTRIES,
     Situation,

@@ -11,9 +11,9 @@ from functools import partial
 from random import Random
 
 from eraft import limits
+from eraft.node.events.tracking import change_frames
+from eraft.node.events.tracking.change_frames import Head, Run
 from eraft.node.routing.router import Router
-from eraft.node.tracking import change_frames
-from eraft.node.tracking.change_frames import Head, Run
 from eraft.node.turn import Turn
 from eraft.shardkv.changed_keys import EVERYTHING
 from eraft.storage.replica_rows import ReplicaRows

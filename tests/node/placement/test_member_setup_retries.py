@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from eraft.node.leading.member_setup import MemberSetup, Plan, next_step
+from eraft.node.placement.member_setup import MemberSetup, Plan, next_step
 from tests.node.hosted_groups import Sums
 from tests.sim.world import World
 

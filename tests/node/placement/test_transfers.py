@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from eraft.node.leading.leadership import next_transfer
+from eraft.node.placement.leadership import next_transfer
 from eraft.types import NodeAddress
 from tests.node.clients.steering import led_by_one
 from tests.sim.opening import opened

@@ -4,8 +4,8 @@ import pytest
 
 from eraft.diagnosis.faults import Code, Fault
 from eraft.errors import ConfigError
-from eraft.node.leading.member_setup import MemberSetup, Plan, next_step
 from eraft.node.peers.handshake import Refused
+from eraft.node.placement.member_setup import MemberSetup, Plan, next_step
 from tests.node.hosted_groups import GID, Sums, add, read
 from tests.sim.world import World
 

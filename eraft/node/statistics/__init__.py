@@ -1,1 +1,0 @@
-"""Statistics of commands, errors and keys, which INFO and the metrics show."""
