@@ -25,6 +25,7 @@ TESTS: Final = (
     "tests/node/clients/test_script_fast_path.py",
     "tests/node/disk/test_prefetching.py",
     "tests/node/events/test_published_transactions.py",
+    "tests/node/admission",
     "tests/node/execution",
     "tests/node/relay/test_all_commands.py",
     "tests/node/relay/test_relayed_transactions.py",

@@ -8,7 +8,8 @@ from random import Random
 from typing import Final
 
 from eraft._impl import hashing, resp, row_codec
-from eraft.shardkv import cost, internal_errors
+from eraft.node.admission import cost
+from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import CommandError

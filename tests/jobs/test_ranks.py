@@ -4,8 +4,8 @@ import pytest
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.node.admission.full_disks import rank_and_role
 from eraft.node.replica.disk_space import Role
-from eraft.node.shards.write_roles import rank_and_role
 from eraft.shardkv.transactions import EXEC
 from eraft.shardkv.write_ranks import Rank
 from tests.jobs.payloads import celery, dramatiq, laravel, sidekiq

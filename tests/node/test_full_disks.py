@@ -7,11 +7,11 @@ import pytest
 from eraft import limits
 from eraft._impl import frames
 from eraft.diagnosis.faults import Code
+from eraft.node.admission.full_disks import footprint, rank_of
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.monitoring import health, node_reports, node_status
 from eraft.node.options import NodeOptions
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
-from eraft.shardkv.write_ranking import footprint, rank_of
 from eraft.shardkv.write_ranks import Rank
 from tests.jobs.payloads import celery
 from tests.node.relay.fronts import answer, intercept, release, replies

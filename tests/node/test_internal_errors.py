@@ -6,8 +6,9 @@ from typing import Any
 import pytest
 
 from eraft.databases import MODES
+from eraft.node.admission import cost
 from eraft.node.session.reply_queue import ReplyQueue
-from eraft.shardkv import cost, internal_errors, transactions, waits
+from eraft.shardkv import internal_errors, transactions, waits
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from tests.node.tickets.workers import let_tickets_be_logged
 from tests.sim import conversation

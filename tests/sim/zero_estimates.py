@@ -1,6 +1,6 @@
 """Leaders whose estimates are all zero. That may cost time, but no reply and no effect."""
 
-from eraft.node.shards.expensive_writes import ExpensiveWrites
+from eraft.node.admission.expensive_writes import ExpensiveWrites
 
 
 def force(patch):

@@ -2,7 +2,7 @@ cimport cython
 
 cimport eraft._core.constants as features
 cimport eraft.node.relay.relay_frames as relay_frames
-from eraft.node.relay_leader.batch_admission cimport Admission
+from eraft.node.admission.batch_admission cimport Admission
 from eraft.node.relay_leader.logged_batch cimport LoggedBatch
 from eraft.node.relay_leader.request cimport Request
 from eraft.node.routing.router cimport Router

@@ -7,9 +7,9 @@ from functools import partial
 from eraft import databases, features
 from eraft._impl import frames
 from eraft.errors import ProtocolError
+from eraft.node.admission.batch_admission import Admission
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import WRITES, Answer, AttemptId
-from eraft.node.relay_leader.batch_admission import Admission
 from eraft.node.relay_leader.context import LeaderContext
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.relay_leader.read_batch import ReadBatch, RefusedBatch

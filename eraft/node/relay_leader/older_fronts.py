@@ -18,10 +18,10 @@ from typing import NamedTuple
 from eraft import databases
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
+from eraft.node.admission import batch_checks
 from eraft.node.execution.reading import look
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
-from eraft.node.relay_leader import checks
 from eraft.node.routing.router import Router
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
@@ -84,7 +84,7 @@ class OlderFronts:
         database, now_s = parse_int(number), self._turn.now_s
         if database is None or not 0 <= database < databases.DATABASES:
             raise ProtocolError(f"waits: database {number[:20]!r}")
-        request = checks.read_blocking(command, databases.TAGS[database])
+        request = batch_checks.read_blocking(command, databases.TAGS[database])
         line = self._lines.get(command) or _Line(databases.BUCKET_OF[database], request, {})
         if self._router.leader_here(line.bucket) is None:
             self._send(wait, b"DROPPED", b"%d" % self._router.server_of(line.bucket, now_s))

@@ -9,16 +9,16 @@ from typing import Any, Final
 from eraft import limits
 from eraft._impl import relayed, reply_codec, resp
 from eraft.errors import InvariantViolation
+from eraft.node.admission import batch_checks
+from eraft.node.admission.full_disks import rank_and_role
 from eraft.node.execution import reading
 from eraft.node.execution.reading import Deferred
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import READS, Answer
-from eraft.node.relay_leader import checks
 from eraft.node.relay_leader.request import Request
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.shards.shard_base import ShardBase
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.node.shards.write_roles import rank_and_role
 from eraft.shardkv import fence, handlers, scan
 from eraft.shardkv.command_table.fast_commands import all_commands
 from eraft.shardkv.command_table.specs import Kind
@@ -112,7 +112,7 @@ class ReadBatch(Request):
             if scanner.offset == len(self.commands) or is_enough:
                 return None
             start, before_bytes = scanner.offset, shard.rows.work_bytes
-            args = checks.read_next(scanner, self.commands)
+            args = batch_checks.read_next(scanner, self.commands)
             reply = self._probe(args[-1]) if args[0] == relay_frames.PROBE else self._execute(args)
             reading.charge(shard, before_bytes)
             if type(reply) is Deferred:
@@ -134,14 +134,14 @@ class ReadBatch(Request):
         self._scanner.count += 1
 
     def _execute(self, args: list[bytes]) -> Any:
-        checks.Checker(self.tag, _KINDS).check(args)
+        batch_checks.Checker(self.tag, _KINDS).check(args)
         if args[0] in scan.OF_BUCKET:
             return Deferred.LONG  # a scan has its own slices
         reply = reading.execute(self.shard, args, self.now_ms, self.tag)
         return reply.encode() if isinstance(reply, Watched) else reply
 
     def _probe(self, command: bytes) -> Any:
-        return reading.look(self.shard, checks.read_blocking(command, self.tag))
+        return reading.look(self.shard, batch_checks.read_blocking(command, self.tag))
 
     def _finish(self) -> None:
         count, parts, self._parts = self._scanner.count, self._parts, []
@@ -198,7 +198,7 @@ class ReadBatch(Request):
         return not self.closed and self.is_led and self.shard.serves(self.bucket)
 
     def begin_long(self, shard: ShardBase, encoder: ReplyEncoder | None) -> Steps:
-        args = checks.read_next(self._scanner, self.commands)
+        args = batch_checks.read_next(self._scanner, self.commands)
         self._scanner.offset = self._first_offset  # it may have to begin anew
         state_machine, counts = shard.state_machine, self.turn.counts
         if args[0] in scan.OF_BUCKET:

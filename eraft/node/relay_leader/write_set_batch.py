@@ -12,6 +12,7 @@ from typing import Any, Final
 from eraft import limits
 from eraft._impl import frames, reply_codec, resp
 from eraft.errors import InvariantViolation
+from eraft.node.admission.batch_checks import Checker
 from eraft.node.execution import reading
 from eraft.node.execution.caller import Caller
 from eraft.node.execution.invocation import KEYS_AT, SCRIPTS
@@ -19,7 +20,6 @@ from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import SHA1_CHARS, Answer
 from eraft.node.relay_leader import absent_keys
-from eraft.node.relay_leader.checks import Checker
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import LoneRead, Read

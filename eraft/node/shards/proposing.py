@@ -6,9 +6,9 @@ from typing import Any
 
 from eraft import features, limits
 from eraft._impl import apply, resp
+from eraft.node.admission.expensive_writes import ExpensiveWrites
 from eraft.node.replica.proposals import PROPOSED_S, Proposer
 from eraft.node.session.patience import postponed
-from eraft.node.shards.expensive_writes import ExpensiveWrites
 from eraft.node.shards.group_clock import GroupClock
 from eraft.node.shards.long_scripts import LongScript
 from eraft.node.shards.pacing import Pacing

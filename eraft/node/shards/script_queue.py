@@ -16,9 +16,9 @@ from typing import Any, Protocol
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.node.admission.expensive_writes import ExpensiveWrites
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import Read
-from eraft.node.shards.expensive_writes import ExpensiveWrites
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.node.shards.shard_base import TICK, NoReply, ShardBase
 from eraft.shardkv import idempotency

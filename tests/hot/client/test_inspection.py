@@ -10,11 +10,11 @@ from eraft import databases, limits
 from eraft._impl import resp
 from eraft.fast_syntax import CALL_OFFSET, FAST_ARGS
 from eraft.metaserver.users import User
+from eraft.node.admission.cost import count_values
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.inspection import INSPECTED_ELEMENTS, inspectors
 from eraft.shardkv.command_table.specs import Kind
-from eraft.shardkv.cost import count_values
 from eraft.shardkv.permissions import Permissions
 from eraft.types import BUCKETS, PROTOCOL
 from tests.fuzz.odd_commands import draw, specs

@@ -5,10 +5,10 @@ import pytest
 from eraft import limits
 from eraft._impl import frames, reply_codec
 from eraft.errors import ProtocolError
+from eraft.node.admission.batch_admission import Admission
+from eraft.node.admission.batch_checks import Checker
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import READS, WRITES, Answer
-from eraft.node.relay_leader.batch_admission import Admission
-from eraft.node.relay_leader.checks import Checker
 from eraft.shardkv import batches
 from eraft.shardkv.command_table.specs import Kind
 from tests.node.relay.fronts import (

@@ -6,8 +6,8 @@ from eraft import limits
 from eraft._impl import frames
 from eraft.errors import ProtocolError
 from eraft.limits import RELAY_COUNTED_MESSAGES
+from eraft.node.admission.batch_admission import Admission
 from eraft.node.relay import relay_frames
-from eraft.node.relay_leader.batch_admission import Admission
 from eraft.shardkv import transactions
 from tests.node.relay.fronts import FRONT, OK, answer, intercept, release, replies, shard_of
 from tests.sim.conversation import encoded

@@ -8,7 +8,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.shardkv import cost
+from eraft.node.admission import cost
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.errors import VALUE_TOO_LARGE
 from eraft.shardkv.rdb import dump_format

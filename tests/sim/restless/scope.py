@@ -9,6 +9,8 @@ from tests.sim.restless.exceptions import EXCEPTIONS
 NODE_TESTS = Path(__file__).parents[2] / "node"
 PATTERNS = (
     *(f"{it}/test_*.py" for it in ("relay", "events", "events/tracking", "execution", "tickets")),
+    "admission/test_write_path.py",
+    "admission/test_wrong_estimates.py",
     "clients/test_expired_in_scans.py",
     "clients/test_server_commands_in_transactions.py",
     "clients/test_waiting_readers.py",
@@ -20,7 +22,6 @@ PATTERNS = (
 FILES = {path for it in PATTERNS for path in NODE_TESTS.glob(it)}
 MECHANISMS = {
     # They count entries, calls or reads of the disk.
-    "test_bounded_transactions.py",
     "test_prefetch.py",
     "test_script_loop.py",
     "test_small_keys.py",

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 from eraft._impl import resp
+from eraft.node.admission.write_path import WritePath, add_to_batch, classify
 from eraft.node.clients.shard_reads import CommandRead
-from eraft.node.execution.admission import WritePath, add_to_batch, classify
 from eraft.node.execution.reading import look
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from eraft._impl import hashing
+from eraft.node.admission.write_path import WritePath, add_to_batch, classify
 from eraft.node.clients import replay_requests
 from eraft.node.clients.cluster import script_commands
 from eraft.node.clients.connection import ARGUMENT_BYTES, Connection
 from eraft.node.clients.shard_reads import CommandRead
-from eraft.node.execution.admission import WritePath, add_to_batch, classify
 from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.replica.proposals import CLUSTER_DOWN
 from eraft.node.routing import router

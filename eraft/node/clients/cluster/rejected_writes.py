@@ -11,8 +11,8 @@ from typing import Any
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.node.admission.write_path import add_to_batch, classify
 from eraft.node.clients.write_batches import WriteBatches
-from eraft.node.execution.admission import add_to_batch, classify
 from eraft.node.replica.proposals import PROPOSED_S, Waiter
 from eraft.node.routing.router import TRY_AGAIN, Hold, Router, Serve
 from eraft.node.session.patience import postponed

@@ -9,15 +9,15 @@ from typing import Any, Protocol, TypeVar
 from eraft import limits
 from eraft._impl import resp
 from eraft._impl import row_codec as codec
+from eraft.node.admission import cost
+from eraft.node.admission.full_disks import footprint, rank_and_role
 from eraft.node.replica.proposals import CLUSTER_DOWN, PROPOSED_S, Waiter
 from eraft.node.session.patience import postponed
 from eraft.node.shards.shard_base import ShardBase
-from eraft.node.shards.write_roles import rank_and_role
-from eraft.shardkv import cost, internal_errors
+from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import spec_of
 from eraft.shardkv.types.value_types import Extent, extent_of
-from eraft.shardkv.write_ranking import footprint
 
 T = TypeVar("T")
 

@@ -13,12 +13,12 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from eraft import limits
+from eraft.node.admission.cost import count_values
 from eraft.node.replica.proposals import Waiter
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import idempotency, replay
 from eraft.shardkv.command_table.bounded import is_bounded
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL
-from eraft.shardkv.cost import count_values
 from eraft.shardkv.transactions import EXEC, WITHOUT_ROWS, parts, split
 from eraft.shardkv.watching import has_absent_key
 

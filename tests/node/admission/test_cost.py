@@ -6,7 +6,7 @@ import pytest
 
 from eraft import limits
 from eraft._shared import pending_replies
-from eraft.shardkv import cost
+from eraft.node.admission import cost
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.shardkv.handlers import READS, WRITES

@@ -11,9 +11,9 @@ from typing import Final
 
 from eraft import features, limits
 from eraft._impl import relayed, resp
-from eraft.node.execution.admission import WritePath, book, classify
+from eraft.node.admission import batch_checks
+from eraft.node.admission.write_path import WritePath, book, classify
 from eraft.node.relay import relay_frames
-from eraft.node.relay_leader import checks
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv import flushes, transactions
 from eraft.shardkv.command_table.bounded import BOUNDED
@@ -45,7 +45,7 @@ class Admission:
         self._is_expensive = False
         self._read: list[list[bytes]] = []
         """The admitted commands that were not skipped."""
-        self._table = checks.batch_commands()
+        self._table = batch_checks.batch_commands()
         self._scanner = relayed.Scanner(self._table, tag, commands, limits.RELAY_INSPECTIONS)
         self._skip_cheap()
         if self._scanner.offset < len(commands):
@@ -67,7 +67,7 @@ class Admission:
 
     def _admit(self, commands: bytes) -> int:
         """Go on from a command that is not cheap; return where the admitted ones end."""
-        scanner, checker = self._scanner, checks.Checker(self._tag, _KINDS)
+        scanner, checker = self._scanner, batch_checks.Checker(self._tag, _KINDS)
         while (end := scanner.offset) < len(commands):
             is_full = self._left_bytes <= 0 or checker.arguments >= limits.RELAY_CHECKED_ARGS
             if is_full:
@@ -80,7 +80,7 @@ class Admission:
                 self._skip_cheap()
         return end
 
-    def _add(self, args: list[bytes], checker: checks.Checker, offset: int) -> bool:
+    def _add(self, args: list[bytes], checker: batch_checks.Checker, offset: int) -> bool:
         """Admit the command at an offset of the batch, or return False."""
         if args[0] == _AS and len(args) != _AS_ARGS:
             relay_frames.check_serial(args)

@@ -3,7 +3,9 @@
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from eraft import limits
+from eraft import databases, limits
+from eraft.jobs import libraries
+from eraft.node.replica.disk_space import Role
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, CommandSpec, Kind
 from eraft.shardkv.transactions import split
 from eraft.shardkv.write_ranks import Rank
@@ -16,6 +18,22 @@ _NEUTRAL: Final = frozenset(
     | {b"RENAME", b"RENAMENX", b"XGROUP|SETID"}
 )
 """They do not grow. But producers send them too, so they do not count as removals."""
+
+
+def rank_and_role(args: list[bytes]) -> tuple[Rank, Role]:
+    """Return the rank of a command for the log, and its sender."""
+    rank, declared = rank_of(args), None
+    if rank < Rank.EXCHANGE:  # a request that removes something is never taken for a producer's
+        writes = [[it[0], *map(_untagged, it[1:2]), *it[2:]] for _, it in writes_in(args)]
+        declared = libraries.rank_of(writes)
+    if declared is not None and declared is not Rank.PUSH:
+        return max(rank, declared), Role.WORKER
+    rank = declared or rank
+    return rank, Role.PRODUCER if rank is Rank.PUSH else Role.OTHER
+
+
+def _untagged(key: bytes) -> bytes:
+    return (databases.split_key(key) or (0, key))[1]
 
 
 def rank_of(args: list[bytes]) -> Rank:

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from eraft import databases, limits
-from eraft.node.execution.admission import WritePath, classify
+from eraft.node.admission.write_path import WritePath, classify
 from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import CommandError

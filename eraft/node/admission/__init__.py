@@ -1,0 +1,1 @@
+"""Admission: whether a write enters the log, by which path, and how soon."""
