@@ -48,9 +48,10 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.moves",),
     ("node.clients.command_handlers", "node.clients.shortcuts"),  # the tables of dispatch
     ("node.clients.cluster",),
-    ("node.clients",),
+    ("node.clients", "node.legacy"),
     ("node.relay_leader",),
     ("node.execution",),
+    ("node.legacy.probes", "node.legacy.cached_replies"),
     ("node.admission",),
     ("node.tickets",),
     ("node.relay",),
@@ -286,6 +287,16 @@ def test_the_leader_executes_commands_without_a_connection() -> None:
         reached += imported(files[name], {*files}) - {*reached}
     assert "node.commands.dispatch" in reached
     assert not [name for name in reached if name.startswith("node.clients")]
+
+
+def test_the_code_for_older_protocols_has_three_doors() -> None:
+    uses = re.compile(r"^\s*(from|c?import) eraft\.node(\.| import .*)legacy", re.MULTILINE)
+    users = {dotted(path) for path in modules() if uses.search(path.read_text())}
+    assert {name for name in users if not name.startswith("node.legacy")} == {
+        "node.clients.service",
+        "node.execution.invocation",
+        "node.relay_leader.read_batch",
+    }
 
 
 def test_only_the_diagnosis_knows_the_next_steps_against_faults() -> None:

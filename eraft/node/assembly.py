@@ -41,7 +41,6 @@ from eraft.node.relay.relays import Relays
 from eraft.node.relay.starts import Start
 from eraft.node.relay_leader.batch_server import BatchServer
 from eraft.node.relay_leader.context import LeaderContext
-from eraft.node.relay_leader.older_fronts import OlderFronts
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.lease_switch import LeaseSwitch
 from eraft.node.replica.replica import Replica
@@ -207,7 +206,6 @@ def _add_clients(node: Node, pid: int) -> None:
     context, wait_for_batch = service.context, service.waiting.wait_for_batch
     leader = LeaderContext(context, node.relays, service.monitors, wait_for_batch)
     node.batch_server = BatchServer(leader)
-    node.older_fronts = OlderFronts(turn, node.router, channel)
     node.forwarding = Forwarding(node, node.replicas, channel)
     node.load = LoadMeter(turn, lambda: service.statistics.total)
     context.refuses_writes = lambda: node.disk_space.full

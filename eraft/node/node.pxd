@@ -17,7 +17,7 @@ cdef class Node:
     cdef public object handshakes, expiry, disk_space, disk_speed, throttle, flushing, log_space
     cdef public object pins, generations, prefetching, leadership, ticking, meta, catalog, table
     cdef public object reconcilers, planner, authenticator, lease_switch, leasing, relays, service
-    cdef public object events, batch_server, older_fronts, forwarding, load, mover, sending
+    cdef public object events, batch_server, forwarding, load, mover, sending
     cdef public object receiving, placement
     cdef public bint peers_changed
     cdef bint _long_turn

@@ -47,7 +47,6 @@ from eraft.node.placement.placement import Placement
 from eraft.node.placement.reconcile import Reconcilers
 from eraft.node.relay.relays import Relays
 from eraft.node.relay_leader.batch_server import BatchServer
-from eraft.node.relay_leader.older_fronts import OlderFronts
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.lease_switch import LeaseSwitch
 from eraft.node.replica.replica import Replica
@@ -126,7 +125,6 @@ class Node:
     """That of `service`, which each turn asks."""
     events: NodeEvents
     batch_server: BatchServer
-    older_fronts: OlderFronts
     forwarding: Forwarding
     load: LoadMeter
 
@@ -220,7 +218,6 @@ class Node:
         self.waiting.route_again()
         self.service.masters.check()
         self.batch_server.tick()
-        self.older_fronts.tick()
         self.relays.tick()
         if self._misses_messages:
             self.events.fetcher.give_up("this node is cut off", self.availability.fault_s)

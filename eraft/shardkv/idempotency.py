@@ -184,15 +184,6 @@ def answer(kept: bytes, digest: bytes) -> resp.Reply:
     return reply_codec.decode(reply) if used_for == digest else REUSED
 
 
-def without_sets(reply: resp.Reply) -> resp.Reply:
-    """Return a script's reply with lists in place of sets, which protocol 2 cannot decode."""
-    if isinstance(reply, list):
-        return [without_sets(item) for item in reply]
-    if isinstance(reply, dict):
-        return {name: without_sets(value) for name, value in reply.items()}
-    return reply
-
-
 def copy(name: bytes, row: bytes | None, clock_ms: int) -> list[bytes] | None:
     """Return the command that copies a token to another group, None if it has expired."""
     return None if row is None or _expiry_ms(row) <= clock_ms else [COPY, name, row]

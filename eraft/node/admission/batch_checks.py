@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cache, lru_cache
+from functools import cache
 
 from eraft import limits
 from eraft._impl import relayed, reply_codec, resp
@@ -17,10 +17,7 @@ from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import CommandError, parse_int
 from eraft.shardkv.transactions import KEYLESS
-from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest
 
-RELAY_CACHED_WAITS = 256  # blocking commands that a leader need not check again
-RELAY_CACHED_WAIT_BYTES = 1 * limits.KIB  # of each
 _SCRIPT = Kind.SCRIPT
 _SMALL_VALUES = resp.WriteBatch(b"", 0)
 _SMALL_VALUES.large_rows = set()
@@ -37,25 +34,6 @@ def read_next(scanner: relayed.Scanner, commands: bytes) -> list[bytes]:
     """Return the command at which a scanner has stopped, and pass over it."""
     args, scanner.offset = read_command(commands, scanner.offset)
     return args
-
-
-def read_blocking(command: bytes, tag: bytes) -> BlockingRequest:
-    """Return what an encoded command waits for; ProtocolError unless it blocks."""
-    is_small = len(command) <= RELAY_CACHED_WAIT_BYTES
-    return (_read_blocking if is_small else _read_blocking.__wrapped__)(command, tag)
-
-
-@lru_cache(RELAY_CACHED_WAITS)  # a worker sends the same one for each job
-def _read_blocking(command: bytes, tag: bytes) -> BlockingRequest:
-    args = decode_command(command)
-    Checker(tag, (Kind.READ, Kind.WRITE)).check(args)
-    try:
-        request = BLOCKING_COMMANDS[args[0]](args) if args[0] in BLOCKING_COMMANDS else None
-    except CommandError:
-        request = None
-    if request is None or len(request.conditions) > limits.WAIT_KEYS:
-        raise ProtocolError(f"relay: this {args[0][:20]!r} cannot wait")
-    return request
 
 
 class Checker:

@@ -7,7 +7,6 @@ from collections import Counter
 from eraft._impl import frames
 from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.clients.blocking.blocked_clients import BlockedClients
-from eraft.node.clients.blocking.polling import Polling
 from eraft.node.clients.waiting_clients import WaitingClients
 from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.commands.context import ServerContext, Usage
@@ -18,6 +17,7 @@ from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.events.tracking.change_feed import ChangeFeed
 from eraft.node.events.tracking.change_source import ChangeSource
 from eraft.node.events.tracking.tracking_table import TrackingTable
+from eraft.node.legacy.polling import Polling
 from eraft.node.peers.channel import Channel
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.availability import Availability

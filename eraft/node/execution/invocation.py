@@ -8,6 +8,7 @@ from eraft import features
 from eraft._impl import resp
 from eraft.node.events.monitors import RecordedCalls
 from eraft.node.execution.caller import Caller
+from eraft.node.legacy.cached_replies import without_sets
 from eraft.node.scripts.function_cache import CachedFunction
 from eraft.node.scripts.script_cache import BY_SHA1
 from eraft.node.shards.long_scripts import LongCalls
@@ -16,7 +17,6 @@ from eraft.scripting import Exceeded, Lua, Stopped
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import COMMANDS, CommandSpec, Kind
 from eraft.shardkv.errors import Aborted, CommandError
-from eraft.shardkv.idempotency import without_sets
 
 SCRIPTS: Final = {name: spec for name, spec in COMMANDS.items() if spec.kind is Kind.SCRIPT}
 """The commands that run a script or function, by name."""

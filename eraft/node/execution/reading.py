@@ -9,21 +9,17 @@ from functools import partial
 from typing import Any, Protocol, cast
 
 from eraft import limits
-from eraft._impl import resp
 from eraft._impl import row_codec as codec
 from eraft.node.prefetches import cold_keys
 from eraft.node.replica.read_request import Read
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.reply_queue import ReplyQueue
 from eraft.node.shards.shard_base import ShardBase
-from eraft.shardkv import waits
 from eraft.shardkv.command_table.specs import INTERNAL
-from eraft.shardkv.errors import CommandError
 from eraft.shardkv.fiber import Steps
 from eraft.shardkv.keys_read import keys_read
 from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.shard_state_machine import ClockBehind, EntryUnfinished, TurnOver
-from eraft.shardkv.types.keyspace import View
 
 
 class Deferred(Enum):
@@ -144,22 +140,3 @@ def in_slices(shard: ShardBase, read: LongRead, holder: ReplyQueue, protocol: in
     finally:
         if reply is not large:
             large.close()
-
-
-def look(shard: ShardBase, request: waits.BlockingRequest) -> list[bytes] | bool | resp.ReplyError:
-    """Return the resolved form of a blocking command, or else whether it would end its wait."""
-    rows, clock_ms = shard.rows, shard.clock_ms
-    shard.turn.read_budget.left_bytes -= limits.REQUEST_WORK_BYTES * len(request.conditions)
-    if request.resolve_ids is not None:
-        try:
-            return request.resolve_ids(View(rows, clock_ms, clock_ms)).args
-        except CommandError as refusal:
-            return refusal.reply
-    for row_key, condition in request.row_conditions(rows.data_prefix):
-        try:
-            if waits.holds(rows, clock_ms, row_key, condition):
-                return True
-        except CommandError:
-            if condition.can_end:
-                return True
-    return False

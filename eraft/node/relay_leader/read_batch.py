@@ -13,6 +13,7 @@ from eraft.node.admission import batch_checks
 from eraft.node.admission.full_disks import rank_and_role
 from eraft.node.execution import reading
 from eraft.node.execution.reading import Deferred
+from eraft.node.legacy import probes
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import READS, Answer
 from eraft.node.relay_leader.request import Request
@@ -141,7 +142,7 @@ class ReadBatch(Request):
         return reply.encode() if isinstance(reply, Watched) else reply
 
     def _probe(self, command: bytes) -> Any:
-        return reading.look(self.shard, batch_checks.read_blocking(command, self.tag))
+        return probes.probe(self.shard, probes.read_blocking(command, self.tag))
 
     def _finish(self) -> None:
         count, parts, self._parts = self._scanner.count, self._parts, []

@@ -18,6 +18,7 @@ PATTERNS = (
     "commands/test_other_clients.py",
     "commands/test_script_broadcast.py",
     "commands/test_standalone.py",
+    "legacy/test_polling.py",
 )
 FILES = {path for it in PATTERNS for path in NODE_TESTS.glob(it)}
 MECHANISMS = {

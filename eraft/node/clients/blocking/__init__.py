@@ -2,6 +2,4 @@
 
 blocked_command.py  the handler, and the command of a blocked connection
 blocked_clients.py  all of these on a node, with their timeouts
-polling.py          how they wait in a cluster that has no tickets yet
-attempts.py         the single executions and looks of polling
 """

@@ -8,7 +8,7 @@ from typing import Any, Protocol
 from eraft._impl import resp
 from eraft.node.admission.write_path import WritePath, add_to_batch, classify
 from eraft.node.clients.shard_reads import CommandRead
-from eraft.node.execution.reading import look
+from eraft.node.legacy.probes import probe
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED
 from eraft.node.replica.read_request import LoneRead
@@ -134,7 +134,7 @@ class ReadAttempt(CommandRead):
 
 
 class Look(LoneRead):
-    """A linearizable `reading.look`, at a replica here or as the waiter for a relayed `_LOOK`."""
+    """A linearizable `probe`, at a replica here or as the waiter for a relayed `_LOOK`."""
 
     __slots__ = ("_bucket", "_on_seen", "_request", "queue")
     count = 1
@@ -150,7 +150,7 @@ class Look(LoneRead):
         self._on_seen = on_seen
 
     def serve(self, shard: ShardBase) -> bool:
-        self._on_seen(look(shard, self._request) if shard.serves(self._bucket) else NOT_APPLIED)
+        self._on_seen(probe(shard, self._request) if shard.serves(self._bucket) else NOT_APPLIED)
         return True
 
     def reroute(self) -> None:

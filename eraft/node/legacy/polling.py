@@ -15,7 +15,8 @@ from typing import Any, Protocol
 
 from eraft import features
 from eraft._impl import resp
-from eraft.node.clients.blocking import attempts
+from eraft.node.legacy import attempts
+from eraft.node.legacy.older_fronts import OlderFronts
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import READS, WRITES
 from eraft.node.relay.relays import Relays
@@ -63,6 +64,7 @@ class Polling:
         self.relays = relays
         self.lines: OrderedDict[bytes, Line] = OrderedDict()
         """By call, in the order in which ticks look at them."""
+        self.older_fronts = OlderFronts(relays.turn, router, relays.channel)
         self._is_paused = is_paused
 
     @property
@@ -79,7 +81,8 @@ class Polling:
         return Poller(self, holder, call)
 
     def tick(self) -> None:
-        """Look at the keys of the next lines."""
+        """Look at the keys of the next lines, also for the clients of older fronts."""
+        self.older_fronts.tick()
         if self.router.protocol >= features.TICKETS:
             self.route_again()
         for call, line in list(islice(self.lines.items(), LOOKS)):

@@ -6,8 +6,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import frames
-from eraft.node.clients.blocking import attempts, polling
-from eraft.node.relay_leader import older_fronts
+from eraft.node.legacy import attempts, older_fronts, polling
 from tests.node.relay.fronts import OK, answer, deliver, intercept, release, replies
 from tests.node.tickets.workers import JOB, NULL, pass_time, worker
 from tests.sim.conditions import Conditions
@@ -182,7 +181,7 @@ def test_the_wait_of_an_older_front_ends_and_a_follower_names_its_leader(world):
     send_waits(world, follower, b"1")
     assert [body for _, body in told] == [encoded(b"DROPPED", b"1", b"%d" % leader)]
     pass_time(world, older_fronts.LEASE_S + 0.2)
-    assert not world.nodes[leader].older_fronts._lines
+    assert not world.nodes[leader].service.polling.older_fronts._lines
 
 
 # Pops under way

@@ -18,8 +18,7 @@ from typing import NamedTuple
 from eraft import databases
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
-from eraft.node.admission import batch_checks
-from eraft.node.execution.reading import look
+from eraft.node.legacy.probes import probe, read_blocking
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
 from eraft.node.routing.router import Router
@@ -69,7 +68,7 @@ class OlderFronts:
 
     def _is_ready(self, line: _Line) -> bool:
         shard = self._router.leader_here(line.bucket)
-        return shard is not None and not shard.rows.torn and bool(look(shard, line.request))
+        return shard is not None and not shard.rows.torn and bool(probe(shard, line.request))
 
     def _on_frame(self, front: int, body: bytes) -> None:
         for name, *args in relay_frames.split(body):
@@ -84,7 +83,7 @@ class OlderFronts:
         database, now_s = parse_int(number), self._turn.now_s
         if database is None or not 0 <= database < databases.DATABASES:
             raise ProtocolError(f"waits: database {number[:20]!r}")
-        request = batch_checks.read_blocking(command, databases.TAGS[database])
+        request = read_blocking(command, databases.TAGS[database])
         line = self._lines.get(command) or _Line(databases.BUCKET_OF[database], request, {})
         if self._router.leader_here(line.bucket) is None:
             self._send(wait, b"DROPPED", b"%d" % self._router.server_of(line.bucket, now_s))

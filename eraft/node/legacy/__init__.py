@@ -1,0 +1,18 @@
+"""Code that only older protocols need: it runs in an upgrade, until `eraft upgrade finish`.
+
+For release 35ac6e2f (0.7.0, protocol 3), which has no tickets:
+
+polling.py         blocked commands of this node poll their keys
+attempts.py        the single executions and probes of such a command
+older_fronts.py    a leader wakes the blocked clients of nodes that still run that release
+probes.py          whether a blocking command would get something now
+
+For protocol 2, which has no sets in replies:
+
+cached_replies.py  the reply that a script caches with an idempotency token
+
+Today's code enters by three doors, and `tests/test_layers.py` allows no other: `Service.polling`,
+`ReadBatch._probe` and `Invocation._run`. A difference of a line or two stays where it applies, as a
+comparison with a name of `eraft.features`. So do the older effects of logged commands in `shardkv`,
+because old logs and archives are still replayed.
+"""
