@@ -25,7 +25,7 @@ from bench.scale import SET, ScaledSystem
 from bench.systems import stop, wait_until
 from eraft._impl import row_codec
 from eraft.cli.arguments import positive
-from eraft.node.monitoring.queues.meter import QueueMeter
+from eraft.node.monitoring.queues.queue_sampler import QueueSampler
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.tools.bench.measuring import cpu_s
 from tests.shardkv.group import Group
@@ -37,7 +37,7 @@ PARTS = ("samples", "filters")
 
 def instrument() -> None:
     """Let the node of this process count the CPU time of each part, which INFO then shows."""
-    used_ns, sample, note = Counter[str](), QueueMeter._sample, ReplicaRows._note
+    used_ns, sample, note = Counter[str](), QueueSampler._sample, ReplicaRows._note
 
     def timed(part: str, function: Callable[..., Any], *args: Any) -> None:
         began_ns = time.thread_time_ns()
@@ -46,17 +46,17 @@ def instrument() -> None:
         finally:
             used_ns[part] += time.thread_time_ns() - began_ns
 
-    def timed_sample(meter: QueueMeter) -> Generator[None, None, float]:
-        steps = sample(meter)
+    def timed_sample(sampler: QueueSampler) -> Generator[None, None, float]:
+        steps = sample(sampler)
         try:
             while True:
                 yield timed("samples", next, steps)
         except StopIteration as end:
             for part in PARTS:
-                meter._node.counters[f"watching_{part}"] = used_ns[part]
+                sampler._node.counters[f"watching_{part}"] = used_ns[part]
             return end.value
 
-    QueueMeter._sample = timed_sample
+    QueueSampler._sample = timed_sample
     ReplicaRows._note = lambda *args: timed("filters", note, *args)
 
 

@@ -29,7 +29,7 @@ from eraft.net.server import EXIT_FAILED, Server
 from eraft.node.monitoring.health import unjoined_reasons
 from eraft.node.node import Node
 from eraft.node.options import NodeOptions
-from eraft.node.placement.member_setup import MemberSetup, Plan
+from eraft.node.placement.member_setup import MemberGoal, MemberSetup
 from eraft.node.shards.hosted_replica import HostedRead, HostedReplica, not_leader
 from eraft.storage.directory import DataDirectory, open_directory, unformat_directory
 from eraft.storage.hosted_rows import ReplicaRows, StateMachine
@@ -133,7 +133,7 @@ class Host(Generic[M]):
             raise TypeError(f"give the class of the state machine, not {state_machine!r}")
         if inspect.iscoroutinefunction(getattr(state_machine, "apply", None)):
             raise TypeError("a state machine's `apply` must not be async: it may not wait")
-        member = Member(cluster_id, node_id, peers, Plan(groups, joins, replaces))
+        member = Member(cluster_id, node_id, peers, MemberGoal(groups, joins, replaces))
         host = cls(member.options(os.fspath(data_dir), settings), state_machine, retry_s=retry_s)
         host._member = member
         return host
@@ -156,7 +156,7 @@ class Host(Generic[M]):
             undo.pop_all()
         self._server, node = server, server.node
         if member is not None:
-            node.setup = MemberSetup(member.plan, node.address, node.turn, node.meta)
+            node.setup = MemberSetup(member.goal, node.address, node.turn, node.meta)
         self._lead_changed = asyncio.Event()
         node.on_leadership = self._lead_changed.set
         node.on_torn = server.shell.fail

@@ -12,7 +12,7 @@ from eraft.metaserver.initial_table import bootstrap_table
 from eraft.net.ports.advertised import format_address, unusable
 from eraft.net.ports.exposure import check_exposed
 from eraft.node.options import NodeOptions
-from eraft.node.placement.member_setup import Plan
+from eraft.node.placement.member_setup import MemberGoal
 from eraft.storage.directory import Identity, format_directory, is_formatted
 from eraft.types import split_address
 
@@ -24,7 +24,7 @@ class Member:
     cluster_id: str
     node_id: int
     peers: Mapping[int, str]
-    plan: Plan
+    goal: MemberGoal
 
     def __post_init__(self) -> None:
         if not isinstance(self.peers, Mapping):
@@ -33,9 +33,9 @@ class Member:
             raise ConfigError(f"node {self.node_id!r} is not among the peers {[*self.peers]}")
         if not all(isinstance(it, int) and it > 0 for it in self.peers):
             raise ConfigError(f"the ids of the peers must be numbers from 1 on: {[*self.peers]}")
-        if self.plan.replaces in self.peers:
-            raise ConfigError(f"node {self.plan.replaces} is replaced: remove it from the peers")
-        if not 1 <= self.plan.groups < limits.TABLE_GROUPS:
+        if self.goal.replaces in self.peers:
+            raise ConfigError(f"node {self.goal.replaces} is replaced: remove it from the peers")
+        if not 1 <= self.goal.groups < limits.TABLE_GROUPS:
             raise ConfigError(f"groups must be 1 to {limits.TABLE_GROUPS - 1}")
         if len(self.cluster_id) > limits.NAME_CHARS:
             raise ConfigError(f"cluster_id is longer than {limits.NAME_CHARS} characters")
@@ -51,7 +51,7 @@ class Member:
     @property
     def _is_late(self) -> bool:
         """Whether the member comes into a cluster that already runs."""
-        return bool(self.plan.joins or self.plan.replaces)
+        return bool(self.goal.joins or self.goal.replaces)
 
     @property
     def _founders(self) -> dict[int, str]:
@@ -85,14 +85,14 @@ class Member:
         return True
 
     def check(self, path: str, identity: Identity) -> None:
-        """Raise ConfigError if a directory is another member's, or was made for another plan."""
+        """Raise ConfigError if a directory is another member's, or was made for another goal."""
         if (identity.cluster_id, identity.node_id) != (self.cluster_id, self.node_id):
             raise ConfigError(
                 f"{path} belongs to node {identity.node_id} of cluster {identity.cluster_id!r}, not"
                 f" to node {self.node_id} of cluster {self.cluster_id!r}"
             )
         if self._is_late and self.node_id in identity.metaserver:
-            argument = "replaces" if self.plan.replaces else "joins"
+            argument = "replaces" if self.goal.replaces else "joins"
             raise ConfigError(
                 f"{path} was first started without `{argument}`, as a founder of a cluster. If node"
                 f" {self.node_id} is one, leave `{argument}` out. If it is a new member, start it"

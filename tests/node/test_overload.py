@@ -135,7 +135,7 @@ def test_a_write_that_no_follower_can_sync_gets_its_error_although_reads_go_on()
     assert writer.received.startswith(b"-TIMEOUT")
 
 
-def test_a_new_client_is_served_while_others_keep_the_backlog_of_reads_full(monkeypatch):
+def test_a_new_client_is_served_while_others_keep_the_queue_of_reads_full(monkeypatch):
     monkeypatch.setattr(limits, "READ_WORK_BYTES", 1)
     world = opened(nodes=1)
     world.connect(1).ask("RPUSH l a")
@@ -146,12 +146,12 @@ def test_a_new_client_is_served_while_others_keep_the_backlog_of_reads_full(monk
     for client in clients:
         client.send(*["LRANGE l 0 -1"] * 100)
     world.run_for(20_000)
-    backlog = world.nodes[1].replicas[1].reads.backlog
-    assert backlog.small
+    deferred = world.nodes[1].replicas[1].reads.deferred
+    assert deferred.small
     new = world.connect(1)
     new.send("LRANGE l 0 -1")
     world.until(lambda: new.received)
-    assert (new.received, bool(backlog.small)) == (b"*1\r\n$1\r\na\r\n", True)
+    assert (new.received, bool(deferred.small)) == (b"*1\r\n$1\r\na\r\n", True)
 
 
 def test_a_busy_leader_that_steps_down_lets_commands_be_late_again():
@@ -182,8 +182,8 @@ def test_clients_that_have_given_up_do_not_delay_the_next_new_one(monkeypatch):
     for client in impatient:
         client.hang_up()
     world.until(lambda: new.received)
-    backlog = world.nodes[1].replicas[1].reads.backlog
-    assert backlog.small and not backlog.large
+    deferred = world.nodes[1].replicas[1].reads.deferred
+    assert deferred.small and not deferred.large
 
 
 def test_more_batches_than_a_leader_can_serve_in_time_are_only_slow(monkeypatch):

@@ -85,7 +85,7 @@ def test_a_parked_read_is_not_overtaken() -> None:
     reader.ask("GET {k}warm")  # until its first reply a client waits among those with large reads
     node.store.read_times.slow, world.conditions.read_us = True, (20_000, 20_000)
     reader.ask("GET {k}cold")
-    assert node.replicas[1].reads.backlog.parked
+    assert node.replicas[1].reads.deferred.parked
     reader.ask("GET {k}warm")
     writer.ask("MSET {k}cold 2 {k}warm 2")
     world.tick()

@@ -44,7 +44,7 @@ cdef class ConnectionInput:
     cdef public bint output_full
     cdef public bint blocked
     cdef public object awaits
-    cdef public object backlog
+    cdef public object query_buffer
     cdef public Py_ssize_t reads
     cdef public Py_ssize_t unanswered_bytes
     cdef public bint reads_large

@@ -112,7 +112,7 @@ cdef class ConnectionInput:
         if self.closed:
             return 0
         self.session.active_s = self._turn.now_s
-        if self.output_full or self.blocked or self.backlog is not None:
+        if self.output_full or self.blocked or self.query_buffer is not None:
             self._callbacks.buffer_input(self, PyBytes_FromStringAndSize(<const char *>data, size))
             return 0
         if self.reads:

@@ -343,7 +343,7 @@ cdef class Sockets:
                 client_input.take(<const unsigned char *>self._view.buf, size)
                 if (
                     client_input.closed or _holds_input(client_input, size)
-                    or client_input.backlog is not None
+                    or client_input.query_buffer is not None
                     or len(client_input.replies) > _max_pending
                     or client_input.parser.buffered() > _uncounted_bytes
                     or (client_input.replies.counted and client_input.memory.scarce)

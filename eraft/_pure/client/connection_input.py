@@ -160,7 +160,7 @@ class ConnectionInput:
         notices if the client disconnects."""
         self.awaits: object = None
         """The event that has to come before more is parsed, None if nothing."""
-        self.backlog: object = None
+        self.query_buffer: object = None
         """Input that came while the client did not read its replies, None if nothing."""
         self.reads = 0
         """Number of reads that are not answered yet."""
@@ -186,7 +186,7 @@ class ConnectionInput:
             return
         turn = self._turn
         self.session.active_s = turn.now_s
-        if self.output_full or self.blocked or self.backlog is not None:
+        if self.output_full or self.blocked or self.query_buffer is not None:
             self._callbacks.buffer_input(self, bytes(data))
             return
         if self.reads:

@@ -82,7 +82,7 @@ class Connection(connection_input.ConnectionInput):
     session: Session
     memory: ClientMemory
     awaits: State
-    backlog: QueryBuffer | None
+    query_buffer: QueryBuffer | None
     postponed: dict[PendingReply | None, list[tuple[ShardBase, KeyRead]]]
 
     def __init__(
@@ -175,8 +175,8 @@ class Connection(connection_input.ConnectionInput):
     @property
     def input_bytes(self) -> int:
         """The size of the input that is not parsed yet."""
-        backlog = self.backlog
-        return self.parser.buffered_bytes + (0 if backlog is None else backlog.size_bytes)
+        query_buffer = self.query_buffer
+        return self.parser.buffered_bytes + (0 if query_buffer is None else query_buffer.size_bytes)
 
     @property
     def has_little_input(self) -> bool:
@@ -432,7 +432,7 @@ class Connection(connection_input.ConnectionInput):
     def _end_hold(self) -> bool:
         """End the wait of the held command; return False if the connection has to be resumed."""
         self.held, self.awaits = None, DONE[self.awaits]
-        if self.backlog is not None or (not self.closed and self.parser.buffered_bytes):
+        if self.query_buffer is not None or (not self.closed and self.parser.buffered_bytes):
             return False
         self.awaits = RESUMED[self.awaits]
         return True
@@ -501,7 +501,7 @@ class Connection(connection_input.ConnectionInput):
     def _discard(self, *, replies: bool) -> None:
         """Take no more commands, and drop those that wait; with `replies`, answer none either."""
         self.closed = True
-        self.held = self.backlog = self.repeated = None
+        self.held = self.query_buffer = self.repeated = None
         if replies:
             self.postponed.clear()
             self.replies.close()

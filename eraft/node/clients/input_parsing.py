@@ -37,9 +37,9 @@ def parse_input(connection: Connection) -> None:
         budget.left_bytes -= parsed_bytes * limits.REQUEST_WORK_PER_BYTE
         budget.left_bytes -= parser.inspections * limits.INSPECTION_WORK_BYTES
         if not items and parser.stopped in (resp.NEED_DATA, resp.BROKEN):
-            if connection.backlog is None:
+            if connection.query_buffer is None:
                 return
-            _feed(connection, connection.backlog)
+            _feed(connection, connection.query_buffer)
         connection.admit(items)
         if parser.stopped == resp.READS_FIRST and replies.riding:
             connection.pause()
@@ -78,18 +78,18 @@ def buffer_input(connection: Connection, data: bytes) -> None:
             f"more than {limit_bytes} bytes were sent before earlier replies were read"
         )
         return
-    if connection.backlog is None:
-        connection.backlog = QueryBuffer()
-    connection.backlog.add(data)
+    if connection.query_buffer is None:
+        connection.query_buffer = QueryBuffer()
+    connection.query_buffer.add(data)
     if connection.has_subscribed and connection.awaits is None:
         connection.resume_later()
 
 
-def _feed(connection: Connection, backlog: QueryBuffer) -> None:
-    """Give the parser the next piece of the backlog."""
-    piece = backlog.pop()
-    if not backlog:
-        connection.backlog = None
+def _feed(connection: Connection, query_buffer: QueryBuffer) -> None:
+    """Give the parser the next piece of the query buffer."""
+    piece = query_buffer.pop()
+    if not query_buffer:
+        connection.query_buffer = None
     if connection.reads:
         connection.count_unanswered(len(piece))
     connection.parser.feed(piece)

@@ -128,7 +128,7 @@ class FastPathReads(connection_input.PendingRead):
         if reading.park_for_rows(shard, self):
             return True
         # If others wait, each gets less at a time: the last one has to have its turn in time.
-        piece_bytes = limits.REPLY_PIECE_BYTES // (8 if shard.reads.backlog else 1)
+        piece_bytes = limits.REPLY_PIECE_BYTES // (8 if shard.reads.deferred else 1)
         keys, rows = self.keys, shard.rows
         min_rows = 1 if self.count == len(keys) else len(keys)  # with one reply for all of them
         before_bytes = rows.work_bytes
@@ -316,7 +316,7 @@ class CommandRead(ReadBase):
         if type(reply) is not Deferred:
             self.on_reply(shard, reply)
         elif reply is Deferred.LATER:
-            shard.reads.backlog.add(self, again=True)
+            shard.reads.deferred.add(self, again=True)
         elif reply is Deferred.LONG:
             self._serve_long(shard)
         else:

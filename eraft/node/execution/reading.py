@@ -70,17 +70,17 @@ def park_for_rows(shard: ShardBase, read: KeyRead) -> bool:
     read.now_ms = shard.now_ms
     if not (shard.read_times.slow and (keys := cold_keys(shard.rows, read.row_keys(shard)))):
         return False
-    backlog = shard.reads.backlog
-    sharing = [cast(KeyRead, it) for it in backlog.park(read) if getattr(it, "now_ms", None) == 0]
+    deferred = shard.reads.deferred
+    sharing = [cast(KeyRead, it) for it in deferred.park(read) if getattr(it, "now_ms", None) == 0]
     keys += [key for later in sharing for key in later.row_keys(shard)]
 
     def resume() -> None:
         for later in sharing:
             later.now_ms = read.now_ms
-        backlog.resume(read.client)
+        deferred.resume(read.client)
         shard.turn.apply_later(shard)
 
-    return shard.prefetch(keys, partial(backlog.is_parked, read), resume)
+    return shard.prefetch(keys, partial(deferred.is_parked, read), resume)
 
 
 def row_keys(shard: ShardBase, commands: Iterable[list[bytes]], tag: bytes = b"") -> list[bytes]:

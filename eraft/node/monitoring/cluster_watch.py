@@ -27,10 +27,10 @@ from eraft.metaserver.table import ConfigTable
 from eraft.node.monitoring import health, node_reports
 from eraft.node.monitoring.cluster_history import History, NodeSecond
 from eraft.node.monitoring.node_reports import MoveProgress, Report
-from eraft.node.monitoring.queues.meter import QueueMeter
+from eraft.node.monitoring.queues.queue_sampler import QueueSampler
 from eraft.node.monitoring.readiness import Readiness
 from eraft.node.monitoring.usage import view
-from eraft.node.monitoring.usage.meter import UsageMeter
+from eraft.node.monitoring.usage.usage_sampler import UsageSampler
 from eraft.node.node import Node
 from eraft.node.peers.node_load import UNKNOWN, LoadStats
 from eraft.shardkv.permissions import Permissions
@@ -87,8 +87,8 @@ class Watch:
         """Number of buckets that were to move when the moves under way began."""
         self.moving_s = 0.0
         """Begin of the moves under way."""
-        self.queues = QueueMeter(node, self.jobs)
-        self.meter = UsageMeter(node, self.queues)
+        self.queues = QueueSampler(node, self.jobs)
+        self.sampler = UsageSampler(node, self.queues)
         self._jobs: dict[int, tuple[dict[str, Any], float]] = {}
         """The JSON of each node's last report, which has its job queues, and when it came."""
         self._usages: dict[int, object] = {}
@@ -128,7 +128,7 @@ class Watch:
 
     def usages(self) -> dict[int, Usage]:
         """Return the last sample of each node that is up and takes samples."""
-        found = {self._node.node_id: self.meter.usage}
+        found = {self._node.node_id: self.sampler.usage}
         for node_id, form in self._usages.items():
             if form is not None and node_id in self.reports:
                 with suppress(ProtocolError):  # a later release may tell more
@@ -175,8 +175,8 @@ class Watch:
         busy_percent = self._busy.percent(node.turn.now_s, usage.busy_s)
         up = filter(self.is_up, node.table.nodes)
         own = node_reports.of_node(node, cpu_percent, busy_percent, up)
-        self.meter.tick()
-        frame = node_reports.encode(own, self.meter.usage, self.queues.jobs)
+        self.sampler.tick()
+        frame = node_reports.encode(own, self.sampler.usage, self.queues.jobs)
         for node_id, peer in node.peers.items():
             if peer.connected:
                 node.outbox.send_frame(node_id, frame)

@@ -161,7 +161,7 @@ def _shared(node: Node, watch: Watch) -> Iterator[_Family]:
     yield from _process(node)
     yield from _clients(node)
     yield from _disk(node)
-    yield from _usage(watch.meter.usage)
+    yield from _usage(watch.sampler.usage)
     yield from _cluster(node, watch)
     if len(node.replicas) <= limits.METRICS_GROUPS:
         yield from list(_groups(node))  # read in one slice, so that they agree
@@ -317,7 +317,7 @@ def _keys(watch: Watch, reader: Permissions | None) -> Iterator[_Family]:
     """Yield the metrics of the keys led here that have waiting jobs, or are the longest ones."""
     queues = {
         (it.database, name, it.type): it
-        for it in watch.meter.usage.queues
+        for it in watch.sampler.usage.queues
         if (name := view.name_for(it, reader)) is not None
     }
     groups = {

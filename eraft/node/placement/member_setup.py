@@ -31,8 +31,8 @@ _UNFINISHED = "this member has not finished its set-up"
 
 
 @dataclass(slots=True, frozen=True)
-class Plan:
-    """The place of a member in its cluster."""
+class MemberGoal:
+    """The place that a member is to take in its cluster."""
 
     groups: int
     """The groups 1 to this one exist, and a new one gets the nodes of the metaserver."""
@@ -42,13 +42,13 @@ class Plan:
     """The node whose replicas this one takes over, 0 for none."""
 
 
-def next_step(table: ConfigTable, own: NodeAddress, plan: Plan) -> Operation | str | None:
+def next_step(table: ConfigTable, own: NodeAddress, goal: MemberGoal) -> Operation | str | None:
     """Return the next request to the metaserver, or what the member waits for; None if done.
 
     Raises:
         ConfigError: the cluster cannot take this member.
     """
-    node_id, old = own.node_id, plan.replaces
+    node_id, old = own.node_id, goal.replaces
     if table.nodes.get(node_id) != own:
         return "a majority of the members, to register with them"
     if old and old not in table.nodes and old not in table.removed_nodes:
@@ -56,9 +56,9 @@ def next_step(table: ConfigTable, own: NodeAddress, plan: Plan) -> Operation | s
     for gid, group in table.groups.items():
         wanted = {it.node_id for it in group.replicas}
         remove = (old,) if old in wanted else ()
-        add = (node_id,) if node_id not in wanted and (remove or plan.joins) else ()
+        add = (node_id,) if node_id not in wanted and (remove or goal.joins) else ()
         if add and gid == METASERVER_GID:
-            _check_growth(table, node_id, plan)
+            _check_growth(table, node_id, goal)
         if add or remove:
             return Replicas(gid, add, remove)
     for gid, group in table.groups.items():
@@ -69,7 +69,7 @@ def next_step(table: ConfigTable, own: NodeAddress, plan: Plan) -> Operation | s
             return f"the change of the members of group {gid}"
     if old in table.nodes:
         return Forget(old)
-    for gid in range(1, plan.groups + 1):
+    for gid in range(1, goal.groups + 1):
         if gid not in table.groups and gid not in table.removed_groups:
             nodes = tuple(it.node_id for it in table.groups[METASERVER_GID].replicas)
             if missing := [str(it) for it in nodes if not table.nodes[it].store_id]:
@@ -81,7 +81,7 @@ def next_step(table: ConfigTable, own: NodeAddress, plan: Plan) -> Operation | s
     return None
 
 
-def _check_growth(table: ConfigTable, node_id: int, plan: Plan) -> None:
+def _check_growth(table: ConfigTable, node_id: int, goal: MemberGoal) -> None:
     """Raise ConfigError if a cluster with this new member could outlive its founders' disks.
 
     If all founders start on emptied directories, nothing tells them that this is not their first
@@ -97,7 +97,7 @@ def _check_growth(table: ConfigTable, node_id: int, plan: Plan) -> None:
             f" that member would create a second cluster. {undo}"
         )
     # Nodes, not replicas: of members that join at once, the last to register counts them all.
-    if not plan.replaces and len(table.nodes) > 2 * len(founders):
+    if not goal.replaces and len(table.nodes) > 2 * len(founders):
         raise ConfigError(
             f"a cluster that was created by {len(founders)} members can have at most"
             f" {2 * len(founders)}, and {len(table.nodes)} have registered. {undo}"
@@ -138,13 +138,13 @@ def _unconfirmed(table: ConfigTable, node_id: int, peers: Peers) -> str:
 
 
 class MemberSetup:
-    """Takes the steps of a plan, one at a time, until none is left."""
+    """Takes the steps of a goal, one at a time, until none is left."""
 
-    def __init__(self, plan: Plan, own: NodeAddress, turn: Turn, meta: MetaClient) -> None:
+    def __init__(self, goal: MemberGoal, own: NodeAddress, turn: Turn, meta: MetaClient) -> None:
         self.done = False
         self.obstacle = _UNFINISHED
         """Why the set-up is not done, in words for the program and its operator."""
-        self._plan = plan
+        self._plan = goal
         self._own = own
         self._turn = turn
         self._meta = meta

@@ -34,7 +34,7 @@ cdef class RelayQueue(Lingering):
     cdef Linger _linger
     cdef Turn _turn
     cdef _Flight _flight
-    cdef list _backlog
+    cdef list _carryover
     cdef set _dropped
 
     cpdef add(self, list args, waiter)

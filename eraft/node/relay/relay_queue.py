@@ -24,8 +24,8 @@ from eraft._impl import frames, reply_codec, resp
 from eraft._shared import pending_replies
 from eraft.errors import ProtocolError
 from eraft.node.peers.channel import Channel
-from eraft.node.relay import backlog, relay_frames, repeated_pushes
-from eraft.node.relay.backlog import Run, Sender
+from eraft.node.relay import carryover, relay_frames, repeated_pushes
+from eraft.node.relay.carryover import Run, Sender
 from eraft.node.relay.leader_route import DatabaseRoute
 from eraft.node.relay.linger import Linger, Lingering
 from eraft.node.relay.relay_frames import LONG_READS, WRITES, Answer, AttemptId
@@ -77,7 +77,7 @@ class _Flight:
         self.commands = commands
         self.count = count
         self.runs: list[Run] | None = None
-        """The commands by waiter, if they came from the backlog."""
+        """The commands by waiter, if they came from the carryover."""
         self.began_s = self.alive_s = now_s
         """`alive_s` is also the last time at which a long command was known to delay it."""
         self.attempts = 0
@@ -122,7 +122,7 @@ class RelayQueue(Lingering):
         linger.senders.insert(0, self)  # a pop behind its push need not wait in a line
         self._delay_s = 0.0
         """For how long faults of the last batch have delayed the next one."""
-        self._backlog: list[Run] = []
+        self._carryover: list[Run] = []
         """Commands that come before those of `batch`."""
         self._served: object = None
         """The connection that was first in a short list. It comes last now, so all take turns."""
@@ -140,7 +140,7 @@ class RelayQueue(Lingering):
         """When the batch began behind which a further command would come; inf without any."""
         if self._flight is not None:
             return self._flight.began_s
-        return self._turn.now_s if self.batch.count or self._backlog else inf
+        return self._turn.now_s if self.batch.count or self._carryover else inf
 
     @property
     def delayed_s(self) -> float:
@@ -149,9 +149,9 @@ class RelayQueue(Lingering):
         return flight.alive_s if flight is not None and flight.alive_s > flight.began_s else -inf
 
     def has_put_off(self, from_s: float, until_s: float) -> bool:
-        """Return whether a command that came in this period has gone to the backlog, unanswered."""
+        """Return whether a command that came in this period has gone to the carryover, unanswered."""
         runs, answer_s = self._flight and self._flight.runs, self._turn.answer_s
-        times_s = (it.waiter.deadline_s - answer_s for it in (*(runs or ()), *self._backlog))
+        times_s = (it.waiter.deadline_s - answer_s for it in (*(runs or ()), *self._carryover))
         return any(from_s <= it <= until_s for it in times_s)
 
     def add(self, args: list[bytes], waiter: Sender) -> None:
@@ -168,7 +168,7 @@ class RelayQueue(Lingering):
 
     def withdraw_tokens(self) -> None:
         """Withdraw the writes of all connections that send idempotency tokens."""
-        waiters: list[Any] = [*self.batch.waiters, *[run.waiter for run in self._backlog]]
+        waiters: list[Any] = [*self.batch.waiters, *[run.waiter for run in self._carryover]]
         for waiter in waiters + (self._flight.waiters if self._flight else []):
             if self._kind == WRITES and (session := session_of(waiter)) and session.sends_tokens:
                 self.withdraw(waiter)
@@ -178,7 +178,7 @@ class RelayQueue(Lingering):
         self._note_delay(waited_s)
         if self._flight is not None:  # they end with it
             self._flight.alive_s = min(self._flight.alive_s, self._turn.now_s - self._delay_s)
-        self._backlog += runs
+        self._carryover += runs
         last = runs[-1].waiter
         if isinstance(last, PendingReply) and last.data is None:
             last.queue.mark_last(self.mark, last)
@@ -194,15 +194,15 @@ class RelayQueue(Lingering):
 
     def wake(self) -> None:
         """Let the next batch leave in this turn, if it can."""
-        if self._flight is None and (self.batch.count or self._backlog):
+        if self._flight is None and (self.batch.count or self._carryover):
             self._linger.touch()
 
     def count_waiting(self) -> float:
-        return inf if self._backlog or self.batch.full else len(self.batch.waiters)
+        return inf if self._carryover or self.batch.full else len(self.batch.waiters)
 
     def send(self, may_begin: bool) -> None:
         """Begin the next batch if it may, or repeat the present one if that is due."""
-        if self._flight is None and not (may_begin and (self.batch.count or self._backlog)):
+        if self._flight is None and not (may_begin and (self.batch.count or self._carryover)):
             self.batch.rearm(0)
             return
         if self._flight is None:
@@ -221,14 +221,14 @@ class RelayQueue(Lingering):
 
     def _take(self) -> _Flight | None:
         now_s, count = self._turn.now_s, self.batch.count
-        if not (self._backlog or self._dropped):
+        if not (self._carryover or self._dropped):
             waiters, commands = self._take_batch()
             return _Flight(waiters, commands, count, now_s) if count else None
         self._spill()
         self._dropped.clear()
         served, self._served = self._served, None
-        backlog.put_last(self._backlog, served)
-        runs, left_bytes = backlog.next_batch(self._backlog, self._front.is_stalled)
+        carryover.put_last(self._carryover, served)
+        runs, left_bytes = carryover.next_batch(self._carryover, self._front.is_stalled)
         self.batch.charge(left_bytes)
         if not runs:
             return None
@@ -246,9 +246,9 @@ class RelayQueue(Lingering):
         return batch.take_waiters(), commands
 
     def _spill(self) -> None:
-        """Move the batch to the backlog, and take the commands out that nobody wants."""
+        """Move the batch to the carryover, and take the commands out that nobody wants."""
         has_grown = self.batch.count > 0
-        runs, self._backlog = [*self._backlog, *backlog.runs_of(*self._take_batch())], []
+        runs, self._carryover = [*self._carryover, *carryover.runs_of(*self._take_batch())], []
         ended = set()
         for run in runs:
             queue = run.waiter.queue
@@ -259,9 +259,9 @@ class RelayQueue(Lingering):
                 run.waiter.fail(NOT_APPLIED)
                 queue.count_stalled(0)  # the next batch counts what is left
             else:
-                self._backlog.append(run)
+                self._carryover.append(run)
         if self._kind == WRITES and (self._delay_s or (has_grown and self.is_stuck)):
-            repeated_pushes.merge(self._backlog, self._is_optional)
+            repeated_pushes.merge(self._carryover, self._is_optional)
 
     def _is_optional(self, waiter: Sender) -> bool:
         """The writes of a client that is gone take effect, but not from a script on."""
@@ -330,10 +330,10 @@ class RelayQueue(Lingering):
 
     def _refuse_queued(self, error: resp.ReplyError, deadline_s: float) -> None:
         """Refuse the commands behind the batch under way, up to those with this deadline."""
-        if not self._backlog and self.batch.deadline_s > deadline_s:
+        if not self._carryover and self.batch.deadline_s > deadline_s:
             return
         self._spill()
-        for waiter, commands in self._backlog:
+        for waiter, commands in self._carryover:
             self.batch.charge(sum(map(len, commands)) + limits.RELAY_COMMAND_BYTES * len(commands))
             if _is_late(waiter, deadline_s) and not self._front.is_stalled(waiter.queue):
                 self._dropped.add(waiter)
@@ -401,8 +401,8 @@ class RelayQueue(Lingering):
             return
         self._note_slow(flight, 1)
         self._time(flight, 1, 0)
-        flight.runs = flight.runs or list(backlog.runs_of(flight.waiters, flight.commands))
-        pending, flight.pieces = backlog.take_first(flight.runs), None
+        flight.runs = flight.runs or list(carryover.runs_of(flight.waiters, flight.commands))
+        pending, flight.pieces = carryover.take_first(flight.runs), None
         self._finish(flight, [])
         self._served = replies
         pieces.send(self._turn, partial(replies.send_before, pending), pending.fill)
@@ -442,8 +442,8 @@ class RelayQueue(Lingering):
         else:
             runs = flight.runs
             if runs is None:
-                runs = list(backlog.runs_of(flight.waiters, flight.commands))
-            self._backlog[:0] = list(backlog.resolve_first(runs, replies))
+                runs = list(carryover.runs_of(flight.waiters, flight.commands))
+            self._carryover[:0] = list(carryover.resolve_first(runs, replies))
             self._served = flight.waiters[0].queue if replies else None
         self._time(flight, len(replies), counts.ridden - ridden)
         self.wake()
@@ -451,9 +451,9 @@ class RelayQueue(Lingering):
     def _pass_on(self, replies: Any) -> None:
         """Move the reads of one connection to the queue of long ones."""
         self._spill()
-        own = [run for run in self._backlog if run.waiter.queue is replies]
+        own = [run for run in self._carryover if run.waiter.queue is replies]
         if own:
-            self._backlog = [run for run in self._backlog if run.waiter.queue is not replies]
+            self._carryover = [run for run in self._carryover if run.waiter.queue is not replies]
             self._front.for_long_reads(self._route.database).adopt(own)
 
 

@@ -13,7 +13,7 @@ from eraft._impl import frames
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
-from eraft.node.relay.backlog import Sender
+from eraft.node.relay.carryover import Sender
 from eraft.node.relay.leader_route import DatabaseRoute
 from eraft.node.relay.linger import Linger
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES, Answer, AttemptId

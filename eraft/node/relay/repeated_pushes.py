@@ -12,7 +12,7 @@ from typing import Final
 
 from eraft._impl import apply, resp
 from eraft.jobs import libraries
-from eraft.node.relay.backlog import Run, Sender
+from eraft.node.relay.carryover import Run, Sender
 from eraft.node.session.patience import postponed
 from eraft.node.session.reply_queue import session_of
 from eraft.shardkv import transactions
@@ -22,17 +22,17 @@ _MERGED: Final = resp.encode_command(
 )
 
 
-def merge(backlog: list[Run], is_optional: Callable[[Sender], bool]) -> None:
+def merge(carryover: list[Run], is_optional: Callable[[Sender], bool]) -> None:
     """Replace each push of a closed connection with an error, if a later copy will be executed.
 
     That copy must be another connection's, of the same user, and must wait at least as long. It
     does not count if its connection has a command that `is_optional`, with which it may be dropped.
     A push stays if another write of its connection follows, which may remove the job elsewhere.
     """
-    unreliable = {run.waiter.queue for run in backlog if is_optional(run.waiter)}
+    unreliable = {run.waiter.queue for run in carryover if is_optional(run.waiter)}
     copies: dict[tuple[bytes, bytes], tuple[int, float]] = {}
     has_later_write: set[int] = set()
-    for waiter, commands in reversed(backlog):
+    for waiter, commands in reversed(carryover):
         if (client := session_of(waiter)) is None or waiter.queue in unreliable:
             continue
         own = client.id, postponed(waiter, waiter.deadline_s)

@@ -86,7 +86,7 @@ class ReadBatch(Request):
         if deferred is None:
             self._finish()
         elif deferred is Deferred.LATER:
-            shard.reads.backlog.add(self, again=True)
+            shard.reads.deferred.add(self, again=True)
         elif deferred is Deferred.LONG or (shard.reserved and self.kind == READS):
             # A long script holds back the log's clock, so this moves to the queue of long reads.
             self._on_long()

@@ -10,7 +10,7 @@ from eraft.raft.rules cimport ReplicaRules
 cdef class ReadQueue(base_classes.ReadsBase):
     cdef dict __dict__  # the simulator wraps methods of instances
     cdef public list behind_writes
-    cdef readonly object confirmed, backlog
+    cdef readonly object confirmed, deferred
     cdef readonly dict _asked
     cdef dict _small, _large
     cdef object _replica

@@ -10,7 +10,7 @@ from typing import Protocol
 from eraft import limits
 from eraft._shared import base_classes
 from eraft.errors import NotLeader
-from eraft.node.replica.backlog import ReadBacklog, take_late
+from eraft.node.replica.deferred_reads import DeferredReads, take_late
 from eraft.node.replica.read_request import Read
 from eraft.node.turn import LocalReplica, Turn
 from eraft.raft import fast_path
@@ -41,8 +41,8 @@ class ReadQueue(base_classes.ReadsBase):
         """Reads that wait until earlier writes are in an entry."""
         self.confirmed: deque[tuple[int, list[Read]]] = deque()
         """Reads with their read index, in the order of the indexes."""
-        self.backlog = ReadBacklog()
-        self._small, self._large = self.backlog.small, self.backlog.large
+        self.deferred = DeferredReads()
+        self._small, self._large = self.deferred.small, self.deferred.large
         self._replica, self._turn, self._raft = replica, replica.turn, replica.raft
         self._asked: dict[int, list[Read]] = {}
         """By read id: reads that have asked for their read index."""
@@ -146,7 +146,7 @@ class ReadQueue(base_classes.ReadsBase):
             self._replica.serve_reads(reads)
         self._ask_next()  # reads that follow these replies share it
         if self._small or self._large:
-            self._serve_backlog()
+            self._serve_deferred()
 
     def on_proposed(self, index: int) -> None:
         """Called when the writes that waited have become the entry at `index`."""
@@ -160,11 +160,11 @@ class ReadQueue(base_classes.ReadsBase):
         self.reroute(self._asked.pop(read_id))
         self._ask_next()
 
-    def _serve_backlog(self) -> None:
+    def _serve_deferred(self) -> None:
         """Serve deferred reads until the work budget is spent."""
-        backlog = self.backlog
-        while backlog:
-            _close_on_error(self._serve, backlog.pop())
+        deferred = self.deferred
+        while deferred:
+            _close_on_error(self._serve, deferred.pop())
             if self._turn.read_budget.spent:
                 self._turn.touch(self._replica)
                 return
@@ -174,9 +174,9 @@ class ReadQueue(base_classes.ReadsBase):
         _each(reads, self._serve_in_turn)
 
     def _serve_in_turn(self, read: Read) -> None:
-        backlog, client = self.backlog, read.client
-        if self._turn.read_budget.spent or client.reads_large or client in backlog:
-            backlog.add(read)
+        deferred, client = self.deferred, read.client
+        if self._turn.read_budget.spent or client.reads_large or client in deferred:
+            deferred.add(read)
         else:
             self._serve(read)
 
@@ -195,7 +195,7 @@ class ReadQueue(base_classes.ReadsBase):
         for _, reads in self.confirmed:
             self.reroute(reads)
         self.confirmed.clear()  # an index that was overwritten may never come
-        self.reroute(self.backlog.take())
+        self.reroute(self.deferred.take())
 
     def retire(self) -> None:
         """Let other replicas serve all reads, also those for which a read index was asked."""
@@ -216,12 +216,12 @@ class ReadQueue(base_classes.ReadsBase):
 
     def expire_parked(self, deadline_s: float) -> None:
         """Answer the parked reads up to this deadline: a prefetch may hang, or be dropped."""
-        _each(self.backlog.take_parked(deadline_s), lambda read: read.expire())
+        _each(self.deferred.take_parked(deadline_s), lambda read: read.expire())
 
     def expire(self, now_s: float) -> None:
         """Answer reads whose deadline has passed, wherever they wait."""
-        if self.backlog or self.backlog.parked:
-            _each(self.backlog.take(now_s), lambda read: read.expire())
+        if self.deferred or self.deferred.parked:
+            _each(self.deferred.take(now_s), lambda read: read.expire())
         if not (self.behind_writes or self._asked or self.confirmed):
             return
         waiting = [self.behind_writes, self.collecting, *self._asked.values()]

@@ -63,8 +63,8 @@ class ShardReplica(ShardBase):
 
     def _note_progress(self) -> None:
         before, reads = self._progress, self.reads
-        self._progress = self.applied, reads.backlog.served, self.scripts.runs
-        has_queues = self.batching or self.proposals or reads.backlog
+        self._progress = self.applied, reads.deferred.served, self.scripts.runs
+        has_queues = self.batching or self.proposals or reads.deferred
         # Reads go on while the disks of the followers hang, but then writes are not just slow.
         if has_queues and self._progress != before and self._oldest_wait_s < limits.OVERLOAD_S:
             self.progress_s = self.turn.now_s

@@ -93,7 +93,7 @@ async def test_no_port_names_a_queue_that_its_user_may_not_read(
             assert await client.ask("RPUSH", name, "job") == b":1\r\n"
         for words in (("all", "~*"), (user, "resetkeys", "~web:*")):
             assert await client.ask("ACL", "SETUSER", *words, "on", "nopass", "+@all") == b"+OK\r\n"
-        await until(lambda: len(browser.server.ports.web.watch.meter.usage.queues) == 2)
+        await until(lambda: len(browser.server.ports.web.watch.sampler.usage.queues) == 2)
 
         def usage_for(name: str) -> bytes:
             with admin.Connection(browser.server.options.admin) as connection:

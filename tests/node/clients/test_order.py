@@ -4,7 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft.node.clients.shard_reads import FastPathReads
-from eraft.node.replica.backlog import ReadBacklog
+from eraft.node.replica.deferred_reads import DeferredReads
 from eraft.types import Form
 from tests.node.clients.steering import keys_of, led_by_one
 from tests.sim.conversation import Conversation
@@ -138,12 +138,12 @@ def test_a_read_that_has_to_be_served_again_stays_before_the_next_one_of_its_cli
 ) -> None:
     client = world.connect(world.leader(1)).client
     first, second = (FastPathReads(client, [], Form.VALUE, 0, 0.0) for _ in range(2))
-    backlog = ReadBacklog()
-    backlog.add(first)
-    backlog.add(second)
-    assert backlog.pop() is first
-    backlog.add(first, again=True)
-    assert backlog.pop() is first
+    deferred = DeferredReads()
+    deferred.add(first)
+    deferred.add(second)
+    assert deferred.pop() is first
+    deferred.add(first, again=True)
+    assert deferred.pop() is first
 
 
 def test_reads_behind_one_write_are_served_in_their_order_however_little_a_turn_does(

@@ -68,9 +68,9 @@ def test_a_read_that_shared_the_prefetch_of_a_late_one_gets_its_own(
     client.ask("GET {k}0")
     client.ask(encoded(b"MGET", *KEYS[1:3]))
     client.ask("GET {k}3")
-    ((_, late, sharing),) = reads.backlog.parked.values()
+    ((_, late, sharing),) = reads.deferred.parked.values()
     world.until(lambda: bool(client.received))
-    assert list(reads.backlog.parked.values()) == [[late, sharing]]
+    assert list(reads.deferred.parked.values()) == [[late, sharing]]
     late.deadline_s = 0.0
     world.until(lambda: client.received.count(b"$1\r\n1\r\n") == 2)
     assert b"-CLUSTERDOWN " in client.received

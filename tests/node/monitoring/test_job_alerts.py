@@ -81,7 +81,7 @@ def test_queues_are_watched_after_a_restore_into_their_database(site: Site) -> N
 
 
 def test_a_home_made_queue_without_workers_moves_with_its_database(monkeypatch) -> None:
-    monkeypatch.setattr("eraft.node.monitoring.queues.meter._LEARNS_S", 10.0)
+    monkeypatch.setattr("eraft.node.monitoring.queues.queue_sampler._LEARNS_S", 10.0)
     site = Site(groups=2)
     site.visit("batch")
     site.do("RPUSH batch a b")

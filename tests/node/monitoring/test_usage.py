@@ -6,7 +6,7 @@ from eraft import limits
 from eraft.diagnosis import problems, usage_problems
 from eraft.diagnosis.usage_records import Database, Disk, Usage
 from eraft.node.monitoring.usage import view
-from eraft.node.monitoring.usage.meter import DiskTrend
+from eraft.node.monitoring.usage.usage_sampler import DiskTrend
 from eraft.tools.cluster_client import status_report
 from tests.node.monitoring.site import SAMPLE, Site, jobs
 from tests.node.relay.fronts import answer, gid_of

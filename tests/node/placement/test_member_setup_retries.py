@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from eraft.node.placement.member_setup import MemberSetup, Plan, next_step
+from eraft.node.placement.member_setup import MemberGoal, MemberSetup, next_step
 from tests.node.hosted_groups import Sums
 from tests.sim.world import World
 
@@ -11,11 +11,11 @@ pytestmark = pytest.mark.slow
 
 
 def test_a_step_that_the_metaserver_did_not_answer_is_taken_again():
-    world, plan = World(3, state_machine=Sums), Plan(1)
+    world, goal = World(3, state_machine=Sums), MemberGoal(1)
     node = world.nodes[1]
-    world.until(lambda: not isinstance(next_step(node.table, node.address, plan), str))
+    world.until(lambda: not isinstance(next_step(node.table, node.address, goal), str))
     world.isolate(1)
-    setup = node.setup = MemberSetup(plan, node.address, node.turn, node.meta)
+    setup = node.setup = MemberSetup(goal, node.address, node.turn, node.meta)
     world.run_for(int((limits.META_REQUEST_S + 1) * 1e6))
     world.heal()
     world.until(lambda: setup.done)

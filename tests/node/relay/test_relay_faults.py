@@ -163,7 +163,7 @@ def test_no_write_leaves_a_front_before_its_start_is_durable(world, monkeypatch)
 def test_a_queued_write_of_a_client_that_has_hung_up_takes_effect(world, ask):
     ask("RPUSH l a")
     intercept(world, FRONT, frames.RELAY)
-    for command in ("BLPOP l 0", "SET k v"):  # the withdrawn pop begins a backlog
+    for command in ("BLPOP l 0", "SET k v"):  # the withdrawn pop begins a carryover
         client = world.connect(FRONT)
         client.ask(command)
         client.hang_up()

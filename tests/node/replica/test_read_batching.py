@@ -143,7 +143,7 @@ def test_reads_go_to_others_if_this_replica_cannot_ask(
 def test_deferred_reads_are_served_too(replica: Replica, large: bool) -> None:
     read = LoneRead(replica.turn)
     read.reads_large = large
-    replica.reads.backlog.add(read)
+    replica.reads.deferred.add(read)
     replica.reads.serve_applied(0)
     assert replica.served == [read]
-    assert not replica.reads.backlog
+    assert not replica.reads.deferred

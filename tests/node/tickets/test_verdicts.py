@@ -377,11 +377,11 @@ def test_a_note_that_finds_no_room_in_a_batch_is_awaited(world, length_s, queue)
 
 
 @pytest.mark.parametrize(("length_s", "queue"), [(2, CONFIRMED), (WORKER_TIMEOUT_S, RETURNED)])
-def test_a_note_in_the_backlog_is_awaited_while_other_batches_pass(world, length_s, queue):
+def test_a_note_in_the_carryover_is_awaited_while_other_batches_pass(world, length_s, queue):
     client, relays = take_job(world, FRONT), world.nodes[FRONT].relays
     other, is_stalled = world.connect(FRONT), relays.is_stalled
     relays.is_stalled = lambda replies: replies is client.client.replies
-    relays.queue(0, WRITES).withdraw(None)  # so that the next batch passes the backlog
+    relays.queue(0, WRITES).withdraw(None)  # so that the next batch passes the carryover
     client.ask("HSET unacked a 1")
     for _ in range(round(length_s / 0.1)):
         other.send("SET k v")

@@ -32,7 +32,7 @@ MECHANISMS = {
     "test_a_script_that_only_reads_is_not_logged",
     "test_it_skips_dispatch_and_counts_its_receivers",
     # They need commands to arrive in the same turn, or to be unfinished.
-    "test_backlog.py",
+    "test_carryover.py",
     "test_lingering.py",
     "test_a_batch_lingers_only_for_many_clients",
     "test_a_client_that_does_not_read_gets_no_more_and_delays_nobody",

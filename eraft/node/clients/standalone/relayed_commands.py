@@ -15,7 +15,7 @@ from eraft.node.clients import flushes, script_tickets
 from eraft.node.clients.connection import Connection
 from eraft.node.execution import invocation
 from eraft.node.execution.invocation import KEYS_AT, Invocation
-from eraft.node.relay.backlog import Run
+from eraft.node.relay.carryover import Run
 from eraft.node.relay.relay_frames import AS, KINDS, LONG_READS, READS, SERIAL_AT, WRITES
 from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN

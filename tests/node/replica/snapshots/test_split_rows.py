@@ -5,7 +5,7 @@ import random
 import pytest
 
 from eraft import features, limits
-from eraft.node.placement.member_setup import MemberSetup, Plan
+from eraft.node.placement.member_setup import MemberGoal, MemberSetup
 from eraft.storage.snapshots import generations
 from eraft.types import PROTOCOL
 from tests.node.hosted_groups import GID, Answers, replica
@@ -31,9 +31,9 @@ class Repeating:
             replies.append(index)
 
 
-def set_up(world, node_id, plan):
+def set_up(world, node_id, goal):
     node = world.nodes[node_id]
-    node.setup = MemberSetup(plan, node.address, node.turn, node.meta)
+    node.setup = MemberSetup(goal, node.address, node.turn, node.meta)
     return node.setup
 
 
@@ -42,7 +42,7 @@ def world(monkeypatch):
     """A cluster with the rows. It has lost node 3, and node 4 is to replace that."""
     monkeypatch.setattr(limits, "SNAPSHOT_CHUNK_LIMIT_BYTES", limits.MIB)
     world, answers = World(3, state_machine=Repeating), Answers()
-    setups = [set_up(world, node_id, Plan(1)) for node_id in world.ids]
+    setups = [set_up(world, node_id, MemberGoal(1)) for node_id in world.ids]
     world.until(lambda: all(it.done for it in setups) and world.ready(GID))
     with world.acting(world.leader(GID)):
         replica(world, world.leader(GID)).request(PAYLOAD, answers.take, answers.take)
@@ -53,7 +53,7 @@ def world(monkeypatch):
 
 
 def replace_member(world):
-    setup = set_up(world, 4, Plan(1, replaces=3))
+    setup = set_up(world, 4, MemberGoal(1, replaces=3))
     world.until(lambda: setup.done, ticks=2000)
     node = world.nodes[4]
     assert all(replica(world, 4).rows.get(it) == it + PAYLOAD * TIMES for it in NAMES)
@@ -68,7 +68,7 @@ def test_a_new_member_gets_them_although_the_cluster_has_an_old_version(world):
 
 @pytest.mark.parametrize("side", ["receiver", "sender"])
 def test_a_crash_in_the_middle_of_a_row_only_delays_that(world, side):
-    set_up(world, 4, Plan(1, replaces=3))
+    set_up(world, 4, MemberGoal(1, replaces=3))
     incoming = world.nodes[4].receiving._incoming
     world.until(lambda: GID in incoming and incoming[GID].sink.cursor.offset > 0, ticks=2000)
     victim = 4 if side == "receiver" else incoming[GID].node_id
@@ -78,7 +78,7 @@ def test_a_crash_in_the_middle_of_a_row_only_delays_that(world, side):
 
 
 def test_a_member_of_an_earlier_release_gets_no_part(world, monkeypatch, caplog):
-    set_up(world, 4, Plan(1, replaces=3))
+    set_up(world, 4, MemberGoal(1, replaces=3))
     incoming = world.nodes[4].receiving._incoming
     with monkeypatch.context() as patch:
         patch.setattr(features, "SPLIT_ROWS", PROTOCOL + 1)

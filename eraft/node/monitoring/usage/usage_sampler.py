@@ -11,7 +11,7 @@ from typing import Final
 from eraft import limits
 from eraft.databases import BUCKET_OF
 from eraft.diagnosis.usage_records import Database, Disk, Queue, Usage
-from eraft.node.monitoring.queues.meter import QueueMeter
+from eraft.node.monitoring.queues.queue_sampler import QueueSampler
 from eraft.node.monitoring.usage import database_bytes
 from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
@@ -50,10 +50,10 @@ class DiskTrend:
         self.full_in_s = int(left_s) if left_s < _FAR_S else None
 
 
-class UsageMeter:
+class UsageSampler:
     """Samples the databases and the disk of a node."""
 
-    def __init__(self, node: Node, queues: QueueMeter) -> None:
+    def __init__(self, node: Node, queues: QueueSampler) -> None:
         self.usage = Usage((), False, (), Disk(0, 0, None))
         """The last sample."""
         self._node = node

@@ -74,13 +74,13 @@ def _split(pending: Sender, count: int) -> PendingReply:
     return first
 
 
-def put_last(backlog: list[Run], replies: object) -> None:
+def put_last(carryover: list[Run], replies: object) -> None:
     """Move the commands of one connection behind all others."""
-    backlog.sort(key=lambda run: run.waiter.queue is replies)
+    carryover.sort(key=lambda run: run.waiter.queue is replies)
 
 
-def next_batch(backlog: list[Run], is_stalled: Callable[[Any], bool]) -> tuple[list[Run], int]:
-    """Take the next batch out of a backlog, but nothing of connections that have to wait.
+def next_batch(carryover: list[Run], is_stalled: Callable[[Any], bool]) -> tuple[list[Run], int]:
+    """Take the next batch out of a carryover, but nothing of connections that have to wait.
 
     Also return the size of the commands that are left only because the batch is full. The others
     must not fill the next batch, so they count as the memory of their connections.
@@ -88,7 +88,7 @@ def next_batch(backlog: list[Run], is_stalled: Callable[[Any], bool]) -> tuple[l
     taken, left, stalled = [], [], {}
     taken_bytes = left_bytes = 0
     stalled_bytes = Counter[Any]()
-    for run in backlog:
+    for run in carryover:
         queue = run.waiter.queue
         if queue not in stalled:
             stalled[queue] = is_stalled(queue)
@@ -102,7 +102,7 @@ def next_batch(backlog: list[Run], is_stalled: Callable[[Any], bool]) -> tuple[l
         else:
             left.append(run)
             left_bytes += size_bytes
-    backlog[:] = left
+    carryover[:] = left
     for queue in stalled:
         queue.count_stalled(stalled_bytes[queue])
     return taken, left_bytes

@@ -8,7 +8,7 @@ from eraft.node.session.patience import postponed
 TURNS_PER_LARGE_READ = 64
 
 
-class ReadBacklog:
+class DeferredReads:
     """Yields one read of each client, round-robin, in order of the clients' arrival.
 
     Clients with large reads come after all others, so that small reads need not wait for theirs.

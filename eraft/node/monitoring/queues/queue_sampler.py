@@ -24,7 +24,7 @@ _LEARNS_S: Final = 60.0
 """For so long after its start or a move, a replica takes over reported queues and ages."""
 
 
-class QueueMeter:
+class QueueSampler:
     """Finds and samples the queues of all replicas, and reports those of the groups led here."""
 
     def __init__(self, node: Node, reported: Callable[[], Mapping[int, Jobs]]) -> None:
