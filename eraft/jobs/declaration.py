@@ -15,7 +15,7 @@ from typing import Any, ClassVar, Final, NamedTuple
 from eraft import limits
 from eraft.jobs.reader import Command, Held, Reader
 from eraft.jobs.sources import Source, State
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 MAX_COUNT: Final = 2**53
 """The highest count that any reader of JSON takes."""
@@ -154,10 +154,10 @@ class Library:
         """Return a request in RESP without what differs between two attempts at one push."""
         return request
 
-    def rank(self, writes: list[Command]) -> Rank | None:
-        """Return the rank of a request by who has sent it, None to rank it by its commands.
+    def urgency(self, writes: list[Command]) -> Urgency | None:
+        """Return the urgency of a request by who has sent it, None to go by its commands.
 
-        A worker drops a job that it cannot write back. Any client can forge such a write, so a rank
+        A worker drops a job that it cannot write back. Any client can forge such a write, so an urgency
         is a hint and no permission.
         """
         return None

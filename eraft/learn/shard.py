@@ -9,7 +9,7 @@ from eraft._impl import resp
 from eraft._shared import pending_replies
 from eraft.learn.metaserver import Metaserver
 from eraft.node.disk.disk_budget import DiskBudget
-from eraft.node.disk.holding import Holding
+from eraft.node.disk.residency import Residencies
 from eraft.node.disk.writing import Writing
 from eraft.node.moves.mover import Mover
 from eraft.node.options import NodeOptions
@@ -42,7 +42,7 @@ class Shard:
         self.send_frame = self.send_bulk = send
         self.turn = Turn(0, 0.0)
         self.disk_space = DiskSpace(node_id, DiskBudget.of(NodeOptions("")), Peers(node_id))
-        self.writing = Writing(self.turn, {}, Holding({}, int), lambda _: None, lambda: None)
+        self.writing = Writing(self.turn, {}, Residencies({}, int), lambda _: None, lambda: None)
         self.loads = Loads(0.0)
         self.rows = ReplicaRows(MemoryStore(), 1)
         self.batch = resp.WriteBatch(self.rows.data_prefix, 0)

@@ -297,7 +297,7 @@ class Rate(Change):
 class Hold(Change):
     """Open no new moves for some time, as a backup is made; 0 to end that."""
 
-    seconds: Annotated[int, whole(0, limits.HOLD_S)]
+    seconds: Annotated[int, whole(0, limits.MOVE_PAUSE_S)]
 
 
 # Leaders' reports about moves. A report about a closed move changes nothing.

@@ -16,11 +16,11 @@ from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.disk.disk_speed import DiskSpeed
 from eraft.node.disk.flushing import Flushing
 from eraft.node.disk.generations import Generations
-from eraft.node.disk.holding import Holding
 from eraft.node.disk.journal import Journal
 from eraft.node.disk.log_space import LogSpace
 from eraft.node.disk.pins import Pins
 from eraft.node.disk.prefetching import Prefetching
+from eraft.node.disk.residency import Residencies
 from eraft.node.disk.throttle import Throttle
 from eraft.node.disk.writing import Writing
 from eraft.node.moves.mover import Mover
@@ -124,9 +124,9 @@ def _add_disk(node: Node, log: WriteAheadLog | None, corrupt: str, disk_budget: 
     node.journal = Journal(log, corrupt, turn, node.outbox)
     node.disk_speed = DiskSpeed(node.node_id, turn, node.journal, node.peers, node.gossip)
     node.throttle = Throttle(turn, disk_budget, node.replicas)
-    holding = Holding(node.replicas, node.disk_space.shadow_bytes)
+    residencies = Residencies(node.replicas, node.disk_space.shadow_bytes)
     node.writing = Writing(
-        turn, node.replicas, holding, node.throttle.before_write, partial(_on_staged_end, node)
+        turn, node.replicas, residencies, node.throttle.before_write, partial(_on_staged_end, node)
     )
     node.flushing = Flushing(
         turn,

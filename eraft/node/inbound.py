@@ -120,9 +120,9 @@ class Inbound:
     def _announcement(self, node_id: int, body: bytes) -> None:
         node = self._node
         peer = node.peers[node_id]
-        before = peer.full, peer.refused_rank
+        before = peer.full, peer.refused_urgency
         told = node.gossip.on_announcement(node_id, body)
-        if (peer.full, peer.refused_rank) != before:
+        if (peer.full, peer.refused_urgency) != before:
             node.on_disk_space_changed()
         node.catalog.on_version(node_id, told.version)
         node.authenticator.on_revision(node_id, told.users)

@@ -66,7 +66,7 @@ from eraft.node.ticking import Ticking
 from eraft.node.turn import Turn, hold_of
 from eraft.raft import Leasing, fast_path
 from eraft.shardkv.ownership import Ownership
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from eraft.storage.directory import Identity
 from eraft.storage.replica_rows import StateStore
 from eraft.storage.state_machine import StateMachineFactory
@@ -446,7 +446,7 @@ class Node:
         figures = self.load.measure(memory_bytes, self.disk_space.room_bytes)
         if slow_us := int(self.disk_speed.own_s * 1e6):
             figures = figures._replace(sync_us=slow_us)
-        tells_ranks = self.table.protocol >= features.WRITE_RANKS
+        tells_urgencies = self.table.protocol >= features.URGENCIES
         tells_counts = self.router.standalone and self.table.protocol >= features.SHARED_COUNTS
         self.gossip.announce(
             Announcement(
@@ -459,7 +459,7 @@ class Node:
                 full=bool(self.disk_space.full),
                 leaving=self.leadership.leaving,
                 sizes=self.service.context.sizes.count(),
-                refused_rank=self.disk_space.refused_rank if tells_ranks else -1,
+                refused_rank=self.disk_space.refused_urgency if tells_urgencies else -1,
                 reach=self.availability.reach,
                 standing=self.master_choice.announced,
                 counts=self.service.statistics.keyspace.since_start if tells_counts else None,
@@ -477,9 +477,9 @@ class Node:
     def claim(self, gid: int, ownership: Ownership) -> list[bytes] | None:
         return self.router.claim(gid, ownership)
 
-    def write_refusal(self, gid: int, rank: Rank) -> resp.ReplyError | None:
+    def write_refusal(self, gid: int, urgency: Urgency) -> resp.ReplyError | None:
         refusal = self.disk_space.refusal(self.replicas[gid])
-        return refusal.reply if refusal and rank <= refusal.rank else None
+        return refusal.reply if refusal and urgency <= refusal.urgency else None
 
     # Events from other nodes
 

@@ -14,7 +14,7 @@ from redis import Redis, ResponseError
 from eraft import databases, limits
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.options import NodeOptions
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from tests.chaos.cluster import FREE_DISK_BYTES, ChaosCluster
 from tests.chaos.privileges import real
 from tests.cli.local import wait_until
@@ -52,7 +52,7 @@ def is_refused(client: Redis) -> bool:
 def fill(cluster: ChaosCluster) -> None:
     """Leave room for all but pushes. A node makes more by shortening its log."""
     for node in cluster.nodes:
-        node.disk.fill(BUDGET.mark_bytes(Rank.COMMAND) + 24 * BUDGET.unit_bytes)
+        node.disk.fill(BUDGET.mark_bytes(Urgency.COMMAND) + 24 * BUDGET.unit_bytes)
 
 
 def test_no_job_is_lost_while_producers_are_refused(cluster: ChaosCluster, tmp_path: Path) -> None:

@@ -21,7 +21,7 @@ from redis import Redis, ResponseError
 from eraft import databases, limits
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.options import NodeOptions
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from tests.chaos.cluster import FREE_DISK_BYTES, ChaosCluster
 from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, wait_until
@@ -376,9 +376,9 @@ def test_workers_start_recover_and_drain_on_nearly_full_disks(tmp_path: Path) ->
     disk_bytes = 1024 * limits.MIB
     budget = DiskBudget.of(NodeOptions("", free_disk_bytes=FREE_DISK_BYTES), disk_bytes)
 
-    def refuses(rank: Rank, probe: str) -> bool:
+    def refuses(urgency: Urgency, probe: str) -> bool:
         for node in cluster.nodes:
-            node.disk.fill(budget.mark_bytes(rank) - 12 * budget.unit_bytes)
+            node.disk.fill(budget.mark_bytes(urgency) - 12 * budget.unit_bytes)
         try:
             app.client.eval(probe, 1, "probe")
         except ResponseError as error:
@@ -394,7 +394,7 @@ def test_workers_start_recover_and_drain_on_nearly_full_disks(tmp_path: Path) ->
         app.client.zadd("schedule", {payload("due"): 1})
         app.push("last", queue="other")
         add = "redis.call('INCR', KEYS[1])"
-        wait_until(lambda: refuses(Rank.TRANSACTION, add), "only exchanges are accepted")
+        wait_until(lambda: refuses(Urgency.TRANSACTION, add), "only exchanges are accepted")
         app.touch("fail")
         worker = app.start()
         (retry,) = wait_until(lambda: app.client.zrange("retry", 0, -1), "the retry is stored")
@@ -403,7 +403,7 @@ def test_workers_start_recover_and_drain_on_nearly_full_disks(tmp_path: Path) ->
         wait_until(lambda: len(app.keys_of_jobs()) == 2, "the job is acknowledged")
         app.kill(worker)
         exchange = f"{add} redis.call('DEL', KEYS[1])"
-        wait_until(lambda: refuses(Rank.EXCHANGE, exchange), "only removals are accepted")
+        wait_until(lambda: refuses(Urgency.EXCHANGE, exchange), "only removals are accepted")
         app.start("-q default -q other")
         assert app.await_events("done", 2) == ["a", "last"]
         assert app.client.zcard("schedule") == 1

@@ -3,10 +3,10 @@
 import pytest
 
 from eraft._impl import resp
-from eraft.node.admission.full_disks import rank_and_role
+from eraft.node.admission.full_disks import urgency_and_role
 from eraft.node.replica.disk_space import Role
 from eraft.shardkv.transactions import EXEC
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 
 @pytest.mark.parametrize(
@@ -19,9 +19,9 @@ from eraft.shardkv.write_ranks import Rank
 def test_a_request_that_removes_a_job_and_schedules_it_is_no_producer_s(parts: list[str]) -> None:
     commands = [it.encode().split() for it in parts]
     together = [EXEC, commands[0][1], b"", resp.encode(commands, 0, len(commands), 2)]
-    assert rank_and_role(together)[0] is Rank.EXCHANGE
+    assert urgency_and_role(together)[0] is Urgency.EXCHANGE
 
 
 def test_celery_gets_the_lock_under_which_it_restores_the_jobs_of_dead_workers() -> None:
     lock = b"SET unacked_mutex token NX PX 300000".split()
-    assert rank_and_role(lock) == (Rank.EXCHANGE, Role.WORKER)
+    assert urgency_and_role(lock) == (Urgency.EXCHANGE, Role.WORKER)

@@ -21,8 +21,8 @@ from eraft.errors import InvariantViolation, ProtocolError, StorageError
 from eraft.net.clock import Clock
 from eraft.net.peers.peer_receiver import PeerReceiver
 from eraft.net.shell import Shell
-from eraft.node.disk.holding import Holding
 from eraft.node.disk.journal import Journal
+from eraft.node.disk.residency import Residencies
 from eraft.node.disk.writing import Writing
 from eraft.node.node import Node as ServedNode
 from eraft.node.peers.known import Peers
@@ -184,7 +184,7 @@ def test_the_frames_of_several_groups_leave_together(node: Node) -> None:
 
 def test_an_entry_that_waits_for_the_log_writer_is_in_its_next_record(node: Node) -> None:
     journal, own = node.journal, (0, 4, 0, b"own")
-    node.writing = Writing(node.turn, {}, Holding({}, int), None, None)
+    node.writing = Writing(node.turn, {}, Residencies({}, int), None, None)
     journal.persist(NODE_ITEM)
     node.shell.flush()
     journal.persist(NODE_ITEM)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from eraft.errors import StorageError
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from eraft.storage.segments import HEADER_BYTES
 from tests.sim.checks import DocumentedLoss
 from tests.sim.crash_on_write import CrashOnWrite
@@ -449,11 +449,11 @@ class Nemesis:
         self._undo_later(self._repair_disk, node_id)
 
     def _shorten_disks(self) -> None:
-        """Put each disk below the mark of some rank of writes, but leave it its reserve."""
+        """Put each disk below the mark of some urgency of writes, but leave it its reserve."""
         for node_id, node in self.world.nodes.items():
-            rank = self.rng.choice([it for it in Rank if it is not Rank.DRAIN])
-            self._trace(f"the disk of node {node_id} has no room for rank {rank.name}")
-            self.world.disks[node_id].free_bytes = node.disk_space.budget.mark_bytes(rank) - 1
+            urgency = self.rng.choice([it for it in Urgency if it is not Urgency.DRAIN])
+            self._trace(f"the disk of node {node_id} has no room for urgency {urgency.name}")
+            self.world.disks[node_id].free_bytes = node.disk_space.budget.mark_bytes(urgency) - 1
             self._undo_later(self._repair_disk, node_id)
 
     def fail_sync(self) -> None:

@@ -128,7 +128,7 @@ class TypesSimulation(Simulation):
             "STAGED_ROWS": rng.choice(STAGED_ROWS),
             "SLICE_ROWS": SLICE_ROWS,
             "BUSY_PAGES": 1,
-            "HOLD_TICKS": (5, limits.HOLD_TICKS)[self.seed % 2],
+            "RESIDENCY_TICKS": (5, limits.RESIDENCY_TICKS)[self.seed % 2],
             "SPILL_BYTES": SPILL_BYTES,
             "TRANSACTION_WORK_BYTES": SCRIPT_WORK_BYTES,
             "LONG_SLICE_S": limits.LONG_SCRIPT_S,  # so only work ends a slice, never CPU time

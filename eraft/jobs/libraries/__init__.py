@@ -17,7 +17,7 @@ from eraft.jobs.libraries.sidekiq import Sidekiq
 from eraft.jobs.libraries.streams import Streams
 from eraft.jobs.libraries.unknown import Unknown
 from eraft.jobs.reader import Command, Reader, or_unknown
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _DECLARED: Final = (Celery, RQ, Asynq, Sidekiq, BullMQ, Bull, Laravel, Dramatiq, Huey, Arq)
 _KINDS: Final = (*_DECLARED, Streams, Unknown)
@@ -80,6 +80,6 @@ def canonical(request: bytes) -> bytes:
     return request
 
 
-def rank_of(writes: list[Command]) -> Rank | None:
-    """Return the rank that a library gives to a request, None if none knows it."""
-    return next(filter(None, (or_unknown(it.rank, writes) for it in LIBRARIES.values())), None)
+def urgency_of(writes: list[Command]) -> Urgency | None:
+    """Return the urgency that a library gives to a request, None if none knows it."""
+    return next(filter(None, (or_unknown(it.urgency, writes) for it in LIBRARIES.values())), None)

@@ -8,7 +8,7 @@ from eraft import limits
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs
 from eraft.jobs.reader import Command, Reader
 from eraft.jobs.sources import InSortedSet, State
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _JOB: Final = b"arq:job:"
 
@@ -48,7 +48,7 @@ class Arq(Library):
     def summary(self, element: bytes, body: Any) -> Job:
         return Job(element, b"", body[0] or b"")
 
-    def rank(self, writes: list[Command]) -> Rank | None:
+    def urgency(self, writes: list[Command]) -> Urgency | None:
         """A producer's transaction has no push."""
         is_enqueued = [it[0] for it in writes] == [b"PSETEX", b"ZADD"]
-        return Rank.PUSH if is_enqueued and writes[0][1].startswith(_JOB) else None
+        return Urgency.PUSH if is_enqueued and writes[0][1].startswith(_JOB) else None

@@ -9,7 +9,7 @@ from eraft import limits
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, counter
 from eraft.jobs.reader import Command, Reader, expired, members, or_unknown
 from eraft.jobs.sources import InList, InSortedSet, State
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _QUEUES: Final = b"asynq:queues"
 _KEY: Final = re.compile(rb"asynq:\{(.*)\}:(?:pending|active|scheduled|retry)", re.DOTALL)
@@ -66,9 +66,11 @@ class Asynq(Library):
         end = 2 + message[1] if message[:1] == _FIRST_FIELD and message[1] < _SHORT_BYTES else 0
         return Job(element, message[2:end], message[end:])
 
-    def rank(self, writes: list[Command]) -> Rank | None:
+    def urgency(self, writes: list[Command]) -> Urgency | None:
         is_own = writes[-1][1].startswith(b"asynq:{") and writes[-1][1].endswith(b"}:scheduled")
-        return Rank.PUSH if is_own and [it[0] for it in writes][-2:] == [b"HSET", b"ZADD"] else None
+        return (
+            Urgency.PUSH if is_own and [it[0] for it in writes][-2:] == [b"HSET", b"ZADD"] else None
+        )
 
 
 def _base(queue: QueueId) -> bytes:

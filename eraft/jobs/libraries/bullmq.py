@@ -1,4 +1,4 @@
-"""BullMQ and Bull, whose keys have ids. Most scripts of a worker remove something, so rank high."""
+"""BullMQ and Bull, whose keys have ids. Most scripts of a worker remove something, so are urgent."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from eraft import limits
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs
 from eraft.jobs.reader import Command, Reader, first_element
 from eraft.jobs.sources import InList, InSortedSet, State
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _REVEALING: Final = (
     b"events",
@@ -69,10 +69,10 @@ class BullMQ(Library):
     def summary(self, element: bytes, body: Any) -> Job:
         return Job(element, body[0] or b"", b" ".join(filter(None, body[1:])))
 
-    def rank(self, writes: list[Command]) -> Rank | None:
+    def urgency(self, writes: list[Command]) -> Urgency | None:
         """A worker schedules the next run of a repeating job before it begins the present one."""
         is_repeat = any(it[0] == b"HINCRBY" and b":repeat:" in it[1] for it in writes)
-        return Rank.EXCHANGE if is_repeat else None
+        return Urgency.EXCHANGE if is_repeat else None
 
 
 class Bull(BullMQ):

@@ -14,7 +14,7 @@ from eraft import limits
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, parsed, text
 from eraft.jobs.reader import Command, Held, Reader, first_element, members, or_unknown
 from eraft.jobs.sources import InHash, InList, State
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _BINDINGS: Final = b"_kombu.binding."
 _SEPARATOR: Final = b"\x06\x16"
@@ -87,18 +87,18 @@ class Celery(Library):
         before, found, rest = request.rpartition(_TAG_START)  # kombu renews the delivery tag
         return before + found + rest[_TAG_BYTES:] if found and MESSAGE_START in before else request
 
-    def rank(self, writes: list[Command]) -> Rank | None:
+    def urgency(self, writes: list[Command]) -> Urgency | None:
         if all(it[1].endswith(_NOTES) or b"_kombu." in it[1] for it in writes):
-            return Rank.EXCHANGE  # a worker notes a popped job, or declares the queue of a retry
+            return Urgency.EXCHANGE  # a worker notes a popped job, or declares the queue of a retry
         name, key, message, *_ = writes[0]
         if _CONTROL[0] in key:
-            return Rank.EXCHANGE  # a worker that does not answer a ping may be restarted
+            return Urgency.EXCHANGE  # a worker that does not answer a ping may be restarted
         if name != b"LPUSH" or not message.startswith(MESSAGE_START):
             return None
         headers = _split(message)[0]
         if headers.get("retries"):
-            return Rank.EXCHANGE
-        return Rank.COMMAND if headers.get("parent_id") else None
+            return Urgency.EXCHANGE
+        return Urgency.COMMAND if headers.get("parent_id") else None
 
 
 def delivery_tag(key: bytes, message: bytes) -> bytes:

@@ -19,7 +19,7 @@ from eraft.jobs.declaration import (
 )
 from eraft.jobs.reader import Command, Held, Reader, or_unknown, splits
 from eraft.jobs.sources import InHash, InList, InSortedSet, State
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _MESSAGES: Final = b".msgs"
 _HEARTBEATS: Final = b"__heartbeats__"
@@ -79,12 +79,12 @@ class Dramatiq(Library):
         arguments = text([message["args"], message["kwargs"]])
         return Job(text(message["message_id"]), text(message["actor_name"]), arguments)
 
-    def rank(self, writes: list[Command]) -> Rank | None:
+    def urgency(self, writes: list[Command]) -> Urgency | None:
         heartbeat, *others = writes
         if not heartbeat[1].endswith(_HEARTBEATS):
             return None
         if not others:
-            return Rank.EXCHANGE  # a worker has found no job
+            return Urgency.EXCHANGE  # a worker has found no job
         if others[-1][0] != b"RPUSH" or others[-2][0] != b"HSET":
             return None
         payload = others[-2][-1]
@@ -93,9 +93,9 @@ class Dramatiq(Library):
         else:
             is_retry = parsed(payload)["options"].get("retries")
         if is_retry:
-            return Rank.EXCHANGE
+            return Urgency.EXCHANGE
         is_due = float(heartbeat[2]) - number_in(payload, "message_timestamp") >= _DELAYED_MS
-        return Rank.TRANSACTION if is_due else None
+        return Urgency.TRANSACTION if is_due else None
 
 
 def _taken(read: Reader, prefix: bytes, name: bytes) -> tuple[int, int]:

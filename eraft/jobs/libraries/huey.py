@@ -8,7 +8,7 @@ from typing import Final
 from eraft.jobs.declaration import KeyPattern, Layout, Library, QueueId
 from eraft.jobs.reader import Command, Reader
 from eraft.jobs.sources import InList, InSortedSet, State
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _QUEUE, _SCHEDULE = b"huey.redis.", b"huey.schedule."
 _TYPES: Final = ("list", "zset")
@@ -44,6 +44,6 @@ class Huey(Library):
             element = zlib.decompressobj(_GZIP_OR_ZLIB).decompress(element, _START_BYTES)
         return any(it in element[:_START_BYTES] for it in _MARKS)
 
-    def rank(self, writes: list[Command]) -> Rank | None:
+    def urgency(self, writes: list[Command]) -> Urgency | None:
         """Only a worker writes to the schedule, after it has popped a job that is not due."""
-        return Rank.EXCHANGE if all(it[1].startswith(_SCHEDULE) for it in writes) else None
+        return Urgency.EXCHANGE if all(it[1].startswith(_SCHEDULE) for it in writes) else None

@@ -8,7 +8,7 @@ from typing import Any, Final
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, parsed, text
 from eraft.jobs.reader import Command, Reader, expired, first_element
 from eraft.jobs.sources import InList, InSortedSet, State
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _KEY: Final = re.compile(rb"(.*?)queues:(.+?)(:reserved|:notify|:delayed|)", re.DOTALL)
 
@@ -52,6 +52,6 @@ class Laravel(Library):
     def is_job(self, element: bytes) -> bool:
         return element.startswith(b'{"uuid":"') and b'"displayName":' in element
 
-    def rank(self, writes: list[Command]) -> Rank | None:
+    def urgency(self, writes: list[Command]) -> Urgency | None:
         """A producer delays a job without a push. A worker's retry also removes its reservation."""
-        return Rank.PUSH if writes[0][0] == b"ZADD" and self.enqueues(writes) else None
+        return Urgency.PUSH if writes[0][0] == b"ZADD" and self.enqueues(writes) else None

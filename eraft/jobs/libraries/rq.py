@@ -1,4 +1,4 @@
-"""RQ, whose keys have ids. A worker's writes also remove something, so they rank high enough."""
+"""RQ, whose keys have ids. A worker's writes also remove something, so they are urgent enough."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from eraft import limits
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, added_by, named
 from eraft.jobs.reader import Command, Reader, expired, first_element, members, splits
 from eraft.jobs.sources import InList, InSortedSet, State
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _ENQUEUING: Final = (b"SADD", b"HSET", b"EXPIRE", b"PERSIST", b"LPUSH", b"RPUSH")
 
@@ -78,12 +78,12 @@ class RQ(Library):
         is_own = all(it[0] in _ENQUEUING and b"rq:" in it[1] for it in writes)
         return is_own and bool(pushed) and pushed == stored
 
-    def rank(self, writes: list[Command]) -> Rank | None:
+    def urgency(self, writes: list[Command]) -> Urgency | None:
         """A producer's transaction that schedules a job has no push."""
         name, key = writes[-1][:2]
         is_scheduled = name == b"ZADD" and b":scheduled:" in key
         has_job = any(it[0] == b"HSET" and b":job:" in it[1] and b"origin" in it for it in writes)
-        return Rank.PUSH if is_scheduled and has_job else None
+        return Urgency.PUSH if is_scheduled and has_job else None
 
 
 def _key(queue: QueueId, kind: bytes) -> bytes:

@@ -21,7 +21,7 @@ from eraft.jobs.declaration import (
 )
 from eraft.jobs.reader import Command, Held, Reader, first_element, members, splits
 from eraft.jobs.sources import InList, InSortedSet, State
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _IN_MS: Final = 1e11
 """Higher times are in milliseconds, as Sidekiq 8 writes them. Lower ones are in seconds."""
@@ -100,25 +100,25 @@ class Sidekiq(Library):
     def enqueues(self, writes: list[Command]) -> bool:
         return super().enqueues([it for it in writes if not _registers_queue(it)])
 
-    def rank(self, writes: list[Command]) -> Rank | None:
+    def urgency(self, writes: list[Command]) -> Urgency | None:
         name, key, *_, payload = writes[-1]
         if name == b"ZADD" and key == _WORKING:
-            return Rank.DRAIN  # a worker fetches only while its lists are registered
+            return Urgency.DRAIN  # a worker fetches only while its lists are registered
         if _registers_queue(writes[-1]):
-            return Rank.EXCHANGE  # it comes before each push, and adds nothing
+            return Urgency.EXCHANGE  # it comes before each push, and adds nothing
         if name not in (b"LPUSH", b"RPUSH", b"ZADD") or b'"jid"' not in payload:
             return None
         if name == b"RPUSH" and b"queue:" in key:
-            return Rank.EXCHANGE  # a worker that stops puts its jobs back
+            return Urgency.EXCHANGE  # a worker that stops puts its jobs back
         is_large = len(payload) > limits.JOB_PARSED_BYTES
         if b'"retry_count":' in payload and (is_large or "retry_count" in parsed(payload)):
-            return Rank.EXCHANGE
+            return Urgency.EXCHANGE
         if name == b"ZADD":
-            return Rank.PUSH if key.endswith(b"schedule") else None
+            return Urgency.PUSH if key.endswith(b"schedule") else None
         created_ms, pushed_ms = (
             _ms(number_in(payload, it)) for it in ("created_at", "enqueued_at")
         )
-        return Rank.TRANSACTION if pushed_ms - created_ms >= _DELAYED_MS else None
+        return Urgency.TRANSACTION if pushed_ms - created_ms >= _DELAYED_MS else None
 
 
 def _registers_queue(write: Command) -> bool:

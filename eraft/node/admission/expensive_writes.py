@@ -10,7 +10,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft._impl import row_codec as codec
 from eraft.node.admission import cost
-from eraft.node.admission.full_disks import footprint, rank_and_role
+from eraft.node.admission.full_disks import footprint, urgency_and_role
 from eraft.node.replica.proposals import CLUSTER_DOWN, PROPOSED_S, Waiter
 from eraft.node.session.patience import postponed
 from eraft.node.shards.shard_base import ShardBase
@@ -75,9 +75,9 @@ class ExpensiveWrites:
         shard, refusal = self._shard, self._shard.refusal
         if refusal is None:
             return None
-        rank, role = rank_and_role(args)
+        urgency, role = urgency_and_role(args)
         space = shard.host.disk_space
-        if rank > refusal.rank:
+        if urgency > refusal.urgency:
             refusal = space.refusal_of_size(shard, footprint(args, self.estimate_cost))
         space.refused[role] += refusal is not None
         return refusal.reply if refusal else None

@@ -1,4 +1,4 @@
-"""The rank of a write and its footprint on the disk, which follow from its commands."""
+"""The urgency of a write and its footprint on the disk, which follow from its commands."""
 
 from collections.abc import Callable, Iterator
 from typing import Final
@@ -8,7 +8,7 @@ from eraft.jobs import libraries
 from eraft.node.replica.disk_space import Role
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL, CommandSpec, Kind
 from eraft.shardkv.transactions import split
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _PUSHES: Final = frozenset((b"LPUSH", b"RPUSH", b"LPUSHX", b"RPUSHX", b"LINSERT", b"XADD"))
 _MOVES: Final = frozenset((b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH"))
@@ -20,24 +20,26 @@ _NEUTRAL: Final = frozenset(
 """They do not grow. But producers send them too, so they do not count as removals."""
 
 
-def rank_and_role(args: list[bytes]) -> tuple[Rank, Role]:
-    """Return the rank of a command for the log, and its sender."""
-    rank, declared = rank_of(args), None
-    if rank < Rank.EXCHANGE:  # a request that removes something is never taken for a producer's
+def urgency_and_role(args: list[bytes]) -> tuple[Urgency, Role]:
+    """Return the urgency of a command for the log, and its sender."""
+    urgency, declared = urgency_of(args), None
+    if (
+        urgency < Urgency.EXCHANGE
+    ):  # a request that removes something is never taken for a producer's
         writes = [[it[0], *map(_untagged, it[1:2]), *it[2:]] for _, it in writes_in(args)]
-        declared = libraries.rank_of(writes)
-    if declared is not None and declared is not Rank.PUSH:
-        return max(rank, declared), Role.WORKER
-    rank = declared or rank
-    return rank, Role.PRODUCER if rank is Rank.PUSH else Role.OTHER
+        declared = libraries.urgency_of(writes)
+    if declared is not None and declared is not Urgency.PUSH:
+        return max(urgency, declared), Role.WORKER
+    urgency = declared or urgency
+    return urgency, Role.PRODUCER if urgency is Urgency.PUSH else Role.OTHER
 
 
 def _untagged(key: bytes) -> bytes:
     return (databases.split_key(key) or (0, key))[1]
 
 
-def rank_of(args: list[bytes]) -> Rank:
-    """Return the rank of a command for the log. A script's writes come as an `_EXEC`."""
+def urgency_of(args: list[bytes]) -> Urgency:
+    """Return the urgency of a command for the log. A script's writes come as an `_EXEC`."""
     pushes = grows = removes = False
     for spec, part in writes_in(args):
         name = part[0]
@@ -49,14 +51,14 @@ def rank_of(args: list[bytes]) -> Rank:
         else:
             removes = True
         if grows and removes:
-            return Rank.EXCHANGE
+            return Urgency.EXCHANGE
     if not grows:
-        return Rank.DRAIN
+        return Urgency.DRAIN
     if pushes:
-        return Rank.PUSH
+        return Urgency.PUSH
     if args[0] in INTERNAL:
-        return Rank.TRANSACTION
-    return Rank.COMMAND if sum(map(len, args)) <= limits.SMALL_WRITE_BYTES else Rank.PUSH
+        return Urgency.TRANSACTION
+    return Urgency.COMMAND if sum(map(len, args)) <= limits.SMALL_WRITE_BYTES else Urgency.PUSH
 
 
 def footprint(args: list[bytes], cost_of: Callable[[list[bytes]], int]) -> int:

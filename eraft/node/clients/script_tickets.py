@@ -58,8 +58,8 @@ class RelayedScript(PendingScripts):
         reply = replies[start]
         if relay_frames.has_ticket(reply):
             data = resp.encode(reply, 1, 2, self.protocol)
-            holder = _Holder(self.connection, self, self.is_first, data, self._run_again)
-            holder.adopt(databases.BUCKET_OF[self.database], int(self.wrapper[SERIAL_AT]))
+            claimant = _Claimant(self.connection, self, self.is_first, data, self._run_again)
+            claimant.adopt(databases.BUCKET_OF[self.database], int(self.wrapper[SERIAL_AT]))
         else:
             PendingScripts.resolve(self, replies, start)
 
@@ -89,21 +89,21 @@ class LoggedPop:
     ) -> None:
         self.deadline_s, self.queue, self.pending = pending.deadline_s, pending.queue, pending
         is_first = connection.replies.head is pending
-        self._holder = _Holder(connection, pending, is_first, data, redirect)
+        self._claimant = _Claimant(connection, pending, is_first, data, redirect)
         self._owner = owner
 
     def resolve(self, replies: list[Any], start: int) -> None:
         """Called when the ticket exists."""
-        self._holder.adopt(self._owner.bucket, self._owner.serial)
+        self._claimant.adopt(self._owner.bucket, self._owner.serial)
 
     def fail(self, error: resp.ReplyError) -> None:
         """Answer with an error. If the entry is applied all the same, the element returns."""
         self.pending.fail(error)
-        self._holder.adopt(self._owner.bucket, self._owner.serial)
+        self._claimant.adopt(self._owner.bucket, self._owner.serial)
 
 
-class _Holder:
-    """The `Holder` of a script's ticket. It sends the script's reply, not that of the ticket.
+class _Claimant:
+    """The `Claimant` of a script's ticket. It sends the script's reply, not that of the ticket.
 
     `on_undone` is called if an eviction has returned the element before the reply could be sent.
     """

@@ -6,5 +6,5 @@ so that the log can be compacted. `generations.py` numbers and deletes replicas'
 `prefetching.py` has threads read the rows that are not in memory. `disk_speed.py` finds out
 which nodes have slow disks. `disk_budget.py` divides the space of the disk. As that fills,
 `log_space.py` lets the log give way, `pins.py` the backups, and `throttle.py` lets compactions
-keep up.
+keep up. `residency.py` keeps the overlay of a busy queue in memory.
 """

@@ -4,7 +4,7 @@ All are multiples of one unit, RocksDB's write buffer. From the last free byte u
 
     the reserve          nothing is logged; `free_disk_bytes`
     room to compact      only writes that do not grow are logged, so deleted rows can be freed
-    room for workers     each rank of writes has a mark here, and the pushes have the highest
+    room for workers     each urgency of writes has a mark here, and the pushes have the highest
     room for clients     no buckets move here
     room for the log     its retention shrinks, and is at its minimum where this room ends
 """
@@ -16,20 +16,20 @@ from typing import Final
 
 from eraft import limits
 from eraft.node.options import NodeOptions
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from eraft.storage.rocks_bounds import LEVEL0_STALL, LEVEL1, WRITE_BUFFER_BYTES
 
 _COMPACTION: Final = LEVEL0_STALL + LEVEL1
 """The largest compaction copies the first two levels."""
 _MARKS: Final = {
-    Rank.DRAIN: 0,
-    Rank.EXCHANGE: _COMPACTION,
-    Rank.TRANSACTION: _COMPACTION + 24,
-    Rank.COMMAND: _COMPACTION + 56,
-    Rank.PUSH: _COMPACTION + 104,
+    Urgency.DRAIN: 0,
+    Urgency.EXCHANGE: _COMPACTION,
+    Urgency.TRANSACTION: _COMPACTION + 24,
+    Urgency.COMMAND: _COMPACTION + 56,
+    Urgency.PUSH: _COMPACTION + 104,
 }
 """In units above the reserve. Between two there is room for the garbage of a full first level."""
-_MOVES: Final = _MARKS[Rank.PUSH] + 32
+_MOVES: Final = _MARKS[Urgency.PUSH] + 32
 _MIN_UNIT_BYTES: Final = 64 * limits.KIB
 """RocksDB has no smaller write buffers."""
 _MIN_RETAINED_SEGMENTS: Final = 2
@@ -61,9 +61,9 @@ class DiskBudget:
             fitted(options.free_disk_bytes, limits.FREE_DISK_BYTES),
         )
 
-    def mark_bytes(self, rank: Rank) -> int:
-        """Return the free space that writes of this rank need."""
-        return self.reserve_bytes + _MARKS[rank] * self.unit_bytes
+    def mark_bytes(self, urgency: Urgency) -> int:
+        """Return the free space that writes of this urgency need."""
+        return self.reserve_bytes + _MARKS[urgency] * self.unit_bytes
 
     @property
     def compaction_bytes(self) -> int:
@@ -80,7 +80,7 @@ class DiskBudget:
 
         They stay until the pass ends, so they must not take the room that workers still have.
         """
-        room_bytes = free_bytes - self.mark_bytes(Rank.TRANSACTION)
+        room_bytes = free_bytes - self.mark_bytes(Urgency.TRANSACTION)
         return room_bytes if room_bytes > 0 else free_bytes
 
     def may_compact(self, room_bytes: int, pinned_bytes: int) -> bool:

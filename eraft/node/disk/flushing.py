@@ -11,7 +11,7 @@ from eraft.node.turn import LocalReplica, Turn
 from eraft.types import GroupState
 
 FLUSH_LOG_BYTES = 64 * limits.MIB  # logged since the last flush: a restart reads this much again
-FLUSH_HELD_BYTES = 128 * limits.MIB  # the same while jobs are held: each flush writes their backlog
+FLUSH_RESIDENT_BYTES = 128 * limits.MIB  # the same in a residency, whose jobs each flush writes
 FLUSH_INTERVAL_S = 600.0
 FLUSH_RETRY_S = 1.0  # after a flush for which the disk had no room
 
@@ -35,7 +35,7 @@ class Flushing:
     ) -> None:
         self._turn = turn
         self._journal = journal
-        self._writing, self._holding = writing, writing.holding
+        self._writing, self._residencies = writing, writing.residencies
         self._replicas = replicas
         self._quarantines = quarantines
         self.fit(log_retention_bytes)
@@ -55,7 +55,7 @@ class Flushing:
     def fit(self, log_retention_bytes: int) -> None:
         """Flush so often that the log can keep to this retention."""
         self._limit_bytes = min(FLUSH_LOG_BYTES, log_retention_bytes // 4)
-        self._held_limit_bytes = min(FLUSH_HELD_BYTES, log_retention_bytes // 4)
+        self._resident_limit_bytes = min(FLUSH_RESIDENT_BYTES, log_retention_bytes // 4)
 
     def call_flushed(self, call: Callable[[], None]) -> None:
         """Flush soon, and call back when the store's current rows are durable."""
@@ -73,13 +73,13 @@ class Flushing:
         logged_bytes = self._journal.logged_bytes - self._flushed_bytes
         age_s = self._turn.now_s - self._flushed_s
         if logged_bytes < self._limit_bytes:
-            return logged_bytes > 0 and age_s >= FLUSH_INTERVAL_S and not self._holding.spilling
-        is_put_off = self._holding.large and logged_bytes < self._held_limit_bytes
-        return not (is_put_off or self._holding.spilling)
+            return logged_bytes > 0 and age_s >= FLUSH_INTERVAL_S and not self._residencies.spilling
+        is_put_off = self._residencies.large and logged_bytes < self._resident_limit_bytes
+        return not (is_put_off or self._residencies.spilling)
 
     def begin(self) -> bool:
         """Begin a flush if one is due; return whether it is. `on_finished` has to follow."""
-        if not self.due or (not self._wanted and self._holding.end_large()):
+        if not self.due or (not self._wanted and self._residencies.end_large()):
             return False
         if not self._write_rows():
             return False

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Final
 
 from eraft.node.disk.disk_budget import DiskBudget
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 _SLACK_UNITS: Final = 8
 """The loss of room that any snapshot survives, so that the fullest disk can be backed up."""
@@ -26,7 +26,7 @@ class Pins:
     def add(self, release: Callable[[], None]) -> None:
         """Note a snapshot that was taken just now."""
         floor_bytes = self._room_bytes - _SLACK_UNITS * self._budget.unit_bytes
-        self._floors[release] = min(floor_bytes, self._budget.mark_bytes(Rank.COMMAND))
+        self._floors[release] = min(floor_bytes, self._budget.mark_bytes(Urgency.COMMAND))
 
     def discard(self, release: Callable[[], None]) -> None:
         """Forget a snapshot that has ended."""

@@ -13,12 +13,12 @@ from typing import Final
 from eraft import limits
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.turn import LocalReplica, Turn
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.rocks_options import BLOB_BYTES
 
 _BLOB_UNITS: Final = 8
-"""Of large values between two pauses: a third of the room between the marks of two ranks."""
+"""Of large values between two pauses: a third of the room between the marks of two urgencies."""
 
 
 class Throttle:
@@ -40,7 +40,7 @@ class Throttle:
         """Called before an overlay goes to the store, which gets it twice if it is staged."""
         turn, budget = self._turn, self._budget
         left_bytes = self.room_bytes - 2 * rows.size_hint
-        if turn.throttled or left_bytes >= budget.mark_bytes(Rank.COMMAND):
+        if turn.throttled or left_bytes >= budget.mark_bytes(Urgency.COMMAND):
             return
         sizes = map(len, filter(None, rows.rows.values()))
         self._blob_bytes += sum(it for it in sizes if it >= BLOB_BYTES)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Generator, Mapping
 
 from eraft import limits
 from eraft.errors import StoreStalled
-from eraft.node.disk.holding import Holding
+from eraft.node.disk.residency import Residencies
 from eraft.node.turn import Job, LocalReplica, Turn
 from eraft.storage.replica_rows import ReplicaRows
 
@@ -32,7 +32,7 @@ class Writing:
         self,
         turn: Turn,
         replicas: Mapping[int, LocalReplica],
-        holding: Holding,
+        residencies: Residencies,
         before_write: Callable[[ReplicaRows], None],
         on_staged_end: Callable[[], None],
     ) -> None:
@@ -42,7 +42,7 @@ class Writing:
         """When the store began to refuse rows, None if it has taken the last ones."""
         self._turn = turn
         self._replicas = replicas
-        self.holding = holding
+        self.residencies = residencies
         self._before_write = before_write
         self._on_staged_end = on_staged_end
         self._stalled = False
@@ -54,9 +54,9 @@ class Writing:
     def tick(self) -> None:
         """Write the rows that fill a batch, have waited long enough, or were refused."""
         self._ticks += 1
-        self.holding.tick()
+        self.residencies.tick()
         for gid, replica in self._replicas.items():
-            if self.holding.has(replica.rows):
+            if self.residencies.has(replica.rows):
                 self._due.pop(gid, None)
                 self._bound_hold(replica.rows)
                 continue
@@ -67,19 +67,19 @@ class Writing:
             self._end_stall()
         self._stalled = False
         self.write_some(self._due)
-        for rows in self.holding.spilling:
+        for rows in self.residencies.spilling:
             self._spill(rows, limits.SPILLS_PER_TICK * limits.SPILL_BYTES)
 
     def _bound_hold(self, rows: ReplicaRows) -> None:
-        """End a hold once the rows that cannot be spilled fill a batch."""
+        """End a residency once the rows that cannot be spilled fill a batch."""
         if rows.exceeds(limits.WRITE_MEANWHILE_ROWS, limits.WRITE_MEANWHILE_BYTES):
-            self.holding.end(rows)
+            self.residencies.end(rows)
 
     def _spill(self, rows: ReplicaRows, max_bytes: int) -> None:
         """Write a slice of the shadow pages, or the last one with all other rows."""
         if rows.shadows.size_bytes <= max_bytes:
             self.write(rows)
-            if not self.holding.has(rows):
+            if not self.residencies.has(rows):
                 self._turn.wake()  # a flush may have waited for it
         elif not self._stalled:
             try:
@@ -123,7 +123,7 @@ class Writing:
         else:
             if has_rows:
                 self._end_stall()
-            self.holding.on_written(rows)
+            self.residencies.on_written(rows)
 
     def _on_refused(self, error: StoreStalled) -> None:
         self._stalled, now_s = True, self._turn.now_s
@@ -170,7 +170,7 @@ class Writing:
         rows_limit, bytes_limit = limits.WRITE_MEANWHILE_ROWS, limits.WRITE_MEANWHILE_BYTES
         for replica in self._replicas.values():
             rows = replica.rows
-            if rows in self.holding.holds:  # `has` is interpreted
+            if rows in self.residencies.by_rows:  # `has` is interpreted
                 self._bound_hold(rows)
                 if not rows.shadows.room_bytes:
                     self._spill(rows, limits.SPILL_BYTES)

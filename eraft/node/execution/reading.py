@@ -114,12 +114,12 @@ def charge(shard: ShardBase, before_bytes: int) -> None:
     shard.turn.read_budget.left_bytes -= work_bytes
 
 
-def in_slices(shard: ShardBase, read: LongRead, holder: ReplyQueue, protocol: int) -> Steps:
+def in_slices(shard: ShardBase, read: LongRead, owner: ReplyQueue, protocol: int) -> Steps:
     """Execute a long read, on any state from now on.
 
-    Unless `protocol` is 0, the reply is encoded as it grows, and counts as memory of `holder`.
+    Unless `protocol` is 0, the reply is encoded as it grows, and counts as memory of `owner`.
     """
-    large, begin, reply = LargeReply(holder), partial(read.begin_long, shard), None
+    large, begin, reply = LargeReply(owner), partial(read.begin_long, shard), None
     try:
         while shard.rows.torn and not shard.retired and read.is_wanted:
             yield

@@ -23,13 +23,13 @@ from eraft.node.relay.relays import Relays
 from eraft.node.replica.proposals import NOT_APPLIED
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import PendingReply
-from eraft.node.tickets.bucket_session import Holder
+from eraft.node.tickets.bucket_session import Claimant
 from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest
 
 LOOKS = 64  # at lines, in a tick
 
 
-class PollingHolder(Holder, Protocol):
+class PollingClaimant(Claimant, Protocol):
     """A blocked command, as polling needs it."""
 
     connection: Any
@@ -72,13 +72,13 @@ class Polling:
         """How many pollers sleep."""
         return sum(it.attempt is None for line in self.lines.values() for it in line)
 
-    def enter(self, holder: PollingHolder, call: bytes) -> Poller:
+    def enter(self, claimant: PollingClaimant, call: bytes) -> Poller:
         """Let a command begin. The caller has to `start` it."""
         if call not in self.lines:
-            request = BLOCKING_COMMANDS[holder.stored[0]](holder.stored)
+            request = BLOCKING_COMMANDS[claimant.stored[0]](claimant.stored)
             assert request is not None, "it blocks"
             self.lines[call] = Line(request)
-        return Poller(self, holder, call)
+        return Poller(self, claimant, call)
 
     def tick(self) -> None:
         """Look at the keys of the next lines, also for the clients of older fronts."""
@@ -88,15 +88,17 @@ class Polling:
         for call, line in list(islice(self.lines.items(), LOOKS)):
             self.lines.move_to_end(call)
             first = next(iter(line))
-            if not (line.is_looking or first.attempt or self._is_paused(first.holder.is_write)):
+            if not (line.is_looking or first.attempt or self._is_paused(first.claimant.is_write)):
                 line.is_looking = first.look(partial(_on_seen, line)) is not None
 
     def route_again(self) -> None:
         """Let the commands ask again that can take tickets now, or have to wait at another node."""
         has_tickets = self.router.protocol >= features.TICKETS
         for poller in [it for line in self.lines.values() for it in line]:
-            holder = poller.holder
-            if has_tickets or not (holder.follows_leader or self.router.leader_here(holder.bucket)):
+            claimant = poller.claimant
+            if has_tickets or not (
+                claimant.follows_leader or self.router.leader_here(claimant.bucket)
+            ):
                 poller.recall()
 
 
@@ -109,8 +111,8 @@ def _on_seen(line: Line, seen: Any) -> None:
 class Poller:
     """A `Claim` that has one attempt under way at most."""
 
-    def __init__(self, polling: Polling, holder: PollingHolder, call: bytes) -> None:
-        self.holder = holder
+    def __init__(self, polling: Polling, claimant: PollingClaimant, call: bytes) -> None:
+        self.claimant = claimant
         self.attempt: attempts.Attempt | attempts.ReadAttempt | attempts.Look | None = None
         self._polling = polling
         self._call = call
@@ -132,19 +134,19 @@ class Poller:
             return
         self._remove()
         if type(seen) is resp.ReplyError and seen is not NOT_APPLIED:
-            self.holder.on_failed(seen)
+            self.claimant.on_failed(seen)
         else:
-            self.holder.on_gone(seen if type(seen) is list else None)
+            self.claimant.on_gone(seen if type(seen) is list else None)
 
     def look(self, on_seen: Callable[[Any], None]) -> attempts.Look | None:
         """Begin a look at its keys, unless it is to be redirected."""
-        holder, polling, connection = self.holder, self._polling, self.holder.connection
-        look = attempts.Look(connection.turn, holder.bucket, self._line.request, on_seen)
+        claimant, polling, connection = self.claimant, self._polling, self.claimant.connection
+        look = attempts.Look(connection.turn, claimant.bucket, self._line.request, on_seen)
         look.queue = connection.replies
-        if holder.follows_leader:
-            command = [relay_frames.PROBE, resp.encode_command(holder.stored)]
+        if claimant.follows_leader:
+            command = [relay_frames.PROBE, resp.encode_command(claimant.stored)]
             polling.relays.queue(connection.session.database, READS).add(command, look)
-        elif shard := polling.router.leader_here(holder.bucket):
+        elif shard := polling.router.leader_here(claimant.bucket):
             shard.read(look)
         else:
             return None
@@ -152,22 +154,22 @@ class Poller:
 
     def try_once(self) -> None:
         """Begin an attempt."""
-        holder, polling, connection = self.holder, self._polling, self.holder.connection
-        args, pending, turn = holder.stored, holder.pending, connection.turn
-        if not holder.takes_reply():
+        claimant, polling, connection = self.claimant, self._polling, self.claimant.connection
+        args, pending, turn = claimant.stored, claimant.pending, connection.turn
+        if not claimant.takes_reply():
             return
-        if holder.follows_leader:
+        if claimant.follows_leader:
             relayed = self.attempt = attempts.RelayedAttempt(self, pending, turn)
-            kind = WRITES if holder.is_write else READS
+            kind = WRITES if claimant.is_write else READS
             relayed.relay = polling.relays.queue(connection.session.database, kind)
             relayed.relay.add(args, relayed)
-        elif (shard := polling.router.leader_here(holder.bucket)) is None:
+        elif (shard := polling.router.leader_here(claimant.bucket)) is None:
             self.on_moved()
-        elif holder.is_write:
+        elif claimant.is_write:
             pop = self.attempt = attempts.PopAttempt(self, pending, turn)
             pop.submit(shard, args)
         else:
-            read = attempts.ReadAttempt(connection, pending, args, holder.bucket, False)
+            read = attempts.ReadAttempt(connection, pending, args, claimant.bucket, False)
             read.origin, read.pieces, read.deadline_s = self, [], turn.now_s + turn.answer_s
             self.attempt = read
             shard.read(read)
@@ -176,15 +178,15 @@ class Poller:
         self.attempt = None
         if data is not None:
             self._remove()
-            self.holder.on_encoded(data)
+            self.claimant.on_encoded(data)
             self._line.wake()
         elif self._is_leaving:
             self._remove()
-            self.holder.on_left()
+            self.claimant.on_left()
 
     def on_moved(self) -> None:
         self._remove()
-        self.holder.on_gone()
+        self.claimant.on_gone()
 
     def recall(self) -> None:
         """Let the command ask again, unless an attempt is under way."""

@@ -245,7 +245,7 @@ def _disk(node: Node) -> Iterator[_Family]:
     yield _Family(
         "disk_refused_rank",
         "Which writes are refused for lack of disk space: 0 none, 1 pushes, up to 5 for all.",
-        space.refused_rank,
+        space.refused_urgency,
     )
     yield _Family(
         "writes_refused_total",

@@ -86,8 +86,8 @@ class Announcement:
     """Whether it is about to stop."""
     sizes: Annotated[tuple[DatabaseSize, ...], array(_SIZE.read_array, DATABASES), Since(3)] = ()
     """The sizes of the databases that the sender leads."""
-    refused_rank: Annotated[int, whole(-1, U32), Since(features.WRITE_RANKS)] = -1
-    """The highest rank of writes for which its disk has no room; -1 before features.WRITE_RANKS."""
+    refused_rank: Annotated[int, whole(-1, U32), Since(features.URGENCIES)] = -1
+    """`DiskSpace.refused_urgency`, by its released name; -1 before features.URGENCIES."""
     reach: Annotated[Reach | None, optional(_REACH.read_array), Since(features.LINK_HEALTH)] = None
     standing: Annotated[Standing | None, optional(_STANDING.read_array), Since(features.CLAIMS)] = (
         None
@@ -143,6 +143,6 @@ class Gossip:
         peer = self._peers[node_id]
         peer.wall_ms, peer.heard_s = told.clock, self._turn.now_s
         peer.stats, peer.full, peer.leaving = told.figures, told.full, told.leaving
-        peer.refused_rank = None if told.refused_rank < 0 else told.refused_rank
+        peer.refused_urgency = None if told.refused_rank < 0 else told.refused_rank
         peer.reach, peer.standing, peer.stores = told.reach, told.standing, told.stores
         return told

@@ -45,8 +45,8 @@ class Peer:
     """The node's peer address by its own word, "" if it has not told one."""
     full: bool = False
     """Whether its disk is full."""
-    refused_rank: int | None = None
-    """The highest rank of writes for which its disk has no room, None if it does not tell."""
+    refused_urgency: int | None = None
+    """The highest urgency of writes for which its disk has no room, None if it does not tell."""
     leaving: bool = False
     """Whether it is about to stop."""
     reach: Reach | None = None

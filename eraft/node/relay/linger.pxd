@@ -13,14 +13,14 @@ cdef class Linger:
     cdef readonly object gid
     cdef readonly list senders
     cdef Turn _turn
-    cdef double _clients, _answered_s, _held_s, _waiting, _heard_s
+    cdef double _clients, _answered_s, _began_s, _waiting, _heard_s
 
     @cython.locals(now_s=double)
     cpdef on_answered(self, Py_ssize_t clients)
 
     cdef touch(self)
 
-    @cython.locals(until_s=double, is_held=bint, sender=Lingering)
+    @cython.locals(until_s=double, lingers=bint, sender=Lingering)
     cpdef drain(self)
 
     @cython.locals(now_s=double, waiting=double, expected_s=double, is_over=bint)

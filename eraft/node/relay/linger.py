@@ -41,7 +41,7 @@ class Linger:
         self._clients = 0.0
         """How many have been answered since the senders last left, or were waiting by then."""
         self._answered_s = -inf
-        self._held_s = inf
+        self._began_s = inf
         """Since when the senders are held."""
         self._waiting = self._heard_s = -inf
         """How many clients wait, and since when so many do."""
@@ -61,24 +61,24 @@ class Linger:
     def drain(self) -> None:
         """Let the senders send."""
         until_s = self._find_end_s() if self._clients > FEW_CLIENTS else -inf
-        is_held = self._turn.now_s < until_s
-        if is_held:
+        lingers = self._turn.now_s < until_s
+        if lingers:
             self._turn.linger(self, until_s)
         else:
-            self._clients, self._waiting, self._held_s = 0, -inf, inf
+            self._clients, self._waiting, self._began_s = 0, -inf, inf
         for sender in self.senders:
-            sender.send(not is_held)
+            sender.send(not lingers)
 
     def _find_end_s(self) -> float:
         now_s, waiting = self._turn.now_s, self._count_waiting()
-        self._held_s = min(self._held_s, now_s)
-        is_over = self._held_s >= self._answered_s + GATHER_S
+        self._began_s = min(self._began_s, now_s)
+        is_over = self._began_s >= self._answered_s + GATHER_S
         if is_over or waiting >= (self._clients - FEW_CLIENTS) * SHARE:
             return -inf
         if waiting != self._waiting:
             self._waiting, self._heard_s = waiting, now_s
-        expected_s = min(self._answered_s, self._held_s) + LINGER_S
-        return min(max(expected_s, self._heard_s + GAP_S), self._held_s + GATHER_S)
+        expected_s = min(self._answered_s, self._began_s) + LINGER_S
+        return min(max(expected_s, self._heard_s + GAP_S), self._began_s + GATHER_S)
 
     def _count_waiting(self) -> float:
         waiting = 0.0

@@ -10,7 +10,7 @@ from eraft import limits
 from eraft._impl import relayed, reply_codec, resp
 from eraft.errors import InvariantViolation
 from eraft.node.admission import batch_checks
-from eraft.node.admission.full_disks import rank_and_role
+from eraft.node.admission.full_disks import urgency_and_role
 from eraft.node.execution import reading
 from eraft.node.execution.reading import Deferred
 from eraft.node.legacy import probes
@@ -156,8 +156,8 @@ class ReadBatch(Request):
         elif self.kind == READS:
             self.answer(Answer.TOO_LONG)
         else:
-            self._is_sliced, holder = True, self.context.large_replies
-            slices = partial(reading.in_slices, self.shard, self, holder, self._protocol)
+            self._is_sliced, owner = True, self.context.large_replies
+            slices = partial(reading.in_slices, self.shard, self, owner, self._protocol)
             self.shard.long_reads.add(slices)
 
     def on_reply(self, shard: ShardBase, reply: Any) -> None:
@@ -240,5 +240,5 @@ class RefusedBatch(ReadBatch):
         if args[0] in handlers.READS:
             return super()._execute(args)
         with suppress(InvariantViolation, RecursionError):  # nobody has checked this command
-            self.shard.host.disk_space.refused[rank_and_role(args)[1]] += 1
+            self.shard.host.disk_space.refused[urgency_and_role(args)[1]] += 1
         return self._refusal

@@ -12,15 +12,15 @@ from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.peers.known import Peers
 from eraft.node.replica.replica import Replica
 from eraft.raft.quorum import VoteResult, vote_result
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 
 logger = logging.getLogger("eraft.node")
 
 _REFUSED: Final = {
-    Rank.PUSH: "pushes and large values",
-    Rank.COMMAND: "pushes and all single commands that add data",
-    Rank.TRANSACTION: "writes that only add data",
-    Rank.EXCHANGE: "writes that add any data",
+    Urgency.PUSH: "pushes and large values",
+    Urgency.COMMAND: "pushes and all single commands that add data",
+    Urgency.TRANSACTION: "writes that only add data",
+    Urgency.EXCHANGE: "writes that add any data",
 }
 _RESUME_UNITS: Final = 4
 """Hysteresis: refused writes resume only this far above their threshold."""
@@ -38,9 +38,9 @@ class Role(StrEnum):
 
 
 class Refusal(NamedTuple):
-    """The writes that a group refuses: those up to a rank."""
+    """The writes that a group refuses: those up to an urgency."""
 
-    rank: Rank
+    urgency: Urgency
     why: str
 
     @property
@@ -52,7 +52,7 @@ class Refusal(NamedTuple):
 class DiskSpace:
     """Compares the free space with the marks of the budget; the nodes tell each other the result.
 
-    A group takes a write while a quorum has room for its rank, and the leader is not full.
+    A group takes a write while a quorum has room for its urgency, and the leader is not full.
     """
 
     def __init__(self, node_id: int, budget: DiskBudget, peers: Peers) -> None:
@@ -68,7 +68,7 @@ class DiskSpace:
         self.room_bytes = 0
         """The free space after the writes and compactions that were under way; 0 if unknown."""
         self.refused = dict.fromkeys(Role, 0)
-        """How many writes the groups led here have refused by their rank or size."""
+        """How many writes the groups led here have refused by their urgency or size."""
         self._node_id = node_id
         self._peers = peers
 
@@ -77,28 +77,28 @@ class DiskSpace:
 
         The reserve has to be free now. The other marks are compared with `room_bytes`.
         """
-        room_bytes, before = max(room_bytes, 1), self.refused_rank
+        room_bytes, before = max(room_bytes, 1), self.refused_urgency
         self.free_bytes, self.room_bytes = free_bytes, room_bytes
         mark_bytes = self.budget.move_mark_bytes
         self.low = self._below(room_bytes, mark_bytes) if room_bytes < mark_bytes else ""
         shortage = self._find_shortage(free_bytes, room_bytes)
-        if (shortage.rank if shortage else 0) == before:
+        if (shortage.urgency if shortage else 0) == before:
             return False
         self.shortage = shortage
-        self.full = shortage.why if shortage and shortage.rank is Rank.DRAIN else ""
+        self.full = shortage.why if shortage and shortage.urgency is Urgency.DRAIN else ""
         logger.warning("%s", self.full or self.warning or "there is room on the disk again")
         return True
 
     def _find_shortage(self, free_bytes: int, room_bytes: int) -> Refusal | None:
         budget = self.budget
         if free_bytes < budget.reserve_bytes:
-            return Refusal(Rank.DRAIN, self._below(free_bytes, budget.reserve_bytes))
-        for rank in reversed(_REFUSED):
-            mark_bytes = budget.mark_bytes(rank)
-            if rank <= self.refused_rank:
+            return Refusal(Urgency.DRAIN, self._below(free_bytes, budget.reserve_bytes))
+        for urgency in reversed(_REFUSED):
+            mark_bytes = budget.mark_bytes(urgency)
+            if urgency <= self.refused_urgency:
                 mark_bytes += _RESUME_UNITS * budget.unit_bytes
             if room_bytes < mark_bytes:
-                return Refusal(rank, self._below(room_bytes, mark_bytes))
+                return Refusal(urgency, self._below(room_bytes, mark_bytes))
         return None
 
     def _below(self, free_bytes: int, mark_bytes: int) -> str:
@@ -108,9 +108,9 @@ class DiskSpace:
         )
 
     @property
-    def refused_rank(self) -> int:
-        """The highest rank for which this node has no room, 0 if there is none."""
-        return self.shortage.rank if self.shortage else 0
+    def refused_urgency(self) -> int:
+        """The highest urgency for which this node has no room, 0 if there is none."""
+        return self.shortage.urgency if self.shortage else 0
 
     @property
     def warning(self) -> str:
@@ -118,7 +118,7 @@ class DiskSpace:
         if self.shortage is None or self.full:
             return ""
         return (
-            f"{self.shortage.why}: it has no room for {_REFUSED[self.shortage.rank]}, while pops "
+            f"{self.shortage.why}: it has no room for {_REFUSED[self.shortage.urgency]}, while pops "
             "and deletions go on: see docs/runbooks/disk-short.md"
         )
 
@@ -128,27 +128,29 @@ class DiskSpace:
 
     def spare_bytes(self, free_bytes: int) -> int:
         """Return how much of a node's free space a command may fill, by the marks of this node."""
-        return max(free_bytes - self.budget.mark_bytes(Rank.EXCHANGE), 0)
+        return max(free_bytes - self.budget.mark_bytes(Urgency.EXCHANGE), 0)
 
     def rejection_reason(self, replica: Replica) -> str:
         """Return why the group that this replica leads takes no writes at all, "" if it does."""
-        return self.full or self._short_quorum(replica, Rank.DRAIN)
+        return self.full or self._short_quorum(replica, Urgency.DRAIN)
 
     def room_for_pushes(self, log_bytes: int) -> int | None:
         """Return how much more data fits, None if that is unknown. The log gives way to data."""
         if not self.room_bytes:
             return None
-        return self.room_bytes + log_bytes - self.budget.mark_bytes(Rank.PUSH)
+        return self.room_bytes + log_bytes - self.budget.mark_bytes(Urgency.PUSH)
 
     def refusal(self, replica: Replica) -> Refusal | None:
         """Return the writes that the group led here refuses, None if it takes all."""
         if self.full:
             return self.shortage
-        for rank in reversed(Rank):
-            if why := self._short_quorum(replica, rank):
-                if self.shortage and rank <= self.shortage.rank:
+        for urgency in reversed(Urgency):
+            if why := self._short_quorum(replica, urgency):
+                if self.shortage and urgency <= self.shortage.urgency:
                     why = self.shortage.why
-                return Refusal(rank, why if rank is Rank.DRAIN else f"{why}; pops and DEL go on")
+                return Refusal(
+                    urgency, why if urgency is Urgency.DRAIN else f"{why}; pops and DEL go on"
+                )
         return None
 
     def refusal_of_size(self, replica: Replica, size_bytes: int) -> Refusal | None:
@@ -161,7 +163,7 @@ class DiskSpace:
         mark_bytes = self.budget.reserve_bytes + size_bytes
         why = self._lost_quorum(replica, lambda it: 0 < self.room_bytes_of(it) < mark_bytes)
         advice = f"this write may need {mark_bytes >> 20} MiB; smaller ones and DEL go on"
-        return Refusal(Rank.DRAIN, f"{why}: {advice}") if why else None
+        return Refusal(Urgency.DRAIN, f"{why}: {advice}") if why else None
 
     def room_bytes_of(self, node_id: int) -> int:
         """Return the `room_bytes` of a node, 0 if it is not known."""
@@ -170,9 +172,9 @@ class DiskSpace:
         peer = self._peers[node_id]
         return peer.stats.free_bytes if peer.connected else 0
 
-    def _short_quorum(self, replica: Replica, rank: Rank) -> str:
-        """Return which disks leave no quorum with room for a rank, "" if there is one."""
-        return self._lost_quorum(replica, lambda it: self._refused_by(it) >= rank)
+    def _short_quorum(self, replica: Replica, urgency: Urgency) -> str:
+        """Return which disks leave no quorum with room for an urgency, "" if there is one."""
+        return self._lost_quorum(replica, lambda it: self._refused_by(it) >= urgency)
 
     def _lost_quorum(self, replica: Replica, is_short: Callable[[int], bool]) -> str:
         """Return the nodes that are short of room, "" if the reachable others are a quorum."""
@@ -191,10 +193,10 @@ class DiskSpace:
         return f"group {replica.gid} has no quorum with free disk space (too little: nodes {names})"
 
     def _refused_by(self, node_id: int) -> int:
-        """Return a node's `refused_rank`. One that tells only if it is full counts as this one."""
+        """Return a node's `refused_urgency`. One that tells only if it is full counts as this one."""
         if node_id == self._node_id:
-            return self.refused_rank
+            return self.refused_urgency
         peer = self._peers[node_id]
         if peer.full:
-            return Rank.DRAIN
-        return self.refused_rank if peer.refused_rank is None else peer.refused_rank
+            return Urgency.DRAIN
+        return self.refused_urgency if peer.refused_urgency is None else peer.refused_urgency

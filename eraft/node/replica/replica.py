@@ -26,7 +26,7 @@ from eraft.node.replica.replica_host import ReplicaHost
 from eraft.node.replica.role_log import RoleLog
 from eraft.raft import Config, RaftReplica, Ready, Role, RoleChange, fast_path
 from eraft.raft.kinds import APPEND_REPLY, CHECK
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from eraft.storage.items import HARD_STATE_LAYOUT, entries_item, hard_state_item
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.snapshots import SnapshotSink
@@ -187,7 +187,7 @@ class Replica:
         raft = self.raft
         if not self.checks.due(raft.term) or raft.transferee or self.saturated:
             return
-        if self.host.write_refusal(self.gid, Rank.DRAIN) is None:
+        if self.host.write_refusal(self.gid, Urgency.DRAIN) is None:
             check = self.checks.next_check(raft.term, raft.conf, self.applied)
             if check is not None:
                 raft.propose(check, CHECK)

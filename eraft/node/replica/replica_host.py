@@ -16,7 +16,7 @@ from eraft.node.peers.known import Peers
 from eraft.node.peers.outbox import Outbox
 from eraft.node.turn import Turn
 from eraft.raft import Leasing, SnapshotOffer
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.state_machine import StateMachineFactory
 from eraft.types import GroupState, HardState
@@ -90,5 +90,5 @@ class ReplicaHost(Protocol):
     def leader_of(self, gid: int) -> int:
         """Return the node that leads a group as far as this node knows, 0 if it knows none."""
 
-    def write_refusal(self, gid: int, rank: Rank) -> resp.ReplyError | None:
-        """Return why the group that is led here takes no writes of a rank now, None if it does."""
+    def write_refusal(self, gid: int, urgency: Urgency) -> resp.ReplyError | None:
+        """Return why the group that is led here takes no writes of an urgency now, None if it does."""

@@ -11,7 +11,7 @@ from eraft.node.replica.read_request import LoneRead
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost, StoredReplica
 from eraft.raft import fast_path
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from eraft.storage import hosted_rows
 from eraft.storage.state_machine import StateMachineFactory
 
@@ -60,7 +60,7 @@ class HostedReplica(Replica):
             raise not_leader(self.host, self.gid)
         if self.saturated:
             raise Overloaded(f"group {self.gid}: too much is not applied yet")
-        refusal = self.host.write_refusal(self.gid, Rank.EXCHANGE)  # any payload may grow
+        refusal = self.host.write_refusal(self.gid, Urgency.EXCHANGE)  # any payload may grow
         if refusal is not None:
             raise NotApplied(refusal.decode())
         index = self.propose(payload, [OneReply(on_reply, on_error, self.turn.now_s)])

@@ -29,7 +29,7 @@ from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.row_checks import check_row
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.types.value_types import TYPES
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from eraft.storage.matched_keys import MatchedKeys
 from eraft.storage.replica_rows import ReplicaRows
 
@@ -106,7 +106,7 @@ class ShardBase(Replica):
     def refusal_of_all(self) -> resp.ReplyError | None:
         """The error if the disks are too full for any entry, otherwise None."""
         refusal = self.refusal
-        return refusal.reply if refusal and refusal.rank is Rank.DRAIN else None
+        return refusal.reply if refusal and refusal.urgency is Urgency.DRAIN else None
 
     def check_row(self, key: bytes, row: bytes) -> None:
         check_row(key, row)

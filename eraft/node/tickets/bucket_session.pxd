@@ -21,7 +21,7 @@ cdef class BucketSession(Lingering)
 @cython.final
 cdef class Claim:
     cdef readonly BucketSession session
-    cdef readonly object holder, serial, call
+    cdef readonly object claimant, serial, call
     cdef readonly double asked_s
     cdef public bint is_leaving, is_doubted
 
@@ -50,7 +50,7 @@ cdef class BucketSession(Lingering):
     cdef TicketChannel _channel
     cdef Linger _linger
     cdef Graces _graces
-    cdef dict _claims, _held, _confirming
+    cdef dict _claims, _unleased, _confirming
     cdef int64_t _unconfirmed
     cdef _Next _next
     cdef _Flight _flight
@@ -58,10 +58,10 @@ cdef class BucketSession(Lingering):
     cdef readonly double delayed_s
 
     @cython.locals(claim=Claim)
-    cpdef Claim ask(self, holder, call)
+    cpdef Claim ask(self, claimant, call)
 
     @cython.locals(claim=Claim)
-    cdef Claim _add_claim(self, holder, serial, call)
+    cdef Claim _add_claim(self, claimant, serial, call)
 
     cpdef leave(self, Claim claim)
     cpdef bint cancel(self, Claim claim) except -1
@@ -86,7 +86,7 @@ cdef class BucketSession(Lingering):
     cdef _fail(self, list claims, error)
     cdef on_notice(self, node_id, notice, tuple head, content)
 
-    @cython.locals(claim=Claim, held=dict)
+    @cython.locals(claim=Claim, unleased=dict)
     cdef _on_answer(self, _Flight flight, evictions, numbers)
 
     cdef _note_evictions(self, evictions)
@@ -95,7 +95,7 @@ cdef class BucketSession(Lingering):
     cdef _on_outcomes(self, node_id, evictions, list outcomes)
 
     cdef _deliver(self, Claim claim, reply, bint confirms_first)
-    cdef _fill(self, holder, reply, receipt)
+    cdef _fill(self, claimant, reply, receipt)
 
 
 cdef tuple _split(list serials)

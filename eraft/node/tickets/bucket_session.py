@@ -40,7 +40,7 @@ Receipt = Callable[[bool], None]
 """Called once: with True when the kernel has a reply, or with False if it never will."""
 
 
-class Holder(Protocol):
+class Claimant(Protocol):
     """A blocked command, whose class lies above. Each of the `on_` calls ends its ticket."""
 
     client_id: int
@@ -90,16 +90,16 @@ class SessionHost(Protocol):
 
 
 class Claim:
-    """A ticket that its holder waits for."""
+    """A ticket that its claimant waits for."""
 
     def __init__(
-        self, session: BucketSession, holder: Holder, serial: int, call: bytes, asked_s: float
+        self, session: BucketSession, claimant: Claimant, serial: int, call: bytes, asked_s: float
     ) -> None:
-        self.session, self.holder, self.serial = session, holder, serial
+        self.session, self.claimant, self.serial = session, claimant, serial
         self.call, self.asked_s = call, asked_s
         self.is_leaving = False
         self.is_doubted = False
-        """Whether its holder asks again once it has left: it may not have waited until then."""
+        """Whether its claimant asks again once it has left: it may not have waited until then."""
 
     @property
     def can_cancel(self) -> bool:
@@ -111,7 +111,7 @@ class Claim:
         self.session.leave(self)
 
     def cancel(self) -> bool:
-        """Give it up. Return False if that is too late: then its holder is still called."""
+        """Give it up. Return False if that is too late: then its claimant is still called."""
         return self.session.cancel(self)
 
 
@@ -167,9 +167,9 @@ class BucketSession(Lingering):
         self._serials = count(1)
         self._claims: dict[int, Claim] = {}
         """By serial number, oldest first."""
-        self._held: dict[int, Any] = {}
+        self._unleased: dict[int, Any] = {}
         """The replies that wait for the lease."""
-        self._confirming: dict[int, tuple[Holder, Any, int]] = {}
+        self._confirming: dict[int, tuple[Claimant, Any, int]] = {}
         """The replies that wait for the answer to their `done`, with the count of evictions."""
         self._unconfirmed = 0
         """How many replies have a grace."""
@@ -222,26 +222,26 @@ class BucketSession(Lingering):
         """Whether it has to repeat a message, or to send heartbeats."""
         return self.is_sending or (self.has_tickets and self._local_leadership is None)
 
-    # From holders
+    # From claimants
 
-    def ask(self, holder: Holder, call: bytes) -> Claim:
+    def ask(self, claimant: Claimant, call: bytes) -> Claim:
         """Ask for a ticket."""
-        claim = self._add_claim(holder, next(self._serials), call)
+        claim = self._add_claim(claimant, next(self._serials), call)
         self._next.new[claim.serial] = claim
         self._want_message()  # also if it is cancelled: the first one ends the last start's tickets
         return claim
 
-    def adopt(self, holder: Holder, serial: int) -> Claim:
+    def adopt(self, claimant: Claimant, serial: int) -> Claim:
         """Claim the ticket that a script has filled. The answer to `leave` tells if it is gone."""
-        claim = self._add_claim(holder, serial, b"")
+        claim = self._add_claim(claimant, serial, b"")
         self.leave(claim)
         return claim
 
-    def _add_claim(self, holder: Holder, serial: int, call: bytes) -> Claim:
+    def _add_claim(self, claimant: Claimant, serial: int, call: bytes) -> Claim:
         if not (self._claims or self._unconfirmed or self.is_sending):
             self._route.forget()
             self._local_leadership = self._find_local_leadership()
-        claim = self._claims[serial] = Claim(self, holder, serial, call, self._turn.now_s)
+        claim = self._claims[serial] = Claim(self, claimant, serial, call, self._turn.now_s)
         return claim
 
     def leave(self, claim: Claim) -> None:
@@ -255,7 +255,7 @@ class BucketSession(Lingering):
     def cancel(self, claim: Claim) -> bool:
         """See `Claim`."""
         if self._claims.pop(claim.serial, None) is not None:
-            self._held.pop(claim.serial, None)
+            self._unleased.pop(claim.serial, None)
             if self._next.new.pop(claim.serial, None) is None:
                 self._next.back.append(claim.serial)
             self._wake()
@@ -314,7 +314,7 @@ class BucketSession(Lingering):
         for claim in lists.new.values():
             if keys >= MESSAGE_KEYS or size_bytes >= limits.PEER_BULK_BYTES // 2:
                 break
-            keys += max(claim.holder.keys, _SMALLEST_CALL_KEYS)
+            keys += max(claim.claimant.keys, _SMALLEST_CALL_KEYS)
             size_bytes += len(claim.call)
             flight.new.append((claim.serial, claim.call))
             if claim.is_leaving:
@@ -352,7 +352,7 @@ class BucketSession(Lingering):
             it
             for it in self._claims.values()
             if it.is_leaving
-            and now_s - max(it.asked_s, flight.alive_s) - it.holder.patience_s
+            and now_s - max(it.asked_s, flight.alive_s) - it.claimant.patience_s
             >= limits.HOLD_LONGEST_S
         ]
 
@@ -374,7 +374,7 @@ class BucketSession(Lingering):
         if self.has_tickets:
             self._want_message()  # its answer tells of evictions by other leaders
         if self._local_leadership is None:
-            self._revalidate([it for it in self._claims.values() if not it.holder.follows_leader])
+            self._revalidate([it for it in self._claims.values() if not it.claimant.follows_leader])
 
     def _find_local_leadership(self) -> object:
         shard = self._router.leader_here(self._bucket)
@@ -390,7 +390,7 @@ class BucketSession(Lingering):
     def _fail(self, claims: list[Claim], error: resp.ReplyError) -> None:
         for claim in claims:
             self.cancel(claim)
-            claim.holder.on_failed(error)
+            claim.claimant.on_failed(error)
 
     # From the leader
 
@@ -422,19 +422,19 @@ class BucketSession(Lingering):
         kept = set(numbers[1:]) if flight.leave else ()
         for serial in flight.leave:
             if serial not in kept and (claim := self._claims.pop(serial, None)) is not None:
-                self._held.pop(serial, None)
-                (claim.holder.on_gone if claim.is_doubted else claim.holder.on_left)()
+                self._unleased.pop(serial, None)
+                (claim.claimant.on_gone if claim.is_doubted else claim.claimant.on_left)()
         for serial in flight.done if self._confirming else ():
             if serial in self._confirming:
-                holder, reply, evictions_then = self._confirming.pop(serial)
+                claimant, reply, evictions_then = self._confirming.pop(serial)
                 if evictions_before // RETURN == evictions_then // RETURN:
-                    self._fill(holder, reply, do_nothing)
-                elif holder.is_move:  # `done` has deleted its ticket, undone or not
-                    holder.on_failed(OUTCOME_UNKNOWN)
+                    self._fill(claimant, reply, do_nothing)
+                elif claimant.is_move:  # `done` has deleted its ticket, undone or not
+                    claimant.on_failed(OUTCOME_UNKNOWN)
                 else:
-                    holder.on_gone()
-        held, self._held = self._held, {}
-        for serial, reply in held.items():
+                    claimant.on_gone()
+        unleased, self._unleased = self._unleased, {}
+        for serial, reply in unleased.items():
             if serial in self._claims:
                 self._deliver(self._claims[serial], reply, self._host.confirms_first())
         if self._next:
@@ -443,7 +443,7 @@ class BucketSession(Lingering):
     def _note_evictions(self, evictions: int) -> None:
         if evictions > self._evictions:
             self._evictions = evictions
-            self._held.clear()
+            self._unleased.clear()
             self._revalidate(
                 [it for it in self._claims.values() if it.serial not in self._next.new]
             )
@@ -464,34 +464,34 @@ class BucketSession(Lingering):
             elif outcome is _FILLED:
                 self._deliver(claim, reply_codec.decode(body), confirms_first)
             elif outcome is Outcome.ENDED:
-                claim.holder.unblock(resp.ReplyError(body))
+                claim.claimant.unblock(resp.ReplyError(body))
             else:
                 calls.check(body, self._bucket)
                 self.cancel(claim)
-                claim.holder.on_gone(calls.split(body)[1])
+                claim.claimant.on_gone(calls.split(body)[1])
 
     def _deliver(self, claim: Claim, reply: Any, confirms_first: bool) -> None:
-        holder, serial = claim.holder, claim.serial
-        if not holder.takes_reply():
+        claimant, serial = claim.claimant, claim.serial
+        if not claimant.takes_reply():
             return
-        if self._turn.now_s - self._leased_s >= limits.TICKET_LEASE_S and holder.takes_elements:
-            self._held[serial] = reply
+        if self._turn.now_s - self._leased_s >= limits.TICKET_LEASE_S and claimant.takes_elements:
+            self._unleased[serial] = reply
             self._want_message()
-        elif confirms_first and holder.takes_elements:
+        elif confirms_first and claimant.takes_elements:
             del self._claims[serial]
-            self._confirming[serial] = holder, reply, self._evictions
+            self._confirming[serial] = claimant, reply, self._evictions
             self._next.done.append(serial)
             self._wake()
         else:
             del self._claims[serial]
             self._unconfirmed += 1
-            grace = self._graces.begin(self, serial, holder, reply)
-            self._fill(holder, reply, grace.on_receipt)
+            grace = self._graces.begin(self, serial, claimant, reply)
+            self._fill(claimant, reply, grace.on_receipt)
 
-    def _fill(self, holder: Holder, reply: Any, receipt: Receipt) -> None:
-        if holder.is_prompt:
+    def _fill(self, claimant: Claimant, reply: Any, receipt: Receipt) -> None:
+        if claimant.is_prompt:
             self._linger.on_answered(1)
-        holder.on_filled(reply, receipt)
+        claimant.on_filled(reply, receipt)
 
 
 def _split(serials: list[int]) -> tuple[list[int], list[int]]:

@@ -17,7 +17,7 @@ cdef class Front:
     cdef readonly dict _active
     cdef dict _ticking
 
-    cpdef ask(self, holder, bucket, call)
+    cpdef ask(self, claimant, bucket, call)
     cdef BucketSession _session(self, bucket)
 
     @cython.locals(session=BucketSession)

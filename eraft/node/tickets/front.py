@@ -8,7 +8,7 @@ from typing import Any
 
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.router import Router
-from eraft.node.tickets.bucket_session import BucketSession, Claim, Holder
+from eraft.node.tickets.bucket_session import BucketSession, Claim, Claimant
 from eraft.node.tickets.graces import Graces
 from eraft.node.tickets.ticket_frames import Head, Notice, TicketChannel
 
@@ -46,19 +46,19 @@ class Front:
         """Whether leaders know of all replies that were sent, as far as they can be reached."""
         return not self.graces and all(it.is_stuck or not it.is_sending for it in self._ticking)
 
-    def ask(self, holder: Holder, bucket: int, call: bytes) -> Claim:
+    def ask(self, claimant: Claimant, bucket: int, call: bytes) -> Claim:
         """Ask for a ticket."""
-        self.graces.end(holder.client_id)
-        return self._session(bucket).ask(holder, call)
+        self.graces.end(claimant.client_id)
+        return self._session(bucket).ask(claimant, call)
 
     def reserve(self) -> int:
         """Return the serial number for a ticket that a script may take, in any bucket."""
         serial: int = next(self._reserved)
         return serial
 
-    def adopt(self, holder: Holder, bucket: int, serial: int) -> Claim:
+    def adopt(self, claimant: Claimant, bucket: int, serial: int) -> Claim:
         """Claim the ticket that a script has taken."""
-        return self._session(bucket).adopt(holder, serial)
+        return self._session(bucket).adopt(claimant, serial)
 
     def _session(self, bucket: int) -> BucketSession:
         if (session := self.sessions.get(bucket)) is None:

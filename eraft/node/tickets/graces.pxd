@@ -39,7 +39,7 @@ cdef class Graces:
     cdef dict _open, _followed
 
     @cython.locals(grace=Grace, element=bytes)
-    cpdef Grace begin(self, session, serial, holder, reply)
+    cpdef Grace begin(self, session, serial, claimant, reply)
     cpdef forget(self, Grace grace)
 
     @cython.locals(grace=Grace)

@@ -46,7 +46,7 @@ class TicketSession(Protocol):
 
 
 class Recipient(Protocol):
-    """The command that gets a reply; see `Holder`."""
+    """The command that gets a reply; see `Claimant`."""
 
     client_id: int
     takes_elements: bool
@@ -56,13 +56,13 @@ class Grace:
     """A reply on its way to a client, until its ticket is reported as `done` or `back`."""
 
     def __init__(
-        self, graces: Graces, session: TicketSession, serial: int, holder: Recipient, reply: Any
+        self, graces: Graces, session: TicketSession, serial: int, claimant: Recipient, reply: Any
     ) -> None:
         self._graces = graces
-        self.session, self.serial, self._client_id = session, serial, holder.client_id
+        self.session, self.serial, self._client_id = session, serial, claimant.client_id
         self.client = self._graces.clients[self._client_id].session
         self.database = self.client.database
-        self.has_elements = holder.takes_elements and _has_elements(reply)
+        self.has_elements = claimant.takes_elements and _has_elements(reply)
         """Whether `back` would return anything."""
         self.began_s = self._graces.turn.now_s
         """When the kernel got the reply, or when the reply was given another grace."""
@@ -125,11 +125,11 @@ class Graces:
     def __len__(self) -> int:
         return len(self._open) + sum(map(len, self._followed.values()))
 
-    def begin(self, session: TicketSession, serial: int, holder: Recipient, reply: Any) -> Grace:
+    def begin(self, session: TicketSession, serial: int, claimant: Recipient, reply: Any) -> Grace:
         """Return the grace of a reply that goes to its client now."""
-        client_id = holder.client_id
+        client_id = claimant.client_id
         self.end(client_id)
-        grace = self._open[client_id] = Grace(self, session, serial, holder, reply)
+        grace = self._open[client_id] = Grace(self, session, serial, claimant, reply)
         if grace.has_elements and not grace.client.has_popped:
             # A worker may connect for each job, and close with a reset, as Jedis does. That drops
             # a delayed acknowledgement, so its job would return for ever.

@@ -8,7 +8,7 @@ from eraft import limits
 from eraft._impl import hashing
 from eraft.node.admin.copy_command import Copying
 from eraft.shardkv.types import row_commands
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from tests.sim.opening import opened
 from tests.sim.replica_rows import rows_of
 from tests.sim.world import World
@@ -88,14 +88,14 @@ def test_a_copy_has_the_rows_that_a_stalled_store_lacks() -> None:
 @pytest.mark.parametrize(
     ("first", "then", "survives"),
     [
-        (Rank.PUSH, Rank.COMMAND, True),
-        (Rank.PUSH, Rank.TRANSACTION, False),
-        (Rank.EXCHANGE, Rank.EXCHANGE, True),
-        (Rank.EXCHANGE, Rank.DRAIN, False),
+        (Urgency.PUSH, Urgency.COMMAND, True),
+        (Urgency.PUSH, Urgency.TRANSACTION, False),
+        (Urgency.EXCHANGE, Urgency.EXCHANGE, True),
+        (Urgency.EXCHANGE, Urgency.DRAIN, False),
     ],
 )
 def test_a_copy_ends_with_an_error_before_it_takes_the_room_of_workers(
-    first: Rank, then: Rank, survives: bool, monkeypatch: pytest.MonkeyPatch
+    first: Urgency, then: Urgency, survives: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("eraft.shardkv.key_copy.COPY_SLICE_ROWS", 1)
     world = opened(nodes=1)

@@ -4,7 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft.node.disk import throttle
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from eraft.storage.rocks_bounds import WRITE_BUFFER_BYTES
 from eraft.storage.rocks_options import BLOB_BYTES
 from tests.node.relay.fronts import answer, replies
@@ -24,10 +24,10 @@ def world(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Wo
     return world
 
 
-def measure(world: World, rank: Rank, is_compacted: bool = False) -> None:
-    """Leave just enough room for a rank."""
+def measure(world: World, urgency: Urgency, is_compacted: bool = False) -> None:
+    """Leave just enough room for an urgency."""
     with world.acting(1) as node:
-        node.on_free_disk(node.disk_space.budget.mark_bytes(rank), 0, is_compacted)
+        node.on_free_disk(node.disk_space.budget.mark_bytes(urgency), 0, is_compacted)
     world.settle()
 
 
@@ -41,18 +41,18 @@ def store(world: World, *values: bytes) -> Conversation:
 
 
 def test_a_write_waits_for_the_compaction_and_the_garbage_does_not_refuse_it(world: World) -> None:
-    measure(world, Rank.COMMAND)
+    measure(world, Urgency.COMMAND)
     client = store(world, LARGE, LARGE)
-    measure(world, Rank.DRAIN)
+    measure(world, Urgency.DRAIN)
     assert client.ask("INCR n") == b""
-    measure(world, Rank.COMMAND, is_compacted=True)
+    measure(world, Urgency.COMMAND, is_compacted=True)
     assert client.received.endswith(replies(1))
 
 
 def test_the_marks_count_again_if_the_compaction_has_freed_nothing(world: World) -> None:
-    measure(world, Rank.COMMAND)
+    measure(world, Urgency.COMMAND)
     client = store(world, LARGE, LARGE)
-    measure(world, Rank.DRAIN, is_compacted=True)
+    measure(world, Urgency.DRAIN, is_compacted=True)
     assert answer(world, client, "INCR n").startswith(b"-MISCONF")
 
 
@@ -61,35 +61,35 @@ def test_a_pause_ends_by_itself_and_no_write_times_out_in_it(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "THROTTLE_S", 10.0)
-    measure(world, Rank.COMMAND)
+    measure(world, Urgency.COMMAND)
     client = store(world, LARGE, LARGE)
     client.send("INCR n")
     for _ in range(round(limits.THROTTLE_S / limits.TICK_S) + 1):
         world.tick()
-        measure(world, Rank.COMMAND)
+        measure(world, Urgency.COMMAND)
     assert client.received.endswith(replies(1))
 
 
 def test_large_values_add_up_from_one_pause_to_the_next(world: World) -> None:
     for is_paused in (False, True, False, True):
-        measure(world, Rank.COMMAND, is_compacted=True)
+        measure(world, Urgency.COMMAND, is_compacted=True)
         store(world, LARGE)
         assert world.nodes[1].turn.throttled == is_paused
 
 
 @pytest.mark.parametrize(
-    ("rank", "value_bytes"), [(Rank.PUSH, BLOB_BYTES), (Rank.COMMAND, BLOB_BYTES // 2)]
+    ("urgency", "value_bytes"), [(Urgency.PUSH, BLOB_BYTES), (Urgency.COMMAND, BLOB_BYTES // 2)]
 )
 def test_nothing_waits_with_room_or_for_small_values(
-    world: World, rank: Rank, value_bytes: int
+    world: World, urgency: Urgency, value_bytes: int
 ) -> None:
-    measure(world, rank)
+    measure(world, urgency)
     client = store(world, *[bytes(value_bytes)] * 10)
     assert client.ask("INCR n") == replies(1)
 
 
 def test_rows_that_a_stalled_store_refuses_count_once(world: World) -> None:
-    measure(world, Rank.COMMAND)
+    measure(world, Urgency.COMMAND)
     world.disks[1].store.stalls = True
     store(world, LARGE)
     world.tick(4)
@@ -109,12 +109,12 @@ def test_a_pause_outlasts_a_compaction_that_has_missed_staged_rows(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "STAGED_BYTES", BLOB_BYTES)
-    measure(world, Rank.PUSH)
+    measure(world, Urgency.PUSH)
     world.connect(1).ask(encoded(b"MSET", b"{q}a", LARGE, b"{q}b", LARGE))
-    measure(world, Rank.COMMAND)
+    measure(world, Urgency.COMMAND)
     with world.acting(1) as node:
         node.writing.write(node.replicas[1].rows)
         assert node.replicas[1].rows.staging is not None
     for is_paused in (True, False):
-        measure(world, Rank.COMMAND, is_compacted=True)
+        measure(world, Urgency.COMMAND, is_compacted=True)
         assert node.turn.throttled == is_paused

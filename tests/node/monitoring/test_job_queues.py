@@ -9,7 +9,7 @@ from eraft import limits
 from eraft.databases import BUCKET_OF
 from eraft.diagnosis import problems
 from eraft.jobs.libraries import LIBRARIES
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from eraft.tools.cluster_client.admin import encode
 from tests.jobs.payloads import celery, sidekiq
 from tests.node.monitoring.site import SAMPLE, Site, jobs
@@ -369,7 +369,7 @@ def test_refused_pushes_come_before_a_stuck_queue(site: Site) -> None:
     site.do(BINDING, encode("LPUSH", "mail", celery()))
     for node_id in (1, 2, 3):
         with site.world.acting(node_id) as node:
-            node.on_free_disk(node.disk_space.budget.mark_bytes(Rank.PUSH) - 1)
+            node.on_free_disk(node.disk_space.budget.mark_bytes(Urgency.PUSH) - 1)
     site.tick(STUCK_SAMPLES * SAMPLE)
     assert (b"MISCONF" in answer(site.world, site.client, "LPUSH mail a"), site.stuck()) == (
         True,

@@ -75,11 +75,11 @@ class Claim(Protocol):
         """Let it wait no longer."""
 
     def cancel(self) -> bool:
-        """Give it up. Return False if that is too late: then its holder is still called."""
+        """Give it up. Return False if that is too late: then its claimant is still called."""
 
 
 class Blocked:
-    """An admitted command that takes a ticket: a `Holder` and a `BlockedCommand`.
+    """An admitted command that takes a ticket: a `Claimant` and a `BlockedCommand`.
 
     A worker sends the same one for each job. So this looks everything up once, and can begin again
     when it is answered.
@@ -124,7 +124,7 @@ class Blocked:
         return self._others.keys + self.keys <= limits.WAITED_KEYS
 
     def remember(self, sent: list[bytes]) -> None:
-        """Let these arguments repeat it. A poller may call its holder after the end."""
+        """Let these arguments repeat it. A poller may call its claimant after the end."""
         if self._has_tickets and len(self._call) <= calls.CACHED_CALL_BYTES:
             self.sent = sent
             self.connection.remember(self, sent)
@@ -205,7 +205,7 @@ class Blocked:
             connection.close("the client has hung up while it was blocked")
         return is_gone
 
-    # As a `Holder`
+    # As a `Claimant`
 
     @property
     def patience_s(self) -> float:

@@ -17,7 +17,7 @@ from eraft.errors import ConfigError, EraftError
 from eraft.net.ports.advertised import is_certified
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.options import NodeOptions
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from eraft.storage.free_space import FileSystem
 from eraft.storage.log_files import names_in
 from eraft.tools.cluster_client import admin, credentials, status_report
@@ -123,7 +123,7 @@ def check_room(directory: Path, count: int, settings: Mapping[str, Any]) -> None
     finally:
         os.close(descriptor)
     options = NodeOptions("", **settings)
-    reserve_bytes = DiskBudget.of(options, size_bytes).mark_bytes(Rank.PUSH)
+    reserve_bytes = DiskBudget.of(options, size_bytes).mark_bytes(Urgency.PUSH)
     needed_bytes = SEGMENTS * count * options.segment_size_bytes + reserve_bytes
     if free_bytes < needed_bytes:
         raise ConfigError(

@@ -1,4 +1,4 @@
-"""Ranks of writes: the order in which a group refuses them as its disks fill.
+"""Urgencies of writes: the order in which a group refuses them as its disks fill.
 
 Redis at `maxmemory` refuses all that grows at once. But workers write too: Celery pops a job, and
 only then notes it in a hash. If that were refused, the job would be lost. So producers are refused
@@ -8,8 +8,8 @@ first, and the space that they leave is for the workers.
 from enum import IntEnum
 
 
-class Rank(IntEnum):
-    """The lower its rank, the earlier a write is refused. Nodes send these values."""
+class Urgency(IntEnum):
+    """The lower its urgency, the earlier a write is refused. Nodes send these values."""
 
     PUSH = 1
     """A request that pushes to a list or stream and removes nothing, or a large command."""

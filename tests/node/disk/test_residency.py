@@ -10,7 +10,7 @@ from eraft._impl import apply
 from eraft._pure.kv import apply as pure
 from eraft.metaserver.operations import Move
 from eraft.node.disk import flushing
-from eraft.node.disk.holding import Holding
+from eraft.node.disk.residency import Residencies
 from eraft.node.moves.move_target import Importer
 from eraft.storage import rows as layout
 from eraft.tools.archive.replaying import extraction
@@ -97,8 +97,10 @@ def test_its_length_is_seen_meanwhile(queue: Queue) -> None:
     assert [length for length, _, _ in queue.rows.longest.known.values()] == [BACKLOG + 7]
 
 
-def test_an_old_hold_ends_while_jobs_go_on_and_nothing_is_staged(queue: Queue, monkeypatch) -> None:
-    monkeypatch.setattr(limits, "HOLD_TICKS", 10)
+def test_an_old_residency_ends_while_jobs_go_on_and_nothing_is_staged(
+    queue: Queue, monkeypatch
+) -> None:
+    monkeypatch.setattr(limits, "RESIDENCY_TICKS", 10)
     monkeypatch.setattr(limits, "STAGED_BYTES", BACKLOG * JOB_BYTES * 9 // 10)
     monkeypatch.setattr(queue.rows, "write_step", None)
     before = queue.rows.stored_index()
@@ -122,7 +124,7 @@ def test_spilled_pages_do_not_outlast_a_crash(queue: Queue, is_flushed: bool) ->
 
 def test_a_backlog_beyond_the_room_is_written_as_it_comes(queue: Queue, monkeypatch) -> None:
     room_bytes = 2 * BACKLOG * JOB_BYTES
-    monkeypatch.setattr(queue.node.writing.holding, "_room_bytes", lambda: room_bytes)
+    monkeypatch.setattr(queue.node.writing.residencies, "_room_bytes", lambda: room_bytes)
     queue.world.tick()
     queue.push(3 * BACKLOG)
     assert queue.rows.shadows.size_bytes < room_bytes + 2 * JOB_BYTES
@@ -140,7 +142,7 @@ def test_a_short_disk_holds_nothing(queue: Queue) -> None:
     assert not queue.rows.shadows.sizes
 
 
-def test_other_rows_end_a_hold_when_they_fill_a_batch(queue: Queue, monkeypatch) -> None:
+def test_other_rows_end_a_residency_when_they_fill_a_batch(queue: Queue, monkeypatch) -> None:
     monkeypatch.setattr(limits, "WRITE_MEANWHILE_ROWS", 200)
     queue.ask(*(f"SET {it} v" for it in range(200)))
     queue.run(BACKLOG)
@@ -155,7 +157,7 @@ def test_a_flush_waits_for_the_spill_and_releases_the_log(queue: Queue, monkeypa
     queue.world.until(lambda: queue.run(1) or (log.groups[1].released or 0) >= applied, ticks=20)
 
 
-def test_flushall_takes_the_held_jobs_and_spares_later_ones(queue: Queue) -> None:
+def test_flushall_takes_the_resident_jobs_and_spares_later_ones(queue: Queue) -> None:
     queue.ask("FLUSHALL")
     queue.jobs.clear()
     queue.push(BACKLOG)
@@ -167,14 +169,14 @@ def test_no_page_is_spilled_before_a_range_is_deleted(queue: Queue) -> None:
     assert not (queue.rows.shadows.sizes or queue.rows.shadows.room_bytes)
 
 
-def test_a_snapshot_has_the_held_jobs(queue: Queue) -> None:
+def test_a_snapshot_has_the_resident_jobs(queue: Queue) -> None:
     queue.rows.write()  # as each snapshot, backup and page of a move begins
     assert sum(map(len, queue.stored().values())) > BACKLOG * JOB_BYTES
     queue.run(BACKLOG // 5)
     queue.check()
 
 
-def test_the_base_of_an_archive_has_the_held_jobs(queue: Queue) -> None:
+def test_the_base_of_an_archive_has_the_resident_jobs(queue: Queue) -> None:
     archiver = Archiver(queue.world, PortableRandom(1))
     archiver.catch_up()
     replay = extraction.latest(archiver.scratch()).replays[1]
@@ -182,14 +184,14 @@ def test_the_base_of_an_archive_has_the_held_jobs(queue: Queue) -> None:
     assert all(it in copied for it in queue.jobs)
 
 
-def test_nothing_is_held_while_the_cluster_can_go_back(queue: Queue, monkeypatch) -> None:
+def test_nothing_is_resident_while_the_cluster_can_go_back(queue: Queue, monkeypatch) -> None:
     monkeypatch.setattr(features, "SHADOW_PAGES", queue.rows.protocol + 1)
     queue.rows.write()
     queue.run(2 * limits.WRITE_BEHIND_TICKS)
     assert not queue.rows.shadows.sizes
 
 
-def test_a_hold_that_ends_while_the_store_stalls_asks_for_no_turns(monkeypatch):
+def test_a_residency_that_ends_while_the_store_stalls_asks_for_no_turns(monkeypatch):
     queue, turns = Queue(), count()
     world, turn = queue.world, queue.world._turn
 
@@ -198,7 +200,7 @@ def test_a_hold_that_ends_while_the_store_stalls_asks_for_no_turns(monkeypatch):
         turn(node_id)
 
     world.disks[1].store.stalls, world.stalled = True, {1}
-    queue.node.writing.holding.end(queue.rows)
+    queue.node.writing.residencies.end(queue.rows)
     monkeypatch.setattr(world, "_turn", counted)
     world.connect(1).send("SET a 1")
     world.tick(2)
@@ -207,13 +209,13 @@ def test_a_hold_that_ends_while_the_store_stalls_asks_for_no_turns(monkeypatch):
 
 def test_a_spill_that_the_store_refuses_loses_no_job(queue: Queue) -> None:
     queue.rows.store.stalls = True
-    queue.node.writing.holding.end(queue.rows)
+    queue.node.writing.residencies.end(queue.rows)
     queue.world.tick()
     queue.rows.store.stalls = False
     queue.check()
 
 
-def test_nothing_is_held_while_another_group_copies_buckets(queue: Queue, monkeypatch) -> None:
+def test_nothing_is_resident_while_another_group_copies_buckets(queue: Queue, monkeypatch) -> None:
     monkeypatch.setattr(Importer, "on_page", lambda *_: None)
     bucket = queue.world.bucket_of(b"q")
     queue.world.meta(1, "JOIN", "2", "1")
@@ -225,21 +227,21 @@ def test_nothing_is_held_while_another_group_copies_buckets(queue: Queue, monkey
         queue.run(1)
 
 
-def held(groups: list[Group], room_bytes: int) -> tuple[Holding, dict]:
+def resident(groups: list[Group], room_bytes: int) -> tuple[Residencies, dict]:
     replicas = dict(enumerate(groups))
-    holding = Holding(replicas, lambda: room_bytes)
+    residencies = Residencies(replicas, lambda: room_bytes)
     for group in groups:
         group.configure()
         group.rows.write()
         group.rows.shadows.deletions = limits.BUSY_PAGES
-        holding.on_written(group.rows)
-        assert holding.has(group.rows)
-    return holding, replicas
+        residencies.on_written(group.rows)
+        assert residencies.has(group.rows)
+    return residencies, replicas
 
 
 def test_the_groups_of_a_node_share_its_room() -> None:
     groups, room_bytes = [Group(), Group()], BACKLOG * JOB_BYTES
-    held(groups, room_bytes)
+    resident(groups, room_bytes)
     for group in groups * BACKLOG:
         group.execute("RPUSH", "q", bytes(JOB_BYTES))
     assert 0 < sum(it.rows.shadows.size_bytes for it in groups) < room_bytes + 4 * JOB_BYTES
@@ -247,19 +249,21 @@ def test_the_groups_of_a_node_share_its_room() -> None:
 
 def test_the_jobs_of_a_replica_that_is_gone_are_not_spilled() -> None:
     group = Group()
-    holding, replicas = held([group], limits.MIB)
-    holding.end(group.rows)
+    residencies, replicas = resident([group], limits.MIB)
+    residencies.end(group.rows)
     replicas.clear()
-    holding.tick()
-    assert not holding.spilling
+    residencies.tick()
+    assert not residencies.spilling
 
 
-def test_an_export_ends_a_hold_and_the_next_hold_of_another_group_does_not_renew_it() -> None:
+def test_an_export_ends_a_residency_and_the_next_residency_of_another_group_does_not_renew_it() -> (
+    None
+):
     source, other = Group(), Group()
-    holding, _ = held([source, other], limits.MIB)
+    residencies, _ = resident([source, other], limits.MIB)
     Mover(5, FIRST, LAST, source, Group(own=None)).begin()
     other.rows.shadows.deletions = limits.BUSY_PAGES
-    holding.on_written(other.rows)
+    residencies.on_written(other.rows)
     source.execute("RPUSH", KEYS[0], *[bytes(JOB_BYTES)] * BACKLOG)
     assert not source.rows.shadows.sizes
 
@@ -269,28 +273,28 @@ def test_only_new_pages_are_shadow_pages(monkeypatch) -> None:
     group, push = Group(), ["RPUSH", "q", *["job"] * limits.PAGE_BYTES]
     group.execute(*push)
     stored = {*group.rows.rows}
-    held([group], limits.MIB)
+    resident([group], limits.MIB)
     group.execute(*push)
     assert group.rows.shadows.sizes
     assert stored.isdisjoint(group.rows.shadows.sizes)
 
 
-def test_a_hold_puts_a_flush_off_only_as_far_as_the_log_is_retained(queue: Queue) -> None:
+def test_a_residency_puts_a_flush_off_only_as_far_as_the_log_is_retained(queue: Queue) -> None:
     queue.node.flushing.fit(BACKLOG * JOB_BYTES)
     applied, log = queue.rows.applied()[0], queue.node.log
     queue.world.until(lambda: queue.run(1) or (log.groups[1].released or 0) >= applied, ticks=20)
 
 
-def test_small_writes_wait_for_a_batch_after_a_hold(queue: Queue) -> None:
-    queue.world.until(lambda: not queue.node.writing.holding.has(queue.rows))
+def test_small_writes_wait_for_a_batch_after_a_residency(queue: Queue) -> None:
+    queue.world.until(lambda: not queue.node.writing.residencies.has(queue.rows))
     before = queue.rows.stored_index()
     for number in range(5):
         queue.ask(f"SET {number} v")
     assert queue.rows.stored_index() == before
 
 
-def test_a_large_value_after_a_hold_stops_no_node(queue: Queue) -> None:
-    queue.world.until(lambda: not queue.node.writing.holding.has(queue.rows))
+def test_a_large_value_after_a_residency_stops_no_node(queue: Queue) -> None:
+    queue.world.until(lambda: not queue.node.writing.residencies.has(queue.rows))
     queue.ask(encoded(b"SET", b"large", bytes(limits.WRITE_MEANWHILE_BYTES)))
     queue.push(1)
     queue.check()

@@ -4,15 +4,15 @@ import pytest
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.node.admission.full_disks import rank_and_role
+from eraft.node.admission.full_disks import urgency_and_role
 from eraft.node.replica.disk_space import Role
 from eraft.shardkv.transactions import EXEC
-from eraft.shardkv.write_ranks import Rank
+from eraft.shardkv.urgency import Urgency
 from tests.jobs.payloads import celery, dramatiq, laravel, sidekiq
 
 LARGE = "x" * 2 * limits.JOB_PARSED_BYTES
-PRODUCER, WORKER = (Rank.PUSH, Role.PRODUCER), (Rank.EXCHANGE, Role.WORKER)
-DUE = Rank.TRANSACTION, Role.WORKER
+PRODUCER, WORKER = (Urgency.PUSH, Role.PRODUCER), (Urgency.EXCHANGE, Role.WORKER)
+DUE = Urgency.TRANSACTION, Role.WORKER
 HEARTBEAT = "ZADD dramatiq:__heartbeats__ 5000 w"
 
 
@@ -25,7 +25,10 @@ REQUESTS = {
     "celery argument": (PRODUCER, [("LPUSH celery", celery('"retries": 1', argsrepr="retries"))]),
     "celery retry": (WORKER, [("LPUSH celery", celery(retries=1))]),
     "celery large retry": (WORKER, [("LPUSH celery", celery(LARGE, retries=1))]),
-    "celery follow-up": ((Rank.COMMAND, Role.WORKER), [("LPUSH q", celery(LARGE, parent_id="p"))]),
+    "celery follow-up": (
+        (Urgency.COMMAND, Role.WORKER),
+        [("LPUSH q", celery(LARGE, parent_id="p"))],
+    ),
     "celery note": (WORKER, ["ZADD app:unacked_index 1 t", "HSET app:unacked t job"]),
     "celery binding": (WORKER, ["SADD _kombu.binding.q a", "SADD _kombu.binding_permanent.q a"]),
     "celery note and more": (PRODUCER, ["HSET unacked t job", "LPUSH q job"]),
@@ -63,7 +66,7 @@ REQUESTS = {
     "arq producer": (PRODUCER, ["PSETEX arq:job:1 9 job", "ZADD arq:queue 1 1"]),
     "asynq schedules": (PRODUCER, ["HSET asynq:{q}:t:1 msg m", "ZADD asynq:{q}:scheduled 1 1"]),
     "laravel schedules": (PRODUCER, [("ZADD queues:q:delayed 1", laravel())]),
-    "a lock": ((Rank.COMMAND, Role.OTHER), ["SET lock a"]),
+    "a lock": ((Urgency.COMMAND, Role.OTHER), ["SET lock a"]),
     "deep JSON": (PRODUCER, [("LPUSH q", b'{"body": "", "headers": ' + b"[" * 100_000)]),
     "odd headers": (PRODUCER, [("LPUSH q", b'{"body": "", "headers": 7}')]),
     "odd times": (PRODUCER, [("LPUSH queue:q", sidekiq(enqueued_at="soon"))]),
@@ -72,7 +75,7 @@ REQUESTS = {
 
 @pytest.mark.parametrize("tag", [b"", b"{db12}"])
 @pytest.mark.parametrize("name", REQUESTS)
-def test_a_request_has_the_rank_of_its_sender(name: str, tag: bytes) -> None:
+def test_a_request_has_the_urgency_of_its_sender(name: str, tag: bytes) -> None:
     expected, parts = REQUESTS[name]
     commands = []
     for part in parts:
@@ -80,4 +83,4 @@ def test_a_request_has_the_rank_of_its_sender(name: str, tag: bytes) -> None:
         command, key, *rest = text.encode().split()
         commands.append([command, tag + key, *rest, *payload])
     together = [EXEC, commands[0][1], b"", resp.encode(commands, 0, len(commands), 2)]
-    assert rank_and_role(together if len(commands) > 1 else commands[0]) == expected
+    assert urgency_and_role(together if len(commands) > 1 else commands[0]) == expected
