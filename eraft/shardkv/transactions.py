@@ -49,7 +49,7 @@ def command(name: bytes, key: bytes, commands: bytes, watched: Watched | None) -
 
 def with_origin(commands: bytes, origin: int) -> bytes:
     """Return commands between two `_ORIGIN`."""
-    begin, end = (resp.encode([[ORIGIN, b"%d" % it]], 0, 1, 2) for it in (origin, 0))
+    begin, end = (resp.encode_command([ORIGIN, b"%d" % it]) for it in (origin, 0))
     return begin + commands + end
 
 
@@ -114,7 +114,7 @@ def read(view: View, args: list[bytes], epoch: int) -> resp.Reply:
     replies: list[Reply] = []
     left_bytes = limits.REPLY_SIZE_BYTES
     for reply in _replies(view, args):
-        left_bytes -= len(resp.encode([reply], 0, 1, 2))
+        left_bytes -= len(resp.encode_one(reply, 2))
         if left_bytes < 0:
             return REPLY_TOO_LARGE
         replies.append(reply)

@@ -50,7 +50,7 @@ class Watched:
         array = [b"%d" % self.epoch]
         for key, version in self.versions.items():
             array += (key, b"%d" % version)
-        return resp.encode([array], 0, 1, 2)
+        return resp.encode_one(array, 2)
 
 
 def watch_key(view: View, row_key: bytes) -> int:

@@ -35,6 +35,7 @@ from eraft._core.client.write_batch import WriteBatch
 from eraft._core.wire.reply import (
     NO_ARRAY, OK, NamedPairs, Pairs, Reply, ReplyError, Set, Simple, Verbatim, encode,
     encode_command,
+    encode_one,
 )
 from eraft._pure.client.fast_commands import MISSING_KEY_REPLIES
 from eraft._pure.client.inline_commands import HTTP_REFUSAL, is_http
@@ -44,7 +45,7 @@ from eraft.types import BUCKETS
 
 __all__ = [
     "NO_ARRAY", "OK", "CommandTable", "Limit", "NamedPairs", "Pairs", "Reply", "Set", "Simple",
-    "Verbatim", "WriteBatch", "encode", "encode_command",
+    "Verbatim", "WriteBatch", "encode", "encode_command", "encode_one",
 ]
 """Names of other modules that `resp` offers beside its own."""
 

@@ -1,4 +1,5 @@
 """Encoding replies; see reply.pyx."""
 
 cpdef bytes encode(list replies, Py_ssize_t start, Py_ssize_t stop, int protocol)
+cpdef bytes encode_one(reply, int protocol)
 cpdef bytes encode_command(args)

@@ -235,6 +235,10 @@ cdef int _check(int protocol) except -1:
     return 0
 
 
+cpdef bytes encode_one(reply, int protocol):
+    return encode([reply], 0, 1, protocol)
+
+
 cpdef bytes encode_command(args):
     return encode([args], 0, 1, 2)
 

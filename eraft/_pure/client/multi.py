@@ -16,7 +16,7 @@ from zlib import crc32
 from eraft import limits
 from eraft._pure.client.fast_commands import Call, CommandTable
 from eraft._pure.wire.hashing import bucket_of
-from eraft._pure.wire.reply import encode
+from eraft._pure.wire.reply import encode_command
 from eraft.fast_syntax import READ, WRITE
 
 __all__ = ["Limits", "LogMessage", "Multi", "commands_from", "read"]
@@ -115,7 +115,7 @@ def _transaction(
         if logged is None:
             break
         names.append(args[0].upper())
-        commands += encode([logged], 0, 1, 2)
+        commands += encode_command(logged)
         if len(commands) > limits.CACHED_ROW_BYTES:
             return None
         args, end = next(sent, _NO_COMMAND)
@@ -139,12 +139,12 @@ def _once(table: CommandTable, args: Sequence[bytes], end: int) -> Multi | None:
     call = table.find(command)
     if call is None or call.shape or call.values or not 0 < len(token) <= limits.TOKEN_BYTES:
         return None
-    if len(encode([[*args]], 0, 1, 2)) > limits.CACHED_ROW_BYTES:
+    if len(encode_command([*args])) > limits.CACHED_ROW_BYTES:
         return None
     bucket = _bucket_of(table, [call, call._replace(keys=[key])])
     if bucket < 0 or not table.covers(key, READ | WRITE):
         return None
-    encoded = encode([[call.command.name, *command[1:]]], 0, 1, 2)
+    encoded = encode_command([call.command.name, *command[1:]])
     logged = [b"_ONCE", key, token, b"%d" % crc32(encoded), b"", encoded]
     return Multi([b"ERAFT.ONCE"], logged, bucket, [call], b"", end)
 

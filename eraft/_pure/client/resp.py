@@ -69,6 +69,7 @@ from eraft._pure.wire.reply import (
     Verbatim,
     encode,
     encode_command,
+    encode_one,
 )
 from eraft._shared.pending_replies import Calls, Queue
 from eraft.fast_syntax import CALL_OFFSET, CALLS, FAST_ARGS, ReplyShape
@@ -105,6 +106,7 @@ __all__ = [
     "WriteBatch",
     "encode",
     "encode_command",
+    "encode_one",
 ]
 
 
@@ -462,7 +464,7 @@ class Parser(RequestReader):
         return found.end
 
     def _write_multi(self, found: multi.Multi) -> bool:
-        k, encoded = self._admit[found.bucket], encode([found.args], 0, 1, 2)
+        k, encoded = self._admit[found.bucket], encode_command(found.args)
         batch = self._batches[k] if k < len(self._batches) else None
         if batch is None:
             return False

@@ -34,6 +34,7 @@ __all__ = [
     "encode",
     "encode_command",
     "encode_null",
+    "encode_one",
 ]
 
 
@@ -102,6 +103,11 @@ def encode(replies: Sequence[Reply], start: int, stop: int, protocol: int) -> by
     return b"".join(
         [_OK_LINE if reply is OK else _encode(reply, protocol) for reply in replies[start:stop]]
     )
+
+
+def encode_one(reply: Reply, protocol: int) -> bytes:
+    """Return a single reply, encoded in RESP2 or RESP3."""
+    return encode([reply], 0, 1, protocol)
 
 
 def encode_command(args: list[bytes]) -> bytes:

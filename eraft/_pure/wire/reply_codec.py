@@ -44,7 +44,7 @@ def encode(reply: resp.Reply) -> bytes:
     if isinstance(reply, dict):
         items = [encode(item) for pair in reply.items() for item in pair]
         return b"%%%d\r\n%b" % (len(reply), b"".join(items))
-    return resp.encode([reply], 0, 1, 3)
+    return resp.encode_one(reply, 3)
 
 
 def weight(reply: object) -> int:

@@ -155,7 +155,7 @@ class AdminClient:
         for kind, subject, told in items:
             pending = self.replies.open(1, 2, NEVER)
             if kind == resp.ERROR:
-                pending.fill(told or resp.encode([subject], 0, 1, 2))
+                pending.fill(told or resp.encode_one(subject, 2))
                 self._on_close("protocol error", False)
             else:
                 self._execute(subject, pending)

@@ -287,7 +287,7 @@ def _on_oversized(connection: Connection, name: bytes, limit: resp.Limit) -> Non
 
 def _on_protocol_error(connection: Connection, reply: bytes, encoded: bytes | Literal[0]) -> None:
     connection.session.last_command = NO_COMMAND
-    connection.open_reply(connection.turn.now_s).fill(encoded or resp.encode([reply], 0, 1, 2))
+    connection.open_reply(connection.turn.now_s).fill(encoded or resp.encode_one(reply, 2))
     connection.close("protocol error: " + reply.decode("ascii", "backslashreplace"))
 
 

@@ -103,11 +103,11 @@ class ExecReply:
 
     def _on_executed(self, value: Any) -> None:
         connection = self._connection
-        data = resp.encode([value], 0, 1, connection.session.protocol)
+        data = resp.encode_one(value, connection.session.protocol)
         work_bytes = limits.REQUEST_WORK_BYTES + len(data) * limits.REQUEST_WORK_PER_BYTE
         connection.service.context.add_work(work_bytes)
         if len(data) > self._left_bytes:
-            data = resp.encode([REPLY_TOO_LARGE], 0, 1, 2)
+            data = resp.encode_one(REPLY_TOO_LARGE, 2)
         self._left_bytes -= len(data)
         self._replies[self._left.pop()[0]] = data
         connection.service.waiting.resume_later(self)

@@ -98,7 +98,7 @@ class ReadBase:
 
     def expire(self) -> None:
         """Answer that the read was not executed, as its deadline has passed."""
-        self.answer(resp.encode([CLUSTER_DOWN], 0, 1, self.pending.protocol))
+        self.answer(resp.encode_one(CLUSTER_DOWN, self.pending.protocol))
 
     def close_on_error(self, error: Exception) -> None:
         """End the client's connection because of an error in this read."""
@@ -173,7 +173,7 @@ class FastPathReads(connection_input.PendingRead):
                 return None
             shard.turn.read_budget.left_bytes -= limits.READ_WORK_BYTES
             return b""
-        data = resp.encode([reply], 0, 1, self.protocol)
+        data = resp.encode_one(reply, self.protocol)
         if type(reply) is resp.ReplyError:
             self.queue.on_error(args[0], data)
         return data
@@ -352,7 +352,7 @@ class CommandRead(ReadBase):
         if type(reply) is Watched:
             self.client.on_watched(reply)
             reply = resp.OK
-        self.answer(resp.encode([reply], 0, 1, self.pending.protocol))
+        self.answer(resp.encode_one(reply, self.pending.protocol))
 
     def _send_piece(self, piece: bytes) -> None:
         self.client.replies.send_before(self.pending, piece)

@@ -142,7 +142,7 @@ class Subscriber:
         count = shards if scope is Scope.SHARD else channels + patterns
         protocol = self.client.session.protocol
         self._collect_before(None)
-        self.unsent.append(resp.encode([[word, name, count]], 0, 1, protocol)[1:])
+        self.unsent.append(resp.encode_one([word, name, count], protocol)[1:])
 
     def flush(self) -> int:
         """Put the pushes into the connection's queue of replies; return their size."""

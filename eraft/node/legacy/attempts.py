@@ -59,7 +59,7 @@ class Attempt:
             elif reply is None or reply is resp.NO_ARRAY:
                 self._origin.on_reply(None)
             else:
-                self._origin.on_reply(resp.encode(replies, start, start + 1, self._protocol))
+                self._origin.on_reply(resp.encode_one(reply, self._protocol))
         except Exception as error:
             self.queue.on_exception(error)
 
@@ -122,7 +122,7 @@ class ReadAttempt(CommandRead):
 
     def answer(self, data: bytes) -> None:
         data = b"".join((*self.pieces, data))
-        is_null = data == resp.encode([resp.NO_ARRAY], 0, 1, self.pending.protocol)
+        is_null = data == resp.encode_one(resp.NO_ARRAY, self.pending.protocol)
         self.origin.on_reply(None if is_null else data)
 
     def reroute(self) -> None:

@@ -31,7 +31,7 @@ def are_unchanged(shard: ShardReplica, data: WriteSet, bucket: int, watched: Wat
         if row_key in data.rows.rows or data.version_of(row_key) != max(version, 0):
             return False
         if version < 0:
-            names.append(resp.encode([key], 0, 1, 2))
+            names.append(resp.encode_one(key, 2))
         elif has_moved:  # its version is of another log
             return False
     since = min(~version for version in watched.versions.values() if version < 0)

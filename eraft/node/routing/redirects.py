@@ -25,7 +25,7 @@ class Redirects:
 
     def add(self, bucket: int, encrypted: bool, reply: resp.ReplyError) -> None:
         """Remember where the router sends the commands of a bucket."""
-        self._replies[encrypted][bucket] = resp.encode([reply], 0, 1, 2)
+        self._replies[encrypted][bucket] = resp.encode_one(reply, 2)
 
     def clear(self) -> None:
         """Ask the router again."""

@@ -60,7 +60,7 @@ class EventRing:
             if left_bytes < 0 and taken:
                 return index - 1, b"".join(taken)
             if taken and boundaries:
-                taken.append(resp.encode([[BOUNDARY, b"%d" % (index - 1)]], 0, 1, 2))
+                taken.append(resp.encode_command([BOUNDARY, b"%d" % (index - 1)]))
             taken.append(encoded)
         return max(after, applied), b"".join(taken)
 

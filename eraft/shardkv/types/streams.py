@@ -225,7 +225,7 @@ class Stream(Collection):
             CommandError: it is too large to be moved and returned in one piece.
         """
         check_field_count(len(fields) // 2)
-        value = resp.encode([fields], 0, 1, 2)
+        value = resp.encode_command(fields)
         if len(value) > limits.STREAM_ENTRY_BYTES:
             raise CommandError(_ENTRY_TOO_LARGE)
         self._entries.put(encode_id(entry_id), value)

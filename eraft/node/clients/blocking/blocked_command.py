@@ -297,7 +297,7 @@ class Blocked:
             self._end()  # the client may still read the reply
 
     def _encode(self, reply: Any) -> bytes:
-        return resp.encode([reply], 0, 1, self.pending.protocol)
+        return resp.encode_one(reply, self.pending.protocol)
 
     def _answer(self, reply: resp.Reply) -> None:
         self.on_encoded(b"" if self._ended else self._encode(reply))

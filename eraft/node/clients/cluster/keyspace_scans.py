@@ -224,7 +224,7 @@ class _KeyspaceRead:
             self._large.send(turn, send, self._fill)
         else:
             self._large.close()
-            self._fill(resp.encode([reply], 0, 1, self._pending.protocol))
+            self._fill(resp.encode_one(reply, self._pending.protocol))
 
     def _fill(self, data: bytes) -> None:
         self._pending.fill(data)

@@ -128,7 +128,7 @@ class _Part(PendingReply):
         self._replies.add_piece(self._number, piece)
 
     def fail(self, error: resp.ReplyError) -> None:
-        self.fill(resp.encode([error], 0, 1, self.protocol))
+        self.fill(resp.encode_one(error, self.protocol))
 
     def fill(self, data: bytes) -> None:
         if self.data is None:

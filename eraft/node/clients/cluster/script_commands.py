@@ -137,7 +137,7 @@ class ClientScript(QueuedRequest):
         return outcome
 
     def encode(self, reply: Any, command: list[bytes] | None) -> bytes:
-        return resp.encode([reply], 0, 1, self.client.session.protocol)
+        return resp.encode_one(reply, self.client.session.protocol)
 
     def logged(self, reply: bytes) -> Waiter:
         pending = self.client.open_held()

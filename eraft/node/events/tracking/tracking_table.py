@@ -161,7 +161,7 @@ class TrackingTable:
         if protocol == 2 and not (tracker.redirect and target.session.subscriptions):
             return
         head = _PUSH if protocol == 3 else _MESSAGE
-        data = b"".join(head + resp.encode([keys], 0, 1, protocol) for keys in lists)
+        data = b"".join(head + resp.encode_one(keys, protocol) for keys in lists)
         if target is client and client.session.blocked is not None and tracker.has_read:
             client.replies.open(0, protocol, 0.0).fill(data)  # a push overtakes its reply
         self._push(target, data)
