@@ -157,8 +157,8 @@ class Library:
     def urgency(self, writes: list[Command]) -> Urgency | None:
         """Return the urgency of a request by who has sent it, None to go by its commands.
 
-        A worker drops a job that it cannot write back. Any client can forge such a write, so an urgency
-        is a hint and no permission.
+        A worker drops a job that it cannot write back. Any client can forge such a write, so an
+        urgency is a hint and no permission.
         """
         return None
 

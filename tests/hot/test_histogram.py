@@ -14,7 +14,7 @@ COMPILED, PURE = Twin("cython"), Twin("python")
 
 
 def test_a_duration_is_in_the_first_bucket_that_is_not_too_short(twin: Any) -> None:
-    found = twin.histogram.Histogram()
+    found = twin.timings.Histogram()
     for bound_s in (0.0, *BOUNDS_S, 5.1, 1e9):
         found.add(bound_s)
     assert found.counts == [2, *[1] * (len(BOUNDS_S) - 1), 2]
@@ -26,7 +26,7 @@ def test_a_duration_is_in_the_first_bucket_that_is_not_too_short(twin: Any) -> N
 @pytest.mark.slow
 @given(st.lists(st.tuples(st.floats(-1, 10), st.integers(0, 1000))))
 def test_both_implementations_count_alike(durations: list[tuple[float, int]]) -> None:
-    ours, theirs = COMPILED.histogram.Histogram(), PURE.histogram.Histogram()
+    ours, theirs = COMPILED.timings.Histogram(), PURE.timings.Histogram()
     counts = [0] * (len(BOUNDS_S) + 1)
     for duration_s, count in durations:
         counts[bisect_left(BOUNDS_S, duration_s)] += count

@@ -11,7 +11,7 @@ from eraft._impl import IMPL, load_twin
 from eraft._sources import PACKAGE
 
 IN_PLACE: Final = {
-    "histogram": "node",
+    "timings": "node",
     "wal_tail": "storage",
     **dict.fromkeys(("base_classes", "pending_replies", "ticket_index"), "_shared"),
 }

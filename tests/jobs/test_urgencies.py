@@ -1,4 +1,4 @@
-"""On a filling disk, a write is ranked by who has sent it."""
+"""On a filling disk, the urgency of a write follows from who has sent it."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Disks that fill: writes are refused by urgency in both modes, the log gives way, stalls are told."""
+"""Disks that fill: writes are refused by urgency, the log gives way, stalls are told."""
 
 from collections.abc import Iterable
 

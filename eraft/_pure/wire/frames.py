@@ -81,7 +81,7 @@ TICKETS: Final = 23
 TICKETED: Final = 24
 """The leader's answer, or the replies of tickets: see `ticket_frames`."""
 TRACK: Final = 25
-"""A node asks a group's leader for the keys that change: `eraft.node.events.tracking.change_frames`."""
+"""A node asks a leader for the keys that change: `eraft.node.events.tracking.change_frames`."""
 CHANGES: Final = 26
 """The next frame of the leader's answer: see `change_frames`."""
 MONITOR: Final = 27

@@ -1,4 +1,4 @@
-"""BullMQ and Bull, whose keys have ids. Most scripts of a worker remove something, so are urgent."""
+"""BullMQ and Bull, whose keys have ids. A worker's scripts mostly remove data, so are urgent."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ attempts.py        the single executions and probes of such a command
 older_fronts.py    a leader wakes the blocked clients of nodes that still run that release
 probes.py          whether a blocking command would get something now
 
-For protocol 2, which has no sets in replies:
+For release fe358ae (protocol 2), which has no sets in replies:
 
 cached_replies.py  the reply that a script caches with an idempotency token
 

@@ -118,8 +118,8 @@ class DiskSpace:
         if self.shortage is None or self.full:
             return ""
         return (
-            f"{self.shortage.why}: it has no room for {_REFUSED[self.shortage.urgency]}, while pops "
-            "and deletions go on: see docs/runbooks/disk-short.md"
+            f"{self.shortage.why}: it has no room for {_REFUSED[self.shortage.urgency]}, "
+            "while pops and deletions go on: see docs/runbooks/disk-short.md"
         )
 
     def shadow_bytes(self) -> int:
@@ -193,7 +193,7 @@ class DiskSpace:
         return f"group {replica.gid} has no quorum with free disk space (too little: nodes {names})"
 
     def _refused_by(self, node_id: int) -> int:
-        """Return a node's `refused_urgency`. One that tells only if it is full counts as this one."""
+        """Return a node's `refused_urgency`. If it tells none, assume that of this node."""
         if node_id == self._node_id:
             return self.refused_urgency
         peer = self._peers[node_id]

@@ -91,4 +91,4 @@ class ReplicaHost(Protocol):
         """Return the node that leads a group as far as this node knows, 0 if it knows none."""
 
     def write_refusal(self, gid: int, urgency: Urgency) -> resp.ReplyError | None:
-        """Return why the group that is led here takes no writes of an urgency now, None if it does."""
+        """Return why the group led here takes no writes of this urgency now, None if it does."""
