@@ -289,13 +289,14 @@ def test_the_leader_executes_commands_without_a_connection() -> None:
     assert not [name for name in reached if name.startswith("node.clients")]
 
 
-def test_the_code_for_older_protocols_has_three_doors() -> None:
+def test_the_code_for_older_protocols_has_few_doors() -> None:
     uses = re.compile(r"^\s*(from|c?import) eraft\.node(\.| import .*)legacy", re.MULTILINE)
     users = {dotted(path) for path in modules() if uses.search(path.read_text())}
     assert {name for name in users if not name.startswith("node.legacy")} == {
         "node.clients.service",
         "node.execution.invocation",
         "node.relay_leader.read_batch",
+        "node.replica_events",
     }
 
 

@@ -7,7 +7,9 @@ from typing import Any
 
 from eraft.node.clients.cluster.deposed_requests import redirect_if_overwritten, take_writes
 from eraft.node.clients.cluster.rejected_writes import Rejected
+from eraft.node.legacy.attempts import PopAttempt
 from eraft.node.node import Node
+from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.replica.proposals import Waiter
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.table.meta_replica import MetaReplica
@@ -62,6 +64,9 @@ class ReplicaEvents:
         self._node.service.waiting.on_batch_drained()
 
     def on_rejected(self, waiter: Waiter, replies: list[Any]) -> None:
+        if isinstance(waiter, LoggedBatch | PopAttempt):  # its sender finds the next group itself
+            waiter.resolve(replies, 0)
+            return
         node = self._node
         node.counters["writes_rejected"] += 1
         node.service.waiting.on_rejected(Rejected(waiter, replies, node.turn))

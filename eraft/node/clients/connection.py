@@ -14,6 +14,7 @@ from typing import Any, Self, TypeAlias
 
 from eraft import limits
 from eraft._impl import connection_input, resp
+from eraft._shared.pending_replies import Editor
 from eraft.node.auth.authenticator import Account
 from eraft.node.clients import parser_setup
 from eraft.node.clients.client_states import (
@@ -124,10 +125,10 @@ class Connection(connection_input.ConnectionInput):
         """The commands that the connection's user may call with any keys."""
         self.provisional = False
         """Whether an old copy of the users has authenticated the connection; its commands wait."""
-        self.editor: Any = None
+        self.editor: Editor | None = None
         """The `Editor` for the reply to the present command, if that is not final."""
-        self.repeated: Any = None
-        """Its last `Blocked`, which a worker repeats; that class lies above."""
+        self.repeated: BlockedCommand | None = None
+        """Its last blocking command, which a worker repeats for each job."""
         self.unblocked_s = -NEVER
         """When its last blocking command ended."""
         self._retry = retry
@@ -229,7 +230,7 @@ class Connection(connection_input.ConnectionInput):
         is_starved = self.replies.last_unanswered is None
         self.service.waiting.wait_for_batch(self, self.has_little_input, is_starved)
 
-    def remember(self, repeated: Any, args: list[bytes] | None) -> None:
+    def remember(self, repeated: BlockedCommand | None, args: list[bytes] | None) -> None:
         """Let the same arguments begin a blocking command again, until permissions may change."""
         self.repeated = repeated
         self.parser.remember(args)

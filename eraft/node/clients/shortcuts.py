@@ -36,12 +36,12 @@ def admit(
 
 def _take_shortcut(connection: Connection, args: list[bytes]) -> bool:
     blocked = connection.repeated
-    if blocked is not None and args is blocked.sent:
+    if isinstance(blocked, Blocked) and args is blocked.sent:
         return _repeat(connection, blocked)
     name = args[0]
     if (shortcut := SHORTCUTS.get(name)) is None:
         shortcut = SHORTCUTS.get(name := name.upper())
-    if blocked is not None and name == blocked.name and args[1:] == blocked.args[1:]:
+    if isinstance(blocked, Blocked) and name == blocked.name and args[1:] == blocked.args[1:]:
         blocked.remember(args)  # dispatch has put the name into upper case
         return _repeat(connection, blocked)
     return shortcut is not None and shortcut(connection, name, args)

@@ -9,10 +9,10 @@ from eraft._impl import resp
 from eraft.node.admission.write_path import WritePath, add_to_batch, classify
 from eraft.node.clients.shard_reads import CommandRead
 from eraft.node.legacy.probes import probe
-from eraft.node.relay.relay_queue import RelayQueue
+from eraft.node.relay.relay_queue import NeedsOutcome, RelayQueue
 from eraft.node.replica.proposals import CLUSTER_DOWN, NOT_APPLIED
 from eraft.node.replica.read_request import LoneRead
-from eraft.node.session.reply_queue import PendingReply
+from eraft.node.session.reply_queue import PendingReply, ReplyQueue
 from eraft.node.shards.shard_base import ShardBase
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Turn
@@ -70,8 +70,6 @@ class Attempt:
 class PopAttempt(Attempt):
     """One execution of a blocking write, in a group that this node leads."""
 
-    routes_itself = True
-    """It gets `NotOwned`."""
     _taken = _is_prolonged = False
     """Whether it is in a write batch or in the log, and whether its leader is deposed."""
 
@@ -98,12 +96,10 @@ class PopAttempt(Attempt):
             self._is_prolonged, self.deadline_s = True, self.deadline_s + POP_OUTCOME_S
 
 
-class RelayedAttempt(Attempt):
+class RelayedAttempt(Attempt, NeedsOutcome):
     """One execution of a blocking command, in a batch."""
 
     relay: RelayQueue
-    needs_outcome = True
-    """The queue never answers "outcome unknown": with that, a pop would lose its element."""
 
     def withdraw(self) -> bool:
         self.relay.withdraw(self)
@@ -143,8 +139,8 @@ class Look(LoneRead):
         self, turn: Turn, bucket: int, request: BlockingRequest, on_seen: Callable[[Any], None]
     ) -> None:
         super().__init__(turn)
-        self.queue: Any = None
-        """That of a connection which waits for it, if it is relayed."""
+        self.queue: ReplyQueue
+        """The pending replies of a connection that waits for the result."""
         self._bucket = bucket
         self._request = request
         self._on_seen = on_seen

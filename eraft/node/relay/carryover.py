@@ -7,14 +7,14 @@ from typing import Any, NamedTuple, Protocol
 from eraft import limits
 from eraft._impl import apply
 from eraft._shared import pending_replies
-from eraft.node.session.reply_queue import PendingReply
+from eraft.node.session.reply_queue import PendingReply, ReplyQueue
 
 
 class Sender(pending_replies.Waiter, Protocol):
     """A waiter for relayed commands."""
 
     @property
-    def queue(self) -> Any:
+    def queue(self) -> ReplyQueue:
         """The pending replies of its connection."""
 
 
@@ -79,7 +79,9 @@ def put_last(carryover: list[Run], replies: object) -> None:
     carryover.sort(key=lambda run: run.waiter.queue is replies)
 
 
-def next_batch(carryover: list[Run], is_stalled: Callable[[Any], bool]) -> tuple[list[Run], int]:
+def next_batch(
+    carryover: list[Run], is_stalled: Callable[[ReplyQueue], bool]
+) -> tuple[list[Run], int]:
     """Take the next batch out of a carryover, but nothing of connections that have to wait.
 
     Also return the size of the commands that are left only because the batch is full. The others
@@ -87,7 +89,7 @@ def next_batch(carryover: list[Run], is_stalled: Callable[[Any], bool]) -> tuple
     """
     taken, left, stalled = [], [], {}
     taken_bytes = left_bytes = 0
-    stalled_bytes = Counter[Any]()
+    stalled_bytes = Counter[ReplyQueue]()
     for run in carryover:
         queue = run.waiter.queue
         if queue not in stalled:

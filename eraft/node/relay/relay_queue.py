@@ -32,7 +32,7 @@ from eraft.node.relay.relay_frames import LONG_READS, WRITES, Answer, AttemptId
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.patience import postponed
-from eraft.node.session.reply_queue import PendingReply, session_of
+from eraft.node.session.reply_queue import PendingReply, ReplyQueue, session_of
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
 
@@ -46,7 +46,7 @@ class Front(Protocol):
 
     turn: Turn
     channel: Channel
-    is_stalled: Callable[[Any], bool]
+    is_stalled: Callable[[ReplyQueue], bool]
     on_batch_drained: Callable[[], None]
     awaited_notes: Sized
     on_written: Callable[[int, bytes, int, list[Any]], None]
@@ -67,6 +67,10 @@ class PendingScripts(PendingReply):
 
     __slots__ = ("texts",)
     texts: list[bytes]
+
+
+class NeedsOutcome:
+    """A waiter that never gets "outcome unknown": a pop without a ticket would lose its element."""
 
 
 class _Flight:
@@ -184,7 +188,7 @@ class RelayQueue(Lingering):
             last.queue.mark_last(self.mark, last)
         self.wake()
 
-    def await_abandoned(self, replies: Any) -> None:
+    def await_abandoned(self, replies: ReplyQueue) -> None:
         """Add a waiter for commands that an error of a connection has left without one."""
         abandoned = self.batch.count - sum([it.count for it in self.batch.waiters])
         if abandoned:
@@ -320,7 +324,7 @@ class RelayQueue(Lingering):
     def _expire(self, flight: _Flight, deadline_s: float) -> None:
         is_unknown = self._kind == WRITES and flight.attempts > 0
         for waiter in flight.waiters:
-            if is_unknown and getattr(waiter, "needs_outcome", False):
+            if is_unknown and isinstance(waiter, NeedsOutcome):
                 continue
             if _is_late(waiter, deadline_s) and waiter not in self._dropped:
                 flight.is_emptied = True
@@ -448,7 +452,7 @@ class RelayQueue(Lingering):
         self._time(flight, len(replies), counts.ridden - ridden)
         self.wake()
 
-    def _pass_on(self, replies: Any) -> None:
+    def _pass_on(self, replies: ReplyQueue) -> None:
         """Move the reads of one connection to the queue of long ones."""
         self._spill()
         own = [run for run in self._carryover if run.waiter.queue is replies]

@@ -21,6 +21,7 @@ from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.relay.starts import Start
 from eraft.node.routing.router import Router
 from eraft.node.session import slow_commands
+from eraft.node.session.reply_queue import ReplyQueue
 from eraft.node.turn import Turn
 from eraft.shardkv import transactions
 
@@ -28,7 +29,7 @@ from eraft.shardkv import transactions
 class Relays:
     """The `Front` of all queues. The owner of the connections sets the callbacks."""
 
-    is_stalled: Callable[[Any], bool]
+    is_stalled: Callable[[ReplyQueue], bool]
     """Returns whether the connection of these pending replies has no room for further ones."""
     on_batch_drained: Callable[[], None]
     awaited_notes: Sized

@@ -52,7 +52,7 @@ class BatchServer:
     def _serve(
         self, front: int, attempt: AttemptId, users: int, commands: bytes, texts: list[bytes]
     ) -> None:
-        kind, database = attempt[0], attempt[1]
+        kind, database, _, _, _ = attempt
         key = front, kind, database
         if not self._is_new(key, attempt, commands):
             return
@@ -80,7 +80,8 @@ class BatchServer:
 
     def _on_next_piece(self, front: int, body: bytes) -> None:
         attempt, offset = relay_frames.decode_next_piece(body)
-        reads = self._requests.get((front, attempt[0], attempt[1]))
+        kind, database, _, _, _ = attempt
+        reads = self._requests.get((front, kind, database))
         if isinstance(reads, ReadBatch) and reads.newest == attempt:
             reads.send_piece(offset)
 
@@ -89,14 +90,16 @@ class BatchServer:
 
         A first attempt that came twice could be refused once, and executed once.
         """
+        kind, _, start, number, _ = attempt
         newest = self._newest.get(key)
-        # The starts of reads have no order.
-        if newest and attempt <= newest and (attempt[0] == WRITES or attempt[2] == newest[2]):
-            return False
+        if newest and attempt <= newest:
+            _, _, newest_start, _, _ = newest
+            if kind == WRITES or start == newest_start:  # reads name a random number as their start
+                return False
         self._newest[key] = attempt
         before = self._requests.get(key)
         if before is not None and not before.closed:
-            if before.attempt[:4] == attempt[:4] and before.serves(commands):
+            if before.start == start and before.batch_number == number and before.serves(commands):
                 before.newest = attempt
                 return False
             before.close()

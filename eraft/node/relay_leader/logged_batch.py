@@ -17,8 +17,6 @@ class LoggedBatch(Request):
     """The waiter for `_BATCH`, and the client of its script if it needs a write set."""
 
     count = 1
-    routes_itself = True
-    """It gets `NotOwned`, as its front has to find the next group."""
 
     @property
     def id(self) -> bytes:

@@ -238,8 +238,7 @@ class ShardReplica(ShardBase):
         start = 0
         for waiter in proposal.waiters:
             end = start + waiter.count
-            rejected = NotOwned in map(type, replies[start:end])
-            if rejected and not getattr(waiter, "routes_itself", False):
+            if NotOwned in map(type, replies[start:end]):
                 self.host.listener.on_rejected(waiter, replies[start:end])
             else:
                 waiter.resolve(replies, start)

@@ -65,14 +65,14 @@ class Evictions:
             session = table.records.session(bucket, node)
             if node == node_id and self._is_own(bucket, session.start):
                 continue
-            silence = before.get(front)
-            if silence is None or silence.message != session[:2]:
-                silence = _Silence(session[:2])
+            silence, message = before.get(front), (session.start, session.number)
+            if silence is None or silence.message != message:
+                silence = _Silence(message)
             elif front not in self._logging:
                 silence.duration_s += passed_s
             self._silences[front] = silence
             if not (silence.eviction and silence.eviction.waiting) and not shard.batch_overfull:
-                self._evict_if_due(Head(bucket, node, *session[:3]), silence)
+                self._evict_if_due(Head(bucket, node, *message, session.evictions), silence)
 
     def _evict_if_due(self, head: Head, silence: _Silence) -> None:
         shard = self._shard

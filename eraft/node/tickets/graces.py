@@ -17,6 +17,7 @@ from typing import Any, Final, Protocol
 from eraft import limits
 from eraft._impl import resp
 from eraft.node.session.connected_client import ConnectedClient
+from eraft.node.tickets.evidence import Evidence
 from eraft.node.tickets.notes import JOB_START, Note, Notes
 from eraft.node.turn import Turn
 
@@ -74,7 +75,7 @@ class Grace:
         self.followed_s = inf
         """When the client popped again."""
         self.note: Note | None = None
-        self.evidence: Any = None
+        self.evidence: Evidence | None = None
         """What `Verdicts` has found out so far."""
         self._is_closed = False
 

@@ -87,7 +87,7 @@ class TicketChannel:
 
     def notify(self, notice: Notice, head: Head, content: Any) -> None:
         """Send a notice to the front that the head names."""
-        front = head[1]
+        _, front, _, _, _ = head
         if front == self._channel.node_id:
             self.on_notice(front, notice, head, content)
             return

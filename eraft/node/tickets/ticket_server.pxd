@@ -34,7 +34,7 @@ cdef class TicketServer:
 
 @cython.final
 cdef class Request:
-    cdef readonly tuple head
+    cdef readonly tuple head, _key
     cdef public double deadline_s
     cdef TicketServer _server
     cdef ShardReplica _shard

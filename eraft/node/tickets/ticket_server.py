@@ -98,16 +98,18 @@ class TicketServer:
 
     def redirect(self, head: Head) -> None:
         """Let a front find out by another attempt whether its message was executed."""
-        leader = self._router.server_of(head[0], self.turn.now_s)
+        bucket, _, _, _, _ = head
+        leader = self._router.server_of(bucket, self.turn.now_s)
         self.channel.notify(Notice.REDIRECT, head, b"%d" % leader)
 
     def _on_message(self, head: Head, args: list[bytes]) -> None:
-        shard, before = self._router.leader_here(head[0]), self.requests.get(head[:2])
+        bucket, front, _, _, _ = head
+        shard, before = self._router.leader_here(bucket), self.requests.get((bucket, front))
         if shard is None or self._router.protocol < features.TICKETS:
             self.redirect(head)
             return
         if before is None or before.head < head or not before.is_led:
-            request = self.requests[head[:2]] = Request(self, shard, head, args)
+            request = self.requests[bucket, front] = Request(self, shard, head, args)
             request.resume()
         if shard.has_extended_deadlines:
             self.channel.notify(Notice.BUSY, head, b"")
@@ -121,7 +123,8 @@ class Request:
     def __init__(
         self, server: TicketServer, shard: ShardReplica, head: Head, args: list[bytes]
     ) -> None:
-        self.head = head
+        self.head, self._key = head, head[:2]
+        """`_key` is the bucket and the front."""
         self.deadline_s = 0.0
         self._server = server
         self._shard = shard
@@ -180,7 +183,7 @@ class Request:
         self._close()
         if answer.kept:
             table = self._shard.state_machine.tickets
-            tickets = table.of_fronts.get(self.head[:2], {})
+            tickets = table.of_fronts.get(self._key, {})
             table.filled.extend([tickets[it] for it in answer.kept if it in tickets])
         bucket, node, node_start, number, _ = self.head
         head = bucket, node, node_start, number, answer.evictions
@@ -199,5 +202,5 @@ class Request:
         self._server.redirect(self.head)
 
     def _close(self) -> None:
-        if self._server.requests.get(self.head[:2]) is self:
-            del self._server.requests[self.head[:2]]
+        if self._server.requests.get(self._key) is self:
+            del self._server.requests[self._key]

@@ -10,7 +10,6 @@ A job of Celery also waits for its note, and goes back if its worker hangs up wi
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from math import inf
 from typing import Final
 
@@ -20,38 +19,12 @@ from eraft.node.routing.availability import Availability
 from eraft.node.routing.router import Hold, Router
 from eraft.node.session.pause import Pause
 from eraft.node.session.session import Session
+from eraft.node.tickets.evidence import Evidence, Probe
 from eraft.node.tickets.graces import Grace, Verdict
 from eraft.node.turn import Turn
 
 OUTAGE_ERRORS: Final = (b"-CLUSTERDOWN ", b"-TIMEOUT ", b"-TRYAGAIN ")
-_BATCHES: Final = 2  # of a database: the one under way, and that of the commands behind it
 _ROUNDING_S: Final = 1e-6  # of an arrival, which follows from its deadline
-
-
-@dataclass(slots=True)
-class _Probe:
-    """The message that follows a grace, and the batches that are awaited behind its answer."""
-
-    asked_s: float
-    batches: int = _BATCHES
-    awaited_s: float = inf
-    """The batches that began until then are awaited next."""
-
-
-@dataclass(slots=True)
-class _Evidence:
-    """What is known of a reply."""
-
-    progress_s: float
-    """When `acknowledged_bytes` last grew."""
-    acknowledged_bytes: int = -1
-    is_late: bool = False
-    """Whether the reply was still on its way during the present grace."""
-    excused_s: float = -inf
-    """When a long command last delayed the job's group, which is no fault."""
-    probe: _Probe | None = None
-    awaits_note: bool = False
-    """Whether nothing else is missing. A stall from then on may be the worker's own."""
 
 
 class Verdicts:
@@ -97,7 +70,7 @@ class Verdicts:
         if not grace.has_elements:
             return Verdict.DONE
         now_s, has_hung_up = self._turn.now_s, grace.hung_up_s > -inf
-        evidence = grace.evidence = grace.evidence or _Evidence(now_s)
+        evidence = grace.evidence = grace.evidence or Evidence(now_s)
         is_followed = grace.followed_s < inf
         is_at_work = grace.is_sent and now_s <= grace.followed_s
         if is_at_work and self._may_have_turned_away(grace, evidence):
@@ -131,7 +104,7 @@ class Verdicts:
         is_over = self._turn.now_s >= grace.began_s + limits.TICKET_NOTE_S
         return Verdict.DONE if is_over else Verdict.WAIT
 
-    def _may_have_turned_away(self, grace: Grace, evidence: _Evidence) -> bool:
+    def _may_have_turned_away(self, grace: Grace, evidence: Evidence) -> bool:
         """Return whether a command that followed the reply may have failed.
 
         A long command is no stall, unless the worker hangs up meanwhile: it may have timed out.
@@ -150,7 +123,7 @@ class Verdicts:
         wait_s = limits.HOLD_NO_LEADER_S if grace.session.has_led_since(began_s) else 0.0
         return self._cluster_error_s >= since_s + wait_s
 
-    def _has_arrived(self, grace: Grace, evidence: _Evidence) -> bool:
+    def _has_arrived(self, grace: Grace, evidence: Evidence) -> bool:
         """Return whether the worker's machine has the reply; ask the kernel until it has."""
         if grace.is_sent and evidence.acknowledged_bytes >= grace.end_bytes:
             return True
@@ -161,7 +134,7 @@ class Verdicts:
         evidence.is_late = evidence.is_late or not has_arrived
         return has_arrived
 
-    def _is_answered(self, grace: Grace, evidence: _Evidence) -> bool:
+    def _is_answered(self, grace: Grace, evidence: Evidence) -> bool:
         """Return whether the commands that came during the grace are answered.
 
         An idle group shows no fault, and a node that was frozen has not read the commands yet. So
@@ -172,7 +145,7 @@ class Verdicts:
             evidence.probe = None
             return False
         if (probe := evidence.probe) is None:
-            probe = evidence.probe = _Probe(now_s)
+            probe = evidence.probe = Probe(now_s)
             session.probe()
         if client.standalone:
             busy_since_s = self._relays.busy_since_s(grace.database)
