@@ -7,7 +7,7 @@ from typing import Any
 
 from eraft.node.clients.cluster.deposed_requests import redirect_if_overwritten, take_writes
 from eraft.node.clients.cluster.rejected_writes import Rejected
-from eraft.node.legacy.attempts import PopAttempt
+from eraft.node.legacy.polling import PopAttempt
 from eraft.node.node import Node
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.replica.proposals import Waiter

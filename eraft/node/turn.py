@@ -176,9 +176,12 @@ class Turn(base_classes.TurnBase):
         """Advance a job by a slice each turn until it ends."""
         self.jobs.append(job)
 
+    def start_now(self, job: Job) -> None:
+        """Do the next slice of a job at once, and any others in later turns."""
+        if job.advance():
+            self.jobs.append(job)
+
     def advance_jobs(self) -> None:
         """Do a slice of each job, but of no more than JOB_SLICES jobs."""
         for _ in range(min(len(self.jobs), JOB_SLICES)):
-            job = self.jobs.popleft()
-            if job.advance():
-                self.jobs.append(job)
+            self.start_now(self.jobs.popleft())

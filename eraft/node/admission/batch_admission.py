@@ -15,7 +15,7 @@ from eraft.node.admission import batch_checks
 from eraft.node.admission.write_path import WritePath, book, classify
 from eraft.node.relay import relay_frames
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import flushes, transactions
+from eraft.shardkv import fence, flushes, pubsub, transactions
 from eraft.shardkv.command_table.bounded import BOUNDED
 from eraft.shardkv.command_table.specs import Kind, spec_of
 from eraft.shardkv.entry_executor import returns_values
@@ -56,9 +56,14 @@ class Admission:
         """Return the admitted commands one by one."""
         return [*relay_frames.split(self.commands)] if self._scanner.count else self._read
 
-    def replace(self, commands: list[list[bytes]]) -> None:
-        """Put as many other commands in the place of the admitted ones."""
-        self.commands, self._read = resp.encode(commands, 0, len(commands), 2), commands
+    def replace_refused(self, is_fenced: bool) -> None:
+        """Replace each admitted command that a fence or full disks refuse with its error."""
+        commands = self._read = self.split()
+        for index, args in enumerate(commands):
+            is_loading = is_fenced and args[0] not in pubsub.LOGGED
+            if refusal := fence.LOADING if is_loading else self._shard.refusal_of(args):
+                commands[index] = [transactions.ERROR, bytes(refusal)]
+        self.commands = resp.encode(commands, 0, len(commands), 2)
 
     def _skip_cheap(self) -> None:
         takes_values = self._is_weighed or self.needs_write_set

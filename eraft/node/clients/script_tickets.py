@@ -57,7 +57,7 @@ class RelayedScript(PendingScripts):
         """Take the reply. The relay also brings it after a timeout or a hang-up."""
         reply = replies[start]
         if relay_frames.has_ticket(reply):
-            data = resp.encode(reply, 1, 2, self.protocol)
+            data = resp.encode_one(reply[1], self.protocol)
             claimant = _Claimant(self.connection, self, self.is_first, data, self._run_again)
             claimant.adopt(databases.BUCKET_OF[self.database], int(self.wrapper[SERIAL_AT]))
         else:
@@ -178,11 +178,10 @@ class _Claimant:
         else:
             receipt(is_sent)
 
-    def on_left(self) -> None:
-        self._on_undone()
-
     def on_gone(self, args: list[bytes] | None = None) -> None:
         self._on_undone()
+
+    on_left = on_gone
 
     def on_failed(self, error: resp.ReplyError) -> None:
         self._pending.fail(error)

@@ -85,9 +85,7 @@ class Barriers:
         """Let the replies leave that may: a slice now, and the rest in the next turns."""
         if (self._unpassed or self._uncounted) and not self._busy:
             self._busy = True
-            job = Job(self._advance_all(), do_nothing)
-            if job.advance():
-                self._turn.start(job)
+            self._turn.start_now(Job(self._advance_all(), do_nothing))
 
     def tick(self) -> None:
         """Close the connections whose barriers are overdue."""

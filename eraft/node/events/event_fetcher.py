@@ -366,9 +366,7 @@ class EventFetcher:
         self._unblock()
         if self._arrived and not self._busy:
             self._busy = True
-            job = Job(self._deliver_all(), do_nothing)
-            if job.advance():
-                self._turn.start(job)
+            self._turn.start_now(Job(self._deliver_all(), do_nothing))
 
     def _unblock(self) -> None:
         self._arrived |= self._blocked

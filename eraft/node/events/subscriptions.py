@@ -245,9 +245,7 @@ class Subscriptions:
             client.session.subscriptions = ()
             if subscriber.barriers:
                 client.replies.abort("its subscriptions have ended before a reply")
-            job = Job(self._remove_all(subscriber), do_nothing)
-            if job.advance():
-                self._turn.start(job)
+            self._turn.start_now(Job(self._remove_all(subscriber), do_nothing))
 
     def close_impatient(self, why: str, waited_s: float) -> int:
         """Close the subscribers whose patience is over, behind their messages; return how many."""

@@ -3,7 +3,6 @@
 For release 35ac6e2f (0.7.0, protocol 3), which has no tickets:
 
 polling.py         blocked commands of this node poll their keys
-attempts.py        the single executions and probes of such a command
 older_fronts.py    a leader wakes the blocked clients of nodes that still run that release
 probes.py          whether a blocking command would get something now
 

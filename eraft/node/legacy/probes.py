@@ -1,6 +1,6 @@
 """Probes: reads that tell whether a blocking command would get something now.
 
-A command that polls must not log a pop at each tick, so it probes its keys first. `attempts` calls
+A command that polls must not log a pop at each tick, so it probes its keys first. `polling` calls
 this for a client of the leader, `ReadBatch` for a relayed `_LOOK`, and `OlderFronts` for a wait.
 """
 

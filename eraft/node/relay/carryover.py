@@ -74,6 +74,11 @@ def _split(pending: Sender, count: int) -> PendingReply:
     return first
 
 
+def size_of(commands: list[bytes]) -> int:
+    """Return how many bytes of a batch these commands count as."""
+    return sum(map(len, commands)) + limits.RELAY_COMMAND_BYTES * len(commands)
+
+
 def put_last(carryover: list[Run], replies: object) -> None:
     """Move the commands of one connection behind all others."""
     carryover.sort(key=lambda run: run.waiter.queue is replies)
@@ -94,7 +99,7 @@ def next_batch(
         queue = run.waiter.queue
         if queue not in stalled:
             stalled[queue] = is_stalled(queue)
-        size_bytes = sum(map(len, run.commands)) + limits.RELAY_COMMAND_BYTES * len(run.commands)
+        size_bytes = size_of(run.commands)
         if stalled[queue]:
             left.append(run)
             stalled_bytes[queue] += size_bytes

@@ -8,7 +8,3 @@ cdef class LeaderRoute:
     cdef object _bucket, _routed, _named, _found
 
     cpdef find(self)
-
-
-cdef class DatabaseRoute(LeaderRoute):
-    cdef readonly object database

@@ -1,6 +1,5 @@
 """The node to which a front sends the commands of one bucket."""
 
-from eraft import databases
 from eraft.node.routing.router import Router
 from eraft.node.turn import Turn
 
@@ -35,11 +34,3 @@ class LeaderRoute:
         """Prefer this node until the router makes another choice; 0 for none."""
         self._named = node_id if node_id in self._router.table.nodes else 0
         self.forget()
-
-
-class DatabaseRoute(LeaderRoute):
-    """The route of a database's bucket."""
-
-    def __init__(self, turn: Turn, router: Router, database: int) -> None:
-        super().__init__(turn, router, databases.BUCKET_OF[database])
-        self.database = database

@@ -5,7 +5,7 @@ from eraft._core.client.write_batch cimport WriteBatch
 cimport eraft._core.constants as limits
 cimport eraft._core.wire.reply_codec as reply_codec
 cimport eraft._shared.pending_replies as pending_replies
-from eraft.node.relay.leader_route cimport DatabaseRoute
+from eraft.node.relay.leader_route cimport LeaderRoute
 from eraft.node.relay.linger cimport Linger, Lingering
 from eraft.node.turn cimport Turn
 
@@ -27,8 +27,8 @@ cdef class _Flight:
 cdef class RelayQueue(Lingering):
     cdef readonly object mark
     cdef readonly WriteBatch batch
-    cdef object _front, _start, _number, _served
-    cdef DatabaseRoute _route
+    cdef object _front, _database, _start, _number, _served
+    cdef LeaderRoute _route
     cdef int _kind
     cdef double _delay_s
     cdef Linger _linger

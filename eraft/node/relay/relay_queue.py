@@ -26,7 +26,7 @@ from eraft.errors import ProtocolError
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import carryover, relay_frames, repeated_pushes
 from eraft.node.relay.carryover import Run, Sender
-from eraft.node.relay.leader_route import DatabaseRoute
+from eraft.node.relay.leader_route import LeaderRoute
 from eraft.node.relay.linger import Linger, Lingering
 from eraft.node.relay.relay_frames import LONG_READS, WRITES, Answer, AttemptId
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCOME_UNKNOWN
@@ -95,6 +95,12 @@ class _Flight:
         self.wants_piece = False
         """Whether the request for the next one is due."""
 
+    def split(self) -> list[Run]:
+        """Return the commands by waiter."""
+        if self.runs is None:
+            self.runs = list(carryover.runs_of(self.waiters, self.commands))
+        return self.runs
+
     def drop_pieces(self) -> None:
         """Forget the pieces of an attempt that is given up."""
         if self.pieces is not None:
@@ -112,14 +118,16 @@ class _Flight:
 class RelayQueue(Lingering):
     """The next batch, which parsers fill, and the one that is under way."""
 
-    def __init__(self, front: Front, route: DatabaseRoute, kind: int, linger: Linger) -> None:
+    def __init__(
+        self, front: Front, route: LeaderRoute, database: int, kind: int, linger: Linger
+    ) -> None:
         self.mark = resp.RELAYED_WRITES + kind
         """`Queue.writing` of a connection that has unanswered commands here."""
         self.batch = resp.WriteBatch(b"", limits.RELAY_BATCH_BYTES, self.wake)
         self._front = front
         self._turn = front.turn
         self._route = route
-        self._kind = kind
+        self._database, self._kind = database, kind
         self._start = self._number = 0
         self._flight: _Flight | None = None
         self._linger = linger
@@ -275,7 +283,7 @@ class RelayQueue(Lingering):
         return self._is_optional(waiter) and bool(waiter.queue.closed)
 
     def _attempt(self, flight: _Flight) -> AttemptId:
-        return self._kind, self._route.database, self._start, self._number, flight.attempts
+        return self._kind, self._database, self._start, self._number, flight.attempts
 
     def _send(self, flight: _Flight, leader: int) -> None:
         front = self._front
@@ -338,7 +346,7 @@ class RelayQueue(Lingering):
             return
         self._spill()
         for waiter, commands in self._carryover:
-            self.batch.charge(sum(map(len, commands)) + limits.RELAY_COMMAND_BYTES * len(commands))
+            self.batch.charge(carryover.size_of(commands))
             if _is_late(waiter, deadline_s) and not self._front.is_stalled(waiter.queue):
                 self._dropped.add(waiter)
                 waiter.fail(error)
@@ -405,8 +413,7 @@ class RelayQueue(Lingering):
             return
         self._note_slow(flight, 1)
         self._time(flight, 1, 0)
-        flight.runs = flight.runs or list(carryover.runs_of(flight.waiters, flight.commands))
-        pending, flight.pieces = carryover.take_first(flight.runs), None
+        pending, flight.pieces = carryover.take_first(flight.split()), None
         self._finish(flight, [])
         self._served = replies
         pieces.send(self._turn, partial(replies.send_before, pending), pending.fill)
@@ -438,16 +445,13 @@ class RelayQueue(Lingering):
         if replies:
             self._note_slow(flight, len(replies))
         if self._kind == WRITES and self._front.awaited_notes:
-            self._front.on_written(self._route.database, flight.commands, flight.count, replies)
+            self._front.on_written(self._database, flight.commands, flight.count, replies)
         counts = self._turn.counts
         ridden = counts.ridden
         if len(replies) == flight.count:
             pending_replies.resolve_all(flight.waiters, replies)
         else:
-            runs = flight.runs
-            if runs is None:
-                runs = list(carryover.runs_of(flight.waiters, flight.commands))
-            self._carryover[:0] = list(carryover.resolve_first(runs, replies))
+            self._carryover[:0] = list(carryover.resolve_first(flight.split(), replies))
             self._served = flight.waiters[0].queue if replies else None
         self._time(flight, len(replies), counts.ridden - ridden)
         self.wake()
@@ -458,7 +462,7 @@ class RelayQueue(Lingering):
         own = [run for run in self._carryover if run.waiter.queue is replies]
         if own:
             self._carryover = [run for run in self._carryover if run.waiter.queue is not replies]
-            self._front.for_long_reads(self._route.database).adopt(own)
+            self._front.for_long_reads(self._database).adopt(own)
 
 
 def _is_late(waiter: Sender, deadline_s: float) -> bool:

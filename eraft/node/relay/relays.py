@@ -14,7 +14,7 @@ from eraft.node.auth.authenticator import Authenticator
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
 from eraft.node.relay.carryover import Sender
-from eraft.node.relay.leader_route import DatabaseRoute
+from eraft.node.relay.leader_route import LeaderRoute
 from eraft.node.relay.linger import Linger
 from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES, Answer, AttemptId
 from eraft.node.relay.relay_queue import RelayQueue
@@ -50,10 +50,10 @@ class Relays:
         self.turn = turn
         self.channel = channel
         self._authenticator = authenticator
-        self.routes = [DatabaseRoute(turn, router, it) for it in range(databases.DATABASES)]
+        self._routes = [LeaderRoute(turn, router, bucket) for bucket in databases.BUCKET_OF]
         self.queues: dict[tuple[int, int], RelayQueue] = {}
         """By database and kind."""
-        self._by_database: list[dict[int, RelayQueue]] = [{} for _ in self.routes]
+        self._by_database: list[dict[int, RelayQueue]] = [{} for _ in self._routes]
         """The same queues, which a command finds without hashing a tuple."""
         self._lingers: dict[int, Linger] = {}
         self._router = router
@@ -67,9 +67,9 @@ class Relays:
         by_kind = self._by_database[database]
         queue = by_kind.get(kind)
         if queue is None:
-            route, bucket = self.routes[database], databases.BUCKET_OF[database]
+            route, bucket = self._routes[database], databases.BUCKET_OF[database]
             linger = self.linger_of(bucket) if kind == WRITES else Linger(self.turn)
-            queue = self.queues[database, kind] = RelayQueue(self, route, kind, linger)
+            queue = self.queues[database, kind] = RelayQueue(self, route, database, kind, linger)
             by_kind[kind] = queue
         return queue
 
@@ -101,19 +101,7 @@ class Relays:
         """Return whether a batch of a database has had no answer for as long as clients wait."""
         return any(queue.is_stuck for queue in self._by_database[database].values())
 
-    def busy_since_s(self, database: int) -> float:
-        """Return when the oldest unanswered batch of a database began, long reads aside."""
-        return min((it.busy_since_s for it in self._short_queues(database)), default=inf)
-
-    def has_put_off(self, database: int, from_s: float, until_s: float) -> bool:
-        """See `RelayQueue`; long reads aside."""
-        return any(it.has_put_off(from_s, until_s) for it in self._short_queues(database))
-
-    def delayed_s(self, database: int) -> float:
-        """Return when a long command was last known to delay one of these batches."""
-        return max((it.delayed_s for it in self._short_queues(database)), default=-inf)
-
-    def _short_queues(self, database: int) -> list[RelayQueue]:
+    def short_queues(self, database: int) -> list[RelayQueue]:
         return [it for kind in (WRITES, READS) if (it := self.queues.get((database, kind)))]
 
     @property

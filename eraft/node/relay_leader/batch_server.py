@@ -15,8 +15,6 @@ from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.relay_leader.read_batch import ReadBatch, RefusedBatch
 from eraft.node.relay_leader.request import Request
 from eraft.node.relay_leader.write_set_batch import WriteSetBatch
-from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import fence, pubsub, transactions
 
 
 class BatchServer:
@@ -115,7 +113,7 @@ class BatchServer:
         shard.proposing.proposed += admission.count
         is_fenced = shard.is_fenced(batch.bucket)
         if is_fenced or shard.refusal is not None:
-            admission.replace([_unless_refused(shard, it, is_fenced) for it in admission.split()])
+            admission.replace_refused(is_fenced)
         if is_fenced or not admission.needs_write_set:  # the log knows if it is a repeat
             shard.add(batch.command(admission.commands), batch, admission.cost_bytes)
         elif users > self._context.server.authenticator.revision:
@@ -124,10 +122,3 @@ class BatchServer:
             batch.answer(Answer.NO_SCRIPT)
         else:
             shard.scripts.add(script)
-
-
-def _unless_refused(shard: ShardReplica, args: list[bytes], is_fenced: bool) -> list[bytes]:
-    """Return a command, or its error if a fence or full disks refuse it."""
-    is_loading = is_fenced and args[0] not in pubsub.LOGGED
-    refusal = fence.LOADING if is_loading else shard.refusal_of(args)
-    return [transactions.ERROR, bytes(refusal)] if refusal else args

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import logging
 from typing import Final
 
 from eraft import databases, features, limits
-from eraft.errors import stops_node
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import Answer, AttemptId
 from eraft.node.relay_leader.context import LeaderContext
+from eraft.node.session.reply_queue import log_exception
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import internal_errors
-
-logger = logging.getLogger("eraft.node")
 
 _TAGS, _BUCKET_OF = databases.TAGS, databases.BUCKET_OF
 _DONE: Final = Answer.DONE
@@ -50,8 +46,7 @@ class Request:
     @property
     def is_led(self) -> bool:
         """Whether its replica has led the group ever since it came."""
-        shard = self.shard
-        return shard.serving and not shard.retired and shard.raft.term == self._term
+        return self.shard.serves_in(self._term)
 
     @property
     def is_long(self) -> bool:
@@ -86,10 +81,7 @@ class Request:
 
     def close_on_error(self, error: Exception) -> None:
         """Refuse the batch because of an error before anything of it was logged."""
-        if stops_node(error):
-            raise error
-        internal_errors.count(b"", error)
-        logger.error("a batch of node %d is refused", self.front, exc_info=error)
+        log_exception(error, f"a batch of node {self.front} is refused")
         self.answer(Answer.REFUSED, _FAILED)
 
     def _send(self, answer: Answer, data: bytes) -> None:

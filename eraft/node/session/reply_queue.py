@@ -28,6 +28,8 @@ from eraft.shardkv import internal_errors
 
 logger = logging.getLogger("eraft.node")
 
+_CLOSED = "closed a connection after an unexpected error"
+
 PendingReply = pending_replies.PendingReply
 
 _NOT_SERVED = (b"-MOVED ", b"-TRYAGAIN ", b"-CLUSTERDOWN ")
@@ -160,7 +162,7 @@ class ReplyQueue(pending_replies.Queue):
 
     def close_on_error(self, error: Exception) -> None:
         """Close the connection because of an exception in the work for it."""
-        _log_exception(error)
+        log_exception(error)
         self.abort(f"{type(error).__name__}: {error}")
 
     def abort(self, why: str) -> None:
@@ -177,7 +179,7 @@ class ReplyQueue(pending_replies.Queue):
         self.clear()
         self.settle_receipts(is_sent=False)
         self.on_output = self.on_large = self._on_aborted = self.on_watch_failed = do_nothing
-        self.on_error, self.on_exception = self._count_error, _log_exception
+        self.on_error, self.on_exception = self._count_error, log_exception
 
 
 class ClientMemory(base_classes.MemoryBase):
@@ -291,12 +293,12 @@ def session_of(waiter: object) -> Session | None:
     return queue.session if isinstance(queue, ReplyQueue) else None
 
 
-def _log_exception(error: Exception) -> None:
-    """Log an exception that closes a connection; raise one that stops the node."""
+def log_exception(error: Exception, effect: str = _CLOSED) -> None:
+    """Log an exception with its effect on a client; raise one that stops the node."""
     if stops_node(error):
         raise error
     internal_errors.count(b"", error)
-    logger.error("closed a connection after an unexpected error", exc_info=error)
+    logger.error(effect, exc_info=error)
 
 
 def do_nothing(*_: object) -> None:

@@ -14,4 +14,5 @@ cdef class ShardBase(Replica):
     cdef public OwnershipBase ownership
 
     cpdef bint is_fenced(self, bucket) except -1
+    cpdef bint serves_in(self, term) except -1
     cpdef add(self, list args, waiter, weight_bytes=*)

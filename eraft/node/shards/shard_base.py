@@ -108,6 +108,10 @@ class ShardBase(Replica):
         refusal = self.refusal
         return refusal.reply if refusal and refusal.urgency is Urgency.DRAIN else None
 
+    def serves_in(self, term: int) -> bool:
+        """Return whether this replica still serves as the leader of that term."""
+        return self.serving and not self.retired and self.raft.term == term
+
     def check_row(self, key: bytes, row: bytes) -> None:
         check_row(key, row)
 

@@ -41,8 +41,8 @@ cdef class _Next:
 
 
 cdef class BucketSession(Lingering):
-    cdef object _host, _bucket, _serials, _start, _number, _evictions
-    cdef object _local_leadership
+    cdef object _host, _serials, _start, _number, _evictions, _local_leadership
+    cdef readonly object bucket
     cdef public bint is_ticking
     cdef Turn _turn
     cdef Router _router
@@ -50,12 +50,12 @@ cdef class BucketSession(Lingering):
     cdef TicketChannel _channel
     cdef Linger _linger
     cdef Graces _graces
-    cdef dict _claims, _unleased, _confirming
+    cdef dict _claims, _unleased, confirming
     cdef int64_t _unconfirmed
     cdef _Next _next
     cdef _Flight _flight
-    cdef double _sent_s, _leased_s, _leadership_changed_s
-    cdef readonly double delayed_s
+    cdef double _sent_s, _leadership_changed_s
+    cdef readonly double answered_s, delayed_s
 
     @cython.locals(claim=Claim)
     cpdef Claim ask(self, claimant, call)
@@ -65,7 +65,6 @@ cdef class BucketSession(Lingering):
 
     cpdef leave(self, Claim claim)
     cpdef bint cancel(self, Claim claim) except -1
-    cpdef bint is_confirming(self, Claim claim) except -1
     cpdef report(self, serial, bint is_done)
     cpdef double count_waiting(self) except -1
 
@@ -75,7 +74,7 @@ cdef class BucketSession(Lingering):
     @cython.locals(claim=Claim, keys=int64_t, size_bytes=int64_t)
     cdef _Flight _take(self)
 
-    cdef _want_message(self)
+    cpdef want_message(self)
     cdef _wake(self)
     cdef list _find_late(self, _Flight flight)
     cdef _find_local_leadership(self)

@@ -24,7 +24,7 @@ from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.tickets import ticket_frames
-from eraft.node.tickets.graces import Graces
+from eraft.node.tickets.graces import Graces, Recipient
 from eraft.node.tickets.ticket_frames import Head, Notice, Outcome, TicketChannel
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
@@ -40,13 +40,10 @@ Receipt = Callable[[bool], None]
 """Called once: with True when the kernel has a reply, or with False if it never will."""
 
 
-class Claimant(Protocol):
+class Claimant(Recipient, Protocol):
     """A blocked command, whose class lies above. Each of the `on_` calls ends its ticket."""
 
-    client_id: int
     keys: int
-    takes_elements: bool
-    """Whether what it pops can be returned."""
     is_move: bool
     follows_leader: bool
     """Whether it may wait at another node. Otherwise it is redirected there."""
@@ -104,7 +101,7 @@ class Claim:
     @property
     def can_cancel(self) -> bool:
         """Whether `cancel` would succeed."""
-        return not self.session.is_confirming(self)
+        return self.serial not in self.session.confirming
 
     def leave(self) -> None:
         """Let it wait no longer."""
@@ -160,7 +157,7 @@ class BucketSession(Lingering):
         self._turn, self._router, self._channel = host.turn, host.router, host.channel
         self.is_ticking = False
         """Whether its host has it among the sessions that get ticks."""
-        self._bucket = bucket
+        self.bucket = bucket
         self.delayed_s = -inf
         """When a long command was last known to delay its message."""
         self._route = LeaderRoute(host.turn, host.router, bucket)
@@ -169,7 +166,7 @@ class BucketSession(Lingering):
         """By serial number, oldest first."""
         self._unleased: dict[int, Any] = {}
         """The replies that wait for the lease."""
-        self._confirming: dict[int, tuple[Claimant, Any, int]] = {}
+        self.confirming: dict[int, tuple[Claimant, Any, int]] = {}
         """The replies that wait for the answer to their `done`, with the count of evictions."""
         self._unconfirmed = 0
         """How many replies have a grace."""
@@ -178,22 +175,12 @@ class BucketSession(Lingering):
         self._start = 0
         """That of this node, 0 until it is durable."""
         self._number = self._evictions = 0
-        self._sent_s = self._leased_s = -inf
+        self._sent_s = self.answered_s = -inf
         """When the last message was first sent, and when the lease began."""
         self._local_leadership: object = None
         """The group and the term in which this node serves the bucket, None if it does not. It
         also changes with each fence, as that evicts even the leader's own tickets."""
         self._leadership_changed_s = -inf
-
-    @property
-    def bucket(self) -> int:
-        """The bucket of its tickets."""
-        return self._bucket
-
-    @property
-    def answered_s(self) -> float:
-        """When the newest message or entry began that the group has answered."""
-        return self._leased_s
 
     @property
     def waiting(self) -> int:
@@ -228,7 +215,7 @@ class BucketSession(Lingering):
         """Ask for a ticket."""
         claim = self._add_claim(claimant, next(self._serials), call)
         self._next.new[claim.serial] = claim
-        self._want_message()  # also if it is cancelled: the first one ends the last start's tickets
+        self.want_message()  # also if it is cancelled: the first one ends the last start's tickets
         return claim
 
     def adopt(self, claimant: Claimant, serial: int) -> Claim:
@@ -259,21 +246,13 @@ class BucketSession(Lingering):
             if self._next.new.pop(claim.serial, None) is None:
                 self._next.back.append(claim.serial)
             self._wake()
-        return not self.is_confirming(claim)
-
-    def is_confirming(self, claim: Claim) -> bool:
-        """Return whether a claim's reply waits only for the deletion of its ticket."""
-        return claim.serial in self._confirming
+        return claim.can_cancel
 
     # From graces
 
     def has_led_since(self, time_s: float) -> bool:
         """Return whether this node has served the bucket without a break since then."""
         return self._local_leadership is not None and self._leadership_changed_s < time_s
-
-    def probe(self) -> None:
-        """Send a message soon, even an empty one."""
-        self._want_message()
 
     def report(self, serial: int, is_done: bool) -> None:
         """End the ticket of a reply with `done`, or else with `back`."""
@@ -300,7 +279,7 @@ class BucketSession(Lingering):
         self._start = self._start or self._host.start_number()
         if not self._start:
             return
-        head = self._bucket, self._router.node_id, self._start, self._number, flight.evictions
+        head = self.bucket, self._router.node_id, self._start, self._number, flight.evictions
         args = ticket_frames.command(head, flight.new, flight.done, flight.back, flight.leave)
         flight.leader, flight.resend_s = leader, now_s + limits.RELAY_SILENT_S
         self._channel.send(leader, head, args)
@@ -324,7 +303,7 @@ class BucketSession(Lingering):
         lists.is_due, self._number = False, self._number + 1
         return flight
 
-    def _want_message(self) -> None:
+    def want_message(self) -> None:
         self._next.is_due = True
         self._wake()
 
@@ -342,7 +321,7 @@ class BucketSession(Lingering):
             if self.is_stuck:
                 self._fail(self._find_late(flight), CLUSTER_DOWN)
         elif self.has_tickets and now_s - self._sent_s >= limits.TICKET_HEARTBEAT_S:
-            self._want_message()
+            self.want_message()
         self.route_again()
 
     def _find_late(self, flight: _Flight) -> list[Claim]:
@@ -372,12 +351,12 @@ class BucketSession(Lingering):
         self._leadership_changed_s = self._turn.now_s
         self.route_again()
         if self.has_tickets:
-            self._want_message()  # its answer tells of evictions by other leaders
+            self.want_message()  # its answer tells of evictions by other leaders
         if self._local_leadership is None:
             self._revalidate([it for it in self._claims.values() if not it.claimant.follows_leader])
 
     def _find_local_leadership(self) -> object:
-        shard = self._router.leader_here(self._bucket)
+        shard = self._router.leader_here(self.bucket)
         if shard is None:
             return None
         return shard.gid, shard.raft.term, shard.ownership.fencings
@@ -416,7 +395,7 @@ class BucketSession(Lingering):
             self._route.redirect(parse_int(content) or 0)
 
     def _on_answer(self, flight: _Flight, evictions: int, numbers: Sequence[int]) -> None:
-        self._flight, self._leased_s = None, max(self._leased_s, flight.began_s)
+        self._flight, self.answered_s = None, max(self.answered_s, flight.began_s)
         self._note_evictions(evictions)
         evictions_before = numbers[0]
         kept = set(numbers[1:]) if flight.leave else ()
@@ -424,9 +403,9 @@ class BucketSession(Lingering):
             if serial not in kept and (claim := self._claims.pop(serial, None)) is not None:
                 self._unleased.pop(serial, None)
                 (claim.claimant.on_gone if claim.is_doubted else claim.claimant.on_left)()
-        for serial in flight.done if self._confirming else ():
-            if serial in self._confirming:
-                claimant, reply, evictions_then = self._confirming.pop(serial)
+        for serial in flight.done if self.confirming else ():
+            if serial in self.confirming:
+                claimant, reply, evictions_then = self.confirming.pop(serial)
                 if evictions_before // RETURN == evictions_then // RETURN:
                     self._fill(claimant, reply, do_nothing)
                 elif claimant.is_move:  # `done` has deleted its ticket, undone or not
@@ -455,8 +434,8 @@ class BucketSession(Lingering):
             return
         self._note_evictions(evictions)
         router = self._router
-        if node_id == router.node_id and (shard := router.leader_here(self._bucket)):
-            self._leased_s = max(self._leased_s, shard.confirmed_s)
+        if node_id == router.node_id and (shard := router.leader_here(self.bucket)):
+            self.answered_s = max(self.answered_s, shard.confirmed_s)
         confirms_first = self._host.confirms_first()
         for serial, outcome, body in outcomes:
             if (claim := self._claims.get(serial)) is None:
@@ -466,7 +445,7 @@ class BucketSession(Lingering):
             elif outcome is Outcome.ENDED:
                 claim.claimant.unblock(resp.ReplyError(body))
             else:
-                calls.check(body, self._bucket)
+                calls.check(body, self.bucket)
                 self.cancel(claim)
                 claim.claimant.on_gone(calls.split(body)[1])
 
@@ -474,12 +453,12 @@ class BucketSession(Lingering):
         claimant, serial = claim.claimant, claim.serial
         if not claimant.takes_reply():
             return
-        if self._turn.now_s - self._leased_s >= limits.TICKET_LEASE_S and claimant.takes_elements:
+        if self._turn.now_s - self.answered_s >= limits.TICKET_LEASE_S and claimant.takes_elements:
             self._unleased[serial] = reply
-            self._want_message()
+            self.want_message()
         elif confirms_first and claimant.takes_elements:
             del self._claims[serial]
-            self._confirming[serial] = claimant, reply, self._evictions
+            self.confirming[serial] = claimant, reply, self._evictions
             self._next.done.append(serial)
             self._wake()
         else:

@@ -53,8 +53,7 @@ class Front:
 
     def reserve(self) -> int:
         """Return the serial number for a ticket that a script may take, in any bucket."""
-        serial: int = next(self._reserved)
-        return serial
+        return next(self._reserved)
 
     def adopt(self, claimant: Claimant, bucket: int, serial: int) -> Claim:
         """Claim the ticket that a script has taken."""

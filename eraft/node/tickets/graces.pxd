@@ -26,6 +26,7 @@ cdef class Grace:
     cdef bint _is_closed
 
     cpdef bint has_arrived(self) except -1
+    cpdef bint ends_within(self, int64_t acknowledged_bytes) except -1
     cpdef close(self, bint is_done)
 
 

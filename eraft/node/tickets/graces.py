@@ -35,14 +35,12 @@ class Verdict(Enum):
 class TicketSession(Protocol):
     """The session that owns a ticket; see `BucketSession`."""
 
-    @property
-    def bucket(self) -> int: ...
-    @property
-    def answered_s(self) -> float: ...
-    @property
-    def delayed_s(self) -> float: ...
+    bucket: int
+    answered_s: float
+    delayed_s: float
+
     def has_led_since(self, time_s: float) -> bool: ...
-    def probe(self) -> None: ...
+    def want_message(self) -> None: ...
     def report(self, serial: int, is_done: bool) -> None: ...
 
 
@@ -51,6 +49,7 @@ class Recipient(Protocol):
 
     client_id: int
     takes_elements: bool
+    """Whether the command pops elements that `back` can return to their key."""
 
 
 class Grace:
@@ -95,7 +94,11 @@ class Grace:
 
     def has_arrived(self) -> bool:
         """Return whether the client's machine has acknowledged the reply. This asks the kernel."""
-        return 0 <= self.end_bytes <= self.client.socket.count_acknowledged()
+        return self.end_bytes >= 0 and self.ends_within(self.client.socket.count_acknowledged())
+
+    def ends_within(self, acknowledged_bytes: int) -> bool:
+        """Return whether so many bytes of the socket's output include the whole reply."""
+        return 0 <= self.end_bytes <= acknowledged_bytes
 
     def close(self, is_done: bool) -> None:
         """Report its ticket."""

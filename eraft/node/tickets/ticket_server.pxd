@@ -37,9 +37,9 @@ cdef class Request:
     cdef readonly tuple head, _key
     cdef public double deadline_s
     cdef TicketServer _server
-    cdef ShardReplica _shard
+    cdef ShardReplica shard
     cdef list _args
-    cdef object _term
+    cdef object term
 
     cpdef resume(self)
     cdef bint _only_waits(self) except -1

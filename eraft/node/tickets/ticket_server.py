@@ -108,7 +108,7 @@ class TicketServer:
         if shard is None or self._router.protocol < features.TICKETS:
             self.redirect(head)
             return
-        if before is None or before.head < head or not before.is_led:
+        if before is None or before.head < head or not before.shard.serves_in(before.term):
             request = self.requests[bucket, front] = Request(self, shard, head, args)
             request.resume()
         if shard.has_extended_deadlines:
@@ -127,20 +127,14 @@ class Request:
         """`_key` is the bucket and the front."""
         self.deadline_s = 0.0
         self._server = server
-        self._shard = shard
+        self.shard = shard
         self._args = args
-        self._term = self._shard.raft.term
-
-    @property
-    def is_led(self) -> bool:
-        """Whether its replica has led the group ever since it came."""
-        shard = self._shard
-        return shard.serving and not shard.retired and shard.raft.term == self._term
+        self.term = self.shard.raft.term
 
     def resume(self) -> None:
         """Add the message to the write batch, once there is room."""
-        server, shard, args = self._server, self._shard, self._args
-        if not self.is_led:
+        server, shard, args = self._server, self.shard, self._args
+        if not shard.serves_in(self.term):
             self._redirect()
         elif refusal := shard.refusal_of_all:
             self._close()
@@ -160,10 +154,10 @@ class Request:
 
         They would all wait for a push. If that comes soon, both share an entry.
         """
-        rows, new = self._shard.rows, self._args[CALLS_AT:]
+        rows, new = self.shard.rows, self._args[CALLS_AT:]
         if not 0 < len(new) <= LINGERING_CALLS or self._args[LEAVE_AT] or rows.partial:
             return False
-        table = self._shard.state_machine.tickets
+        table = self.shard.state_machine.tickets
         for call in new:  # noqa: SIM110  # a generator would cost as much as one call
             if not table.has_to_wait(table.index.read(call)):
                 return False
@@ -171,7 +165,7 @@ class Request:
 
     def _unless_refused(self, call: bytes) -> bytes:
         """Return a call, or its error if the disks are too full for it."""
-        refusal = self._shard.refusal_of(calls.split(call)[1])
+        refusal = self.shard.refusal_of(calls.split(call)[1])
         return calls.encode(b"", [ERROR, bytes(refusal)]) if refusal else call
 
     def resolve(self, replies: list[Any], start: int) -> None:
@@ -182,7 +176,7 @@ class Request:
             return
         self._close()
         if answer.kept:
-            table = self._shard.state_machine.tickets
+            table = self.shard.state_machine.tickets
             tickets = table.of_fronts.get(self._key, {})
             table.filled.extend([tickets[it] for it in answer.kept if it in tickets])
         bucket, node, node_start, number, _ = self.head

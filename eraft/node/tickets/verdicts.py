@@ -125,12 +125,12 @@ class Verdicts:
 
     def _has_arrived(self, grace: Grace, evidence: Evidence) -> bool:
         """Return whether the worker's machine has the reply; ask the kernel until it has."""
-        if grace.is_sent and evidence.acknowledged_bytes >= grace.end_bytes:
+        if grace.ends_within(evidence.acknowledged_bytes):
             return True
         acknowledged_bytes = grace.client.socket.count_acknowledged()
         if acknowledged_bytes > evidence.acknowledged_bytes:
             evidence.acknowledged_bytes, evidence.progress_s = acknowledged_bytes, self._turn.now_s
-        has_arrived = bool(grace.is_sent and acknowledged_bytes >= grace.end_bytes)
+        has_arrived = grace.ends_within(acknowledged_bytes)
         evidence.is_late = evidence.is_late or not has_arrived
         return has_arrived
 
@@ -146,10 +146,11 @@ class Verdicts:
             return False
         if (probe := evidence.probe) is None:
             probe = evidence.probe = Probe(now_s)
-            session.probe()
+            session.want_message()
+        queues = self._relays.short_queues(grace.database)
         if client.standalone:
-            busy_since_s = self._relays.busy_since_s(grace.database)
-            delayed_s = self._relays.delayed_s(grace.database)
+            busy_since_s = min((it.busy_since_s for it in queues), default=inf)
+            delayed_s = max((it.delayed_s for it in queues), default=-inf)
         else:
             busy_since_s, delayed_s = self._undecided_since_s(session.bucket), -inf
         evidence.excused_s = max(evidence.excused_s, session.delayed_s, delayed_s)
@@ -160,9 +161,7 @@ class Verdicts:
             probe.batches, probe.awaited_s = probe.batches - 1, now_s
         # Behind long pipelines, which the leader cuts, a command can take more batches.
         from_s = grace.began_s - _ROUNDING_S
-        return not (
-            probe.batches or self._relays.has_put_off(grace.database, from_s, probe.awaited_s)
-        )
+        return not (probe.batches or any(it.has_put_off(from_s, probe.awaited_s) for it in queues))
 
     def _undecided_since_s(self, bucket: int) -> float:
         """Return since when commands of cluster clients may wait here; inf if none does.

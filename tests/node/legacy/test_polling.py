@@ -6,7 +6,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import frames
-from eraft.node.legacy import attempts, older_fronts, polling
+from eraft.node.legacy import older_fronts, polling
 from tests.node.relay.fronts import OK, answer, deliver, intercept, release, replies
 from tests.node.tickets.workers import JOB, NULL, pass_time, worker
 from tests.sim.conditions import Conditions
@@ -274,7 +274,7 @@ def test_a_pop_that_another_leader_has_overwritten_is_redirected(world, ask):
 def test_a_pop_whose_outcome_stays_unknown_says_so_after_one_prolongation(world, ask):
     client = cut_off_pop(world, ask)
     pollers = world.nodes[client.node_id].service.polling
-    pass_time(world, limits.ANSWER_DEADLINE_S + attempts.POP_OUTCOME_S - 0.5)
+    pass_time(world, limits.ANSWER_DEADLINE_S + polling.POP_OUTCOME_S - 0.5)
     assert not client.received
     pollers.route_again()
     pass_time(world, 1)

@@ -91,9 +91,6 @@ class _Callback(PendingReply):
         if self.answers:
             self.answers.pop()(replies[start])
 
-    def fail(self, error: resp.ReplyError) -> None:
-        self.resolve([error], 0)
-
 
 def run_script(
     connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
