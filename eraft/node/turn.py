@@ -50,6 +50,16 @@ class Job:
         return True
 
 
+class Resumable(Protocol):
+    """A connection, or the request of a front, that waits with work left."""
+
+    def resume(self) -> None:
+        """Continue where the work stopped."""
+
+    def close_on_error(self, error: Exception) -> None:
+        """End the connection or the request because of an error in `resume`."""
+
+
 class Drainable(Protocol):
     """A replica, or another part of the node that sends in the first half of a turn."""
 

@@ -74,10 +74,27 @@ class RelayedScript(PendingScripts):
             self.fail(_UNDONE)
 
 
-class LoggedPop:
-    """The waiter for the `_TAKE` of a script that has run on this node, with the encoded reply."""
+class ScriptReply:
+    """Answers a script with its encoded reply, once its writes are applied."""
 
-    count = 1
+    def __init__(self, pending: PendingReply, reply: bytes) -> None:
+        self.count = 1
+        self.deadline_s = pending.deadline_s
+        self.queue = pending.queue
+        self.pending = pending
+        self._reply = reply
+
+    def resolve(self, replies: list[Any], start: int) -> None:
+        """Answer with the script's reply; the replies to its writes are ignored."""
+        self.pending.fill(self._reply)
+
+    def fail(self, error: resp.ReplyError) -> None:
+        """Take an error in place of them."""
+        self.pending.fail(error)
+
+
+class LoggedPop(ScriptReply):
+    """The waiter for the `_TAKE` of a script that has run on this node, with the encoded reply."""
 
     def __init__(
         self,
@@ -87,7 +104,7 @@ class LoggedPop:
         owner: Owner,
         redirect: Callable[[], None],
     ) -> None:
-        self.deadline_s, self.queue, self.pending = pending.deadline_s, pending.queue, pending
+        super().__init__(pending, data)
         is_first = connection.replies.head is pending
         self._claimant = _Claimant(connection, pending, is_first, data, redirect)
         self._owner = owner

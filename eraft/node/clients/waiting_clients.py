@@ -10,19 +10,9 @@ from eraft.node.clients.shard_reads import ShardClient
 from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.routing.redirects import Redirects
 from eraft.node.routing.router import Router
-from eraft.node.turn import Turn
+from eraft.node.turn import Resumable, Turn
 
 HELD_RESUMED = 512  # of the connections that wait for a leader, at each tick and announcement
-
-
-class Resumable(Protocol):
-    """A connection with commands left: a client's or an operator's, whose classes lie above."""
-
-    def resume(self) -> None:
-        """Continue where the connection stopped."""
-
-    def close_on_error(self, error: Exception) -> None:
-        """Close the connection because of an error in `resume`."""
 
 
 class WaitingWrites(Protocol):

@@ -14,7 +14,7 @@ class Sender(pending_replies.Waiter, Protocol):
     """A waiter for relayed commands."""
 
     @property
-    def queue(self) -> ReplyQueue:
+    def queue(self) -> Any:
         """The pending replies of its connection."""
 
 

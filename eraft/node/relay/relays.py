@@ -104,16 +104,11 @@ class Relays:
     def short_queues(self, database: int) -> list[RelayQueue]:
         return [it for kind in (WRITES, READS) if (it := self.queues.get((database, kind)))]
 
-    @property
-    def nonce(self) -> int:
-        """A number that tells this start from the others, and needs no disk."""
-        self._nonce = self._nonce or 1 + self._random.getrandbits(63)
-        return self._nonce
-
     def start_of(self, kind: int) -> int:
         """Return the start that batches of this kind name, 0 while it is not durable."""
         if kind != WRITES:
-            return self.nonce
+            self._nonce = self._nonce or 1 + self._random.getrandbits(63)
+            return self._nonce
         self.start.count(self.route_again)
         return self.start.number
 

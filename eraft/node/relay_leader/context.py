@@ -3,22 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Protocol
 
 from eraft.node.commands.context import ServerContext
 from eraft.node.events.monitors import Monitors
 from eraft.node.relay.relays import Relays
 from eraft.node.session.reply_queue import ReplyQueue, do_nothing
-
-
-class WaitingBatch(Protocol):
-    """A batch that waits for room in its group's write batch."""
-
-    def resume(self) -> None:
-        """Try to admit the batch again."""
-
-    def close_on_error(self, error: Exception) -> None:
-        """Refuse the batch because of an error in `resume`."""
+from eraft.node.turn import Resumable
 
 
 class LeaderContext:
@@ -29,7 +19,7 @@ class LeaderContext:
         server: ServerContext,
         relays: Relays,
         monitors: Monitors,
-        wait_for_batch: Callable[[WaitingBatch, bool], None],
+        wait_for_batch: Callable[[Resumable, bool], None],
     ) -> None:
         self.server = server
         self.turn = server.turn

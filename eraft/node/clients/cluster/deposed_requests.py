@@ -14,6 +14,7 @@ from itertools import islice
 from typing import Any
 
 from eraft._impl import apply, hashing, resp
+from eraft.node.clients.script_tickets import ScriptReply
 from eraft.node.clients.write_batches import WriteBatches
 from eraft.node.replica.proposals import NOT_APPLIED, PROPOSED_S, Waiter
 from eraft.node.routing.router import Hold, Moved, Router, Serve
@@ -77,7 +78,8 @@ def redirect_if_overwritten(shard: ShardReplica, hold: Callable[[Deposed], None]
     entries = shard.entries
 
     def guarded(waiter: Waiter, own: list[list[bytes]]) -> Waiter:
-        pending, session = getattr(waiter, "pending", waiter), session_of(waiter)
+        pending = waiter.pending if isinstance(waiter, ScriptReply) else waiter
+        session = session_of(waiter)
         if not (isinstance(pending, PendingReply) and session and session.patience_s):
             return waiter
         buckets = [*map(_bucket_of, own)]

@@ -1,7 +1,6 @@
 cimport cython
 
 cimport eraft.node.clients.script_tickets as script_tickets
-from eraft._shared.pending_replies cimport PendingReply as CPendingReply
 from eraft.node.clients.connection cimport Connection
 from eraft.node.execution.invocation cimport Invocation
 from eraft.node.execution.write_sets cimport WriteSetRequest
@@ -23,13 +22,6 @@ cdef class ClientScript(QueuedRequest):
     cpdef bytes encode(self, reply, list command)
     cpdef logged(self, bytes reply)
     cpdef settled(self, bytes reply)
-
-
-@cython.final
-cdef class ScriptReply:
-    cdef readonly object count, deadline_s, queue
-    cdef readonly CPendingReply pending
-    cdef bytes _reply
 
 
 @cython.locals(request=WriteSetRequest, keys=list)

@@ -145,7 +145,7 @@ class ClientScript(QueuedRequest):
         if self.owner is not None:
             redirect = partial(self._redirect, pending)
             return script_tickets.LoggedPop(self.client, pending, reply, self.owner, redirect)
-        return pending if self.request.once else ScriptReply(pending, reply)
+        return pending if self.request.once else script_tickets.ScriptReply(pending, reply)
 
     def settled(self, reply: bytes) -> SettledRead:
         pending = self.client.open_held()
@@ -153,22 +153,3 @@ class ClientScript(QueuedRequest):
 
     def _redirect(self, pending: PendingReply) -> None:
         self.client.service.waiting.on_rejected(Deposed(pending, [self.bucket], self.client.turn))
-
-
-class ScriptReply:
-    """Answers a script with its encoded reply, once its writes are applied."""
-
-    def __init__(self, pending: PendingReply, reply: bytes) -> None:
-        self.count = 1
-        self.deadline_s = pending.deadline_s
-        self.queue = pending.queue
-        self.pending = pending
-        self._reply = reply
-
-    def resolve(self, replies: list[Any], start: int) -> None:
-        """Answer with the script's reply; the replies to its writes are ignored."""
-        self.pending.fill(self._reply)
-
-    def fail(self, error: resp.ReplyError) -> None:
-        """Take an error in place of them."""
-        self.pending.fail(error)
