@@ -1,44 +1,45 @@
-"""One node without I/O: its replicas, log, routing and connections.
+"""One node without I/O. Start reading at `node.py`, which drives all parts in each turn.
 
-Start reading at `node.py`. From top to bottom; imports point downwards only:
+The way of a command, in the order in which it passes:
 
-admin/             the admin port, for operators
-monitoring/        status, metrics, health and the console's data
-inbound.py         dispatch of frames from other nodes
-thawing.py         what a node gives up after it has stood still
-assembly.py        makes the parts of a node, and connects them
-replica_events.py  the reactions of a node to the events of its replicas
-node.py            the events of the shell, and the two halves of a turn
-ticking.py         the ticks of all replicas, spread over turns
-lease_switch.py    the setting `lease-reads`, as it takes effect for the replicas
-leading/           membership changes, leadership transfers, planning of moves
-placement/         creation, removal and recovery of this node's replicas
-moves/             migration of buckets (hash slots) between groups
-clients/           the connections of Redis clients
-relay_leader/      the leader's side of the relay: batches of other nodes
-execution/         the leader's work on a command, in both modes
-tickets/           blocked commands, between their front and their leader
-relay/             the front's side: commands go to the leader of their database
-commands/          server commands, which a node answers without its groups
-scripts/           the loaded scripts and functions
-statistics/        statistics of commands, errors and keys
-tracking/          client-side caching: invalidations of the keys that this node's clients have read
-events/            pub/sub: messages from the logs of all groups to this node's subscribers
-table/             the config table: this node's copy, its requests, the metaserver's replica
-routing/           the node that serves each bucket
-shards/            the data groups that serve clients, or a state machine of the user's program
-snapshots/         snapshot transfer between nodes
-replica/           the replica of one group on this node, of any kind
-disk/              group commit to the log, writes and flushes of the state store
-peers/             the other nodes: handshakes, gossip, outgoing frames
-session/           the state of a client: its pending replies, transaction and memory
-auth/              authentication of users, and the ACL log
+clients/        a connection parses it and finds its handler; MULTI queues it
+  session/      the client's state: its pending replies, transaction and memory
+  auth/         the users, and their authentication
+  commands/     server commands such as INFO end here: the node answers them by itself
+routing/        the node that serves its bucket; in cluster mode, any other one answers MOVED
+relay/          in standalone mode, the client's node sends it to the leader in a batch
+relay_leader/   the leader takes that batch
+tickets/        a blocking command goes this way instead, and its pop is confirmed here
+admission/      whether a write enters the log, by which path, and how soon
+execution/      the leader executes a read, or runs a script or transaction on a write set
+  scripts/      the loaded scripts and functions
+shards/         a data group makes its next entry of the admitted writes
+replica/        Raft replicates the entry, and each replica applies it; also snapshots
+  peers/        the other nodes: outgoing frames, handshakes and gossip
+  disk/         group commit to the log; later, the rows go to the state store
+events/         the entry's messages reach subscribers, and its changes reach tracking clients
+
+Beside that way:
+
+table/          the config table: this node's copy, and the metaserver's replica
+placement/      creation, removal and recovery of replicas; changes of members and leaders
+moves/          migration of buckets (hash slots) between groups
+monitoring/     status, metrics, health and the console's data
+admin/          the admin port, for operators
+legacy/         code that only older protocols need
+
+The files that connect the parts, and those that all parts share:
+
+assembly.py        makes the parts, and connects them
+inbound.py         dispatches the frames of other nodes
+replica_events.py  passes the events of replicas on
+ticking.py         spreads the ticks of all replicas over turns
+thawing.py         withdraws idempotent requests after the node has stood still
 turn.py            the clock, the work budgets of a turn, and the replicas that have work
 outputs.py         the record and the frames that a turn gives the shell
+prefetches.py      the rows that the shell's threads are to read
 options.py         the settings of a node
-skipped_commands.py  the logged commands that an operator has set aside
-wrong_mode.py      the errors for a client that expects the other mode
-timings.py         the node's latency histograms, and the SLOWLOG
-histogram.py       a histogram of durations
-tls_expiry.py      expiry of the node's certificates
+timings.py         latency histograms, and the SLOWLOG
+
+`tests/test_layers.py` has the order in which these may import each other.
 """

@@ -1,4 +1,4 @@
-"""Encoding replies; see reply.pyx."""
+"""The encoder of replies, for compiled callers; see reply.pyx."""
 
 cpdef bytes encode(list replies, Py_ssize_t start, Py_ssize_t stop, int protocol)
 cpdef bytes encode_one(reply, int protocol)

@@ -1,4 +1,11 @@
-"""Compiled twin of `eraft._pure.wire.reply`, which has the documentation."""
+"""The encoder of replies, which turns reply values into RESP2 or RESP3.
+
+A pending reply calls `encode` when its commands are answered, and the node reaches this module
+through `resp`. It writes all replies into one buffer, which stays on the stack while they are
+small, so that no element needs a Python object of its own.
+
+The twin `eraft._pure.wire.reply` documents the interface.
+"""
 
 from typing import Any
 

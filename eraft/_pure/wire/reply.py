@@ -63,13 +63,13 @@ class Set(list[Any]):
 
 
 class Pairs(list[Any]):
-    """Pairs that RESP2 has flat, such as members with their scores."""
+    """Pairs that RESP2 sends as one flat array, such as members with their scores."""
 
     __slots__ = ()
 
 
 class NamedPairs(list[Any]):
-    """Pairs that RESP3 has as a map, such as keys with their entries. A name may come twice."""
+    """Pairs that RESP3 sends as a map, such as keys with their entries. A name may repeat."""
 
     __slots__ = ()
 
@@ -79,7 +79,7 @@ Reply: TypeAlias = Any
 
 OK: Final = Simple(b"OK")
 NO_ARRAY: Final = type("NoArray", (), {"__slots__": ()})()
-"""The null where there could be a list."""
+"""The null reply of a command that otherwise returns an array."""
 
 _ONE_LINE = bytes.maketrans(b"\r\n", b"  ")
 _OK_LINE = b"+OK\r\n"

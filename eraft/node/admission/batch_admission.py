@@ -1,4 +1,7 @@
-"""Admission of a batch of writes: how many of its commands the next entry takes, and in which way.
+"""Admission of a relayed batch of writes: how much of it the next entry takes, and by which path.
+
+`BatchServer` makes an `Admission` for each such batch. The compiled scanner passes over the cheap
+commands. Each other one is checked, and goes to `classify`.
 
 The front knows no sizes of values, so the leader estimates costs and replies, as it does for the
 clients of a cluster. That only paces the batch: replicas stop it by the replies that it really has.
@@ -30,7 +33,10 @@ _VALUE_BYTES: Final = limits.CACHED_ROW_BYTES
 
 
 class Admission:
-    """The first commands of a batch, at least one; ProtocolError if one of them is malformed."""
+    """The admitted part of a batch: its first commands, at least one.
+
+    The constructor raises ProtocolError if one of them is malformed.
+    """
 
     def __init__(self, shard: ShardReplica, tag: bytes, commands: bytes) -> None:
         self.cost_bytes = 0
@@ -44,7 +50,7 @@ class Admission:
         self._is_weighed = self._shard.rows.protocol >= features.WEIGHED_REPLIES
         self._is_expensive = False
         self._read: list[list[bytes]] = []
-        """The admitted commands that were not skipped."""
+        """The admitted commands that were decoded here, as the scanner did not pass over them."""
         self._table = batch_checks.batch_commands()
         self._scanner = relayed.Scanner(self._table, tag, commands, limits.RELAY_INSPECTIONS)
         self._skip_cheap()
@@ -66,6 +72,7 @@ class Admission:
         self.commands = resp.encode(commands, 0, len(commands), 2)
 
     def _skip_cheap(self) -> None:
+        """Admit the next commands for as long as the scanner finds them cheap."""
         takes_values = self._is_weighed or self.needs_write_set
         max_values = self._left_bytes // _VALUE_BYTES if takes_values else 0
         self._left_bytes -= self._scanner.skip_cheap(self._shard.batch, max_values) * _VALUE_BYTES
@@ -81,19 +88,19 @@ class Admission:
             if not self._add(args, checker, end):
                 break
             self._read.append(args)
-            if not commands.startswith(_AS_START, scanner.offset):  # scripts come in crowds
+            if not commands.startswith(_AS_START, scanner.offset):  # no `_AS` is cheap
                 self._skip_cheap()
         return end
 
     def _add(self, args: list[bytes], checker: batch_checks.Checker, offset: int) -> bool:
-        """Admit the command at an offset of the batch, or return False."""
+        """Admit the command at an offset of the batch; False if it has to wait for the next one."""
         if args[0] == _AS and len(args) != _AS_ARGS:
             relay_frames.check_serial(args)
         if args[0] == _AS or (len(args) == 1 and args[0] == _FLUSHDB):
-            return self._use_write_set()  # it may be long, so it is checked then
+            return self._use_write_set()  # checking may take long, so the write set does it
         if args[0] == _FLUSHDB and flushes.sender_of(args):
-            # On no write set, the log keeps its sender. It begins a batch, so it is never logged
-            # behind the command at which replicas stop: an archive would be cut too early.
+            # A write set would lose the flush's sender, so it counts as expensive. It must begin
+            # its batch: if replicas stopped before a logged flush, an archive would still be cut.
             self._is_expensive = not offset
             return self._is_expensive
         if args[0] == _EXEC and len(args) == _EXEC_ARGS and args[1].startswith(self._tag):
@@ -134,7 +141,11 @@ class Admission:
             others.append(commands[start : scanner.offset])
 
     def _is_cheap_but_unbounded(self, commands: bytes) -> bool:
-        """Return whether commands need no check, and the name of the first rules out a bound."""
+        """Return whether a transaction's commands are known to need a write set, and no check.
+
+        This is the fast path of `classify`, from the same table: no command is bounded whose name
+        `BOUNDED` lacks. The scanner has validated the commands that it finds cheap.
+        """
         scanner = relayed.Scanner(self._table, self._tag, commands)
         scanner.skip_cheap(self._shard.batch, len(commands))
         name = relay_frames.read_command(commands, 0)[0][0]

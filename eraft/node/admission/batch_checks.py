@@ -1,4 +1,9 @@
-"""Validation of relayed commands: nothing that is malformed or of another database is executed."""
+"""Validation of relayed commands: nothing that is malformed or of another database is executed.
+
+A front has admitted these commands, but a malformed one in the log could stop every replica. So the
+leader checks each command that its scanner does not take: in `Admission`, `ReadBatch` and
+`WriteSetBatch`.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ _SMALL_VALUES.large_rows = set()
 
 @cache
 def batch_commands() -> resp.CommandTable:
-    """Return the fast-path commands and messages, which only batches of writes have."""
+    """Return the scanner's table for batches of writes: fast-path commands and pub/sub messages."""
     messages = (FastSyntax(name, b"kvvi", bounded=True) for name in pubsub.LOGGED)
     return resp.CommandTable((*fast_path_commands(), *messages), inspectors=inspectors())
 
@@ -43,7 +48,7 @@ class Checker:
         self, tag: bytes, kinds: tuple[Kind, ...], on_work: Callable[[int], object] = int
     ) -> None:
         self.arguments = 0
-        """How many it has looked at in Python."""
+        """How many arguments were checked in Python, which is a measure of the work."""
         self._tag = tag
         self._kinds = kinds
         self._on_work = on_work

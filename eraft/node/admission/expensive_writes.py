@@ -1,4 +1,9 @@
-"""Queue of expensive writes, which are much work for every replica and so are rationed."""
+"""The state of a group's admission: its queue of expensive writes, and the sizes to come.
+
+An expensive write is much work for every replica, so `Proposing` takes only a ration of them into
+an entry. Estimates also need the sizes that admitted writes will give to values, which the rows do
+not show yet. Both transports ask `refusal_of` whether the disks have room for a write.
+"""
 
 from __future__ import annotations
 

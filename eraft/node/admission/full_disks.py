@@ -1,4 +1,8 @@
-"""The urgency of a write and its footprint on the disk, which follow from its commands."""
+"""The urgency and the footprint of a write, by which filling disks refuse it.
+
+`ExpensiveWrites.refusal_of` compares both with the room that `replica/disk_space.py` has found. It
+does so only while a disk is short.
+"""
 
 from collections.abc import Callable, Iterator
 from typing import Final
@@ -21,7 +25,7 @@ _NEUTRAL: Final = frozenset(
 
 
 def urgency_and_role(args: list[bytes]) -> tuple[Urgency, Role]:
-    """Return the urgency of a command for the log, and its sender."""
+    """Return the urgency and the sender of a write: by its job library, or else by its commands."""
     urgency, declared = urgency_of(args), None
     if (
         urgency < Urgency.EXCHANGE

@@ -1,10 +1,10 @@
-"""Admission of writes: their path into the log, and the estimate that paces them.
+"""The path by which a write enters the log, and the estimate that paces it.
 
 The arguments alone decide whether a request is safe without a write set. Estimates come from rows
 that unapplied writes may still change, so they decide only how many writes share an entry.
 
-The parser and the relay's scanner admit the most frequent writes without an estimate. Those are
-all cheap by `classify`. Each transport has its own queues.
+`clients/cluster/key_commands.py` and `batch_admission.py` call `classify`. The parser and the
+relay's scanner skip it for the most frequent writes, which it would all find cheap.
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ def _is_lone_command(request: list[bytes]) -> bool:
 
 
 def _may_meet_limit(request: list[bytes]) -> bool:
-    """Return whether an `_EXEC` or `_ONCE` could meet a limit behind a part of its effect."""
+    """Return whether an `_EXEC` or `_ONCE` could meet a limit after some of its writes."""
     if request[0] == idempotency.ONCE and (  # cached replies have a limit of their own
         count_values(request) or any(it[0] in (b"ECHO", b"PING") for it in parts(request))
     ):

@@ -1,4 +1,9 @@
-"""The user and the client for whom a command is executed."""
+"""The user and the client for whom the leader executes a script or transaction.
+
+The calls of a script need permissions, server commands and subscriber counts, but its client may be
+connected to another node. `ScriptCalls` therefore asks a `Caller`, and never a connection. Each
+`Connection` has one, and `WriteSetBatch` makes one for a relayed batch.
+"""
 
 from __future__ import annotations
 
@@ -26,13 +31,13 @@ _TAKES_TURNS = error(b"this reply takes too long for a script: send the command 
 
 @dataclass(slots=True)
 class Caller:
-    """A session at this node: that of a connection, or one for the clients of a front."""
+    """The session of a connection at this node, or a stand-in for the clients of a front."""
 
     context: ServerContext
     monitors: Monitors
     session: Session
     front: int = 0
-    """The node of the client, if that has relayed the command."""
+    """The id of the node that has relayed the command; 0 if it was not relayed."""
     on_found: Callable[[Script], None] | None = None
     """Called with each script that is found by its SHA1."""
 
@@ -48,13 +53,13 @@ class Caller:
         return self.context.subscriber_counts.receivers(scope, channel)
 
     def flush_sender(self) -> Sender:
-        """Return the sender of a script's flush. A front tells only the user."""
+        """Return the sender to log with a script's flush. It has no address: fronts send none."""
         return Sender(FLUSHDB, self.session.user[: limits.FLUSH_SENDER_BYTES], b"", b"")
 
     def authorize(
         self, spec: CommandSpec, args: list[bytes], where: bytes = b"lua"
     ) -> Denied | None:
-        """Return why the user may not call a command, and add that to ACL LOG."""
+        """Return None if the user may call a command. Otherwise return why not, and log that."""
         account = self.session.account
         if account is None:
             return Denied(b"command", spec.name.lower())

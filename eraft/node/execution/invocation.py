@@ -1,4 +1,9 @@
-"""One call of a Lua script or function."""
+"""One call of a Lua script or function: EVAL, FCALL or one of their variants.
+
+An `Invocation` finds the script, checks its flags, and runs it in the node's Lua with a
+`ScriptCalls` behind `redis.call`. `WriteSetRequest` and transactions run it. The handlers in
+`clients/` also make one, to refuse a wrong command before it waits in a queue.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +48,7 @@ class Invocation:
     """A script or function with its keys and arguments."""
 
     def __init__(self, caller: Caller, spec: CommandSpec, args: list[bytes]) -> None:
-        """Find the script of a command; CommandError if it is unknown, or may not run so."""
+        """Find the script; CommandError if it is unknown, or if its flags forbid this command."""
         self._front, self._session, self._monitors = caller.front, caller.session, caller.monitors
         self._scripts = caller.context.scripts
         self._script = spec.function(self._scripts, args)
@@ -53,7 +58,7 @@ class Invocation:
         self._reads_only = _reads_only(caller, self._script, spec)
 
     def take(self, args: list[bytes]) -> bool:
-        """Take the keys and arguments of a command, if that runs the same script alike."""
+        """Reuse this invocation for a command; False if that has another name or script."""
         if args is not self._args:
             if args[0] != self._args[0] or args[1] != self._args[1]:
                 return False
@@ -93,7 +98,7 @@ class Invocation:
             monitors.on_script(recorded, self._front)
         if calls.refusals:
             calls.check_reply(reply)
-        if calls.protocol < features.COLLECTIONS:  # it may be cached with a token
+        if calls.protocol < features.COLLECTIONS:  # the reply may be cached with a token
             reply = without_sets(reply)
         return reply
 

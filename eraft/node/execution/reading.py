@@ -1,4 +1,10 @@
-"""A read of keys whose read index is applied: its prefetch, its execution, and its slices."""
+"""The execution of a read of keys, once its read index is applied.
+
+A read must not stall the event loop. So `park_for_rows` lets threads fetch its rows from a slow
+disk, `execute` gives up if the read is too much for one turn, and `in_slices` then runs it over
+several. Both transports call these steps: `clients/shard_reads.py` and
+`relay_leader/read_batch.py`.
+"""
 
 from __future__ import annotations
 
@@ -62,8 +68,9 @@ class LongRead(Read, Protocol):
 def park_for_rows(shard: ShardBase, read: KeyRead) -> bool:
     """Begin an attempt at a read; return True if it is parked until its rows are prefetched.
 
-    Only the first attempt prefetches, so that no read starves. The client's later reads share the
-    prefetch. That counts as their first attempt once it is done: it is dropped if this one expires.
+    Only the first attempt prefetches, so that no read starves. The rows of the client's later reads
+    are fetched too. Those reads count as attempted only when the prefetch is done, because it is
+    dropped if this read expires.
     """
     if read.now_ms:
         return False
@@ -109,15 +116,16 @@ def execute(shard: ShardBase, args: list[bytes], now_ms: int, tag: bytes = b"") 
 
 
 def charge(shard: ShardBase, before_bytes: int) -> None:
-    """Count the work of a command that began when the rows had done `before_bytes` of work."""
+    """Charge a command to the turn's read budget. `before_bytes` is `rows.work_bytes` before it."""
     work_bytes = shard.rows.work_bytes - before_bytes + limits.REQUEST_WORK_BYTES
     shard.turn.read_budget.left_bytes -= work_bytes
 
 
 def in_slices(shard: ShardBase, read: LongRead, owner: ReplyQueue, protocol: int) -> Steps:
-    """Execute a long read, on any state from now on.
+    """Execute a long read, one slice at each step. Any state from now on is new enough for it.
 
-    Unless `protocol` is 0, the reply is encoded as it grows, and counts as memory of `owner`.
+    With a RESP version as `protocol`, the reply is encoded as it grows, and counts as the memory of
+    `owner`. With 0, it stays a Python value.
     """
     large, begin, reply = LargeReply(owner), partial(read.begin_long, shard), None
     try:

@@ -1,4 +1,9 @@
-"""The commands of a transaction on a write set."""
+"""The execution of a transaction's commands on a write set.
+
+A transaction that has a script, or that might meet a limit half-way, cannot be logged as it is.
+`WriteSetRequest` calls `run_transaction` for it. At a limit this raises Aborted: the write set is
+dropped, and the transaction is refused without any effect.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +23,11 @@ from eraft.shardkv.transactions import KEYLESS, ORIGIN
 
 _TOO_LONG = b"the scripts of the transaction take too long together (%g ms)"
 _WORK_PER_COST = 4
-"""A write set counts each copy of a value, as from the store and into a row; an estimate one."""
+"""The work limit assumes one copy of each value. A write set counts all: from store to row."""
 
 
 def run_transaction(caller: Caller, commands: bytes, watched: bytes, calls: ScriptCalls) -> Any:
-    """Execute a transaction on a write set; return its replies."""
+    """Execute a transaction; return its replies, or the null array if a watched key has changed."""
     calls.work_limit_bytes *= _WORK_PER_COST
     if calls.changed(watched):
         return resp.NO_ARRAY
@@ -42,9 +47,10 @@ def run_transaction(caller: Caller, commands: bytes, watched: bytes, calls: Scri
 
 
 class AdmittedCalls(fast_calls.CallsBase):
-    """The commands of a transaction, which go to compiled handlers as the calls of a script do.
+    """Executes admitted commands: by a compiled handler if possible, or else by `call_declared`.
 
-    The others need none of a script's checks: they were validated and authorized in the queue.
+    Unlike the calls of a script, they need no checks. They were validated and authorized when the
+    client sent them.
     """
 
     def __init__(self, caller: Caller, calls: ScriptCalls) -> None:
@@ -65,6 +71,7 @@ class AdmittedCalls(fast_calls.CallsBase):
         return self._script(spec, args) if spec.kind is Kind.SCRIPT else calls.execute(spec, args)
 
     def _script(self, spec: CommandSpec, args: list[bytes]) -> Any:
+        """Run a script of the transaction. All of its scripts share one time limit."""
         calls, turn = self._calls, self._caller.context.turn
         if calls.left_s <= 0:
             raise TooLong(_TOO_LONG % (1000 * limits.TRANSACTION_SCRIPTS_S))
@@ -76,5 +83,5 @@ class AdmittedCalls(fast_calls.CallsBase):
         except validation.CommandError as refusal:
             return refusal.reply
         finally:
-            calls.left_s -= turn.scripts_s - before_s  # it may have been compiled
+            calls.left_s -= turn.scripts_s - before_s  # compiling the script counts too
         return invocation.run(calls)

@@ -1,4 +1,12 @@
-"""A request on a write set: its token, its execution, its abort, and its command for the log."""
+"""The execution of one request on a write set, and the command that the log gets for it.
+
+Only the leader runs a script or an unbounded transaction. The changes go into a write set, which
+can be dropped if the request meets a limit. Otherwise the writes are logged: as an `_EXEC`, as an
+`_ONCE` with the reply if there is an idempotency token, or as a `_TAKE` if a pop takes a ticket.
+
+`clients/cluster/script_commands.py` and `relay_leader/write_set_batch.py` call `execute` while the
+group's `ScriptQueue` makes the next entry.
+"""
 
 from __future__ import annotations
 
@@ -27,14 +35,17 @@ _TOO_LARGE: Final = b"the writes and the reply to keep exceed %d bytes together"
 
 
 class WriteSetRequest:
-    """An admitted script, `_EXEC` or command. Its token is given, or in an `_ONCE` around it."""
+    """An admitted script, `_EXEC` or single command.
+
+    The caller passes an idempotency token either as `once`, or in an `_ONCE` around the command.
+    """
 
     def __init__(
         self, caller: Caller, args: list[bytes], once: idempotency.Token | None = None
     ) -> None:
         self.caller = caller
         self.invocation: Invocation | None = None
-        """Its script, or that of an earlier request, once that is looked up."""
+        """The script that was last looked up, perhaps for an earlier request of the batch."""
         self._turn, self._router = caller.context.turn, caller.context.router
         self._is_timed = not caller.front  # a front times the commands of its clients by itself
         self._began_s = self._turn.now_s
@@ -43,7 +54,7 @@ class WriteSetRequest:
         self.take(args, once)
 
     def take(self, args: list[bytes], once: idempotency.Token | None) -> None:
-        """Stand for a request. The next one of the same batch often has the same script."""
+        """Reuse this object for another request. `invocation` stays, as batches repeat scripts."""
         if args[0] == _ONCE:
             once, args = idempotency.Token(*args[1:4]), next(transactions.split(args[-1]))
         self.args, self.once = args, once
@@ -51,13 +62,13 @@ class WriteSetRequest:
         """The node, the start and the serial number of a script's ticket, if it may take one."""
 
     def note_if_slow(self) -> None:
-        """Add the request to the SLOWLOG if it has taken long; it is not going to run again."""
+        """Add the request to the SLOWLOG if it has taken long. Called after its last run."""
         duration_s = max(self._turn.now_s - self._began_s, self._scripts_s)
         if duration_s >= self._turn.slow_s:
             note_slow(self._turn, duration_s, self.args, self.caller.session)
 
     def run(self, calls: ScriptCalls) -> Any:
-        """Return the reply; Aborted at a limit, or another CommandError without such a script."""
+        """Return the reply; Aborted at a limit, or CommandError if the script cannot begin."""
         left_s = calls.left_s
         reply = self._run(calls)
         self._scripts_s = left_s - calls.left_s
@@ -104,7 +115,7 @@ class WriteSetRequest:
             command, is_dropped = self._command(writes, calls.key, reply), False
             encoded = script.encode(reply, command)
             pop = self._pop(calls, reply) if self.ticket is not None and once is None else None
-        except Aborted as end:  # it uses its token: a late copy must have no effect either
+        except Aborted as end:  # the token is logged with the error, so a repeat fails too
             if script.used_bytes or (type(end) is TooLong and not script.is_long):
                 raise
             self._note_stop(calls, end.reason)
@@ -119,6 +130,7 @@ class WriteSetRequest:
         return Outcome(encoded, command, is_dropped)
 
     def _note_stop(self, calls: ScriptCalls, reason: bytes) -> None:
+        """Record an aborted script or transaction by its first key, for the node's reports."""
         args, key = self.args, calls.key.removeprefix(calls.tag)
         if args[0] == EXEC:  # compiled handlers leave no key
             key = key or args[1].removeprefix(calls.tag)
@@ -129,7 +141,11 @@ class WriteSetRequest:
         self.caller.context.stopped_scripts.note(self.caller.session.database, key, reason)
 
     def _refusal(self, shard: ShardReplica, command: list[bytes]) -> bytes | None:
-        """Rank a transaction as it was sent: its writes lack a worker's DEL of an absent key."""
+        """Return the error if the disks are too full for the request, otherwise None.
+
+        A transaction without scripts has the urgency of its commands as sent. Its logged writes may
+        look less urgent, because they lack a worker's DEL of an absent key.
+        """
         args = self.args
         is_known = args[0] == EXEC and all(it[0] not in SCRIPTS for it in transactions.parts(args))
         return shard.refusal_of(args if is_known else command)
@@ -155,10 +171,11 @@ class WriteSetRequest:
         self, shard: ShardReplica, calls: ScriptCalls, pop: list[bytes], reply: bytes
     ) -> Outcome:
         """Return the outcome of a script that has popped, with a `_TAKE` for the log."""
-        assert self.ticket is not None, "the caller has seen that"
+        assert self.ticket is not None, "only a request with a ticket looks for a pop"
         owner = takes.Owner(calls.bucket, *self.ticket)
         session = shard.state_machine.tickets.records.session(owner.bucket, owner.node)
-        # Another start returns the elements of the last one, or does not pop at all.
+        # The `_TAKE` of a newer start also returns the elements of the last start, and that of an
+        # older one pops nothing. The write set shows neither, so no further script may use it.
         return Outcome(reply, takes.command(owner, pop), owner.start != session.start)
 
     def _command(self, writes: bytes, key: bytes, reply: Any) -> list[bytes] | None:

@@ -1,8 +1,11 @@
-"""Blocking commands before features.TICKETS: they poll, and an element is lost with its front.
+"""Blocking commands in a cluster without tickets: they poll their keys.
 
-A command is tried as an ordinary one. After null it sleeps in the line of its equals. A tick looks
-at the keys of some lines. If something is there, the oldest poller tries, and after a success the
-next one. Null is answered only after a last attempt.
+`Blocked` enters a command here until the cluster has features.TICKETS. Nothing keeps a popped
+element, so it is lost if its front fails.
+
+A command is tried as an ordinary one. If it gets nothing, it sleeps in a *line* with the commands
+that have the same arguments. Each tick probes the keys of some lines. If something is there, the
+oldest poller tries, and after a success the next one. Null is answered only after a last attempt.
 """
 
 from __future__ import annotations

@@ -17,12 +17,16 @@ from eraft.shardkv.errors import CommandError
 from eraft.shardkv.types.keyspace import View
 from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest, holds
 
-RELAY_CACHED_WAITS = 256  # blocking commands that a leader need not check again
+RELAY_CACHED_WAITS = 256  # blocking commands that a leader keeps, so as not to check them again
 RELAY_CACHED_WAIT_BYTES = 1 * limits.KIB  # of each
 
 
 def probe(shard: ShardBase, request: BlockingRequest) -> list[bytes] | bool | resp.ReplyError:
-    """Return the resolved form of a blocking command, or else whether it would end its wait."""
+    """Return whether a blocking command would end its wait now.
+
+    If it has stream ids such as `$`, return its arguments with these resolved instead, or the
+    error.
+    """
     rows, clock_ms = shard.rows, shard.clock_ms
     shard.turn.read_budget.left_bytes -= limits.REQUEST_WORK_BYTES * len(request.conditions)
     if request.resolve_ids is not None:

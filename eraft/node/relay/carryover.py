@@ -1,4 +1,10 @@
-"""Relayed commands that cannot leave as the parser has batched them, such as a batch's rest."""
+"""The carryover of a relay queue: commands that cannot leave in the batch that the parser made.
+
+Usually a batch is one buffer, which is sent and answered whole. But a leader may execute only its
+first commands, a command may time out, and a client may stop reading its replies. `RelayQueue` then
+splits the buffer into *runs*, one for each waiter, and keeps them in a list: the carryover. It
+calls the functions here to answer a part of a batch, and to put the next batch together.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
@@ -11,15 +17,15 @@ from eraft.node.session.reply_queue import PendingReply, ReplyQueue
 
 
 class Sender(pending_replies.Waiter, Protocol):
-    """A waiter for relayed commands."""
+    """A waiter for the replies to relayed commands."""
 
     @property
     def queue(self) -> Any:
-        """The pending replies of its connection."""
+        """The `ReplyQueue` of the client, which also identifies the connection."""
 
 
 class Run(NamedTuple):
-    """Consecutive commands of one connection."""
+    """Consecutive commands of one connection, each encoded, and the waiter for their replies."""
 
     waiter: Sender
     commands: list[bytes]
@@ -37,7 +43,7 @@ def runs_of(waiters: Iterable[Sender], commands: bytes) -> Iterator[Run]:
 
 
 def resolve_first(runs: Iterable[Run], replies: list[Any]) -> Iterator[Run]:
-    """Answer the first commands of a batch, and yield the others."""
+    """Answer as many commands as there are replies, and yield the runs that are left."""
     start = 0
     for waiter, commands in runs:
         count = min(len(commands), len(replies) - start)
@@ -56,12 +62,16 @@ def take_first(runs: list[Run]) -> PendingReply:
     if len(commands) > 1:
         runs.insert(0, Run(waiter, commands[1:]))
         return _split(waiter, 1)
-    assert isinstance(waiter, PendingReply), "the caller has seen that"
+    assert isinstance(waiter, PendingReply), "no other waiter asks for a reply in pieces"
     return waiter
 
 
 def _split(pending: Sender, count: int) -> PendingReply:
-    """Return a pending reply for the first commands of a run: all replies could be huge."""
+    """Split the first `count` commands off a run, and return a pending reply for them.
+
+    Their replies can then leave at once. To keep them until the whole run is answered could take
+    any amount of memory.
+    """
     assert isinstance(pending, PendingReply), "only the parser makes runs of several commands"
     first, names = PendingReply(pending.queue, count, pending.protocol, 0.0), pending.names or []
     first.names, pending.names = names[:count], names[count:]
@@ -70,7 +80,7 @@ def _split(pending: Sender, count: int) -> PendingReply:
     if pending.data is None and not pending.queue.closed:
         pending.queue.add_before(pending, first)
     else:
-        first.data = b""
+        first.data = b""  # the run has timed out, or its client is gone: drop the replies
     return first
 
 
@@ -80,17 +90,18 @@ def size_of(commands: list[bytes]) -> int:
 
 
 def put_last(carryover: list[Run], replies: object) -> None:
-    """Move the commands of one connection behind all others."""
+    """Move the commands of the connection that has this `ReplyQueue` behind all others."""
     carryover.sort(key=lambda run: run.waiter.queue is replies)
 
 
 def next_batch(
     carryover: list[Run], is_stalled: Callable[[ReplyQueue], bool]
 ) -> tuple[list[Run], int]:
-    """Take the next batch out of a carryover, but nothing of connections that have to wait.
+    """Take the runs of the next batch out of a carryover, except those of stalled connections.
 
-    Also return the size of the commands that are left only because the batch is full. The others
-    must not fill the next batch, so they count as the memory of their connections.
+    Also return the size of the runs for which the batch had no room. The caller charges that to the
+    parsers' batch, as backpressure. The runs of a stalled connection count as that connection's
+    memory instead, so that a client which does not read cannot block the others.
     """
     taken, left, stalled = [], [], {}
     taken_bytes = left_bytes = 0

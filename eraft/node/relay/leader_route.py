@@ -1,20 +1,23 @@
-"""The node to which a front sends the commands of one bucket."""
+"""The choice of the node to which a front sends the commands of one bucket.
+
+The router follows the config table, which learns of a move only from the metaserver. That may be
+down, so a node that no longer serves the bucket names its successor in its answer. `RelayQueue` and
+`BucketSession` report such redirects here, and call `find` before they send.
+"""
 
 from eraft.node.routing.router import Router
 from eraft.node.turn import Turn
 
 
 class LeaderRoute:
-    """The router's choice, unless that node has named another one.
-
-    The config table learns of a move only from the metaserver, which may be down.
-    """
+    """The router's choice, unless a redirect has named another node."""
 
     def __init__(self, turn: Turn, router: Router, bucket: int) -> None:
         self._turn = turn
         self._router = router
         self._bucket = bucket
         self._routed = self._named = self._found = 0
+        """Node ids, or 0: the router's last choice, the redirect, and the result of `find`."""
 
     def find(self) -> int:
         """Return the node that probably serves the bucket, 0 if none is known."""
@@ -27,10 +30,10 @@ class LeaderRoute:
         return self._found
 
     def forget(self) -> None:
-        """Let `find` ask the router again."""
+        """Drop the cached result, so that `find` asks the router again."""
         self._found = 0
 
     def redirect(self, node_id: int) -> None:
-        """Prefer this node until the router makes another choice; 0 for none."""
+        """Prefer a node until the router changes its choice. 0 ends such a preference."""
         self._named = node_id if node_id in self._router.table.nodes else 0
         self.forget()

@@ -1,8 +1,12 @@
-"""When a front sends the next batch and the next ticket message of a bucket.
+"""Lingering: a front delays its next batch and ticket message, so that more clients join them.
 
-An entry costs the nodes as much as dozens of commands. So both linger for the clients that have
-just been answered, and then leave together, which lets them share an entry. Otherwise the first of
-these clients would leave alone, and all others wait for a whole round.
+An entry costs the nodes as much as dozens of commands. Clients that were answered together soon
+send again, one shortly after the other. Without a delay, the first of them would get a batch of its
+own, and all others would wait for a whole round trip.
+
+A `RelayQueue` or `BucketSession` calls `touch` when it has something to send, and the turn then
+calls `drain`. The writes and the tickets of a bucket have the same `Linger`. So they leave
+together, and pushes share an entry with pops.
 """
 
 from __future__ import annotations
@@ -11,40 +15,40 @@ from math import inf
 
 from eraft.node.turn import Turn
 
-SHARE = 0.85  # of the recent clients, for which senders linger
-FEW_CLIENTS = 4  # that do not count for that share: so few never wait
-LINGER_S = 0.001  # behind an answer
-GAP_S = 50e-6  # behind any input: a busy node spends most of LINGER_S on sending the answers
-GATHER_S = 0.003  # in all; for so long clients count as recent
-PROMPT_S = 0.005  # senders linger for a worker only if it has come back so soon for its last job
+SHARE = 0.85  # lingering ends when this share of the expected clients has sent again
+FEW_CLIENTS = 4  # are taken off the expected clients first, so that a few clients never wait
+LINGER_S = 0.001  # the usual wait after an answer
+GAP_S = 50e-6  # the wait after each further client: a busy node spends LINGER_S on sending replies
+GATHER_S = 0.003  # the longest wait, and the time for which an answered client is expected
+PROMPT_S = 0.005  # a worker is expected only if it popped again this soon after its last job
 
 
 class Lingering:
     """A sender: a queue of the relay, or the session of a bucket's tickets."""
 
     def count_waiting(self) -> float:
-        """Return how many clients have something to send next, inf if that may not linger."""
+        """Return how many clients wait for the next batch or message; inf to leave at once."""
         raise NotImplementedError
 
     def send(self, may_begin: bool) -> None:
-        """Repeat what is under way if that is due. Otherwise begin the next, if it may."""
+        """Repeat an unanswered batch or message if that is due, or begin one if `may_begin`."""
         raise NotImplementedError
 
 
 class Linger:
-    """Lets its senders send, in their order. Each touches it when it has something."""
+    """The shared delay of some senders. They send in the order of `senders`."""
 
     def __init__(self, turn: Turn) -> None:
         self.gid = turn.new_gid()
         self.senders: list[Lingering] = []
         self._turn = turn
         self._clients = 0.0
-        """How many have been answered since the senders last left, or were waiting by then."""
+        """The expected clients: those just answered, and those that were waiting at that time."""
         self._answered_s = -inf
         self._began_s = inf
-        """Since when the senders are held."""
+        """When the present lingering began; inf if there is none."""
         self._waiting = self._heard_s = -inf
-        """How many clients wait, and since when so many do."""
+        """How many clients were waiting at the last count, and when that number last changed."""
 
     def on_answered(self, clients: int) -> None:
         """Called when clients get their replies, so that they may soon send again."""
@@ -55,11 +59,11 @@ class Linger:
         self._answered_s = now_s
 
     def touch(self) -> None:
-        """Let the senders send in this turn."""
+        """Have `drain` called in this turn."""
         self._turn.touch(self)
 
     def drain(self) -> None:
-        """Let the senders send."""
+        """Let the senders send. While they linger, they may only repeat what is unanswered."""
         until_s = self._find_end_s() if self._clients > FEW_CLIENTS else -inf
         lingers = self._turn.now_s < until_s
         if lingers:
@@ -70,6 +74,7 @@ class Linger:
             sender.send(not lingers)
 
     def _find_end_s(self) -> float:
+        """Return until when to linger; -inf if enough clients have come, or none is expected."""
         now_s, waiting = self._turn.now_s, self._count_waiting()
         self._began_s = min(self._began_s, now_s)
         is_over = self._began_s >= self._answered_s + GATHER_S

@@ -1,4 +1,8 @@
-"""The frames of the relay. Integers are little-endian, and commands are as in an entry.
+"""The wire format of the relay.
+
+`Relays` encodes these frames, and decodes the answers. `BatchServer` decodes the requests. The
+bytes come from another node, so each decoder raises ProtocolError if they are malformed. Integers
+are little-endian, and commands are encoded as in an entry.
 
     RELAY       attempt, u64 revision of the users, u32 size of the commands, commands, scripts
     RELAYED     attempt, u8 answer, u32 gid, u64 index of that group's last events, data
@@ -8,8 +12,8 @@ An attempt is u8 kind, u8 database, u64 start, u64 number of the batch, u64 numb
 `scripts` is empty, or an array of texts. A batch may have three commands that no log has:
 
     _AS user sha1s [serial] command
-                        execute it on a write set, as that user, with these cached scripts. With a
-                        serial number in decimal, it is a script that takes this ticket if it pops
+                        execute the command on a write set, as that user, with these cached scripts.
+                        A script that pops takes the ticket with this serial number, in decimal
     _LOOK command       whether a blocking command would get something, or its resolved ids
     _PIECES protocol    the reply to the next command may come in pieces, in RESP2 or RESP3
 """
@@ -29,7 +33,7 @@ READS: Final = 1
 LONG_READS: Final = 2
 """The kinds of batches. Reads of several turns have their own, so that they delay no others."""
 KINDS: Final = LONG_READS + limits.RELAY_LONG_QUEUES
-"""The numbers behind LONG_READS are further queues of that kind."""
+"""The number of kinds. Each one from LONG_READS on is a queue of long reads."""
 
 AS: Final = b"_AS"
 SERIAL_AT: Final = 3
@@ -39,6 +43,7 @@ PIECES: Final = {it: resp.encode_command([b"_PIECES", b"%d" % it]) for it in (2,
 SHA1_CHARS: Final = 40
 
 AttemptId: TypeAlias = tuple[int, int, int, int, int]
+"""Kind, database, start, batch number and attempt number. A named tuple is too slow to make."""
 
 _REQUEST: Final = struct.Struct("<BBQQQQI")
 _ANSWER: Final = struct.Struct("<BBQQQBIQ")
@@ -48,23 +53,24 @@ _SERIAL_DIGITS: Final = 19  # so it fits a u64
 
 
 class Answer(IntEnum):
-    """A leader's answer. The first one counts for any attempt, the others only for the newest."""
+    """A leader's answer. A front takes DONE from any attempt, the others only from its newest."""
 
     DONE = 0
-    """With the replies to the first commands, as `reply_codec` encodes a list."""
+    """The first commands, or all, are executed. The data is their replies, by `reply_codec`."""
     UNLOGGED = 1
-    """With the replies, for a first attempt whose commands have written nothing."""
+    """Like DONE, for a first attempt that has written nothing, and so is not in the log."""
     AGAIN = 2
-    """With the node that may serve the database, in decimal, or 0."""
+    """Send the batch again. The data may name the node that serves the database, in decimal."""
     REFUSED = 3
-    """With the error for all commands: this attempt has no effect."""
+    """This attempt has no effect. The data is the error for all of its commands."""
     NO_SCRIPT = 4
+    """The leader lacks a script. Send the batch again, with the texts."""
     TOO_LONG = 5
-    """The first read needs several turns."""
+    """The first read needs several turns, and so belongs in a queue of long reads."""
     WORKING = 6
-    """Another answer follows."""
+    """The leader has the batch, so the front need not repeat it. Another answer follows."""
     BUSY = 7
-    """Another answer follows a long command or other batches: no client is to time out."""
+    """Like WORKING, but the delay is a long command or other batches: no client is to time out."""
     PIECE = 8
     """A piece of the reply to the first command: u64 its offset, u64 the size behind it, bytes."""
 
@@ -79,7 +85,7 @@ def encode_request(attempt: AttemptId, users: int, commands: bytes, scripts: lis
 
 
 def decode_request(body: bytes) -> tuple[AttemptId, int, bytes, list[bytes]]:
-    """Return the arguments of `encode_request`; ProtocolError if there are none."""
+    """Return the attempt, the revision of the users, the commands and the scripts of a RELAY."""
     _check_head(body, _REQUEST.size)
     head = _REQUEST.unpack_from(body)
     end = _REQUEST.size + head[6]
@@ -113,7 +119,7 @@ def check_serial(wrapper: list[bytes]) -> None:
 
 
 def with_ticket(encoded: bytes) -> bytes:
-    """Return the reply of a script that has taken its ticket: in a list, behind NO_ARRAY."""
+    """Mark the encoded reply of a script that has taken its ticket, as `[NO_ARRAY, reply]`."""
     return b"*2\r\n%b%b" % (reply_codec.encode(resp.NO_ARRAY), encoded)
 
 
@@ -128,7 +134,7 @@ def encode_piece(offset: int, left_bytes: int, piece: bytes) -> bytes:
 
 
 def decode_piece(data: bytes) -> tuple[int, int, bytes]:
-    """Return the arguments of `encode_piece`; ProtocolError if there are none."""
+    """Return the offset of a piece, the size of the reply behind it, and its bytes."""
     if len(data) <= _PIECE.size:
         raise ProtocolError(f"relay: no piece has {len(data)} bytes")
     offset, left_bytes = _PIECE.unpack_from(data)
@@ -141,7 +147,7 @@ def encode_next_piece(attempt: AttemptId, offset: int) -> bytes:
 
 
 def decode_next_piece(body: bytes) -> tuple[AttemptId, int]:
-    """Return the arguments of `encode_next_piece`; ProtocolError if there are none."""
+    """Return the attempt of a NEXT_PIECE frame, and the offset of the piece that it asks for."""
     _check_head(body, _NEXT_PIECE.size)
     head = _NEXT_PIECE.unpack_from(body)
     return head[:5], head[5]
@@ -161,7 +167,7 @@ def read_command(data: bytes, offset: int) -> tuple[list[bytes], int]:
 
 
 def decode_command(data: bytes) -> list[bytes]:
-    """Return the argument of `resp.encode_command`; ProtocolError if there is none."""
+    """Return the arguments of an encoded command; ProtocolError unless it is exactly one."""
     args, end = read_command(data, 0)
     if end != len(data):
         raise ProtocolError(f"relay: {data[:40]!r} is not one command")

@@ -1,12 +1,18 @@
-"""The commands of one kind that a node's clients send to one database, in numbered batches.
+"""A relay queue: the writes, or the reads, that this node's clients send to one database.
 
-- One batch is under way at a time. So the commands keep their order, and a late batch is lower.
+In standalone mode a client may use any node, and a failover must neither lose nor repeat its
+writes. So the queue sends them to the leader in numbered batches, by the rules below. The parsers
+and `clients/standalone/` add commands, `Linger` calls `send`, and `Relays` brings answers and
+ticks.
+
+- One batch is under way at a time. So commands keep their order, and a late copy of an earlier
+  batch is known by its lower number.
 - A batch is sent again, with its number, until a list of replies answers it. The group executes a
   number once, so a leader's death only delays the replies.
 - The list may be shorter than the batch. The other commands were not executed, and begin the next.
-- Once a command has timed out or is withdrawn, the batch is repeated without any commands. That
-  finds the list of an earlier attempt, or shuts these attempts out.
-  It also ends a long script or read whose client has gone.
+- Once a command has timed out or is withdrawn, the batch is repeated without any commands. If an
+  earlier attempt was executed, the leader answers with its replies. Otherwise the empty batch uses
+  up the number, so that none can be. This also ends a long script or read whose client has gone.
 - Only the answer to a first attempt proves that a batch of writes had no effect.
 - The reply to a long read comes in pieces, each on request. The client gets none before the last
   one is here, so another attempt can still begin anew.
@@ -36,8 +42,8 @@ from eraft.node.session.reply_queue import PendingReply, ReplyQueue, session_of
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
 
-RELAY_SLOW_COMMAND_BYTES = 4 * limits.KIB  # that a slow-path command counts besides its size
-RELAY_BYTES_PER_S = 8 * limits.MIB  # a large batch may take so much longer
+RELAY_SLOW_COMMAND_BYTES = 4 * limits.KIB  # a slow-path command fills a batch by this much more
+RELAY_BYTES_PER_S = 8 * limits.MIB  # the assumed speed: a large batch is repeated later
 _DONE: Final = Answer.DONE
 
 
@@ -63,7 +69,7 @@ class Front(Protocol):
 
 
 class PendingScripts(PendingReply):
-    """The pending reply to a command that runs cached scripts, with their texts."""
+    """A pending reply with the texts of its command's scripts, in case the leader lacks them."""
 
     __slots__ = ("texts",)
     texts: list[bytes]
@@ -81,19 +87,20 @@ class _Flight:
         self.commands = commands
         self.count = count
         self.runs: list[Run] | None = None
-        """The commands by waiter, if they came from the carryover."""
+        """The commands by waiter. None until `split` is called, or the carryover has given them."""
         self.began_s = self.alive_s = now_s
-        """`alive_s` is also the last time at which a long command was known to delay it."""
+        """Timeouts count from `alive_s`, which advances whenever the leader says it is busy."""
         self.attempts = 0
         self.leader = 0
-        """The node of the newest attempt."""
+        """The node that got the newest attempt; 0 if another attempt is due."""
         self.resend_s = now_s
         self.is_emptied = False
+        """Whether further attempts carry no commands."""
         self.scripts: list[bytes] = []
         self.pieces: LargeReply | None = None
         """The pieces of the first reply that the newest attempt has brought."""
         self.wants_piece = False
-        """Whether the request for the next one is due."""
+        """Whether the request for the next piece is due."""
 
     def split(self) -> list[Run]:
         """Return the commands by waiter."""
@@ -131,25 +138,25 @@ class RelayQueue(Lingering):
         self._start = self._number = 0
         self._flight: _Flight | None = None
         self._linger = linger
-        linger.senders.insert(0, self)  # a pop behind its push need not wait in a line
+        linger.senders.insert(0, self)  # before the tickets, so that a pop finds its push done
         self._delay_s = 0.0
-        """For how long faults of the last batch have delayed the next one."""
+        """How long the queued commands have waited for a fault. They time out so much sooner."""
         self._carryover: list[Run] = []
         """Commands that come before those of `batch`."""
         self._served: object = None
-        """The connection that was first in a short list. It comes last now, so all take turns."""
+        """The first connection of a partly answered batch. It goes last, so all take turns."""
         self._dropped: set[Sender] = set()
         """Waiters whose commands go into no further batch."""
 
     @property
     def is_stuck(self) -> bool:
-        """Whether its batch has had no answer for as long as clients without patience wait."""
+        """Whether the batch has been unanswered for so long that commands may time out."""
         flight = self._flight
         return flight is not None and self._turn.now_s - flight.alive_s >= limits.HOLD_LONGEST_S
 
     @property
     def busy_since_s(self) -> float:
-        """When the batch began behind which a further command would come; inf without any."""
+        """When the batch under way began; now if one is about to, and inf if the queue is idle."""
         if self._flight is not None:
             return self._flight.began_s
         return self._turn.now_s if self.batch.count or self._carryover else inf
@@ -161,7 +168,7 @@ class RelayQueue(Lingering):
         return flight.alive_s if flight is not None and flight.alive_s > flight.began_s else -inf
 
     def has_put_off(self, from_s: float, until_s: float) -> bool:
-        """Return whether a command that came in this period has gone to the carryover, unanswered."""
+        """Return whether a command that came in this period is carried over, and unanswered."""
         runs, answer_s = self._flight and self._flight.runs, self._turn.answer_s
         times_s = (it.waiter.deadline_s - answer_s for it in (*(runs or ()), *self._carryover))
         return any(from_s <= it <= until_s for it in times_s)
@@ -179,16 +186,16 @@ class RelayQueue(Lingering):
             self._flight.is_emptied = True
 
     def withdraw_tokens(self) -> None:
-        """Withdraw the writes of all connections that send idempotency tokens."""
+        """Withdraw the writes of connections that send idempotency tokens; see `thawing`."""
         waiters: list[Any] = [*self.batch.waiters, *[run.waiter for run in self._carryover]]
         for waiter in waiters + (self._flight.waiters if self._flight else []):
             if self._kind == WRITES and (session := session_of(waiter)) and session.sends_tokens:
                 self.withdraw(waiter)
 
     def adopt(self, runs: list[Run], waited_s: float = 0.0) -> None:
-        """Take over all unanswered commands of a connection, which a fault may have delayed."""
+        """Take over a connection's unanswered commands, which a fault has delayed by `waited_s`."""
         self._note_delay(waited_s)
-        if self._flight is not None:  # they end with it
+        if self._flight is not None:  # they can time out only once that batch is stuck
             self._flight.alive_s = min(self._flight.alive_s, self._turn.now_s - self._delay_s)
         self._carryover += runs
         last = runs[-1].waiter
@@ -197,7 +204,10 @@ class RelayQueue(Lingering):
         self.wake()
 
     def await_abandoned(self, replies: ReplyQueue) -> None:
-        """Add a waiter for commands that an error of a connection has left without one."""
+        """Add a waiter for commands that a connection put into the batch just before an exception.
+
+        Replies go to waiters by their position, so later clients would otherwise get wrong ones.
+        """
         abandoned = self.batch.count - sum([it.count for it in self.batch.waiters])
         if abandoned:
             self.batch.enqueue(PendingReply(replies, abandoned, 2, 0.0))
@@ -213,7 +223,7 @@ class RelayQueue(Lingering):
         return inf if self._carryover or self.batch.full else len(self.batch.waiters)
 
     def send(self, may_begin: bool) -> None:
-        """Begin the next batch if it may, or repeat the present one if that is due."""
+        """Begin the next batch if `may_begin`, or repeat the unanswered one if that is due."""
         if self._flight is None and not (may_begin and (self.batch.count or self._carryover)):
             self.batch.rearm(0)
             return
@@ -232,6 +242,7 @@ class RelayQueue(Lingering):
                 self._ask_for_piece(flight)
 
     def _take(self) -> _Flight | None:
+        """Return the next batch, None if no command can leave."""
         now_s, count = self._turn.now_s, self.batch.count
         if not (self._carryover or self._dropped):
             waiters, commands = self._take_batch()
@@ -258,7 +269,7 @@ class RelayQueue(Lingering):
         return batch.take_waiters(), commands
 
     def _spill(self) -> None:
-        """Move the batch to the carryover, and take the commands out that nobody wants."""
+        """Move the parsers' batch to the carryover, and fail withdrawn and abandoned commands."""
         has_grown = self.batch.count > 0
         runs, self._carryover = [*self._carryover, *carryover.runs_of(*self._take_batch())], []
         ended = set()
@@ -276,7 +287,11 @@ class RelayQueue(Lingering):
             repeated_pushes.merge(self._carryover, self._is_optional)
 
     def _is_optional(self, waiter: Sender) -> bool:
-        """The writes of a client that is gone take effect, but not from a script on."""
+        """Return whether a waiter's commands are dropped if its client is gone.
+
+        That holds for reads and scripts, and `_spill` drops the client's later commands with them.
+        Other writes still take effect.
+        """
         return self._kind != WRITES or isinstance(waiter, PendingScripts)
 
     def _is_abandoned(self, waiter: Sender) -> bool:
@@ -310,7 +325,7 @@ class RelayQueue(Lingering):
             self._front.channel.send(flight.leader, frames.NEXT_PIECE, body)
 
     def route_again(self, reconnected: int = 0) -> None:
-        """Called when another node may lead, or with a node to which frames may have been lost."""
+        """Look for the leader again. Repeat a batch that went to the node `reconnected`."""
         self._route.forget()
         if self._flight is None:
             self.wake()
@@ -330,6 +345,7 @@ class RelayQueue(Lingering):
         self.route_again()
 
     def _expire(self, flight: _Flight, deadline_s: float) -> None:
+        """Time out the commands whose deadline, with their patience, is `deadline_s` or earlier."""
         is_unknown = self._kind == WRITES and flight.attempts > 0
         for waiter in flight.waiters:
             if is_unknown and isinstance(waiter, NeedsOutcome):
@@ -341,7 +357,7 @@ class RelayQueue(Lingering):
         self._refuse_queued(CLUSTER_DOWN, deadline_s)
 
     def _refuse_queued(self, error: resp.ReplyError, deadline_s: float) -> None:
-        """Refuse the commands behind the batch under way, up to those with this deadline."""
+        """Refuse the commands that wait behind the batch under way, if late by `deadline_s`."""
         if not self._carryover and self.batch.deadline_s > deadline_s:
             return
         self._spill()
@@ -364,7 +380,8 @@ class RelayQueue(Lingering):
             self._on_newest(flight, answer, data)
 
     def _on_newest(self, flight: _Flight, answer: Answer, data: bytes) -> None:
-        is_certain = flight.attempts == 1 or self._kind != WRITES
+        """Handle an answer other than DONE, which speaks only for the newest attempt."""
+        is_certain = flight.attempts == 1 or self._kind != WRITES  # no other attempt has written
         if answer is Answer.UNLOGGED and is_certain:
             self._finish(flight, flight.decode(data))
         elif answer is Answer.REFUSED and is_certain:
@@ -390,13 +407,18 @@ class RelayQueue(Lingering):
                 self._linger.touch()
 
     def _on_long(self, flight: _Flight) -> None:
-        """Called when a long command is known to delay a batch. Only its first one can be long."""
+        """Restart the timeout of a batch whose leader is busy.
+
+        Only the first command of a batch can be long. If its client has gone, an empty attempt ends
+        it.
+        """
         flight.alive_s = self._turn.now_s
         if not flight.is_emptied and self._is_abandoned(flight.waiters[0]):
             flight.is_emptied, flight.leader = True, 0
             self._linger.touch()
 
     def _on_piece(self, flight: _Flight, data: bytes) -> None:
+        """Collect a piece of the first command's reply. After the last one, answer the client."""
         offset, left_bytes, piece = relay_frames.decode_piece(data)
         replies = flight.waiters[0].queue
         if type(flight.waiters[0]) is not PendingReply:
@@ -437,6 +459,7 @@ class RelayQueue(Lingering):
         self._delay_s = max(self._delay_s, min(delay_s, longest_s))
 
     def _finish(self, flight: _Flight, replies: list[Any]) -> None:
+        """End a batch: answer the commands that have replies, and carry the others over."""
         self._flight = None
         flight.drop_pieces()
         self._linger.on_answered(len(flight.waiters))

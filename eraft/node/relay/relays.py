@@ -1,4 +1,9 @@
-"""The relays of a node: the queues of each database that its clients use."""
+"""The relay queues of a node, and their connection to the leaders.
+
+A node has one `Relays`. It makes the queues of a database when clients first use it, passes ticks
+and changes of leaders on to them, and gives each answer to its queue. `relay_leader/` also sends
+its answers through here, so that a front which is the leader itself makes a call and no frame.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,7 @@ from eraft.shardkv import transactions
 
 
 class Relays:
-    """The `Front` of all queues. The owner of the connections sets the callbacks."""
+    """The `Front` of all queues. `Service` sets the callbacks, and `BatchServer` sets `serve`."""
 
     is_stalled: Callable[[ReplyQueue], bool]
     """Returns whether the connection of these pending replies has no room for further ones."""
@@ -36,7 +41,7 @@ class Relays:
     on_written: Callable[[int, bytes, int, list[Any]], None]
     """Called with each answered batch of writes while there are `awaited_notes`; see `Notes`."""
     serve: Callable[[int, AttemptId, int, bytes, list[bytes]], None]
-    """Takes a batch as its leader: the front, and what a RELAY frame has."""
+    """Gives this node a batch as its leader: the front's id, then the fields of a RELAY frame."""
 
     def __init__(
         self,
@@ -84,7 +89,7 @@ class Relays:
         return self._router.protocol >= features.REPLY_PIECES
 
     def for_long_reads(self, database: int) -> RelayQueue:
-        """Return an idle queue for the long reads of a connection, or else the least stuck one."""
+        """Return an idle queue for long reads, or else the one whose batch began last."""
         queues = []
         for kind in range(LONG_READS, KINDS if self.gets_pieces() else LONG_READS + 1):
             queues.append(self.queue(database, kind))
@@ -98,14 +103,19 @@ class Relays:
             queue.wake()
 
     def is_stuck(self, database: int) -> bool:
-        """Return whether a batch of a database has had no answer for as long as clients wait."""
+        """Return whether any queue of a database is stuck; see `RelayQueue.is_stuck`."""
         return any(queue.is_stuck for queue in self._by_database[database].values())
 
     def short_queues(self, database: int) -> list[RelayQueue]:
+        """Return the queues that a database has for writes and for ordinary reads."""
         return [it for kind in (WRITES, READS) if (it := self.queues.get((database, kind)))]
 
     def start_of(self, kind: int) -> int:
-        """Return the start that batches of this kind name, 0 while it is not durable."""
+        """Return the start number for batches of this kind, 0 while it is not durable.
+
+        Reads only have to tell their answers from those to an earlier start. A random number does
+        that, and needs no disk.
+        """
         if kind != WRITES:
             self._nonce = self._nonce or 1 + self._random.getrandbits(63)
             return self._nonce
@@ -120,7 +130,7 @@ class Relays:
             queue.tick()
 
     def route_again(self, reconnected: int = 0) -> None:
-        """Called when other nodes may lead, or with a node to which frames may have been lost."""
+        """Called when leaders may have changed, or frames to the node `reconnected` may be lost."""
         for queue in self.queues.values():
             queue.route_again(reconnected)
 
@@ -156,7 +166,7 @@ class Relays:
         gid: int = 0,
         events_index: int = 0,
     ) -> None:
-        """Answer an attempt, as its leader."""
+        """Send a front the answer to its attempt. This node is the leader here."""
         if front == self.channel.node_id:
             self._on_answer(attempt, answer, data)
         else:

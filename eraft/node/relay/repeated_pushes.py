@@ -3,6 +3,8 @@
 A client that times out closes its connection, and sends the same push on a new one. The writes of
 closed connections are executed too, so each attempt would add the job. Only a job's id proves that
 two equal requests mean one job: two equal INCRs are two writes.
+
+`RelayQueue` calls `merge` on its carryover during and just after an outage.
 """
 
 from __future__ import annotations
@@ -25,9 +27,9 @@ _MERGED: Final = resp.encode_command(
 def merge(carryover: list[Run], is_optional: Callable[[Sender], bool]) -> None:
     """Replace each push of a closed connection with an error, if a later copy will be executed.
 
-    That copy must be another connection's, of the same user, and must wait at least as long. It
-    does not count if its connection has a command that `is_optional`, with which it may be dropped.
-    A push stays if another write of its connection follows, which may remove the job elsewhere.
+    The copy must come from another connection of the same user, and must not time out sooner. That
+    connection must have no command that `is_optional`, or the copy might be dropped with it. A push
+    stays if another write of its own connection follows, which may remove the job elsewhere.
     """
     unreliable = {run.waiter.queue for run in carryover if is_optional(run.waiter)}
     copies: dict[tuple[bytes, bytes], tuple[int, float]] = {}

@@ -1,4 +1,9 @@
-"""The number of a node's start, by which its batches are higher than all of its earlier ones."""
+"""The start number, which is higher each time that a node's process starts.
+
+Batches and ticket messages are numbered from 1 again after a restart. They also carry the start
+number, so that a group does not take them for repeats. `Relays` and the tickets' `Front` ask for
+the number, and send no write before it is durable.
+"""
 
 from collections.abc import Callable
 from typing import Final
@@ -28,7 +33,10 @@ class Start:
         self._is_written = False
 
     def count(self, on_durable: Callable[[], None]) -> None:
-        """Make a number durable, unless that has begun. Call again: the store may have stalled."""
+        """Choose the number and begin to store it, unless that is done.
+
+        A stalled store takes no write, so callers repeat the call while `number` is 0.
+        """
         if self._is_written:
             return
         number = max(int(self._rows.meta(_NAME) or 0) + 1, self._turn.wall_ms)

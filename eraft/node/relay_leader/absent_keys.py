@@ -1,8 +1,11 @@
-"""Watched keys that did not exist, after a failover or a move.
+"""The proof that a watched key has stayed absent across a failover or a move.
 
-Only the replica that has answered WATCH notes their deletions. But the log names each key that an
-entry makes, and the chunks of a move name each key that the source has changed. So a key that they
-do not name has stayed absent. Programs count on that: arq drops a job if its EXEC answers null.
+An absent key has no version. Only the replica that answered WATCH would notice if it were created
+and deleted again, so a new leader would have to abort the transaction. That loses work: arq drops a
+job if its EXEC answers null.
+
+But the log names each key that an entry creates, and the chunks of a move name each key that the
+source has changed. So `WriteSetBatch` searches the recent entries here before it gives up.
 """
 
 from __future__ import annotations
@@ -20,7 +23,10 @@ from eraft.types import EntryKind
 
 
 def are_unchanged(shard: ShardReplica, data: WriteSet, bucket: int, watched: Watched) -> bool:
-    """Return whether the log proves that no watched key has changed; one of them was absent."""
+    """Return whether the log proves that no watched key has changed.
+
+    At least one of the keys was absent. In place of a version, it has `~index` of its WATCH.
+    """
     ownership = shard.state_machine.ownership
     has_moved = 0 < ownership.epoch_of(bucket) == -watched.epoch
     if data.cleared or not (has_moved or ownership.has_served_since(bucket, watched.epoch)):
@@ -49,7 +55,7 @@ def are_unchanged(shard: ShardReplica, data: WriteSet, bucket: int, watched: Wat
 
 
 def _newest_first(shard: ShardReplica, left_bytes: int) -> Iterator[tuple[int, bytes]]:
-    """Yield the applied entries that are in memory, with their commands."""
+    """Yield index and payload of the applied entries in memory, up to `left_bytes` of work."""
     entries, budget = shard.entries, shard.turn.answer_budget
     for index in range(shard.applied, entries.first_index - 1, -1):
         payload = entries.payload(index) if entries.kind(index) == EntryKind.COMMANDS else b""

@@ -1,4 +1,9 @@
-"""Dispatch of the batches that fronts send to this node."""
+"""The entry point for the batches that fronts send to this node.
+
+A front repeats a batch until it is answered, so attempts can come twice, late, or to a former
+leader. `BatchServer` drops or redirects those. Any other attempt becomes a `ReadBatch`, or a
+`LoggedBatch` that passes admission. Batches come in RELAY frames, or by a call of `Relays.send`.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +35,7 @@ class BatchServer:
         context.relays.channel.handlers[frames.NEXT_PIECE] = self._on_next_piece
 
     def tick(self) -> None:
-        """Forget the batches that are answered, and tell the fronts of the others."""
+        """Forget the answered batches, and tell the fronts of the others to keep waiting."""
         for key, request in list(self._requests.items()):
             if request.closed:
                 del self._requests[key]
@@ -38,7 +43,7 @@ class BatchServer:
                 request.tick()
 
     def return_writes(self) -> None:
-        """Let the fronts decide whether they still want their unanswered batches of writes."""
+        """Answer AGAIN to all batches of writes, whose clients may have given up; see `thawing`."""
         for request in list(self._requests.values()):
             if request.kind == WRITES:
                 request.answer(Answer.AGAIN)
@@ -84,9 +89,11 @@ class BatchServer:
             reads.send_piece(offset)
 
     def _is_new(self, key: tuple[int, int, int], attempt: AttemptId, commands: bytes) -> bool:
-        """Return whether to begin an attempt; it then replaces the one before.
+        """Return whether to begin work on an attempt, and if so close the request before it.
 
-        A first attempt that came twice could be refused once, and executed once.
+        No attempt begins twice: it could be refused once and executed once, and the front trusts
+        the refusal of a first attempt. A newer attempt at a batch that is still in work joins that
+        work.
         """
         kind, _, start, number, _ = attempt
         newest = self._newest.get(key)
@@ -104,8 +111,13 @@ class BatchServer:
         return True
 
     def _write(self, batch: LoggedBatch, users: int, texts: list[bytes]) -> None:
+        """Admit a batch of writes to the next entry, or to the queue for a write set.
+
+        `users` is the front's revision of the users. Scripts are authorized here, so this node's
+        copy must not be older. `texts` are the scripts that the front has sent along.
+        """
         shard = batch.shard
-        if shard.batch.full:  # an estimate would be outdated by then
+        if shard.batch.full:  # admit it later, or its estimates would be outdated
             batch.wait_for_room(partial(self._write, batch, users, texts))
             return
         admission = Admission(shard, batch.tag, batch.commands)
@@ -114,7 +126,8 @@ class BatchServer:
         is_fenced = shard.is_fenced(batch.bucket)
         if is_fenced or shard.refusal is not None:
             admission.replace_refused(is_fenced)
-        if is_fenced or not admission.needs_write_set:  # the log knows if it is a repeat
+        # Even a fenced batch is logged: an earlier attempt may have been executed before the fence.
+        if is_fenced or not admission.needs_write_set:
             shard.add(batch.command(admission.commands), batch, admission.cost_bytes)
         elif users > self._context.server.authenticator.revision:
             batch.answer(Answer.AGAIN)

@@ -1,4 +1,8 @@
-"""The parts of a node that the leader's side of the relay uses."""
+"""The parts of a node that the leader's side of the relay uses.
+
+A relayed command has no connection at its leader, so this package imports nothing of `clients/`.
+`assembly.py` makes one `LeaderContext`, and `BatchServer` gives it to each request.
+"""
 
 from __future__ import annotations
 
@@ -27,5 +31,5 @@ class LeaderContext:
         self.monitors = monitors
         self.wait_for_batch = wait_for_batch
         self.large_replies = ReplyQueue(do_nothing, do_nothing, server.memory)
-        """Stands for the clients of all fronts while this node holds large replies for them."""
+        """Large replies that wait for their fronts count as the memory of this stand-in client."""
         self.large_replies.spared = True

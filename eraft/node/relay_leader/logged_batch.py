@@ -1,4 +1,9 @@
-"""A batch of writes on its way through the log."""
+"""A batch of writes on its way through the log.
+
+The log gets a batch as one `_BATCH` command, whose id lets the group recognize a repeat.
+`BatchServer` makes a `LoggedBatch` as the waiter for that command, and the replica calls `resolve`
+or `fail`. Any doubt is answered with AGAIN, as the next attempt finds out what has happened.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +19,13 @@ _BATCH, _DONE, _pack_id = batches.BATCH, Answer.DONE, batches.ID.pack
 
 
 class LoggedBatch(Request):
-    """The waiter for `_BATCH`, and the client of its script if it needs a write set."""
+    """The `Waiter` for a `_BATCH`, and the `ScriptOrigin` of a batch that needs a write set."""
 
     count = 1
 
     @property
     def id(self) -> bytes:
-        """Its name in the log."""
+        """The id of the batch in the log, which is the same for all attempts."""
         return _pack_id(self.front, self.start, self.batch_number)
 
     @property
@@ -29,27 +34,27 @@ class LoggedBatch(Request):
         return self.attempt_number == 1 and self.newest is self.attempt
 
     def command(self, commands: bytes, replies: bytes = b"") -> list[bytes]:
-        """Return its command for the log."""
+        """Return the `_BATCH` for the log. It has `replies` if a write set has made them."""
         return [_BATCH, self.tag, self.id, replies, commands]
 
     def wait_for_room(self, admit: Callable[[], None]) -> None:
-        """Call back when the group's write batch has been proposed."""
+        """Call `admit` when the group's full write batch has been proposed."""
         self._admit = admit
         self.context.wait_for_batch(self, False)
 
     def resume(self) -> None:
-        """End `wait_for_room`."""
+        """Called when the write batch has room again."""
         if self.closed or not self.is_led:
             self.answer(Answer.AGAIN)
         else:
             self._admit()
 
     def tick(self) -> None:
-        self.deadline_s = self.turn.now_s + self.turn.answer_s  # a slow disk has to finish one
+        self.deadline_s = self.turn.now_s + self.turn.answer_s  # only the front times it out
         super().tick()
 
     def resolve(self, replies: list[Any], start: int) -> None:
-        """Answer with the replies that the log has kept."""
+        """Answer with the encoded replies. Any other result, such as `NotOwned`, means AGAIN."""
         if type(replies[start]) is bytes:
             self.answer(_DONE, replies[start])
         else:
@@ -60,7 +65,7 @@ class LoggedBatch(Request):
         self.answer(Answer.AGAIN)
 
     def route_held(self) -> None:
-        """Called if the group cannot run its script."""
+        """Called if the group cannot run the batch on a write set."""
         self.answer(Answer.AGAIN)
 
     def on_script_run(self) -> None:

@@ -1,4 +1,12 @@
-"""A batch of reads, which share one read index."""
+"""The execution of a relayed batch of reads, which all share one read index.
+
+`BatchServer` calls `begin`, and the replica's read queue calls `serve` once the read index is
+applied. The compiled scanner answers fast-path reads, and `execution/reading.py` the others. The
+answer may cover only the first commands, which bounds its size; the front sends the rest again.
+
+A read of several turns would delay all clients of its front. So it is sent back as TOO_LONG, and
+comes again in a queue of long reads. There it runs in slices, and its reply can leave in pieces.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +41,7 @@ _KINDS: Final = (Kind.READ, Kind.KEYSPACE)
 
 
 class ReadBatch(Request):
-    """A `Read` that is its own client. Its commands may see later and later states."""
+    """A `Read` without a connection. A later command of the batch may see a newer state."""
 
     _DONE = Answer.DONE
     _protocol = 0
@@ -60,12 +68,12 @@ class ReadBatch(Request):
 
     @property
     def client(self) -> ReadBatch:
-        """The read itself."""
+        """The batch itself, as it has no connection at this node."""
         return self
 
     @property
     def gone(self) -> bool:
-        """Whether its front wants no answer any longer."""
+        """Whether the batch needs no further answer."""
         return self.closed
 
     @property
@@ -95,7 +103,7 @@ class ReadBatch(Request):
         return True
 
     def _read(self) -> Deferred | None:
-        """Execute commands within the budget of the turn; return None if the list is complete."""
+        """Execute commands until the answer can be sent. If one has to wait, return the reason."""
         shard, scanner, budget = self.shard, self._scanner, self.turn.read_budget
         while True:
             work_bytes = scanner.answer_reads(
@@ -108,7 +116,8 @@ class ReadBatch(Request):
             )
             budget.left_bytes -= work_bytes
             self._size_bytes += work_bytes
-            # Work in vain counts too, but a list without a reply would come again for ever.
+            # The size includes work that gave no reply. But the answer needs at least one reply,
+            # or the front would send the same batch for ever.
             is_enough = scanner.count and self._size_bytes >= limits.REPLY_PIECE_BYTES
             if scanner.offset == len(self.commands) or is_enough:
                 return None
@@ -124,7 +133,10 @@ class ReadBatch(Request):
                 return Deferred.LATER
 
     def _add(self, reply: Any) -> None:
-        """Add a reply to the list, unless it fits only into the next one."""
+        """Add a reply to the answer. If it does not fit, the front sends its command again.
+
+        A reply that is too large even by itself becomes an error.
+        """
         encoded = reply_codec.encode(reply)
         self._size_bytes += len(encoded)
         if self._size_bytes > limits.RELAY_REPLIES_BYTES:
@@ -180,10 +192,10 @@ class ReadBatch(Request):
             self._send(Answer.PIECE, relay_frames.encode_piece(offset, left_bytes, piece))
 
     def serves(self, commands: bytes) -> bool:
-        return self._pieces is None and super().serves(commands)  # else a piece may be lost
+        return self._pieces is None and super().serves(commands)  # or a piece was lost: begin anew
 
     def tick(self) -> None:
-        """Once the reply is complete, the front has to ask, and other leaders do not matter."""
+        """A finished reply stays valid under a new leader, and is kept until its deadline."""
         if self._pieces is None:
             super().tick()
         elif self.turn.now_s >= self.deadline_s:
@@ -229,7 +241,11 @@ class RefusedBatch(ReadBatch):
     _DONE = Answer.UNLOGGED
 
     def refuse(self, refusal: resp.ReplyError) -> None:
-        """Answer its writes with this error, unless an earlier attempt may have executed them."""
+        """Answer the writes with this error, and execute the reads.
+
+        A later attempt is refused whole, which the front does not take as final: an earlier attempt
+        may have been executed.
+        """
         self._refusal = refusal
         if self.attempt_number == 1:
             self.begin()

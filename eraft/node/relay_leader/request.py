@@ -1,4 +1,9 @@
-"""One attempt at a batch, from its arrival at the leader to its answer."""
+"""One attempt at a batch, from its arrival at the leader to its answer.
+
+`Request` is the base of `ReadBatch` and `LoggedBatch`. It makes sure that the front gets one final
+answer at most. Until then `BatchServer` calls `tick`, which sends signs of life, so that the front
+can tell a busy leader from a dead one.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,7 @@ _FAILED: Final = b"ERR the leader has refused the command as malformed: see its 
 
 
 class Request:
-    """A batch that a replica works on, while that stays the leader of one term."""
+    """A batch that a replica works on. It is sent back if that replica ceases to lead."""
 
     def __init__(
         self,
@@ -32,37 +37,44 @@ class Request:
         self.turn = turn = self.shard.turn
         self.front = front
         self.attempt = self.newest = attempt
-        """A newer attempt at the same batch does not begin: a long script would never end."""
+        """Answers go to `newest`. If each attempt began anew, a long script would never end."""
         self.kind, self.database, self.start, self.batch_number, self.attempt_number = attempt
         self.commands = commands
         self.tag = _TAGS[self.database]
         self.bucket = _BUCKET_OF[self.database]
         self.closed = False
-        """Whether it is answered, or its front wants no answer any longer."""
+        """Whether the batch is answered, or its front no longer wants an answer."""
         self.deadline_s = turn.now_s + turn.answer_s
         self._term = self.shard.raft.term
         self._told_s = turn.now_s
 
     @property
     def is_led(self) -> bool:
-        """Whether its replica has led the group ever since it came."""
+        """Whether the replica has led the group ever since the batch came."""
         return self.shard.serves_in(self._term)
 
     @property
     def is_long(self) -> bool:
-        """Whether a long command delays it."""
+        """Whether a long command or an overload delays the batch."""
         return self.shard.has_extended_deadlines
 
     def serves(self, commands: bytes) -> bool:
-        """Return whether it stands for a newer attempt with these commands, which may be none."""
+        """Return whether this request can also answer a newer attempt that has these commands.
+
+        It cannot if the front has emptied the batch, because that is meant to end the work.
+        """
         return self.is_led and bool(commands or not self.commands)
 
     def close(self) -> None:
-        """End it without an answer."""
+        """End the request without an answer."""
         self.closed = True
 
     def answer(self, answer: Answer, data: bytes = b"") -> None:
-        """Send the last answer. Another leader may have got an attempt before the newest one."""
+        """Send the final answer.
+
+        Once a newer attempt has joined, any answer but DONE becomes AGAIN: an attempt between the
+        two may have gone to another leader.
+        """
         if not self.closed:
             self.closed = True
             if answer is not _DONE and self.newest is not self.attempt:
@@ -70,7 +82,7 @@ class Request:
             self._send(answer, data)
 
     def tick(self) -> None:
-        """Tell the front whether to wait."""
+        """Tell the front to keep waiting, or send the batch back if this node cannot answer it."""
         is_reachable = self.context.server.availability.is_connected
         if not self.is_led or (self.is_long and not is_reachable(self.front)):
             self.answer(Answer.AGAIN)

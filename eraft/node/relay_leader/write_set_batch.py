@@ -1,7 +1,11 @@
-"""A batch that the leader executes on a write set, as one script of its group's queue.
+"""A relayed batch that the leader executes on a write set before it logs anything.
 
-The log gets the writes and the replies. A command whose writes have to be dropped ends the list:
-the write set is of no use behind it.
+Replicas run no Lua, and cannot undo a part of a transaction. So if admission finds a script or an
+unbounded transaction in a batch, `BatchServer` adds the whole batch to the group's `ScriptQueue`.
+That calls `execute` as it makes the next entry, and the log gets only the writes and the replies.
+
+An aborted command leaves changes in the write set that no other command may see. So the answer ends
+there, and the front sends the remaining commands again.
 """
 
 from __future__ import annotations
@@ -40,7 +44,7 @@ from eraft.storage import overlay
 _AS, _EXEC, _TAKE = relay_frames.AS, transactions.EXEC, takes.TAKE
 _SERIAL_AT: Final = relay_frames.SERIAL_AT
 _KINDS: Final = (Kind.READ, Kind.WRITE, Kind.SCRIPT, Kind.KEYSPACE, Kind.PUBLISH)
-_PREFETCHED_BYTES: Final = 64 * limits.KIB  # of a batch: the rest may come again with the next one
+_PREFETCHED_BYTES: Final = 64 * limits.KIB  # rows are prefetched only for so much of a batch
 _TOO_MUCH: Final = b"the transaction copies too much at once (%d bytes)"
 _TOO_LARGE: Final = (
     b"the writes and the reply exceed %d bytes together" % limits.RELAY_REPLIES_BYTES
@@ -61,7 +65,7 @@ class WriteSetBatch(QueuedRequest):
         share = partial(_share_script, batch, bytearray().join(self._named))
         self._caller = Caller(context.server, context.monitors, session, batch.front, share)
         self._user: bytes | None = None
-        """The name of the caller's user."""
+        """The name of the user for whom `_caller` acts at present."""
         self._scripts, self._cache = context.server.scripts, context.server.scripts.cache
         self._texts = {Script.sha1_of(text): text for text in texts}
 
@@ -91,19 +95,24 @@ class WriteSetBatch(QueuedRequest):
     def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         batch = self._batch
         if batches.known_answer(batch.shard.rows, batch.bucket, batch.id) is not None:
-            return Outcome(b"", batch.command(b""))  # others would see effects that the log skips
+            # The log skips a repeat. If it ran, later scripts would see writes that never happen.
+            return Outcome(b"", batch.command(b""))
         data.tag = batch.tag
         try:
             replies, writes, is_dropped = self._execute_all(calls, data)
         finally:
             data.tag = b""
         kept = b"*%d\r\n%b" % (len(replies), b"".join(replies))
-        # A later attempt is always logged, which shuts out the earlier ones.
+        # A later attempt is logged even without writes, so that no earlier one can take effect.
         is_logged = bool(writes) or not batch.is_first
         return Outcome(kept, batch.command(writes, kept) if is_logged else None, is_dropped)
 
     def _execute_all(self, calls: ScriptCalls, data: WriteSet) -> tuple[list[bytes], bytes, bool]:
-        """Return the replies, the writes, and whether the write set has further ones."""
+        """Run commands until a limit of size or work is reached.
+
+        Return their replies, their writes, and whether the write set also has changes that are not
+        to be logged.
+        """
         replies: list[bytes] = []
         writes: list[bytes] = []
         self.used_bytes = self.earlier_writes = self.earlier_work_bytes = 0
@@ -143,7 +152,7 @@ class WriteSetBatch(QueuedRequest):
     def _prepare(
         self, request: WriteSetRequest, args: list[bytes], calls: ScriptCalls, data: WriteSet
     ) -> None:
-        """Let the request stand for the next command."""
+        """Set `request` and `calls` up for the next command. Reusing them saves allocations."""
         request.take(self._unwrap(args, data), None)
         if len(args) == _SERIAL_AT + 2 and args[0] == _AS:
             request.ticket = self._batch.front, self._batch.start, int(args[_SERIAL_AT])
@@ -160,14 +169,14 @@ class WriteSetBatch(QueuedRequest):
         return encoded
 
     def _is_only_forgotten(self, watched: bytes, calls: ScriptCalls, data: WriteSet) -> bool:
-        """Return whether watched keys would count as changed, though they have not."""
+        """Return whether watched keys count as changed only because of a failover or a move."""
         if not (has_absent_key(watched) and calls.changed(watched)):
             return False
         keys = Watched.decode(watched)
         return absent_keys.are_unchanged(self._batch.shard, data, self.bucket, keys)
 
     def _unwrap(self, args: list[bytes], data: WriteSet) -> list[bytes]:
-        """Return the command in an `_AS`, once its user and its scripts are ready."""
+        """Return the command in an `_AS`, after loading its scripts and switching to its user."""
         if args[0] != _AS:
             return args
         user, sha1s, command = args[1], args[2], args[-1]
@@ -180,7 +189,7 @@ class WriteSetBatch(QueuedRequest):
             self._user, self._caller.session.account = user, accounts.get(user)
         args = relay_frames.decode_command(command)
         try:
-            if args[0] not in SCRIPTS or len(args) < KEYS_AT:  # its calls are checked one by one
+            if args[0] not in SCRIPTS or len(args) < KEYS_AT:  # a script's calls are checked later
                 Checker(data.tag, _KINDS, data.work).check(args)
         except TurnOver:
             raise TooLong(_TOO_MUCH % limits.TRANSACTION_WORK_BYTES) from None
@@ -194,16 +203,17 @@ class WriteSetBatch(QueuedRequest):
 
 
 def _share_script(batch: LoggedBatch, known: bytearray, script: Script) -> None:
-    """Send the front a script whose SHA1 is not `known` to it, for the next leader."""
+    """Send the front a script that it lacks, so that it can give the text to the next leader."""
     if script.sha1 not in known and batch.front != batch.context.server.router.node_id:
         known += script.sha1
         batch.context.relays.channel.send(batch.front, frames.SCRIPTS, copy_of(script.source))
 
 
 def _in_batch(command: list[bytes] | None, tag: bytes, wakes_ticket: bool) -> bytes:
-    """Return the log command of a request as a batch has it.
+    """Encode the log command of one request as a part of `_BATCH`.
 
-    A batch is atomic without `_EXEC`, except that tickets are served between its commands.
+    A batch is atomic, so the `_EXEC` around the writes is left out. It stays if they wake a ticket,
+    because replicas serve tickets between the commands of a batch.
     """
     if command is None:
         return b""
@@ -215,7 +225,7 @@ def _in_batch(command: list[bytes] | None, tag: bytes, wakes_ticket: bool) -> by
 
 
 class _Unlogged(LoneRead):
-    """Answers a batch that has written nothing, if this node still leads the group."""
+    """The read that answers a batch without writes, once a majority has confirmed the leader."""
 
     def __init__(self, batch: LoggedBatch, replies: bytes) -> None:
         super().__init__(batch.turn)

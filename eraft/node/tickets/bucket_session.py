@@ -1,9 +1,16 @@
-"""The tickets of this node's clients in one bucket, as their front keeps them.
+"""A front's session with one bucket: the tickets of its clients, and its messages about them.
+
+Tickets are rows of the bucket's group, so a front changes them by messages to the leader. A message
+asks for `new` tickets, and reports others as `done` (delete it), `back` (return its element) or
+`leave` (stop waiting). Blocked commands come through `Front`, `Linger` calls `send`, and the
+leader's notices arrive at `on_notice`. `_deliver` gives a client its reply, and `report` confirms
+it.
 
 - One message is under way at a time, and is repeated until it is answered.
 - Only the answer to `leave` lets a command time out: the ticket may have been filled.
-- An element is sent only within the lease: later the leader may have returned it. With `redeliver`
-  as `never` it also waits until its ticket is deleted.
+- An answered message gives the front a lease. An element goes to its client only within the lease,
+  because later the leader may have evicted the front and returned the element.
+- With `redeliver` as `never`, an element also waits until its ticket is deleted.
 - The grace of a reply decides between `done` and `back`.
 - A rise in the count of evictions means that any ticket may be gone. Each is told to leave, and is
   asked for again unless it turns out to be filled.
@@ -31,9 +38,9 @@ from eraft.shardkv.errors import parse_int
 from eraft.shardkv.tickets import calls
 from eraft.shardkv.tickets.messages import RETURN
 
-MESSAGE_KEYS = 2048  # of the new tickets in a message, which the leader checks: takes 10 ms
-MESSAGE_SERIALS = 4096  # in each of its other lists
-_SMALLEST_CALL_KEYS = 8  # that a ticket counts, for its own work
+MESSAGE_KEYS = 2048  # max keys of a message's new tickets; the leader checks so many in 10 ms
+MESSAGE_SERIALS = 4096  # max tickets that a message takes from each of `done`, `back` and `leave`
+_SMALLEST_CALL_KEYS = 8  # a ticket counts as at least so many keys, for its fixed cost
 _ANSWER, _OUTCOMES, _FILLED = Notice.ANSWER, Notice.OUTCOMES, Outcome.FILLED
 
 Receipt = Callable[[bool], None]
@@ -41,36 +48,38 @@ Receipt = Callable[[bool], None]
 
 
 class Claimant(Recipient, Protocol):
-    """A blocked command, whose class lies above. Each of the `on_` calls ends its ticket."""
+    """A command that waits for a ticket, such as `Blocked`. Each `on_` call ends its claim."""
 
     keys: int
+    """How many keys the command waits for."""
     is_move: bool
+    """Whether the command pushes its element to another key, as BLMOVE does."""
     follows_leader: bool
-    """Whether it may wait at another node. Otherwise it is redirected there."""
+    """Whether the command may wait while another node leads. Otherwise it is redirected there."""
     is_prompt: bool
     """Whether its client is expected to ask again at once; see `linger.PROMPT_S`."""
 
     @property
     def patience_s(self) -> float:
-        """How much longer than usual it waits for a leader."""
+        """How much longer than usual the command waits for a leader."""
 
     def takes_reply(self) -> bool:
-        """Return whether it may get a reply now. Otherwise it has cancelled its ticket."""
+        """Return whether the client may get a reply now. If not, this call cancels the claim."""
 
     def unblock(self, reply: resp.Reply) -> bool:
-        """Let it leave, and answer it with this reply unless its ticket is filled."""
+        """End the wait with this reply; return False if it is too late for that."""
 
     def on_filled(self, reply: Any, receipt: Receipt) -> None:
-        """Called with its reply."""
+        """Send the reply to the client, and call `receipt` with the result."""
 
     def on_left(self) -> None:
-        """Called when it has left without anything."""
+        """Called when the ticket has left, and has popped nothing."""
 
     def on_gone(self, args: list[bytes] | None = None) -> None:
-        """Called when it has to ask again, perhaps with another command."""
+        """Called when the command has to ask for a new ticket, with `args` if these are given."""
 
     def on_failed(self, error: resp.ReplyError) -> None:
-        """Called when no leader can tell its outcome. What it may have popped is returned."""
+        """Called when no leader can tell the outcome. An element that was popped will return."""
 
 
 class SessionHost(Protocol):
@@ -87,7 +96,7 @@ class SessionHost(Protocol):
 
 
 class Claim:
-    """A ticket that its claimant waits for."""
+    """A front's record of a ticket, until the reply is delivered. `call` is the encoded command."""
 
     def __init__(
         self, session: BucketSession, claimant: Claimant, serial: int, call: bytes, asked_s: float
@@ -96,7 +105,7 @@ class Claim:
         self.call, self.asked_s = call, asked_s
         self.is_leaving = False
         self.is_doubted = False
-        """Whether its claimant asks again once it has left: it may not have waited until then."""
+        """Whether the ticket may have been evicted. After it has left, its claimant asks again."""
 
     @property
     def can_cancel(self) -> bool:
@@ -104,11 +113,11 @@ class Claim:
         return self.serial not in self.session.confirming
 
     def leave(self) -> None:
-        """Let it wait no longer."""
+        """Ask the leader to end the wait. If the ticket is filled first, its reply still comes."""
         self.session.leave(self)
 
     def cancel(self) -> bool:
-        """Give it up. Return False if that is too late: then its claimant is still called."""
+        """Give the ticket back. Return False if that is too late: the claimant is still called."""
         return self.session.cancel(self)
 
 
@@ -117,15 +126,15 @@ class _Flight:
 
     def __init__(self, evictions: int, now_s: float) -> None:
         self.evictions = evictions
-        """How many the front knew of when it made the message."""
+        """The count of evictions that the front knew when it made the message."""
         self.new: list[tuple[int, bytes]] = []
         self.done: list[int]
         self.back: list[int]
         self.leave: list[int]
         self.began_s = self.alive_s = now_s
-        """`alive_s` is also the last time at which a long command was known to delay it."""
+        """Timeouts count from `alive_s`, which advances whenever the leader says it is busy."""
         self.leader = 0
-        """The node that has got it last."""
+        """The node to which the message was last sent; 0 if it has to be sent again."""
         self.resend_s = 0.0
 
 
@@ -138,7 +147,7 @@ class _Next:
         self.back: list[int] = []
         self.leave: list[int] = []
         self.is_due = False
-        """Whether it leaves even if they are empty."""
+        """Whether the message is sent even if all lists are empty."""
 
     def __bool__(self) -> bool:
         return bool(self.new or self.done or self.back or self.leave or self.is_due)
@@ -156,7 +165,7 @@ class BucketSession(Lingering):
         linger.senders.append(self)
         self._turn, self._router, self._channel = host.turn, host.router, host.channel
         self.is_ticking = False
-        """Whether its host has it among the sessions that get ticks."""
+        """Whether `Front` gives this session ticks."""
         self.bucket = bucket
         self.delayed_s = -inf
         """When a long command was last known to delay its message."""
@@ -165,7 +174,7 @@ class BucketSession(Lingering):
         self._claims: dict[int, Claim] = {}
         """By serial number, oldest first."""
         self._unleased: dict[int, Any] = {}
-        """The replies that wait for the lease."""
+        """By serial number: the replies that wait until the lease is renewed."""
         self.confirming: dict[int, tuple[Claimant, Any, int]] = {}
         """The replies that wait for the answer to their `done`, with the count of evictions."""
         self._unconfirmed = 0
@@ -173,10 +182,11 @@ class BucketSession(Lingering):
         self._next = _Next()
         self._flight: _Flight | None = None
         self._start = 0
-        """That of this node, 0 until it is durable."""
+        """This node's start number, 0 until it is durable."""
         self._number = self._evictions = 0
         self._sent_s = self.answered_s = -inf
-        """When the last message was first sent, and when the lease began."""
+        """When the last message began, and when the newest message or local entry began that the
+        group has answered. The lease counts from `answered_s`."""
         self._local_leadership: object = None
         """The group and the term in which this node serves the bucket, None if it does not. It
         also changes with each fence, as that evicts even the leader's own tickets."""
@@ -190,7 +200,7 @@ class BucketSession(Lingering):
 
     @property
     def has_tickets(self) -> bool:
-        """Whether the bucket has tickets that it must not take back."""
+        """Whether clients still need some tickets, so that the front must not be evicted."""
         return bool(self._claims or self._unconfirmed)
 
     @property
@@ -200,13 +210,13 @@ class BucketSession(Lingering):
 
     @property
     def is_stuck(self) -> bool:
-        """Whether its message has had no answer for as long as clients wait."""
+        """Whether the message has been unanswered for so long that commands may time out."""
         flight = self._flight
         return flight is not None and self._turn.now_s - flight.alive_s >= limits.HOLD_LONGEST_S
 
     @property
     def needs_ticks(self) -> bool:
-        """Whether it has to repeat a message, or to send heartbeats."""
+        """Whether the session has a message to repeat, or owes another node heartbeats."""
         return self.is_sending or (self.has_tickets and self._local_leadership is None)
 
     # From claimants
@@ -215,11 +225,15 @@ class BucketSession(Lingering):
         """Ask for a ticket."""
         claim = self._add_claim(claimant, next(self._serials), call)
         self._next.new[claim.serial] = claim
-        self.want_message()  # also if it is cancelled: the first one ends the last start's tickets
+        # Send even if the claim is cancelled: the first message ends the last start's tickets.
+        self.want_message()
         return claim
 
     def adopt(self, claimant: Claimant, serial: int) -> Claim:
-        """Claim the ticket that a script has filled. The answer to `leave` tells if it is gone."""
+        """Claim a ticket that a script has filled.
+
+        A filled ticket cannot leave, so the answer to `leave` tells whether it still exists.
+        """
         claim = self._add_claim(claimant, serial, b"")
         self.leave(claim)
         return claim
@@ -232,7 +246,7 @@ class BucketSession(Lingering):
         return claim
 
     def leave(self, claim: Claim) -> None:
-        """See `Claim`."""
+        """Report a ticket as `leave`. If it is not sent yet, `_take` does that when it is."""
         if not claim.is_leaving and claim.serial in self._claims:
             claim.is_leaving = True
             if claim.serial not in self._next.new:
@@ -240,7 +254,7 @@ class BucketSession(Lingering):
                 self._wake()
 
     def cancel(self, claim: Claim) -> bool:
-        """See `Claim`."""
+        """Forget a claim, and report its ticket as `back` if it was sent; see `Claim.cancel`."""
         if self._claims.pop(claim.serial, None) is not None:
             self._unleased.pop(claim.serial, None)
             if self._next.new.pop(claim.serial, None) is None:
@@ -255,7 +269,7 @@ class BucketSession(Lingering):
         return self._local_leadership is not None and self._leadership_changed_s < time_s
 
     def report(self, serial: int, is_done: bool) -> None:
-        """End the ticket of a reply with `done`, or else with `back`."""
+        """End a grace: confirm its pop with `done`, or return the element with `back`."""
         self._unconfirmed -= 1
         (self._next.done if is_done else self._next.back).append(serial)
         self._wake()
@@ -266,7 +280,7 @@ class BucketSession(Lingering):
         return len(self._next.new)
 
     def send(self, may_begin: bool) -> None:
-        """Begin the next message if it may, or repeat the present one if that is due."""
+        """Begin the next message if `may_begin`, or repeat the unanswered one if that is due."""
         now_s = self._turn.now_s
         if self._flight is None:
             if not (may_begin and self._next):
@@ -285,6 +299,7 @@ class BucketSession(Lingering):
         self._channel.send(leader, head, args)
 
     def _take(self) -> _Flight:
+        """Return the next message. Tickets beyond its limits stay for the one after it."""
         flight, lists = _Flight(self._evictions, self._turn.now_s), self._next
         flight.done, lists.done = _split(lists.done)
         flight.back, lists.back = _split(lists.back)
@@ -304,6 +319,7 @@ class BucketSession(Lingering):
         return flight
 
     def want_message(self) -> None:
+        """Send a message soon, even an empty one."""
         self._next.is_due = True
         self._wake()
 
@@ -313,7 +329,7 @@ class BucketSession(Lingering):
         self._linger.touch()
 
     def tick(self) -> None:
-        """Repeat the message, or send a heartbeat; end the claims that cannot wait for it."""
+        """Repeat the message or send a heartbeat, and fail the claims that have waited too long."""
         flight, now_s = self._flight, self._turn.now_s
         if flight is not None:
             if flight.leader and now_s >= flight.resend_s:
@@ -336,7 +352,7 @@ class BucketSession(Lingering):
         ]
 
     def route_again(self, reconnected: int = 0) -> None:
-        """Called when another node may lead, or with a node to which frames may have been lost."""
+        """Look for the leader again. Repeat a message that went to the node `reconnected`."""
         self._route.forget()
         if self._flight is not None:
             if self._flight.leader == reconnected:
@@ -362,6 +378,7 @@ class BucketSession(Lingering):
         return shard.gid, shard.raft.term, shard.ownership.fencings
 
     def _revalidate(self, claims: list[Claim]) -> None:
+        """Let these tickets leave, so that each claimant gets its reply or asks again."""
         for claim in claims:
             claim.is_doubted, claim.is_leaving = True, False  # an earlier answer is outdated
             self.leave(claim)
@@ -387,7 +404,7 @@ class BucketSession(Lingering):
         elif notice is Notice.REFUSED:
             new = {*self._next.new, *dict(flight.new)}
             refused = [it for it in self._claims.values() if it.is_leaving or it.serial in new]
-            # Its repeats must not execute what was refused: a read of a group cannot be undone.
+            # Repeats of the message must lack the refused calls: `back` cannot undo an XREADGROUP.
             flight.new = []
             self._fail(refused, resp.ReplyError(content))
         elif node_id == flight.leader:
@@ -395,6 +412,11 @@ class BucketSession(Lingering):
             self._route.redirect(parse_int(content) or 0)
 
     def _on_answer(self, flight: _Flight, evictions: int, numbers: Sequence[int]) -> None:
+        """Renew the lease, and settle the claims that have waited for this message.
+
+        `numbers` has the count of evictions before the message, and then the serial numbers of the
+        tickets that could not leave because they are filled.
+        """
         self._flight, self.answered_s = None, max(self.answered_s, flight.began_s)
         self._note_evictions(evictions)
         evictions_before = numbers[0]
@@ -406,6 +428,7 @@ class BucketSession(Lingering):
         for serial in flight.done if self.confirming else ():
             if serial in self.confirming:
                 claimant, reply, evictions_then = self.confirming.pop(serial)
+                # Deliver unless an eviction may have returned the element before `done` came.
                 if evictions_before // RETURN == evictions_then // RETURN:
                     self._fill(claimant, reply, do_nothing)
                 elif claimant.is_move:  # `done` has deleted its ticket, undone or not
@@ -430,6 +453,7 @@ class BucketSession(Lingering):
     def _on_outcomes(
         self, node_id: int, evictions: int, outcomes: list[tuple[int, Outcome, bytes]]
     ) -> None:
+        """Pass outcomes on to their claimants, unless an eviction has overtaken the notice."""
         if evictions < self._evictions:
             return
         self._note_evictions(evictions)
@@ -450,6 +474,7 @@ class BucketSession(Lingering):
                 claim.claimant.on_gone(calls.split(body)[1])
 
     def _deliver(self, claim: Claim, reply: Any, confirms_first: bool) -> None:
+        """Send a reply and begin its grace, unless it has to wait for the lease or for `done`."""
         claimant, serial = claim.claimant, claim.serial
         if not claimant.takes_reply():
             return

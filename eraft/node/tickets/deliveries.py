@@ -1,4 +1,9 @@
-"""The leader sends the outcome of each ticket to its front, and again until the ticket is gone."""
+"""The leader's delivery of filled tickets to their fronts.
+
+Any client's push can fill a ticket, so the front does not know when to ask, and the leader tells
+it. A frame can be lost, and a new leader does not know what the last one has sent. So each outcome
+is sent again until its ticket is gone. `TicketServer` calls `on_filled` after entries, and `tick`.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +14,9 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.tickets.ticket_frames import OUTCOME, Notice, Outcome, TicketChannel
 from eraft.shardkv.tickets.records import State, Ticket
 
-RESEND_S = 1.0  # it doubles: a client that reads slowly keeps its ticket for long
+RESEND_S = 1.0  # the first pause; it doubles, as a client that reads slowly keeps its ticket long
 RESEND_LONGEST_S = 8.0
-RESENT_BYTES = 4 * limits.MIB  # in a tick, and one more reply
+RESENT_BYTES = 4 * limits.MIB  # a tick repeats no further replies once it has sent so much
 _AGAIN, _FILLED, _OUTCOMES = State.AGAIN, Outcome.FILLED, Notice.OUTCOMES
 _OUTCOME_BYTES = OUTCOME.size  # in a frame, without its data
 
@@ -33,20 +38,23 @@ class Deliveries:
         self._table = shard.state_machine.tickets
         self._index = self._table.index
         self._due: dict[Ticket, tuple[float, float]] = {}
-        """When each is sent next, and the pause after that."""
+        """For each ticket: when it is sent next, and the pause after that."""
         self._parcels: dict[tuple[int, int], _Parcel] = {}
         """By bucket and front."""
         self._ownership = -1
 
     def on_filled(self) -> None:
         """Send the tickets that entries have filled."""
-        if not self._shard.rows.torn:  # an eviction may have raised its count, but not be done
+        if not self._shard.rows.torn:  # a half-applied eviction may yet take these tickets back
             filled = dict.fromkeys(self._index.filled)
             self._index.filled.clear()
             self._send_filled(filled, limits.COUNT_LIMIT)
 
     def tick(self) -> None:
-        """Send tickets again, and those of earlier leaders; tell of groups that are gone."""
+        """Send the tickets that are due again, and those filled under earlier leaders.
+
+        Also tell fronts of the tickets that wait for a consumer group which no longer exists.
+        """
         shard, table, now_s = self._shard, self._table, self._shard.turn.now_s
         if shard.rows.torn:
             return

@@ -1,7 +1,11 @@
-"""The leader takes back the tickets of fronts that have fallen silent.
+"""Evictions: the leader takes back the tickets of fronts that have fallen silent.
 
-Silence counts from the last *new* message: a front that gets no answers repeats its old one. It
-counts only while this leader could have logged a message, and never faster than real time.
+The tickets of a dead front would take jobs that no worker gets. So the leader logs an `_EVICT`:
+first for the waiting tickets, and after a longer silence for the filled ones, whose elements
+return. `TicketServer` calls this at ticks, when a link breaks, and when its buckets change.
+
+Silence counts from the last *new* message, because a front that gets no answers repeats its old
+one. It counts only while this leader could have logged a message, and never faster than real time.
 """
 
 from __future__ import annotations
@@ -15,13 +19,13 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.tickets import messages
 from eraft.shardkv.tickets.messages import Extent, Head
 
-CHECK_S = 0.25  # between two looks at all sessions
+CHECK_S = 0.25  # the interval at which all sessions are checked
 
 
 @dataclass(slots=True)
 class _Silence:
     message: tuple[int, int]
-    """The start and the number of the last one."""
+    """The start and the number of the front's last message."""
     duration_s: float = 0.0
     eviction: NoReply | None = None
 

@@ -1,4 +1,8 @@
-"""Evidence."""
+"""The observations about one reply, from which its verdict follows.
+
+A verdict can take many ticks. `Verdicts` keeps what it has seen so far in `Grace.evidence`. Most
+graces end with the client's next pop, and never get any.
+"""
 
 from dataclasses import dataclass
 from math import inf
@@ -8,17 +12,18 @@ _BATCHES = 2  # of a database: the one under way, and that of the commands behin
 
 @dataclass(slots=True)
 class Probe:
-    """The message that follows a grace, and the batches that are awaited behind its answer."""
+    """A message that the front sends after a grace, to learn whether the group still answers."""
 
     asked_s: float
     batches: int = _BATCHES
+    """How many relayed batches still have to end, once the message is answered."""
     awaited_s: float = inf
     """The batches that began until then are awaited next."""
 
 
 @dataclass(slots=True)
 class Evidence:
-    """What is known of a reply."""
+    """The progress of a reply, and of the commands that its worker may have sent since."""
 
     progress_s: float
     """When `acknowledged_bytes` last grew."""
@@ -29,4 +34,4 @@ class Evidence:
     """When a long command last delayed the job's group, which is no fault."""
     probe: Probe | None = None
     awaits_note: bool = False
-    """Whether nothing else is missing. A stall from then on may be the worker's own."""
+    """Whether only Celery's note may be missing. A delay is then the worker's, and no stall."""

@@ -1,4 +1,9 @@
-"""The sessions of a front. A tick costs nothing for those that only wait."""
+"""The front's side of tickets: the entry point for this node's blocked commands.
+
+`clients/blocking/` asks for tickets here, and `clients/script_tickets.py` adopts those of scripts.
+`Front` keeps one `BucketSession` for each bucket, and passes the leaders' notices on to it. A node
+can have thousands of sessions, so only those that have messages or heartbeats to send get ticks.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +21,11 @@ FIRST_RESERVED = 1 << 62  # of the serial numbers for scripts; sessions count th
 
 
 class Front:
-    """The tickets of this node's clients. `confirms_first` tells whether none may come twice."""
+    """The tickets of this node's clients.
+
+    `confirms_first` returns whether `redeliver` is `never`: then a pop is confirmed before its
+    reply is sent, so that no element comes twice.
+    """
 
     def __init__(
         self, router: Router, relays: Relays, graces: Graces, confirms_first: Callable[[], bool]
@@ -43,11 +52,11 @@ class Front:
 
     @property
     def is_settled(self) -> bool:
-        """Whether leaders know of all replies that were sent, as far as they can be reached."""
+        """Whether all graces have ended, and are reported to the leaders that can be reached."""
         return not self.graces and all(it.is_stuck or not it.is_sending for it in self._ticking)
 
     def ask(self, claimant: Claimant, bucket: int, call: bytes) -> Claim:
-        """Ask for a ticket."""
+        """Ask for a ticket. A client that pops again also ends the grace of its last reply."""
         self.graces.end(claimant.client_id)
         return self._session(bucket).ask(claimant, call)
 
@@ -66,7 +75,11 @@ class Front:
         return session
 
     def looks_after(self, bucket: int, start: int) -> bool:
-        """Return whether it ends the tickets that a start of this node has in a bucket."""
+        """Return whether the tickets that a start of this node has in a bucket need no eviction.
+
+        Those of the present start are in use. Those of an earlier one end with the first message of
+        a new session.
+        """
         return bucket in self.sessions or start == self._start.number
 
     def start_number(self) -> int:
@@ -93,7 +106,7 @@ class Front:
                     del self._active[session]
 
     def route_again(self, reconnected: int = 0) -> None:
-        """Called when other nodes may lead, or with a node to which frames may have been lost."""
+        """Called when leaders may have changed, or frames to the node `reconnected` may be lost."""
         for session in self._ticking:
             session.route_again(reconnected)
 

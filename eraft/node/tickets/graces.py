@@ -1,9 +1,12 @@
-"""A ticket is kept for a moment after its reply is sent: the *grace*.
+"""The confirmation of a pop: its ticket is kept for a moment after the reply, the *grace*.
 
 Celery, RQ and huey send commands between the pop and the job, and drop the job if those fail. So a
-front that fails just behind a reply must not have confirmed it. The client's next pop confirms the
-reply early, if TCP has acknowledged it: a pipelined pop was sent before the reply came, and proves
-nothing. Any other end needs a verdict: see `verdicts`.
+front that fails just after a reply must not have confirmed it.
+
+`BucketSession` begins a grace with each reply, and `Grace.close` confirms the pop or returns its
+element. The client's next pop confirms it early (`Graces.end`), if TCP has acknowledged the reply:
+a pipelined pop was sent before the reply came, and proves nothing. If the grace ends by time or by
+a hang-up, `verdicts.py` decides.
 """
 
 from __future__ import annotations
@@ -25,7 +28,7 @@ _KEY_AND_ELEMENT: Final = 2
 
 
 class Verdict(Enum):
-    """What a front does with the ticket of a reply."""
+    """The decision on a ticket: confirm its pop, return its element, or decide later."""
 
     DONE = auto()
     BACK = auto()
@@ -45,7 +48,7 @@ class TicketSession(Protocol):
 
 
 class Recipient(Protocol):
-    """The command that gets a reply; see `Claimant`."""
+    """The command that gets a reply: the part of a `Claimant` that a grace needs."""
 
     client_id: int
     takes_elements: bool
@@ -72,7 +75,7 @@ class Grace:
         """The offset behind the reply in the socket's output; -1 until the kernel has it."""
         self.hung_up_s = -inf
         self.followed_s = inf
-        """When the client popped again."""
+        """When the client popped again; inf if it has not."""
         self.note: Note | None = None
         self.evidence: Evidence | None = None
         """What `Verdicts` has found out so far."""
@@ -101,7 +104,7 @@ class Grace:
         return 0 <= self.end_bytes <= acknowledged_bytes
 
     def close(self, is_done: bool) -> None:
-        """Report its ticket."""
+        """End the grace: confirm the pop if `is_done`, or else have its element returned."""
         self._is_closed = True
         if self.note is not None:
             self._graces.notes.forget(self.note, is_done)
@@ -118,13 +121,13 @@ class Graces:
         self.turn = turn
         self.clients = clients
         self.refused_s = -inf
-        """When this node last turned any client away. Later replies need no verdict for that."""
+        """When this node last turned any client away. A grace from before then needs a verdict."""
         self.notes = Notes()
         self._judge = judge
         self._open: dict[int, Grace] = {}
-        """The newest one of each client, by its id."""
+        """By the id of the client: its newest grace."""
         self._followed: dict[int, deque[Grace]] = {}
-        """By the id of the client: earlier ones, which wait only for TCP, oldest first."""
+        """By the id of the client: earlier graces that wait for TCP's ACK, oldest first."""
 
     def __len__(self) -> int:
         return len(self._open) + sum(map(len, self._followed.values()))
@@ -156,7 +159,7 @@ class Graces:
             del self._followed[client_id]
 
     def end(self, client_id: int) -> None:
-        """Called when a client pops again."""
+        """Called when a client pops again. That confirms its last pop, if the reply has arrived."""
         if (grace := self._open.get(client_id)) is None:
             return
         self._confirm_arrived(client_id)
@@ -191,7 +194,7 @@ class Graces:
         """Ask for the verdicts that are due."""
         for client_id in list(self._followed):
             self._confirm_arrived(client_id)
-        due = [it[0] for it in self._followed.values()]  # the later ones cannot arrive before it
+        due = [it[0] for it in self._followed.values()]  # TCP acknowledges the oldest reply first
         due += [it for it in self._open.values() if it.due_s <= self.turn.now_s]
         for grace in due:
             self._decide(grace)

@@ -5,6 +5,8 @@ waits for the note. That comes on another connection, and is matched by the tag 
 
 Only a connection whose previous job was noted has to wait. Any other may belong to a program that
 writes no notes, or that sends them to another node.
+
+`Graces` calls `expect` for each such job, and the relay shows its answered writes to `on_written`.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ class Note:
 
     @property
     def is_missing(self) -> bool:
-        """Whether it is expected, and is not stored yet."""
+        """Whether the worker is known to write notes, and has not stored this one yet."""
         return self.client.notes_jobs and not self.is_stored
 
 
@@ -47,7 +49,7 @@ class Notes:
         return note
 
     def forget(self, note: Note, is_done: bool) -> None:
-        """Called when the ticket of a job ends. One that returns tells nothing about its worker."""
+        """Called when a job's ticket ends. A confirmed job shows if its worker writes notes."""
         if not note.is_stored:
             self._remove(note)
         if is_done:

@@ -1,9 +1,13 @@
-"""The channel between fronts and leaders for tickets, and its frames. Integers are big-endian.
+"""The channel for tickets between fronts and leaders, and its wire format.
+
+A `BucketSession` sends *messages* to the leader. `TicketServer` and `Deliveries` send *notices*
+back. A message goes into the log as it is, so it is checked here on arrival. Integers are
+big-endian.
 
     TICKETS    a `_TICKETS` command, as in an entry: see `eraft.shardkv.tickets.messages`
     TICKETED   u8 notice, the head of a message, data
 
-The head has the bucket's count of evictions in an ANSWER and in OUTCOMES.
+In an ANSWER and in OUTCOMES, the head has the group's present count of this front's evictions.
 """
 
 import struct
@@ -21,7 +25,7 @@ from eraft.shardkv.tickets.messages import CALLS_AT, HEAD, NEW, SERIAL_BYTES, TI
 from eraft.types import BUCKETS
 
 Head: TypeAlias = tuple[int, int, int, int, int]
-"""The fields of `messages.Head`: bucket, node, start, number and evictions. It is cheap to make."""
+"""Bucket, node, start, number and evictions. The named `messages.Head` is too slow to make."""
 
 _NOTICE: Final = struct.Struct(">B" + HEAD.format[1:])
 _SERIAL: Final = struct.Struct(">Q")
@@ -31,16 +35,16 @@ _pack_outcome, _unpack_outcome, _OUTCOME_BYTES = OUTCOME.pack, OUTCOME.unpack_fr
 
 
 class Notice(IntEnum):
-    """What a leader tells a front. All but the last one answer a message."""
+    """The kinds of a leader's notices. All but OUTCOMES answer a message."""
 
     ANSWER = 0
-    """It is executed. With u64 `Answer.evictions_before`, and a u64 for each of `Answer.kept`."""
+    """The message is applied. The data is `Answer.evictions_before` and `Answer.kept`, as u64s."""
     REDIRECT = 1
-    """Send it again. With the node that may serve the bucket, in decimal, or 0."""
+    """Send the message again. The data is the node that may serve the bucket, in decimal, or 0."""
     REFUSED = 2
-    """With the error: the disks are too full for any entry."""
+    """The disks are too full for any entry. The data is the error."""
     BUSY = 3
-    """Another answer follows a long command: no client is to time out."""
+    """A long command or an overload delays the answer, so no client is to time out."""
     OUTCOMES = 4
     """For each of some tickets: u64 serial number, u8 `Outcome`, u32 size, data."""
 
@@ -49,11 +53,11 @@ class Outcome(IntEnum):
     """What has become of a ticket."""
 
     FILLED = 0
-    """With the reply, in `reply_codec`."""
+    """The command is executed. The data is its reply, by `reply_codec`."""
     AGAIN = 1
-    """With the call to ask for in its place."""
+    """The front has to ask for a new ticket. The data is the call for that."""
     ENDED = 2
-    """With an error: it still waits, but its consumer group is gone."""
+    """The ticket waits for a consumer group that is gone. The data is the error."""
 
 
 _NOTICES: Final = tuple(Notice)
@@ -69,9 +73,9 @@ class TicketChannel:
     """
 
     on_message: Callable[[Head, list[bytes]], None]
-    """Takes a `_TICKETS` as its leader."""
+    """Called at the leader, with the head and the arguments of a `_TICKETS`."""
     on_notice: Callable[[int, Notice, Head, Any], None]
-    """Takes a notice of some node as its front."""
+    """Called at the front, with the leader's node id, the notice, its head and its content."""
 
     def __init__(self, channel: Channel) -> None:
         self._channel = channel
@@ -133,7 +137,7 @@ def command(
     back: Sequence[int],
     leave: Sequence[int],
 ) -> list[bytes]:
-    """Return the `_TICKETS` for the fields of a `messages.Message`. It has equal calls once."""
+    """Return the `_TICKETS` for the fields of a message. Equal calls are sent once."""
     indexes: dict[bytes, int] = {}
     fields = []
     for serial, call in new:

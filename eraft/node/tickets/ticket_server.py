@@ -1,4 +1,9 @@
-"""The leader's side of tickets: it logs the messages of fronts, and answers them."""
+"""The leader's side of tickets: it logs the messages of fronts, and answers them.
+
+A ticket must survive its leader, so each message goes through the log as a `_TICKETS`, and is
+answered once that is applied. `TicketChannel` brings the messages. `replica_events.py` reports
+which groups this node leads, and each of these gets its `Deliveries` and `Evictions`.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,7 @@ from eraft.shardkv.tickets import calls
 from eraft.shardkv.tickets.messages import CALLS_AT, LEAVE_AT, Answer
 from eraft.shardkv.transactions import ERROR
 
-LINGERING_CALLS = 32  # different ones in a message; with more it is worth an entry of its own
+LINGERING_CALLS = 32  # a message with more different calls is worth an entry of its own
 _ANSWER = Notice.ANSWER
 
 
@@ -59,7 +64,7 @@ class TicketServer:
         self.channel.on_message = self._on_message
 
     def count(self) -> TicketCounts:
-        """Return the counts of the groups led here."""
+        """Return the statistics of tickets in the groups that this node leads."""
         counts = [it.shard.state_machine.tickets.count() for it in self._led.values()]
         return TicketCounts(
             sum([it[0] for it in counts]), sum([it[1] for it in counts]), self._returned
@@ -76,7 +81,7 @@ class TicketServer:
         self._led[shard.gid].evictions.check()
 
     def on_front_lost(self) -> None:
-        """Called when a link is down: no element is to go to the clients behind it."""
+        """Called when a link is down. Evict that front's waiting tickets before they take jobs."""
         for led in self._led.values():
             led.evictions.check()
 
@@ -150,9 +155,9 @@ class Request:
                 shard.proposing.linger_for_next()
 
     def _only_waits(self) -> bool:
-        """Return whether it has new tickets, and no client waits for its entry.
+        """Return whether the message has new tickets that must all wait, and none that leaves.
 
-        They would all wait for a push. If that comes soon, both share an entry.
+        Then no client gains from an early entry, so the message may linger for the next push.
         """
         rows, new = self.shard.rows, self._args[CALLS_AT:]
         if not 0 < len(new) <= LINGERING_CALLS or self._args[LEAVE_AT] or rows.partial:
@@ -169,7 +174,7 @@ class Request:
         return calls.encode(b"", [ERROR, bytes(refusal)]) if refusal else call
 
     def resolve(self, replies: list[Any], start: int) -> None:
-        """Answer the front. It gets the tickets that could not leave again, as it may lack them."""
+        """Answer the front. Tickets that could not leave are filled, so deliver those again."""
         answer = replies[start]
         if type(answer) is not Answer:
             self._redirect()
@@ -184,7 +189,7 @@ class Request:
         self._server.channel.notify(_ANSWER, head, [answer.evictions_before, *answer.kept])
 
     def fail(self, error: resp.ReplyError) -> None:
-        """Called if it is not executed, or if that is unknown."""
+        """Called if the message was not applied, or if that is unknown."""
         self._redirect()
 
     def close_on_error(self, error: Exception) -> None:

@@ -1,4 +1,8 @@
-"""The verdict on a reply whose grace ends by time, by a hang-up, or after an error.
+"""The verdict on a pop: whether its front confirms it, or returns the element to its key.
+
+A worker never says that it has begun a job, so the front has to infer it. `Graces` calls `give`
+when a grace ends by time, by a hang-up, or after an error, and then at each tick until it is
+decided. `docs/internals/tickets.md` has the rules as a table.
 
 A job is *done* once its worker's machine has acknowledged the reply, and the commands that the
 worker may have sent since are answered. The front cannot tell which connections are the worker's,
@@ -24,7 +28,7 @@ from eraft.node.tickets.graces import Grace, Verdict
 from eraft.node.turn import Turn
 
 OUTAGE_ERRORS: Final = (b"-CLUSTERDOWN ", b"-TIMEOUT ", b"-TRYAGAIN ")
-_ROUNDING_S: Final = 1e-6  # of an arrival, which follows from its deadline
+_ROUNDING_S: Final = 1e-6  # the error of an arrival time that is computed from a deadline
 
 
 class Verdicts:
@@ -39,7 +43,7 @@ class Verdicts:
         pause: Pause,
         has_starved: Callable[[float, float], bool],
     ) -> None:
-        """`has_starved` is that of `WaitingClients`."""
+        """`has_starved` returns whether a command of some period still waits for a batch."""
         self._has_starved = has_starved
         self._turn = turn
         self._router = router
@@ -119,7 +123,8 @@ class Verdicts:
             return True
         if client.standalone:
             return self._database_error_s.get(grace.database, -inf) >= began_s
-        # An error names no group. One that this node leads refuses only commands that have waited.
+        # In cluster mode an error names no group. But a group that is led here refuses a command
+        # only after it has waited, so an earlier error was about another group.
         wait_s = limits.HOLD_NO_LEADER_S if grace.session.has_led_since(began_s) else 0.0
         return self._cluster_error_s >= since_s + wait_s
 
@@ -141,7 +146,7 @@ class Verdicts:
         the front first sends a message, and waits for its answer.
         """
         now_s, session, client = self._turn.now_s, grace.session, grace.client
-        if self._pause.stops(write=True):  # it holds them outside the batches and entries
+        if self._pause.stops(write=True):  # CLIENT PAUSE holds commands where no probe sees them
             evidence.probe = None
             return False
         if (probe := evidence.probe) is None:
