@@ -65,7 +65,7 @@ RELAY: Final = 15
 RELAYED: Final = 16
 """The leader's answer: see `relay_frames`."""
 WAITS: Final = 17
-"""Blocking commands begin or end to wait at the leader, or are woken: see there."""
+"""The waits of an older front, which has no tickets: `eraft.node.legacy.older_fronts`."""
 FOLLOW: Final = 18
 """A node asks the leader of a group for events: `eraft.node.events.event_frames`."""
 EVENTS: Final = 19
