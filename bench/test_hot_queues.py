@@ -57,7 +57,7 @@ class Scripts:
     def run(self, commands: list[Command]) -> list[Any]:
         """Return the replies to a batch of EVALSHA."""
         group, replies, writes = self._group, [], []
-        calls = self._calling.calls_on(group.rows, group.index + 1, group.wall_ms, plain=True)
+        calls = self._calling.calls_on(group.rows, group.index + 1, group.wall_ms, is_fast=True)
         for _, sha1, keys, *rest in commands:
             calls.begin(self._bucket_of(rest[0]))
             calls.fast_path_commands = self._calling.PLAIN

@@ -69,8 +69,8 @@ def test_a_form_is_measured(eraft: Standalone) -> None:
 
 
 def test_a_worker_acknowledges_the_entry_that_it_got(eraft: Standalone) -> None:
-    figures = queues.measure_jobs(JOBS["stream"], 1, eraft, 0)
-    assert 0 < figures[LEADER_US] < figures[SERVERS_US]
+    stats = queues.measure_jobs(JOBS["stream"], 1, eraft, 0)
+    assert 0 < stats[LEADER_US] < stats[SERVERS_US]
     with cliffs.connect(eraft) as connection:
         # The first job has ended, and the last one may be under way.
         assert connection.call("XPENDING", "{bench}:stream", "workers")[0] <= 1
@@ -78,8 +78,8 @@ def test_a_worker_acknowledges_the_entry_that_it_got(eraft: Standalone) -> None:
 
 @pytest.mark.parametrize("name", ["queue-mixed", "queue-set"])
 def test_the_main_thread_is_a_part_of_the_leader(eraft: Standalone, name: str) -> None:
-    figures = queue_rounds.LOADS[name].measure(eraft, 0.5)
-    assert 0 < figures[MAIN_US] < figures[LEADER_US]
+    stats = queue_rounds.LOADS[name].measure(eraft, 0.5)
+    assert 0 < stats[MAIN_US] < stats[LEADER_US]
 
 
 @pytest.mark.usefixtures("eraft")

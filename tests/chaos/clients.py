@@ -125,7 +125,7 @@ class Client(threading.Thread):
         self._values = 0
         self._connections: dict[str, tuple[Wire, int]] = {}
         self._opened = 0
-        self._places = 0
+        self._positions = 0
         self._leaders: dict[int, str] = {}
 
     def run(self) -> None:
@@ -183,10 +183,10 @@ class Client(threading.Thread):
             return commands
         operations = []
         for name, value in commands:
-            self._places += 1
+            self._positions += 1
             now_s = time.monotonic()
             operations.append(
-                Operation(name, value, now_s, connection=connection, place=self._places)
+                Operation(name, value, now_s, connection=connection, position=self._positions)
             )
         refused: list[Operation] = []
         try:
@@ -282,13 +282,13 @@ def result(wire: Wire, line: bytes) -> bytes | int | str | None:
 
 def receive(wire: Wire, count: int) -> list[Reply]:
     """Wait for so many replies."""
-    data, place = b"", 0
+    data, offset = b"", 0
     replies: list[Reply] = []
     while len(replies) < count:
-        found = parse(data, place)
+        found = parse(data, offset)
         if found is not None:
             replies.append(found[0])
-            place = found[1]
+            offset = found[1]
         elif more := wire.socket.recv(65536):
             data += more
         else:

@@ -48,12 +48,12 @@ class ChaosNode(Node):
         address = network.addresses[self.name]
         self.client, self.peer, self.admin = (f"{address}:{port}" for port in PORTS)
 
-    def use_tls(self, authority: ca.CertificateAuthority) -> None:
+    def use_tls(self, issuer: ca.CertificateAuthority) -> None:
         """Add ports for TLS and HTTP. The certificate also names the hosts of balancers."""
         own, *others = (self.network.addresses[it] for it in (self.name, CLIENTS, BALANCER))
-        authority.issue(self.name, [own, *others], 30)
-        self.client_tls, files = f"{own}:{TLS_PORT}", authority.directory / self.name
-        self.flags += ["--machine", self.name, "--tls-ca", str(authority.file)]
+        issuer.issue(self.name, [own, *others], 30)
+        self.client_tls, files = f"{own}:{TLS_PORT}", issuer.directory / self.name
+        self.flags += ["--machine", self.name, "--tls-ca", str(issuer.file)]
         self.flags += ["--tls-cert", f"{files}.crt", "--tls-key", f"{files}.key"]
         self.flags += ["--client-tls", self.client_tls, "--http", f"{own}:{HTTP_PORT}"]
 
@@ -135,7 +135,7 @@ class ChaosCluster:
         tls: bool = False,
     ) -> None:
         """With `tls`, the directory gets ca.crt. The plain ports stay open."""
-        self._authority = ca.make(directory, "test") if tls else None
+        self._ca = ca.make(directory, "test") if tls else None
         self.mode = mode
         self.directory = directory
         self._flags = [str(flag) for flag in flags]
@@ -149,8 +149,8 @@ class ChaosCluster:
             for node_id in (1, 2, 3):
                 node = ChaosNode(node_id, self.directory, self.network, self._disk_bytes)
                 node.flags += self._flags
-                if self._authority:
-                    node.use_tls(self._authority)
+                if self._ca:
+                    node.use_tls(self._ca)
                 stack.callback(node.disk.unmount)
                 stack.callback(node.end)
                 self.nodes.append(node)
@@ -167,13 +167,13 @@ class ChaosCluster:
         self._stack.__exit__(kind, error, trace)
 
     def _found(self) -> None:
-        founding = {node.node_id: node.peer for node in self.nodes}
+        founders = {node.node_id: node.peer for node in self.nodes}
         for node in self.nodes:
             node.disk.mount()
-            node.format(node.node_id, founding).start()
+            node.format(node.node_id, founders).start()
         where = self.nodes[0].admin
         for gid in GROUPS:
-            wait_until(lambda gid=gid: joined(where, gid, list(founding)), f"group {gid} joins")
+            wait_until(lambda gid=gid: joined(where, gid, list(founders)), f"group {gid} joins")
         if self.mode == databases.STANDALONE:
             admin.ask(where, "META", "MODE", self.mode)
         admin.ask(where, "META", "OPEN")

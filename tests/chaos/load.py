@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Self
 
+from tests.chaos.bundles import BUNDLE, BUNDLE_OPERATIONS, BundleClient
 from tests.chaos.clients import KEYS, Client, Keys, kind_of
 from tests.chaos.cluster import GROUPS
-from tests.chaos.composed import BUNDLE, BUNDLE_OPERATIONS, ComposedClient
 from tests.chaos.counting import COUNTER, CountingClient
 from tests.chaos.pipelining import ALL_KEYS, PIPELINED, PIPELINED_OPERATIONS, PipeliningClient
 from tests.chaos.queues import KINDS, QUEUE_CLIENTS, Outage, QueueClient
@@ -21,9 +21,9 @@ from tests.linear.checker import Operation
 
 PROGRESS = 20
 OTHERS = (
-    ComposedClient,
-    ComposedClient,
-    ComposedClient,
+    BundleClient,
+    BundleClient,
+    BundleClient,
     CountingClient,
     PipeliningClient,
     PipeliningClient,
@@ -135,7 +135,7 @@ class Load:
         Call this after the clients have ended and everything is repaired.
         """
         found: dict[str, list[Operation]] = defaultdict(list)
-        readers = Client(self, 0), ComposedClient(self, 0)
+        readers = Client(self, 0), BundleClient(self, 0)
         for reader in readers:
             reader.stopping = threading.Event()
         for client in self._clients:

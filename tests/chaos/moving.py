@@ -27,8 +27,8 @@ from tests.clients.load import Failure, StockLoad, explain_stock
 
 LOAD_CLIENTS = 8
 KEYS = 24
-GROUPS_AT_MOST = 5
-RUNS_AT_MOST = 3
+MAX_GROUPS = 5
+MAX_RUNS = 3
 FILLED_BYTES = 16 * limits.MIB
 """Enough that a move takes a while at the lower rates."""
 RATES_BYTES_PER_S = (0, 2_000_000, 8_000_000)
@@ -74,11 +74,11 @@ def rebalance(cluster: ChaosCluster, rng: Random) -> str:
 
 
 def move(cluster: ChaosCluster, rng: Random) -> str:
-    """Move a few runs of buckets to a group: more would leave the table with hundreds of runs."""
+    """Move a few ranges of buckets to a group: more would leave the table with hundreds of them."""
     gid = rng.choice(cluster.groups())
     others = [(start, end) for start, end, owner in cluster.table()["buckets"] if owner != gid]
     runs = []
-    for start, end in rng.sample(others, min(RUNS_AT_MOST, len(others))):
+    for start, end in rng.sample(others, min(MAX_RUNS, len(others))):
         first = rng.randint(start, end)
         runs.append(f"{first}-{min(end, first + rng.choice((0, 100, BUCKETS)))}")
     if runs:
@@ -102,7 +102,7 @@ Action = Callable[[ChaosCluster, Random], str]
 def draw_action(cluster: ChaosCluster, rng: Random) -> Action:
     actions = [rebalance, move, cancel]
     count = len(cluster.groups())
-    if count < GROUPS_AT_MOST:
+    if count < MAX_GROUPS:
         actions += [add_group]
     if count > 2:
         actions += [remove_group]

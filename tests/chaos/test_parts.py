@@ -17,9 +17,9 @@ from typing import Any
 import pytest
 
 from eraft import limits
+from tests.chaos.bundles import BundleClient, Request
 from tests.chaos.callers import Caller, repeated
 from tests.chaos.clients import Client
-from tests.chaos.composed import ComposedClient, Request
 from tests.chaos.costly import show_costly
 from tests.chaos.disks import Disk
 from tests.chaos.load import Load, lost
@@ -227,7 +227,7 @@ def test_only_a_request_with_a_token_is_sent_again_after_a_lost_answer(token: bo
     words = [b"ERAFT.ONCE", b"{bundle:1}a", b"7"] * token + [b"GETSET", b"{bundle:1}a", b"v>"]
     operation = Operation("ANY", b"", 0.0, args=tuple(words[-3:]))
     answers = (b"$3", b"-TIMEOUT outcome unknown\r\n", b"$1\r\nv\r\n")
-    with serving(*answers[: 3 if token else 1], kind=ComposedClient) as (client, arrived):
+    with serving(*answers[: 3 if token else 1], kind=BundleClient) as (client, arrived):
         client.perform("bundle:1", Request(("tokens",), operation, [words], repeats=token))
         assert arrived == [arrived[0]] * (3 if token else 1)
         assert client.history["bundle:1"] == [operation]
@@ -240,7 +240,7 @@ def test_a_transaction_that_another_client_has_foiled_is_not_recorded() -> None:
     parts = ((b"DEL", b"{bundle:1}a"),)
     operation = Operation("ANY", b"", 0.0, parts=parts, watched=watched)
     commands = [[b"MULTI"], [*parts[0]], [b"EXEC"]]
-    with serving(b"+OK\r\n+QUEUED\r\n*-1\r\n", kind=ComposedClient) as (client, _):
+    with serving(b"+OK\r\n+QUEUED\r\n*-1\r\n", kind=BundleClient) as (client, _):
         client.perform("bundle:1", Request((), operation, commands))
         assert not client.history["bundle:1"]
         assert client.counts == {"foiled": 1}

@@ -16,7 +16,7 @@ from eraft.tools.certificates import ca
 from eraft.tools.certificates.certified_names import names_of
 
 
-def greet(certs: Path, name: str, host: str) -> None:
+def shake_hands(certs: Path, name: str, host: str) -> None:
     """Do a TLS handshake with a server that has a certificate; ssl.SSLError if that fails."""
     server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     server.load_cert_chain(certs / f"{name}.crt", certs / f"{name}.key")
@@ -57,9 +57,9 @@ def test_clients_find_the_name_that_they_use_in_the_certificate(
 ) -> None:
     made = ca.make(tmp_path, "shop")
     made.issue("m1", [given], 30)
-    greet(tmp_path, "m1", used)
+    shake_hands(tmp_path, "m1", used)
     made.issue("m1", made.issued()["m1"], 30)
-    greet(tmp_path, "m1", used)
+    shake_hands(tmp_path, "m1", used)
 
 
 @pytest.mark.parametrize(
@@ -152,9 +152,9 @@ def test_a_ca_is_dropped_only_when_nothing_needs_it(certs: Certs, tmp_path: Path
     assert "--drop-old-authority" in certs()
     assert "only the new CA" in certs("--drop-old-authority")
     assert old not in (tmp_path / "ca.crt").read_bytes()
-    greet(tmp_path, "m1", "127.0.0.1")
+    shake_hands(tmp_path, "m1", "127.0.0.1")
     (tmp_path / "ca.crt").write_bytes(old)
-    greet(tmp_path, "m1", "127.0.0.1")
+    shake_hands(tmp_path, "m1", "127.0.0.1")
 
 
 def test_an_interrupted_renewal_is_repeated(tmp_path: Path) -> None:
@@ -163,7 +163,7 @@ def test_an_interrupted_renewal_is_repeated(tmp_path: Path) -> None:
     ca.read(tmp_path, "shop").renew()
     (tmp_path / "ca.key").write_bytes(key)  # what is written last
     ca.read(tmp_path, "shop").issue("m1", ["127.0.0.1"], 30)
-    greet(tmp_path, "m1", "127.0.0.1")
+    shake_hands(tmp_path, "m1", "127.0.0.1")
     ca.read(tmp_path, "shop").renew().issue("m1", ["127.0.0.1"], 30)
-    greet(tmp_path, "m1", "127.0.0.1")
+    shake_hands(tmp_path, "m1", "127.0.0.1")
     assert (tmp_path / "ca.crt").read_text().count("BEGIN") == 2

@@ -41,9 +41,9 @@ def main() -> None:
     nodes = [address.rsplit(":", 1) for address in sys.argv[1:]]
     startup = [ClusterNode(host, int(port)) for host, port in nodes]
     more: dict[str, Any] = {}
-    if authority := os.environ.get("CLIENT_TLS_CA"):
+    if ca_file := os.environ.get("CLIENT_TLS_CA"):
         password = os.environ["CLIENT_PASSWORD"]
-        more = {"ssl": True, "ssl_ca_certs": authority, "password": password}
+        more = {"ssl": True, "ssl_ca_certs": ca_file, "password": password}
     client: Any
     if master := os.environ.get("CLIENT_MASTER"):
         sentinels = Sentinel([(node.host, node.port) for node in startup])

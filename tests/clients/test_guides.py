@@ -98,8 +98,8 @@ def tls_ports(cluster: Cluster) -> dict[str, int]:
 
 
 def connect(cluster: Cluster, name: str, password: str | None = ADMIN_PASSWORD) -> redis.Redis:
-    port, authority = tls_ports(cluster)[name], cluster.directory.with_name("ca.crt")
-    return redis.Redis("127.0.0.1", port, password=password, ssl=True, ssl_ca_certs=authority)
+    port, ca_file = tls_ports(cluster)[name], cluster.directory.with_name("ca.crt")
+    return redis.Redis("127.0.0.1", port, password=password, ssl=True, ssl_ca_certs=ca_file)
 
 
 def master(cluster: Cluster) -> str:

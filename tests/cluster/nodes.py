@@ -167,9 +167,9 @@ class Node:
 
     def format(self, node_id: int = 1, metaserver: dict[int, str] | None = None) -> Self:
         """Format the directory, by default for the only member of the metaserver."""
-        founding = metaserver or {node_id: self.peer}
+        founders = metaserver or {node_id: self.peer}
         format_directory(
-            str(self.path), "test", node_id, founding, segment_size_bytes=SEGMENT_SIZE_BYTES
+            str(self.path), "test", node_id, founders, segment_size_bytes=SEGMENT_SIZE_BYTES
         )
         return self
 

@@ -43,8 +43,8 @@ def node(opened: Node) -> Iterator[Node]:
     assert "Traceback" not in opened.text()
 
 
-def greeting(to: int = 1, identity: Identity = PEER, **changed: Any) -> bytes:
-    """Return a greeting with changed fields; None removes a field."""
+def hello_frame(to: int = 1, identity: Identity = PEER, **changed: Any) -> bytes:
+    """Return a handshake with changed fields; None removes a field."""
     frame = handshake.encode(identity, to, handshake.MAIN, 1)
     ((_, body),) = frames.FrameReader(1 << 20).feed(frame)
     form = {**orjson.loads(body), **changed}
@@ -58,10 +58,10 @@ def leads(**form: object) -> bytes:
     return frames.encode_frame(frames.LEADS, orjson.dumps(form))
 
 
-def greeted(node: Node, identity: Identity) -> Wire:
+def after_handshake(node: Node, identity: Identity) -> Wire:
     """Connect as the node with this identity, which is accepted."""
     wire = Wire(node.peer)
-    wire.send(greeting(identity=identity))
+    wire.send(hello_frame(identity=identity))
     assert answer(wire)["node_id"] == 1
     return wire
 
@@ -70,7 +70,7 @@ def register(node: Node, node_id: int) -> Identity:
     """Register a node in the config table; nothing listens at its address."""
     identity = replace(PEER, node_id=node_id)
     request = Register(NodeAddress(node_id, identity.store_id, *["127.0.0.1:1"] * 3))
-    with greeted(node, identity) as wire:
+    with after_handshake(node, identity) as wire:
         body = operations.encode(f"{node_id}-a-1", request)
         wire.send(frames.encode_frame(frames.META_REQUEST, body))
         wait_until(
@@ -81,7 +81,7 @@ def register(node: Node, node_id: int) -> Identity:
 
 
 def answer(wire: Wire) -> dict[str, Any]:
-    """Return the first frame of the reply, which must be a greeting."""
+    """Return the first frame of the reply, which must be a handshake."""
     reader = frames.FrameReader(1 << 20)
     while True:
         data = wire.socket.recv(65536)
@@ -93,22 +93,28 @@ def answer(wire: Wire) -> dict[str, Any]:
 
 
 REFUSED = {
-    "another cluster": (greeting(cluster_id="other"), "a node of cluster 'other'"),
-    "a newer protocol": (greeting(protocol=NEWER), f"its cluster uses version {NEWER}, this node"),
-    "no protocol": (greeting(protocol=None), "its cluster uses version None, this node"),
-    "a protocol that is a text": (greeting(protocol="x" * 9000), "its cluster uses version 'xxx"),
-    "for another node": (greeting(to=7), "looks for node 7, this is node 1"),
-    "the node's own id": (greeting(node_id=1), "calls itself node 1"),
-    "node 0": (greeting(node_id=0), "node_id"),
-    "a node id that is a text": (greeting(node_id="2"), "node_id"),
-    "a third channel": (greeting(channel=2), "channel"),
+    "another cluster": (hello_frame(cluster_id="other"), "a node of cluster 'other'"),
+    "a newer protocol": (
+        hello_frame(protocol=NEWER),
+        f"its cluster uses version {NEWER}, this node",
+    ),
+    "no protocol": (hello_frame(protocol=None), "its cluster uses version None, this node"),
+    "a protocol that is a text": (
+        hello_frame(protocol="x" * 9000),
+        "its cluster uses version 'xxx",
+    ),
+    "for another node": (hello_frame(to=7), "looks for node 7, this is node 1"),
+    "the node's own id": (hello_frame(node_id=1), "calls itself node 1"),
+    "node 0": (hello_frame(node_id=0), "node_id"),
+    "a node id that is a text": (hello_frame(node_id="2"), "node_id"),
+    "a third channel": (hello_frame(channel=2), "channel"),
     "another founding list": (
-        greeting(founders={"1": "10.0.0.1:16379", "2": "10.0.0.2:16379"}),
+        hello_frame(founders={"1": "10.0.0.1:16379", "2": "10.0.0.2:16379"}),
         "node 2 was formatted with another --metaserver list: node '1' is '10.0.0.1:16379' there",
     ),
-    "a founding list that is a text": (greeting(founders="1"), "founders"),
-    "without a store": (greeting(store_id=None), "store_id"),
-    "an unknown field": (greeting(more=1), "more"),
+    "a founding list that is a text": (hello_frame(founders="1"), "founders"),
+    "without a store": (hello_frame(store_id=None), "store_id"),
+    "an unknown field": (hello_frame(more=1), "more"),
     "a list": (frames.encode_frame(frames.HELLO, b"[]"), "greeting"),
     "not JSON": (frames.encode_frame(frames.HELLO, b"\xff{"), "greeting"),
     "nested": (frames.encode_frame(frames.HELLO, b"[" * 5000), "greeting"),
@@ -138,7 +144,7 @@ def test_a_refusal_is_logged_once_however_often_the_peer_reconnects(node: Node) 
     start = len(node.text())
     for cluster_id in ("third", "third", "fourth", "third"):
         with Wire(node.peer) as wire:
-            wire.send(greeting(cluster_id=cluster_id))
+            wire.send(hello_frame(cluster_id=cluster_id))
             assert cluster_id in answer(wire)["error"]
     lines = node.text()[start:].splitlines()
     assert [line.partition("a node of cluster ")[2][:7] for line in lines] == ["'third'", "'fourth"]
@@ -151,7 +157,7 @@ def test_malformed_frames_end_the_connection(node: Node, kind: int) -> None:
     bodies = [b"", b"{}", b"[]", b"null", b"[1,2]", b'{"version":-1}', b'{"id":"x"}', b"\0" * 12]
     bodies += [random.randbytes(size) for size in (1, 11, 12, 13, 80, 3000)]
     for body in bodies:
-        with greeted(node, identity) as wire:
+        with after_handshake(node, identity) as wire:
             wire.send(frames.encode_frame(kind, body))
             wire.send(
                 frames.encode_frame(frames.HELLO, b"{}")
@@ -170,7 +176,7 @@ def test_messages_of_nodes_that_are_not_members_change_nothing(node: Node) -> No
         for gid in (0, 1, 99)
         for sender in (1, 2, 99)
     ]
-    with greeted(node, identity) as wire:
+    with after_handshake(node, identity) as wire:
         refused = node.status()["stats"].get("messages_refused", 0)
         wire.send(frames.encode_messages(1, messages))
         wait_until(
@@ -183,8 +189,8 @@ def test_messages_of_nodes_that_are_not_members_change_nothing(node: Node) -> No
 def test_a_connection_ends_when_the_config_table_no_longer_allows_it(node: Node) -> None:
     identity = replace(PEER, node_id=4)
     with Wire(node.peer) as right, Wire(node.peer) as wrong:
-        right.send(greeting(identity=identity))
-        wrong.send(greeting(identity=identity, store_id="another"))
+        right.send(hello_frame(identity=identity))
+        wrong.send(hello_frame(identity=identity, store_id="another"))
         assert answer(right)["node_id"] == answer(wrong)["node_id"] == 1
         register = Register(NodeAddress(4, identity.store_id, *["127.0.0.1:1"] * 3))
         right.send(frames.encode_frame(frames.META_REQUEST, operations.encode("4-a-1", register)))
@@ -199,7 +205,7 @@ def test_connections_without_a_handshake_are_few_and_end_soon(node: Node) -> Non
     wires = [Wire(node.peer) for _ in range(limits.UNKNOWN_PEERS + 20)]
     for wire in wires[:20]:
         assert wire.rest() == b""
-    greeted(node, PEER).close()
+    after_handshake(node, PEER).close()
     for wire in wires[21:]:
         wire.send(b"\x10")
     assert "the handshake timed out" in answer(wires[-1])["error"]
@@ -209,17 +215,17 @@ def test_connections_without_a_handshake_are_few_and_end_soon(node: Node) -> Non
 
 
 def test_a_connection_ends_when_a_newer_one_of_the_same_node_lasts(node: Node) -> None:
-    """The older one is of no use then. Short ones do not count, as others can copy a greeting."""
+    """The older one is of no use then. Short ones do not count, as others can copy a handshake."""
     identity = register(node, 5)
     frame = leads(version=0, full=False, leaving=False)
-    with greeted(node, identity) as before:
+    with after_handshake(node, identity) as before:
         before.send(frame)
         for _ in range(100):
-            greeted(node, identity).close()
+            after_handshake(node, identity).close()
         before.socket.settimeout(0.1)
         with pytest.raises(TimeoutError):
             before.socket.recv(1)
-        with greeted(node, identity) as newer:
+        with after_handshake(node, identity) as newer:
             wait_until(lambda: newer.send(frame) or _ended(before), "the older one has ended")
     admin.ask(node.admin, "META", "FORGET", 5)
 
@@ -253,7 +259,7 @@ def test_a_node_outside_the_config_table_can_only_register(node: Node) -> None:
         frames.encode_frame(frames.META_REQUEST, join),
         frames.encode_frame(frames.META_REQUEST, other),
     ]
-    with greeted(node, identity) as wire:
+    with after_handshake(node, identity) as wire:
         refused = node.status()["stats"].get("messages_refused", 0)
         wire.send(b"".join(sent))
         wait_until(
@@ -385,10 +391,10 @@ def test_a_node_restarts_and_reconnects_despite_many_silent_strangers(cluster: C
 
 @pytest.mark.ci
 def test_busy_connections_do_not_keep_others_out(node: Node) -> None:
-    """Neither strangers that have greeted nor operators that always wait for replies do."""
+    """Neither strangers that have shaken hands nor operators that always wait for replies do."""
     with contextlib.ExitStack() as stack:
         for _ in range(limits.UNKNOWN_PEERS):
-            stack.enter_context(greeted(node, PEER))
+            stack.enter_context(after_handshake(node, PEER))
         for _ in range(limits.ADMIN_CONNECTIONS):
             wire = stack.enter_context(Wire(node.admin))
             wire.send(command("META", "JOIN"))
@@ -397,6 +403,6 @@ def test_busy_connections_do_not_keep_others_out(node: Node) -> None:
         peer, operator = (stack.enter_context(Wire(port)) for port in (node.peer, node.admin))
         with Wire(node.client) as other:  # the node has many turns before the two send anything
             assert all(other.ask("PING") == b"+PONG\r\n" for _ in range(20))
-        peer.send(greeting())
+        peer.send(hello_frame())
         assert answer(peer)["node_id"] == 1
         assert operator.ask("PING") == b"+PONG\r\n"

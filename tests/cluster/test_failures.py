@@ -80,13 +80,13 @@ def test_a_paused_leader_serves_no_stale_reads(cluster: Cluster, writer: Cluster
             wire.send(command("GET", key))
         at_pause = history.written
         wait_until(lambda: history.written > at_pause + 20, "another leader takes writes")
-        least = history.written
+        minimum = history.written
         cluster.do("resume", victim)
         for wire in late:
             with wire:
                 answer = wire.line()
                 if answer.startswith(b"$"):
-                    assert int(wire.line()) >= least
+                    assert int(wire.line()) >= minimum
                 else:
                     assert answer.startswith((b"-MOVED", b"-CLUSTERDOWN", b"-TRYAGAIN"))
         at_resume = history.written
@@ -150,25 +150,25 @@ class History:
     def _read(self, name: str) -> None:
         with self._cluster.client(name, socket_timeout=3) as client:
             while not self._stopping.is_set():
-                least = self.written
+                minimum = self.written
                 try:
                     value = client.get(self._key)
                 except RedisError:
                     continue
-                self._check(least, value)
+                self._check(minimum, value)
 
     def _read_at(self, name: str) -> None:
         """Read on one connection to the first leader, without following redirections."""
         with Wire(self._cluster.node(name)["client"], WAIT_S) as wire:
             while not self._stopping.is_set():
-                least = self.written
+                minimum = self.written
                 answer = wire.ask("GET", self._key)
                 if answer.startswith(b"$"):
-                    self._check(least, wire.line())
+                    self._check(minimum, wire.line())
 
-    def _check(self, least: int, value) -> None:
-        if not least <= int(value) <= self._begun:
-            self.complaints.append(f"read {value!r}, {least}..{self._begun} were possible")
+    def _check(self, minimum: int, value) -> None:
+        if not minimum <= int(value) <= self._begun:
+            self.complaints.append(f"read {value!r}, {minimum}..{self._begun} were possible")
 
 
 def test_replies_to_writes_at_a_paused_leader_are_true(cluster: Cluster) -> None:

@@ -47,10 +47,10 @@ def test_a_group_comes_with_its_share_and_leaves_without_its_keys(cluster: Clust
 def test_a_new_group_has_the_nodes_that_are_named_or_the_least_used(cluster: Cluster) -> None:
     named = cluster.result_of("add-group", "--nodes", "n2", 4)["added group"]
     other = cluster.result_of("add-group")["added group"]
-    homes = {group["gid"]: set(group["nodes"]) for group in cluster.file()["groups"]}
-    assert homes[named] == {"n2", "n4"}
-    assert len(homes[other]) == 3
-    assert "n4" in homes[other]
+    node_ids = {group["gid"]: set(group["nodes"]) for group in cluster.file()["groups"]}
+    assert node_ids[named] == {"n2", "n4"}
+    assert len(node_ids[other]) == 3
+    assert "n4" in node_ids[other]
 
 
 def test_groups_that_cannot_be_added_or_removed_are_refused(cluster: Cluster) -> None:

@@ -16,7 +16,7 @@ SAVED = "a long password\r\n".encode("utf-8-sig")
 def test_a_file_lets_its_user_in_with_and_without_its_byte_order_mark(
     cluster: Cluster, tmp_path: Path
 ) -> None:
-    """040397c founded clusters with the mark as a part of the password."""
+    """040397c bootstrapped clusters with the mark as a part of the password."""
     file = tmp_path / "password"
     file.write_bytes(SAVED)
     file.chmod(0o600)

@@ -90,7 +90,7 @@ def test_options_of_set(client):
     assert client.set("a", "10", get=True) == "9"
 
 
-def test_keys_and_their_deadlines(client):
+def test_keys_and_their_expiry_times(client):
     since_ms = now_ms()
     assert client.execute_command("SETEX", "a", 3600, "x")
     assert client.execute_command("PSETEX", "b", HOUR_MS, "x")
@@ -224,7 +224,7 @@ def test_server_commands(cluster: Cluster, client):
     assert client.client_kill_filter(_id=2**40, target_nodes=node) == 0
 
 
-def test_keys_with_a_deadline_are_counted(client):
+def test_keys_with_a_ttl_are_counted(client):
     assert client.set("a", 1, ex=3600)
     owner = client.get_node_from_key("a")
     assert client.info("keyspace", target_nodes=owner)["db0"]["expires"] == 1

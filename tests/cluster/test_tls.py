@@ -67,9 +67,9 @@ def certs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.fixture
 def nodes(certs: Path) -> Iterator[list[Secured]]:
     found = [Secured(certs, number) for number in NODES]
-    founding = dict(zip(NODES, [node.peer for node in found], strict=True))
+    founders = dict(zip(NODES, [node.peer for node in found], strict=True))
     for number, node in zip(NODES, found, strict=True):
-        node.format(number, founding)
+        node.format(number, founders)
     try:
         yield found
     finally:
@@ -95,13 +95,13 @@ def wait_served(node: Node, how: tuple[object, ...] = ()) -> None:
 
 
 def with_tls(certs: Path, port: int, **options: Any) -> Any:
-    authority_file = str(certs / "ca.crt")
-    options = {"ssl_ca_certs": authority_file, **options}
+    ca_file = str(certs / "ca.crt")
+    options = {"ssl_ca_certs": ca_file, **options}
     return RedisCluster(host="127.0.0.1", port=port, decode_responses=True, ssl=True, **options)
 
 
 @pytest.mark.system
-def test_a_cluster_changes_to_tls_node_by_node_and_renews_its_authority(
+def test_a_cluster_changes_to_tls_node_by_node_and_renews_its_ca(
     nodes: list[Secured], certs: Path
 ) -> None:
     for node in nodes:
@@ -125,10 +125,10 @@ def test_a_cluster_changes_to_tls_node_by_node_and_renews_its_authority(
     known = {node.port for node in encrypted.get_nodes()}
     assert known == {node.tls_port for node in nodes}
     load_with_a_certificate(nodes[0], certs, encrypted, len(keys))
-    renew_authority(nodes, certs, encrypted)
+    renew_ca(nodes, certs, encrypted)
 
 
-def renew_authority(nodes: list[Secured], certs: Path, client: Any) -> None:
+def renew_ca(nodes: list[Secured], certs: Path, client: Any) -> None:
     """Do so while the cluster serves, and the machine of the last node is forgotten."""
     before = (certs / "ca.crt").read_text()
     (certs / "before.crt").write_text(before)

@@ -38,9 +38,9 @@ class Versioned(Node):
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[Versioned]]:
     found = [Versioned(tmp_path / f"n{number}", "--check-ticks", 5) for number in (1, 2, 3)]
-    founding = {number: node.peer for number, node in enumerate(found, 1)}
+    founders = {number: node.peer for number, node in enumerate(found, 1)}
     for number, node in enumerate(found, 1):
-        node.format(number, founding).start()
+        node.format(number, founders).start()
     found[0].open(1, 2, 3)
     try:
         yield found

@@ -64,15 +64,15 @@ def arguments(path: str, function: Any) -> Iterator[str]:
         parameters = inspect.signature(function).parameters.values()
     except ValueError:  # the constructor of an exception
         return
-    place = 0
+    index = 0
     for it in parameters:
         if it.name in ("self", "cls"):
             continue
         if it.kind != it.POSITIONAL_ONLY:
             yield f"{path}({it.name}=)"
         if it.kind != it.KEYWORD_ONLY:
-            place += 1
-            yield f"{path}({it.name}) is argument {place}"
+            index += 1
+            yield f"{path}({it.name}) is argument {index}"
         if it.default is not it.empty:
             yield f"{path}({it.name}) {OPTIONAL}"
 

@@ -14,7 +14,7 @@ LARGE_BYTES = 400
 
 
 def newer_commands() -> list[Entry]:
-    """Random commands of each family."""
+    """Random commands of each command group."""
     entries = []
     for name in random_types.TYPES:
         if not random_types.is_of_protocol_3(name):

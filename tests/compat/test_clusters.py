@@ -33,8 +33,8 @@ def test_the_running_program_starts_the_nodes_of_an_earlier_release(tmp_path):
         del file["opened"]
         (node,) = file["nodes"]
         del node["http"], node["replaces"]
-        place = node["command"].index("--http")
-        del node["command"][place : place + 2]
+        index = node["command"].index("--http")
+        del node["command"][index : index + 2]
         node["command"][0] = "/gone/bin/python"
         (tmp_path / "cluster.json").write_text(json.dumps(file))
         (tmp_path / "n2").mkdir()  # of a node that never registered

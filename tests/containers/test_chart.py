@@ -174,14 +174,14 @@ def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet, mode: str) 
 
     writer = application(kubelet, mode)
 
-    def writes_go_on() -> None:
+    def writes_continue() -> None:
         # No kube-proxy runs here that would lead the service's name to the pods' new addresses.
         kubelet.runtime.resolve(f"eraft.{DOMAIN}", pods["eraft-0"].address)
         before = writer.output().count(".")
         wait_until(lambda: writer.output().count(".") > before + 50, "the application writes")
 
     # A rolling upgrade, which waits only for readiness.
-    writes_go_on()
+    writes_continue()
     old = dict(pods)
     plane.do(
         CLAIM + UPGRADE + "image.tag=next,settings.cache_bytes=67108864,backup.claimName=backups"
@@ -189,7 +189,7 @@ def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet, mode: str) 
     assert all(it.status == 0 and pods[name].address != it.address for name, it in old.items())
     status = json.loads(pods["eraft-0"].do("eraft", "status", "--json"))
     assert {it["stats"]["cache_limit_bytes"] for it in status["nodes"]} == {67108864}
-    writes_go_on()
+    writes_continue()
 
     # A lost volume.
     plane.do("kubectl delete pvc data-eraft-0 --wait=false; kubectl delete pod eraft-0")
@@ -200,13 +200,13 @@ def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet, mode: str) 
     assert "eraft-0 is not ready, so a restart" in plane.run(UPGRADE + "image.tag=later")[1]
     pods["eraft-1"].do(*advice.decode().split())
     plane.do("kubectl wait --for=condition=Ready pod/eraft-0 --timeout=60s")
-    writes_go_on()
+    writes_continue()
 
     # A fourth pod comes and goes, and no other one restarts for that.
     old = dict(pods)
     plane.do(UPGRADE + "replicas=4")
     assert machines(kubelet)["eraft-3"]["replicas"] > 0
-    writes_go_on()
+    writes_continue()
     plane.do(UPGRADE + "replicas=3")
     assert "eraft-3" not in machines(kubelet)
     assert all(it.status is None for it in old.values())
@@ -216,7 +216,7 @@ def test_no_write_is_lost_in_the_life_of_a_release(kubelet: Kubelet, mode: str) 
     plane.do("helm rollback eraft --wait")
     assert "eraft-3" not in machines(kubelet)
     assert "cannot be changed" in plane.run(UPGRADE + "nodes=2")[1]
-    writes_go_on()
+    writes_continue()
     assert writer.stop(signal.SIGTERM) == 0, writer.output()
     count = writer.output().split()[-1]
 

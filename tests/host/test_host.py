@@ -169,7 +169,7 @@ async def test_an_address_that_other_nodes_cannot_use_is_refused(options, client
             raise AssertionError("it started")
 
 
-async def test_a_node_that_greets_is_dialled_at_once(tmp_path, monkeypatch, caplog):
+async def test_a_node_that_sends_a_handshake_is_dialled_at_once(tmp_path, monkeypatch, caplog):
     """A node that was down is connected in both directions as soon as it dials."""
     for name in ("DIAL_FIRST_DELAY_S", "DIAL_LAST_DELAY_S"):
         monkeypatch.setattr(limits, name, 3600.0)

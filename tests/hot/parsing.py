@@ -14,7 +14,7 @@ ARGS = 128 * 1024
 LINE_BYTES = 64 * 1024
 TIMESTAMP_BYTES = 8
 
-PLAIN_COMMANDS = (
+FAST_COMMANDS = (
     FastSyntax(
         b"SET",
         b"kv",
@@ -57,16 +57,16 @@ class Connection:
     command_bytes: int = COMMAND_BYTES
     args: int = ARGS
     line_bytes: int = LINE_BYTES
-    lane_bytes: int = 1 << 20
+    batch_bytes: int = 1 << 20
     admit: bytearray = field(default_factory=lambda: bytearray(b"\1\2") * (BUCKETS // 2))
 
     def __post_init__(self) -> None:
         self.batches = [
             None,
-            *(self.resp.WriteBatch(prefix, self.lane_bytes) for prefix in PREFIXES),
+            *(self.resp.WriteBatch(prefix, self.batch_bytes) for prefix in PREFIXES),
         ]
         self.parser = self.resp.Parser(
-            self.resp.CommandTable(PLAIN_COMMANDS),
+            self.resp.CommandTable(FAST_COMMANDS),
             self.admit,
             self.batches,
             self.value_bytes,
@@ -79,7 +79,7 @@ class Connection:
         """Return the items of one call, their kinds by name."""
         return self.named(self.parser.feed_and_parse(data, reads_pending))
 
-    def go_on(self, reads_pending: bool = False) -> list[tuple[Any, ...]]:
+    def resume(self, reads_pending: bool = False) -> list[tuple[Any, ...]]:
         return self.named(self.parser.parse(reads_pending))
 
     def parse_all(self, pieces: Sequence[bytes]) -> list[tuple[Any, ...]]:
@@ -91,7 +91,7 @@ class Connection:
                 found += items
                 if self.parser.stopped == self.resp.BATCH_FULL:
                     found += [("entry", self.batches[k].take(0)) for k in (1, 2)]
-                items = self.go_on()
+                items = self.resume()
         return found
 
     def named(self, items: list[tuple[int, Any, Any]]) -> list[tuple[Any, ...]]:
@@ -114,7 +114,7 @@ class Connection:
         names = ("NEED_DATA", "COMMAND", "READS_FIRST", "BATCH_FULL", "BROKEN")
         return {getattr(self.resp, name): name for name in names}[self.parser.stopped]
 
-    def gathered(self, k: int) -> bytes:
+    def batched(self, k: int) -> bytes:
         """Empty a batch; return its commands."""
         taken: bytes = self.batches[k].take(0)
         return taken[TIMESTAMP_BYTES:]

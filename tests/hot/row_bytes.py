@@ -4,7 +4,7 @@ import struct
 import zlib
 
 PREFIX = b"\0\0\0\7\3"
-HINTS = b"\0\0\0\7\6"
+EXPIRY_PREFIX = b"\0\0\0\7\6"
 FOO = 12182  # CLUSTER KEYSLOT foo
 
 

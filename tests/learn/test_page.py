@@ -43,7 +43,7 @@ CUT_OFF = """[0, ...run.events.map((it) => it.t), run.until].filter((time) => {
   const logs = $("logs");
   return logs.scrollWidth > logs.clientWidth || logs.getBoundingClientRect().bottom > innerHeight;
 })"""
-LEAST_CONTRAST = """Math.min(...numbersTo(TERM_COLOURS).flatMap((term) => {
+MIN_CONTRAST = """Math.min(...numbersTo(TERM_COLOURS).flatMap((term) => {
   const probe = document.body.appendChild(make(`i.${termLook(term)}`));
   const light = (name) => {
     probe.style.color = `var(--${name})`;
@@ -131,7 +131,7 @@ def test_entries_stand_below_their_numbers_in_the_colours_of_their_terms(browser
 def test_the_colours_of_terms_have_the_contrast_that_text_needs(browser, address, scheme):
     visit(browser, address, "lesson=log")
     browser.resize(1400, scheme)
-    assert browser.ask(LEAST_CONTRAST) >= 4.5  # WCAG 2, level AA
+    assert browser.ask(MIN_CONTRAST) >= 4.5  # WCAG 2, level AA
 
 
 def test_the_picture_has_the_client_and_its_answers(browser, address):

@@ -21,8 +21,8 @@ def owners(world):
     found, facts = [], {}
     for frame in world.recording.trace()["frames"]:
         facts |= frame
-        place = facts["buckets"].index(facts["home"])
-        states = [group["states"][place] for group in facts["groups"]]
+        index = facts["buckets"].index(facts["home"])
+        states = [group["states"][index] for group in facts["groups"]]
         found.append([gid for gid, state in enumerate(states, 1) if state in SERVED])
     return found
 
@@ -48,14 +48,14 @@ class Writer:
         self.last = 0
         self.moved = False
 
-    def go_on(self):
+    def advance(self):
         if not self.last or f"x={self.last}" in ended(self.world):
             self.last += 1
             self.world.write(next(it.id for it in self.world.nodes.values() if it.raft))
 
     def until(self, done):
         while not done():
-            self.go_on()
+            self.advance()
             self.world.wait(10)
             if not self.moved and self.world.state(2) == "owned":
                 self.moved = True  # just now, so it has taken no write yet

@@ -38,7 +38,7 @@ _TRIAL_PARTS = 20
 
 State = tuple[Any, bytes]
 """The value of the key, None if it does not exist, and the value whose write gave the key its
-deadline, empty without a deadline. For keys with `DECLARED` operations: their rows, and nothing."""
+expiry time, empty without a TTL. For keys with `DECLARED` operations: their rows, and nothing."""
 NOTHING: State = (None, b"")
 
 
@@ -59,7 +59,7 @@ class Operation:
     order.
 
     Operations with the same `connection`, if it is not 0, were sent on one connection in the order
-    of `place`, without waiting for replies.
+    of `position`, without waiting for replies.
 
     An operation with one of the names `DECLARED` is the command `args`, with whatever reply, or the
     transaction of the commands `parts`. Its keys can only have such operations and flushes.
@@ -74,7 +74,7 @@ class Operation:
     returned: float = inf
     result: Any = None
     connection: int = 0
-    place: int = 0
+    position: int = 0
     lapses: tuple[float, float] | None = None
     args: tuple[bytes, ...] = ()
     parts: tuple[model.Command, ...] = ()
@@ -120,7 +120,7 @@ def execute(name: str, value: bytes, state: State) -> tuple[Any, State]:
 
     LAPSE is the end of the time to live that the write of `value` gave to the key.
     """
-    text, deadline = state
+    text, expiry = state
     match name:
         case "SET":
             return None, (value, b"")
@@ -133,7 +133,7 @@ def execute(name: str, value: bytes, state: State) -> tuple[Any, State]:
         case "WATCH":
             return None, state
         case "APPEND":
-            return None, ((text or b"") + value, deadline)
+            return None, ((text or b"") + value, expiry)
         case "GETSET":
             return text, (value, b"")
         case "SETNX":
@@ -142,15 +142,15 @@ def execute(name: str, value: bytes, state: State) -> tuple[Any, State]:
             return (0, state) if text is None else (1, (value, b""))
         case "INCR":
             number = int(text or b"0") + 1
-            return number, (b"%d" % number, deadline)
+            return number, (b"%d" % number, expiry)
         case "DEL":
             return int(text is not None), NOTHING
         case "PERSIST":
-            return int(deadline != b""), (text, b"")
+            return int(expiry != b""), (text, b"")
         case "FLUSHALL" | "FLUSHDB" | "FLUSHSOME":
             return None, NOTHING
         case "LAPSE":
-            return None, NOTHING if deadline == value else state
+            return None, NOTHING if expiry == value else state
     raise ValueError(f"the checker does not know {name}")
 
 
@@ -240,13 +240,13 @@ class _Values:
         Leave out values that were written twice: the text does not say by which of the writes.
         """
         parts: list[bytes] = []
-        place = 0
-        while place < len(text):
-            part = self.first_of(text[place : place + self._sizes[-1]]) if self._sizes else b""
+        step = 0
+        while step < len(text):
+            part = self.first_of(text[step : step + self._sizes[-1]]) if self._sizes else b""
             if not part:
                 return []
             parts.append(part)
-            place += len(part)
+            step += len(part)
         return [part for part in parts if part not in self._twice]
 
 
@@ -264,9 +264,9 @@ def _depth_first(_place: Step, _following: Step) -> int:
     return 0
 
 
-def _frugal(place: Step, following: Step) -> int:
+def _frugal(step: Step, following: Step) -> int:
     """Only an unknown operation has a cost."""
-    return following[:2] == place[:2]
+    return following[:2] == step[:2]
 
 
 class _Search:
@@ -299,7 +299,7 @@ class _Search:
         for operations in (self.known, self.unknown):
             for number, op in enumerate(operations):
                 if op.connection:
-                    connections.setdefault(op.connection, []).append((op.place, op, number))
+                    connections.setdefault(op.connection, []).append((op.position, op, number))
         for members in connections.values():
             last, mask = -1, 0
             for _, op, number in sorted(members, key=lambda member: member[0]):
@@ -344,8 +344,8 @@ class _Search:
         for number, op in enumerate(self.known):
             if names <= {"INCR", "GET"}:
                 if op.name == "INCR" or (op.result or b"0").isdigit():
-                    least = op.result - 1 if op.name == "INCR" else int(op.result or b"0")
-                    self._numbers.setdefault(least, []).append(number)
+                    minimum = op.result - 1 if op.name == "INCR" else int(op.result or b"0")
+                    self._numbers.setdefault(minimum, []).append(number)
             elif op.name in READS and not op.result:
                 if names.isdisjoint(DELETIONS):
                     self._empty.append(number)
@@ -366,12 +366,12 @@ class _Search:
                 return self._run(limit // _TRIAL_PARTS, cost)
         return self._run(limit, _depth_first)
 
-    def _greedy(self, place: Step, following: Step) -> int:
+    def _greedy(self, step: Step, following: Step) -> int:
         """Prefer progress, and then recent unknown operations: most take effect soon, or never."""
-        if following[:2] != place[:2]:
+        if following[:2] != step[:2]:
             return -len(self.unknown)
-        called = bisect_right(self.unknown, self.known[place[0]].returned, key=lambda op: op.called)
-        return 1 + called - (following[2] ^ place[2]).bit_length()
+        called = bisect_right(self.unknown, self.known[step[0]].returned, key=lambda op: op.called)
+        return 1 + called - (following[2] ^ step[2]).bit_length()
 
     def _run(self, limit: int, cost: Callable[[Step, Step], int]) -> str:
         """States come by the cost of their steps, and of equal ones the newest first."""
@@ -380,15 +380,15 @@ class _Search:
         seen = {start}
         furthest = start
         while heap:
-            spent, _, place = heappop(heap)
-            if place[0] == len(self.known):
+            spent, _, step = heappop(heap)
+            if step[0] == len(self.known):
                 return ""
-            if place[0] > furthest[0]:
-                furthest = place
-            for following in self._after(*place):
+            if step[0] > furthest[0]:
+                furthest = step
+            for following in self._after(*step):
                 if following not in seen:
                     seen.add(following)
-                    heappush(heap, (spent + cost(place, following), -len(seen), following))
+                    heappush(heap, (spent + cost(step, following), -len(seen), following))
             if len(seen) > limit:
                 raise Undecided(f"no answer after {limit} states\n{self._show(furthest)}")
         return self._show(furthest)
@@ -459,9 +459,9 @@ class _Search:
                     return False
         return True
 
-    def _show(self, place: Step) -> str:
+    def _show(self, step: Step) -> str:
         """Return the operations around the state in which the search ended."""
-        low, mask, gone, state = place
+        low, mask, gone, state = step
         lines = [f"  the furthest order that was found leaves the value {state[0]!r}, before"]
         lines += [
             f"  {self.known[number]}"

@@ -578,9 +578,9 @@ def _zpopmin(keys: Keys, key: bytes, count: bytes) -> Any:
 
 
 @_write
-def _zremrangebyscore(keys: Keys, key: bytes, least: bytes, most: bytes) -> int:
+def _zremrangebyscore(keys: Keys, key: bytes, minimum: bytes, maximum: bytes) -> int:
     scores = keys.get(key, "zset")
-    return _zrem(keys, key, *(it for it in scores if int(least) <= scores[it] <= int(most)))
+    return _zrem(keys, key, *(it for it in scores if int(minimum) <= scores[it] <= int(maximum)))
 
 
 @_write

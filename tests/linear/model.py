@@ -1,6 +1,6 @@
 """What any declared command does to its keys: the function of the command is the model.
 
-Deadlines have to be so far away, or so long ago, that the moment of execution does not matter.
+Expiry times have to be so far from now that the moment of execution does not matter.
 """
 
 from functools import lru_cache

@@ -157,8 +157,8 @@ def test_a_key_that_persists_is_not_gone() -> None:
 
 def test_the_order_of_a_connection_is_kept() -> None:
     history = [
-        Operation("SET", b"a", 0, 5, "OK", connection=1, place=1),
-        Operation("GET", b"", 0, 5, None, connection=1, place=2),
+        Operation("SET", b"a", 0, 5, "OK", connection=1, position=1),
+        Operation("GET", b"", 0, 5, None, connection=1, position=2),
     ]
     assert explain(history)
     history[0].connection = 2
@@ -167,8 +167,8 @@ def test_the_order_of_a_connection_is_kept() -> None:
 
 def test_a_write_of_unknown_outcome_does_not_overtake_its_connection() -> None:
     history = [
-        Operation("SET", b"a", 0, connection=1, place=1),
-        Operation("SET", b"b", 0, 5, "OK", connection=1, place=2),
+        Operation("SET", b"a", 0, connection=1, position=1),
+        Operation("SET", b"b", 0, 5, "OK", connection=1, position=2),
         Operation("GET", b"", 6, 7, b"a"),
     ]
     assert explain(history)
@@ -239,7 +239,7 @@ def precedes(one: Operation, other: Operation) -> bool:
     """Whether `one` cannot take effect after `other`."""
     return (
         one.returned < other.called
-        or (one.connection == other.connection != 0 and one.place < other.place)
+        or (one.connection == other.connection != 0 and one.position < other.position)
         or (one.name == "SETPX" and other.name == "LAPSE" and one.value == other.value)
     )
 
@@ -255,7 +255,7 @@ def random_history(random: Random, names: tuple[str, ...], size: int) -> list[Op
         value = b"<%d>" % number if writes else b""
         op = Operation(name, value, called, moment + random.randrange(6))
         if random.random() < 0.4:
-            op.connection, op.place = random.choice((1, 2)), called * 100 + number
+            op.connection, op.position = random.choice((1, 2)), called * 100 + number
         history.append(op)
         moments.append((moment, number))
         if name == "SETPX":

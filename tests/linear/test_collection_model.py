@@ -1,4 +1,4 @@
-"""Histories of collections, judged by the model of dicts and lists."""
+"""Histories of collections, checked against the model of dicts and lists."""
 
 from typing import Any
 
@@ -9,7 +9,7 @@ UNKNOWN = object()
 
 
 def is_linearizable(*steps: tuple[str, Any]) -> bool:
-    """Judge commands with their replies, one after the other."""
+    """Validate commands with their replies, one after the other."""
     history = []
     for moment, (text, reply) in enumerate(steps):
         request = Request("ANY", b"", moment, commands=(tuple(text.encode().split()),))

@@ -63,7 +63,7 @@ async def serving_tls(path: Path, mode: str = "cluster", **settings: Any) -> Asy
 
 
 def trusting(server: Server) -> ssl.SSLContext:
-    """Return the context of clients that trust the authority of the node."""
+    """Return the context of clients that trust the CA of the node."""
     return ssl.create_default_context(cafile=server.options.tls_ca)
 
 

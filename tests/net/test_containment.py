@@ -90,7 +90,7 @@ async def as_peer(server: Server) -> None:
     # The error before may have ended either of them.
     await until(lambda: link._transport and link._forget and (2, handshake.MAIN) in received)
     receiver = received[2, handshake.MAIN]
-    # Whether the node has a frame for the other one before that has greeted depends on the time.
+    # Whether the node has a frame for the other one before its handshake depends on the timing.
     forget, link._forget = link._forget, None
     link.send([])
     link._forget = forget
@@ -104,7 +104,7 @@ async def as_peer(server: Server) -> None:
     heard_s = server.node.peers[2].heard_s
     await until(lambda: link._transport not in (None, before) and link._forget is not None)
     await until(lambda: received.get((2, handshake.MAIN)) not in (None, receiver))
-    await until(lambda: server.node.peers[2].heard_s > heard_s)  # a frame, not only a greeting
+    await until(lambda: server.node.peers[2].heard_s > heard_s)  # a frame, not only a handshake
 
 
 def test_an_error_at_any_line_ends_one_connection(tmp_path: Path) -> None:
@@ -119,9 +119,9 @@ def main(tmp_path: Path) -> None:
     limits.REFUSALS_AGAIN_S = 0.0  # each is logged, so that every line is reached again
     limits.HALF_CLOSED_S = 1e6  # a slow machine would reach that once, and not again
     own, other = Node(tmp_path / "n1"), Node(tmp_path / "n2")
-    founding = {1: own.peer, 2: other.peer}
-    other.format(2, founding)
-    own.format(1, founding)
+    founders = {1: own.peer, 2: other.peer}
+    other.format(2, founders)
+    own.format(1, founders)
     options = own.options(segment_size_bytes=SEGMENT_SIZE_BYTES)
     other.spawn()
     try:

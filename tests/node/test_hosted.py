@@ -72,14 +72,14 @@ def test_a_read_that_nobody_confirms_is_refused() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("size_bytes", "most"), [(0, PROPOSALS_PENDING), (100_000, 1 + (64 << 20) // 100_000)]
+    ("size_bytes", "maximum"), [(0, PROPOSALS_PENDING), (100_000, 1 + (64 << 20) // 100_000)]
 )
-def test_a_leader_without_a_quorum_takes_a_bounded_amount(size_bytes: int, most: int) -> None:
+def test_a_leader_without_a_quorum_takes_a_bounded_amount(size_bytes: int, maximum: int) -> None:
     world = bootstrapped()
     leader = world.leader(GID)
     world.isolate(leader)
     with pytest.raises(Overloaded):
-        for _ in range(most + 1):
+        for _ in range(maximum + 1):
             add(world, leader, padding=bytes(size_bytes))
 
 

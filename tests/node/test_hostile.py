@@ -395,16 +395,16 @@ def changed(body: bytes, draw: st.DrawFn) -> bytes:
     """Return a body with some bytes changed, cut or doubled."""
     data = bytearray(body)
     for _ in range(draw(st.integers(1, 4))):
-        place = draw(st.integers(0, len(data)))
+        offset = draw(st.integers(0, len(data)))
         what = draw(st.sampled_from(("flip", "byte", "cut", "insert", "double")))
         if what == "insert":
-            data[place:place] = draw(st.binary(max_size=9))
+            data[offset:offset] = draw(st.binary(max_size=9))
         elif what == "double":
-            data += data[place:]
+            data += data[offset:]
         elif what == "cut":
-            del data[place : place + draw(st.integers(1, 9))]
-        elif place < len(data):
-            data[place] = data[place] ^ 1 << draw(st.integers(0, 7)) if what == "flip" else 255
+            del data[offset : offset + draw(st.integers(1, 9))]
+        elif offset < len(data):
+            data[offset] = data[offset] ^ 1 << draw(st.integers(0, 7)) if what == "flip" else 255
     return bytes(data)
 
 

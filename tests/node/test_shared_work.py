@@ -69,7 +69,7 @@ def test_groups_in_step_make_fewer_entries_for_as_many_writes(monkeypatch) -> No
 @pytest.mark.slow
 def test_scripts_run_while_other_groups_keep_the_log_writer_busy(monkeypatch) -> None:
     world = opened(len(GROUPS), conditions=Conditions(fast_path=1.0))
-    monkeypatch.setattr("tests.sim.world.HAND_OVER_SHARE", 1.0)  # as the shell does
+    monkeypatch.setattr("tests.sim.world.FLUSH_SHARE", 1.0)  # as the shell does
     conditions = world.conditions
     conditions.network_us, conditions.disk_us = (50, 150), (2000, 4000)
     conditions.client_us = (20, 200)

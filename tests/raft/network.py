@@ -59,7 +59,7 @@ class Network:
         self._settings = settings
         conf = ConfState(tuple(range(1, size + 1)))
         self.hosts: dict[int, Host] = {}
-        self.founding = conf
+        self.initial_conf = conf
         self.issued = set(conf.voters)
         self.gone: set[int] = set()
         """The replicas that an applied change has removed."""

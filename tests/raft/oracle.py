@@ -99,7 +99,7 @@ class Oracle:
         """Check a snapshot: every replica that has applied up to `index` has the same state."""
         assert self.committed[index - 1][0][0] == term, f"state machine safety: snapshot {index}"
         changes = [i for i in self.confs if i <= index]
-        assert conf == (self.confs[max(changes)] if changes else network.founding)
+        assert conf == (self.confs[max(changes)] if changes else network.initial_conf)
 
     # Outcomes of proposals
 

@@ -317,7 +317,7 @@ def test_a_group_moves_to_other_replicas_while_it_serves() -> None:
     net = Network(3, seed=4)
     net.agree(3)
     for _ in range(3):
-        net.add_host(net.founding)
+        net.add_host(net.initial_conf)
     for replica_id in (4, 5, 6):
         net.leaders()[-1].change(change(f"l{replica_id}"))
         net.agree(1)

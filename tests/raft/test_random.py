@@ -104,7 +104,7 @@ def change_members(net: Network, rng: Random) -> None:
 
     if len(net.hosts) < 8 and rng.random() < 0.3:
         # A replica whose log begins later gets a snapshot anyway.
-        net.add_host(rng.choice([net.founding, ConfState()]))
+        net.add_host(rng.choice([net.initial_conf, ConfState()]))
     for host in net.leaders():
         raft = host.raft
         assert raft is not None

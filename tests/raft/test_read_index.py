@@ -383,7 +383,7 @@ def test_a_follower_cannot_flood_its_leader() -> None:
 def test_learners_read_too() -> None:
     net = Network(3, seed=8)
     net.agree(3)
-    learner = net.add_host(net.founding)
+    learner = net.add_host(net.initial_conf)
     net.leaders()[-1].change(change(f"l{learner.replica_id}"))
     net.agree(4)
     confirmed = net.oracle.reads_confirmed

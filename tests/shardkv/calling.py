@@ -11,12 +11,12 @@ from eraft.types import PROTOCOL
 
 BUCKET = 7629
 """That of all keys."""
-PLAIN = Permissions(User(commands=("+@all",), keys=("~*",)), PROTOCOL).fast_commands
+FAST_COMMANDS = Permissions(User(commands=("+@all",), keys=("~*",)), PROTOCOL).fast_commands
 ANYBODY = SimpleNamespace(authorize=lambda spec, args: None)
 
 
-def calls_on(rows: ReplicaRows, index: int, clock_ms: int, *, plain: bool) -> ScriptCalls:
+def calls_on(rows: ReplicaRows, index: int, clock_ms: int, *, is_fast: bool) -> ScriptCalls:
     calls = ScriptCalls(new_write_set(rows, index, clock_ms), BUCKET, int)
     calls.caller = ANYBODY
-    calls.fast_path_commands = PLAIN if plain else None
+    calls.fast_path_commands = FAST_COMMANDS if is_fast else None
     return calls

@@ -136,7 +136,7 @@ def command(rng: random.Random, own: bool = False, keys: Sequence[bytes] = ()) -
     it may have, otherwise mostly those of one bucket.
     """
     keys = keys or (IN_ONE_BUCKET if rng.random() < 0.8 else KEYS)
-    if rng.random() < 0.15:  # many keys should exist, and some of them have a deadline
+    if rng.random() < 0.15:  # many keys should exist, and some of them have a TTL
         lasting = [b"SET", rng.choice(keys), rng.choice(VALUES)]
         return lasting + [b"EXAT", b"%d" % FAR_S] * rng.randrange(2)
     spec = rng.choice(_commands(own))

@@ -1,4 +1,4 @@
-"""Times to live: two clocks, hints, and keys that never come back once they have expired."""
+"""Times to live: two clocks, the expiry index, and expired keys that never come back."""
 
 import pytest
 
@@ -13,8 +13,8 @@ from tests.shardkv.group import START_MS, Group
 S = 1000
 
 
-def hints(group: Group) -> list[int]:
-    """The deadlines of all hints, which are whole seconds."""
+def indexed_times(group: Group) -> list[int]:
+    """The times of all expiry index entries, which are whole seconds."""
     return [int.from_bytes(key[1:9], "big") for key in group.dump() if key[0] == layout.EXPIRY]
 
 
@@ -31,7 +31,7 @@ def test_relative_times_count_from_the_entry(group: Group) -> None:
     ]:
         assert not isinstance(group.execute(*args), resp.ReplyError)
         assert group.execute("PEXPIRETIME", "k") == START_MS + expiry_ms
-        assert hints(group) == [layout.expiry_index_ms(START_MS + expiry_ms)]
+        assert indexed_times(group) == [layout.expiry_index_ms(START_MS + expiry_ms)]
 
 
 def test_time_to_live_counts_down_in_an_idle_group(group: Group) -> None:
@@ -106,20 +106,20 @@ def test_to_a_write_an_expired_key_does_not_exist(
     group.wall_ms += S
     group.expire_due()
     assert group.execute("GET", "k") == value
-    assert hints(group) == []
+    assert indexed_times(group) == []
 
 
-def test_a_hint_follows_its_deadline(group: Group) -> None:
+def test_an_index_entry_follows_its_expiry_time(group: Group) -> None:
     group.execute("SET", "k", "v", "EX", 1)
     group.execute("PEXPIRE", "k", 2000)
-    assert hints(group) == [START_MS + 2000]
+    assert indexed_times(group) == [START_MS + 2000]
     group.execute("INCR", "n")
     group.execute("PERSIST", "k")
-    assert hints(group) == []
+    assert indexed_times(group) == []
     group.execute("SET", "k", "v", "EX", 3)
     group.execute("SET", "k", "v", "EX", 4, "KEEPTTL")
     group.execute("DEL", "k")
-    assert hints(group) == []
+    assert indexed_times(group) == []
 
 
 def test_what_is_due_is_deleted_by_the_log(group: Group) -> None:
@@ -135,7 +135,7 @@ def test_what_is_due_is_deleted_by_the_log(group: Group) -> None:
     assert first == group.state_machine.due(group.wall_ms, 10)
     assert group.expire_due() == 20
     assert group.execute("DBSIZE") == 6
-    assert len(hints(group)) == 5
+    assert len(indexed_times(group)) == 5
     assert group.state_machine._data.expiries.next_ms == START_MS + 120 * S
     group.execute("SET", "sooner", "v", "PX", 0 + 1)
     assert group.state_machine._data.expiries.next_ms == group.wall_ms + S
@@ -143,40 +143,40 @@ def test_what_is_due_is_deleted_by_the_log(group: Group) -> None:
     group.expire_due()
     assert group.execute("KEYS", "*") == [b"stays"]
     assert [key[0] for key in group.dump()].count(layout.DATA) == 1
-    assert hints(group) == []
+    assert indexed_times(group) == []
 
 
-def test_a_stale_hint_deletes_only_itself(group: Group) -> None:
+def test_a_stale_index_entry_deletes_only_itself(group: Group) -> None:
     group.execute("SET", "k", "v", "EX", 1)
     group.execute("SET", "k", "w")
     group.execute("SET", "j", "v", "EX", 1)
     group.execute("SET", "j", "v")
     group.execute("PEXPIRE", "j", 5000)
-    assert hints(group) == [START_MS + 1000, START_MS + 1000, START_MS + 5000]
+    assert indexed_times(group) == [START_MS + 1000, START_MS + 1000, START_MS + 5000]
     group.wall_ms += 1000
     assert group.expire_due() == 2
-    assert hints(group) == [START_MS + 5000]
+    assert indexed_times(group) == [START_MS + 5000]
     assert (group.execute("GET", "k"), group.execute("PTTL", "j")) == (b"w", 4000)
 
 
-def test_a_later_deadline_keeps_the_old_hint_which_finds_the_key_alive(group: Group) -> None:
+def test_a_later_expiry_time_keeps_the_old_entry_which_finds_the_key_alive(group: Group) -> None:
     group.rows.late_expiries = True
     for _ in range(3):
         group.wall_ms += 2000
         group.execute("SET", "k", "v", "EX", 10)
         group.execute("EXPIRE", "k", 11)
-    assert hints(group) == [START_MS + 12_000]
+    assert indexed_times(group) == [START_MS + 12_000]
     group.wall_ms = START_MS + 12_000
     assert group.expire_due() == 1
-    assert hints(group) == [START_MS + 17_000]
-    group.execute("PEXPIRE", "k", 100)  # an earlier one needs a hint of its own
-    assert hints(group) == [START_MS + 13_000]
+    assert indexed_times(group) == [START_MS + 17_000]
+    group.execute("PEXPIRE", "k", 100)  # an earlier one needs an index entry of its own
+    assert indexed_times(group) == [START_MS + 13_000]
     group.wall_ms += 1000
     group.expire_due()
-    assert (group.execute("DBSIZE"), hints(group)) == (0, [])
+    assert (group.execute("DBSIZE"), indexed_times(group)) == (0, [])
 
 
-def test_the_hint_of_an_earlier_release_makes_way_for_a_rounded_one(group: Group) -> None:
+def test_the_index_entry_of_an_earlier_release_makes_way_for_a_rounded_one(group: Group) -> None:
     group.execute("SET", "k", "v", "PX", 1500)
     row_key = codec.data_key(group.rows.data_prefix, b"k")
     rounded, exact = (
@@ -185,18 +185,18 @@ def test_the_hint_of_an_earlier_release_makes_way_for_a_rounded_one(group: Group
     )
     group.rows.discard(rounded)
     group.rows.rows[exact] = b""
-    group.execute("PEXPIRE", "k", 1800)  # within the same second: there should be a hint
-    assert hints(group) == [START_MS + 1500]
+    group.execute("PEXPIRE", "k", 1800)  # within the same second: there should be an index entry
+    assert indexed_times(group) == [START_MS + 1500]
     group.wall_ms += 1600
     assert group.expire_due() == 1
-    assert hints(group) == [START_MS + 2000]
+    assert indexed_times(group) == [START_MS + 2000]
     group.wall_ms += 400
     assert group.expire_due() == 1
-    assert hints(group) == []
+    assert indexed_times(group) == []
     assert group.execute("DBSIZE") == 0
 
 
-def test_a_hint_that_fires_too_early_changes_nothing(group: Group) -> None:
+def test_an_index_entry_that_fires_too_early_changes_nothing(group: Group) -> None:
     group.execute("SET", "k", "v", "PX", 100)
     before = group.dump()
     row_key = codec.data_key(b"", b"k")
@@ -222,7 +222,7 @@ def test_the_clock_only_moves_forward(group: Group) -> None:
     assert group.execute("PEXPIRETIME", "k") == START_MS + 60
 
 
-def test_the_largest_deadline(group: Group) -> None:
+def test_the_largest_expiry_time(group: Group) -> None:
     group.execute("SET", "k", "v")
     assert group.execute("PEXPIREAT", "k", 2**63 - 1) == 1
     assert group.execute("EXPIRETIME", "k") == (2**63 - 1 + 500) // 1000

@@ -45,7 +45,9 @@ def test_both_ways_do_the_same(seed: int) -> None:
         now_ms += rng.choice([0, 1, 1000, 40_000])
         if rng.random() < 0.2:
             group.rows.write()
-        fast, slow = (calls_on(group.rows, index, now_ms, plain=plain) for plain in (True, False))
+        fast, slow = (
+            calls_on(group.rows, index, now_ms, is_fast=is_fast) for is_fast in (True, False)
+        )
         for calls in (fast, slow):
             calls.reads_only = rng.random() < 0.05
             slow.reads_only = fast.reads_only
@@ -68,7 +70,7 @@ def test_both_ways_do_the_same_for_each_type(type_name: str, monkeypatch) -> Non
     for _ in range(150):
         group.wall_ms += rng.choice((0, 1, 300))
         index, now_ms = group.index + 1, group.wall_ms
-        fast, slow = (calls_on(group.rows, index, now_ms, plain=it) for it in (True, False))
+        fast, slow = (calls_on(group.rows, index, now_ms, is_fast=it) for it in (True, False))
         for args in (random_types.mixed(rng, type_name) for _ in range(rng.choice((1, 12)))):
             draws = group.rows.draws.count
             found = answer(fast, args)
@@ -90,7 +92,7 @@ def test_compiled_code_serves_the_script_of_a_bloom_filter() -> None:
     group = Group()
     group.configure()
     group.execute("SETBIT", KEYS[0], 10**7, 1)
-    calls = calls_on(group.rows, 9, START_MS, plain=True)
+    calls = calls_on(group.rows, 9, START_MS, is_fast=True)
     lines = ("getbit 10000000", "setbit 999999 1", "getbit 999999")
     found = [calls([name, KEYS[0], *rest]) for name, *rest in (it.encode().split() for it in lines)]
     assert found == [1, 0, 1] and not calls.work_bytes
@@ -99,7 +101,7 @@ def test_compiled_code_serves_the_script_of_a_bloom_filter() -> None:
 @pytest.mark.parametrize("arguments", [[], [KEYS[0]]])
 def test_a_call_with_too_few_arguments_does_not_run_with_those_of_the_last(arguments) -> None:
     group = Group()
-    fast, slow = (calls_on(group.rows, 2, START_MS, plain=plain) for plain in (True, False))
+    fast, slow = (calls_on(group.rows, 2, START_MS, is_fast=is_fast) for is_fast in (True, False))
     for name, spec in ALL_COMMANDS.items():
         if spec.kind in (Kind.READ, Kind.WRITE) and not spec.accepts(1 + len(arguments)):
             for args in ([b"RPOPLPUSH", *KEYS[:2]], [name, *arguments]):
@@ -109,7 +111,7 @@ def test_a_call_with_too_few_arguments_does_not_run_with_those_of_the_last(argum
 
 def test_much_work_is_left_to_python() -> None:
     group = Group()
-    calls = calls_on(group.rows, 2, START_MS, plain=True)
+    calls = calls_on(group.rows, 2, START_MS, is_fast=True)
     calls([b"SET", KEYS[0], b"x" * 10_000])
     found = [calls([b"APPEND", KEYS[0], b"x"]) for _ in range(60)]
     assert found == list(range(10_001, 10_061))
@@ -119,7 +121,7 @@ def test_much_work_is_left_to_python() -> None:
 def test_a_value_that_looks_like_a_key_does_not_hide_the_next_key() -> None:
     group = Group()
     group.execute("SET", "{k}b", "old")
-    calls = calls_on(group.rows, 9, START_MS, plain=True)
+    calls = calls_on(group.rows, 9, START_MS, is_fast=True)
     assert calls([b"MSETNX", b"{k}a", b"{k}value", b"{k}b", b"new"]) == 0
 
 
@@ -137,7 +139,7 @@ def test_words_from_the_stack_of_lua_are_those_that_python_gets(word: str) -> No
     text = "return {redis.pcall('rpush', KEYS[1], %s), redis.call('LRANGE', KEYS[1], 0, -1)}"
     script, group = Script.of((text % word).encode()), Group()
     group.configure()
-    direct, wrapped = (calls_on(group.rows, 9, START_MS, plain=True) for _ in range(2))
+    direct, wrapped = (calls_on(group.rows, 9, START_MS, is_fast=True) for _ in range(2))
     reply = Lua().run(script, [KEYS[0]], [], direct)
     assert reply == Lua().run(script, [KEYS[0]], [], partial(wrapped))
     assert direct.writes.commands == wrapped.writes.commands
@@ -146,14 +148,14 @@ def test_words_from_the_stack_of_lua_are_those_that_python_gets(word: str) -> No
 
 def test_no_script_catches_an_abort_of_its_command() -> None:
     script = Script.of(b"pcall(redis.call, 'SETRANGE', KEYS[1], 2^28, 'x') return 1")
-    calls = calls_on(Group().rows, 9, START_MS, plain=True)
+    calls = calls_on(Group().rows, 9, START_MS, is_fast=True)
     with pytest.raises(Aborted):
         Lua().run(script, [KEYS[0]], [], calls)
 
 
 def test_a_closed_runtime_is_freed_without_the_collector() -> None:
     """The collector does not see the memory of Lua, so it would come far too late."""
-    lua, call = Lua(), partial(calls_on(Group().rows, 9, START_MS, plain=True))
+    lua, call = Lua(), partial(calls_on(Group().rows, 9, START_MS, is_fast=True))
     lua.run(Script.of(b"return redis.call('GET', KEYS[1])"), [KEYS[0]], [], call)
     last_call = weakref.ref(call)
     gc.disable()

@@ -47,10 +47,10 @@ class Side:
                 error = str(found)
         rows = group.rows
         keys = [codec.data_key(rows.data_prefix, key) for key in KEYS]
-        deadlines = [rows.key_index.expiry_ms(key) for key in keys]
+        expiries = [rows.key_index.expiry_ms(key) for key in keys]
         count = rows.key_index.count(b"\1" * 16384, machine.clock_ms)
         due_ms = machine._data.expiries.next_ms
-        return replies, error, rows.digest, deadlines, count, due_ms, rows.large
+        return replies, error, rows.digest, expiries, count, due_ms, rows.large
 
     def settle(self) -> None:
         """Write the rows at some times, and read some."""

@@ -23,7 +23,7 @@ def counting(steps: list[object]):
     return in_slices(count)
 
 
-def test_each_slice_runs_up_to_where_the_function_gives_way() -> None:
+def test_each_slice_runs_up_to_where_the_function_yields() -> None:
     steps: list[object] = []
     slices = counting(steps)
     assert steps == []

@@ -112,12 +112,12 @@ def test_a_token_is_unknown_after_two_minutes(group: Group) -> None:
 
 
 def test_expired_tokens_make_room_for_others(group: Group) -> None:
-    most = 0
+    maximum = 0
     for number in range(100):
         group.wall_ms += PERIOD_MS // 10
         group.entry(once(b"%d" % number, b"INCR", b"n"))
-        most = max(most, len(token_rows(group)))
-    assert 10 <= most <= 20
+        maximum = max(maximum, len(token_rows(group)))
+    assert 10 <= maximum <= 20
 
 
 def test_all_expired_tokens_make_room_after_a_long_pause(group: Group) -> None:

@@ -16,7 +16,7 @@ from tests.hot.parsing import Connection, command
 from tests.shardkv import random_commands
 
 
-def judged(rule: str, *keys: bytes) -> Denied | None:
+def denial(rule: str, *keys: bytes) -> Denied | None:
     permissions = Permissions(User().changed(["+@all", rule]))
     return permissions.authorize(ALL_COMMANDS[b"DEL"], [b"DEL", *keys])
 
@@ -24,10 +24,10 @@ def judged(rule: str, *keys: bytes) -> Denied | None:
 @pytest.mark.slow
 def test_keys_are_compared_with_patterns_up_to_a_limit() -> None:
     keys = [b"a%06d" % number for number in range(100_000)]
-    assert judged("~a*", *keys) is None
-    assert judged("~[ab]*", *keys[:10_000]) is None
-    assert judged("~[ab]*", *keys) == (b"key", keys[limits.ACL_KEYS_BYTES // 27])
-    assert judged("~[ab]*", bytes(limits.VALUE_SIZE_BYTES)) is not None
+    assert denial("~a*", *keys) is None
+    assert denial("~[ab]*", *keys[:10_000]) is None
+    assert denial("~[ab]*", *keys) == (b"key", keys[limits.ACL_KEYS_BYTES // 27])
+    assert denial("~[ab]*", bytes(limits.VALUE_SIZE_BYTES)) is not None
 
 
 def parser_admits(permissions: Permissions, *commands: list[bytes]) -> bool:

@@ -28,7 +28,7 @@ def scan_all(group: Group, *options: str | int) -> list[bytes]:
             return found
 
 
-def place(key: bytes) -> int:
+def position(key: bytes) -> int:
     return hashing.bucket_of(key) << 32 | crc32(key)
 
 
@@ -37,7 +37,7 @@ def test_a_scan_returns_every_key_once_in_order(group: Group, count: int) -> Non
     names = [b"key%d" % n for n in range(300)] + [b"{tag}%d" % n for n in range(100)]
     for name in names:
         group.execute("SET", name, "v")
-    assert scan_all(group, "COUNT", count) == sorted(names, key=place)
+    assert scan_all(group, "COUNT", count) == sorted(names, key=position)
 
 
 def test_a_call_returns_about_count_keys(group: Group) -> None:
@@ -108,7 +108,7 @@ def test_a_count_is_bounded(group: Group) -> None:
 
 def test_the_count_of_a_slots_keys_holds_across_slices(group: Group) -> None:
     """Expired keys make a slice read more keys than are needed."""
-    names = sorted((b"{t}%d" % n for n in range(4)), key=place)
+    names = sorted((b"{t}%d" % n for n in range(4)), key=position)
     group.entry(*([b"SET", name, b"v"] for name in names), [b"PEXPIRE", names[0], b"1"])
     group.wall_ms += 10
     group.entry([b"_TICK"])
@@ -162,7 +162,7 @@ def test_a_node_scans_the_buckets_in_order_whichever_group_owns_them() -> None:
     for name in names:
         owner = next(g for g in groups if g.state_machine.ownership.served[hashing.bucket_of(name)])
         owner.execute("SET", name, "v")
-    names.sort(key=place)
+    names.sort(key=position)
     assert execute(groups, b"DBSIZE") == 500
     assert execute(groups, b"KEYS", b"*") == names
     cursor, found = b"0", list[bytes]()
@@ -311,7 +311,7 @@ def test_keys_among_tombstones_are_found_in_short_slices(tmp_path: Path, monkeyp
     group.entry(*([b"DEL", name] for name in names if name not in kept))
     group.rows.write()
     assert group.execute("SCAN", 0, "COUNT", 1000)[0] != b"0"
-    assert scan_all(group) == group.execute("KEYS", "*") == sorted(kept, key=place)
+    assert scan_all(group) == group.execute("KEYS", "*") == sorted(kept, key=position)
     assert group.execute("RANDOMKEY") in kept
     assert Group(store, own=None).execute("DBSIZE") == len(kept)
     store.close()

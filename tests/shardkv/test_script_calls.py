@@ -19,7 +19,7 @@ KEY = b"{k}1"
 
 @pytest.fixture
 def calls() -> ScriptCalls:
-    return calls_on(Group().rows, 2, START_MS, plain=True)
+    return calls_on(Group().rows, 2, START_MS, is_fast=True)
 
 
 def test_what_a_script_copies_has_a_limit(calls: ScriptCalls) -> None:
@@ -33,7 +33,7 @@ def test_what_a_script_copies_has_a_limit(calls: ScriptCalls) -> None:
 
 def test_what_a_script_reads_from_the_store_has_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     rows = Group().rows
-    calls = calls_on(rows, 2, START_MS, plain=False)
+    calls = calls_on(rows, 2, START_MS, is_fast=False)
 
     def get(store: MemoryStore, key: bytes) -> None:
         store.copied_bytes += limits.TRANSACTION_WORK_BYTES + 1  # as RocksDB counts them
@@ -94,7 +94,7 @@ del {k}logs {k}job {k}job {k}deps"""
 def test_compiled_handlers_serve_the_script_of_a_job_queue() -> None:
     group = Group()
     group.execute("RPUSH", "{k}active", *["element"] * 1000)
-    fast, declared = (calls_on(group.rows, 9, START_MS, plain=it) for it in (True, False))
+    fast, declared = (calls_on(group.rows, 9, START_MS, is_fast=it) for it in (True, False))
     for command in 3 * JOB.strip().replace("\n", "|").split("|"):
         args = command.encode().split()
         assert fast(args) == declared(args)

@@ -1,4 +1,4 @@
-"""Ownership, runs of plain SETs, flushing, and commands that are not executed."""
+"""Ownership, runs of fast-path SETs, flushing, and commands that are not executed."""
 
 from pathlib import Path
 
@@ -119,7 +119,7 @@ def test_a_replay_on_another_bucket_is_rejected_whole_and_leaves_no_checkpoint()
     assert without_position(group) == before
 
 
-def test_ownership_is_judged_command_by_command() -> None:
+def test_ownership_is_validated_command_by_command() -> None:
     group = Group(own=own(BAR, BAR))
     rejected = NotOwned(FOO, [b"SET", b"foo", b"1"])
     replies = group.entry(
@@ -298,7 +298,7 @@ def test_unknown_commands_in_the_log_are_replies(group: Group) -> None:
     assert tick == resp.OK
 
 
-def test_plain_sets_count_in_the_size_of_what_waits() -> None:
+def test_fast_path_sets_count_in_the_size_of_what_waits() -> None:
     group = Group(own=None)
     before = group.rows.size_hint
     group.state_machine.ownership.set(Run(0, BUCKETS - 1, State.OWNED))

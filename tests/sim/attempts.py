@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from tests.sim import standalone
 from tests.sim.moving import MovingSimulation
-from tests.sim.run import STRIKES_LEAST, Simulation
+from tests.sim.run import MIN_STRIKES, Simulation
 from tests.sim.with_types import MovingTypesSimulation, TypesSimulation
 
 
@@ -53,7 +53,7 @@ def attempt(seed: int, mode: Mode) -> str:
     try:
         simulation = mode.simulation(seed)
         outcome = simulation.run()
-        assert outcome.strikes >= STRIKES_LEAST, "too few faults to show anything"
+        assert outcome.strikes >= MIN_STRIKES, "too few faults to show anything"
         assert outcome.operations >= simulation.profile.operations, "too few operations"
         return ""
     except Exception as error:

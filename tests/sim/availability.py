@@ -68,10 +68,12 @@ class AvailabilityCheck:
             replica = world.nodes[world.leader(gid)].replicas[gid]
             if replica.raft._pending_change > replica.applied:
                 return False  # it may soon need other voters
-            homes = replica.members.nodes
+            node_ids = replica.members.nodes
             if not is_quorum(
                 replica.raft.conf,
-                lambda voter, homes=homes: homes[voter] in self._good and homes[voter] != node_id,
+                lambda voter, node_ids=node_ids: (
+                    node_ids[voter] in self._good and node_ids[voter] != node_id
+                ),
             ):
                 return False
         return True

@@ -83,7 +83,7 @@ class Caller(SimulatedClient):
         said = []
         for call in calls:
             self._count += 1
-            call.called, call.connection, call.place = called, self._connection, self._count
+            call.called, call.connection, call.position = called, self._connection, self._count
             sent = call.sent(key)
             said += sent
             self.waiting += [*[(key, None)] * (len(sent) - 1), (key, call)]

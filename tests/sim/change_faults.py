@@ -77,11 +77,13 @@ class ChangeFaults:
 
 def _dispensable(replica: Replica, index: int, followers: list[int]) -> list[int]:
     """Return the nodes without which the change at this index and the next entry can commit."""
-    raft, home = replica.raft, replica.members.node_of
+    raft, node_of = replica.raft, replica.members.node_of
     conf = confchange.changed(raft.conf, confchange.decode(raft.log.payload(index)))
 
     def commits_without(node_id: int) -> bool:
-        return all(is_quorum(it, lambda voter: home(voter) != node_id) for it in (raft.conf, conf))
+        return all(
+            is_quorum(it, lambda voter: node_of(voter) != node_id) for it in (raft.conf, conf)
+        )
 
     return [it for it in followers if commits_without(it)]
 

@@ -91,9 +91,9 @@ class ElectionChecks:
 
         def voted(replica_id: int) -> bool:
             """Whether the vote is durable, or may have been before a newer term was."""
-            home = replica.members.node_of(replica_id)
-            group = self._checks.disks.get(home, {}).get(replica.gid)
-            if group is None or home in self._checks.destroyed:
+            its_node = replica.members.node_of(replica_id)
+            group = self._checks.disks.get(its_node, {}).get(replica.gid)
+            if group is None or its_node in self._checks.destroyed:
                 return True
             state = group.hard_state
             return state.term > raft.term or (

@@ -11,7 +11,7 @@ from tests.sim.check_state import Violation
 
 
 def check_keys(node_id: int, replica: Replica) -> None:
-    """Compare the index with the rows: the deadline of each key, and their number."""
+    """Compare the index with the rows: the expiry time of each key, and their number."""
     if not isinstance(replica, ShardReplica):
         return
     rows, index = replica.rows, replica.rows.key_index

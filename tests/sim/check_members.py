@@ -32,7 +32,7 @@ class MemberChecks:
         there must be enough voters."""
         self.taken_out: set[int] = set()
         """Replicas that a test removes although they are members."""
-        self._homes: dict[int, tuple[int, int]] = {}
+        self._replica_nodes: dict[int, tuple[int, int]] = {}
         """The group and node of every replica id that was ever used."""
         self._tombstoned: set[int] = set()
         self._newest: dict[int, tuple[int, ConfState]] = {}
@@ -43,7 +43,7 @@ class MemberChecks:
         """Removed nodes, each with a version of the config table that says so."""
         self._stores: dict[int, str] = {}
         """By node: the first store id that a config table had for it."""
-        self._judged: dict[tuple[int, int, str], ConfigTable] = {}
+        self._validated: dict[tuple[int, int, str], ConfigTable] = {}
         """(node, other node, store id of the other) -> the config table for which accepting that
         other node was found right."""
         self._acted_on: dict[int, ConfigTable] = {}
@@ -51,22 +51,22 @@ class MemberChecks:
 
     # Replicas
 
-    def founded(self, node_id: int, gid: int, replica_id: int) -> None:
+    def bootstrapped(self, node_id: int, gid: int, replica_id: int) -> None:
         """Called when an empty disk is formatted with a founding replica of a group.
 
         That replica may have left the group long ago. Then no other node accepts this node: see
         `connected`.
         """
-        home = self._homes.setdefault(replica_id, (gid, node_id))
-        if home != (gid, node_id):
+        first_seen = self._replica_nodes.setdefault(replica_id, (gid, node_id))
+        if first_seen != (gid, node_id):
             raise Violation(
                 f"replica ids: {replica_id} is on node {node_id} in group {gid}; it was on node"
-                f" {home[1]} in group {home[0]}"
+                f" {first_seen[1]} in group {first_seen[0]}"
             )
 
     def made(self, node_id: int, gid: int, replica_id: int) -> None:
         """Called when the creation of a replica is durable."""
-        self.founded(node_id, gid, replica_id)
+        self.bootstrapped(node_id, gid, replica_id)
         if replica_id in self._tombstoned:
             raise Violation(f"replica ids: {replica_id} is used again on node {node_id}")
 
@@ -107,10 +107,10 @@ class MemberChecks:
                 self._check_enough_voters(replica.host.table.groups[gid], before, conf)
 
     def _check_caught_up(self, replica: Replica, replica_id: int) -> None:
-        home = replica.members.node_of(replica_id)
-        disk = self._checks.disks.get(home, {}).get(replica.gid)
+        node_id = replica.members.node_of(replica_id)
+        disk = self._checks.disks.get(node_id, {}).get(replica.gid)
         last = disk.last_index if disk is not None and disk.replica_id == replica_id else 0
-        if home not in self._checks.destroyed and (
+        if node_id not in self._checks.destroyed and (
             not last or last + BEHIND_ENTRIES < replica.applied
         ):
             raise Violation(
@@ -124,9 +124,9 @@ class MemberChecks:
         leaving = [member for member in group.leaving if before.votes(member.replica_id)]
         places = {member.node_id for member in group.leaving}
         after = [member for member in group.replicas if member.node_id not in places]
-        least = min(settled + len(leaving), len(after))
-        if len(conf.voters) < least:
-            raise Violation(f"voters: {conf} follows {before}, but {group} needs {least}")
+        minimum = min(settled + len(leaving), len(after))
+        if len(conf.voters) < minimum:
+            raise Violation(f"voters: {conf} follows {before}, but {group} needs {minimum}")
 
     # Nodes
 
@@ -153,7 +153,7 @@ class MemberChecks:
     def out(self, node_id: int, version: int) -> None:
         """Called when a node was removed from the cluster, as this version of the table says."""
         self._out[node_id] = version
-        self._judged.clear()
+        self._validated.clear()
 
     def connected(self, sender: int, to: int, stores: tuple[str, str]) -> None:
         """Called when a connection is made, and when data arrives on it.
@@ -168,7 +168,7 @@ class MemberChecks:
     def _accepted(self, node_id: int, peer: int, store_id: str) -> None:
         """Check that a node was right to accept a peer with this store id."""
         table = self._world.nodes[node_id].table
-        if self._judged.get((node_id, peer, store_id)) is table:
+        if self._validated.get((node_id, peer, store_id)) is table:
             return
         if node_id not in self._out and table.version >= self._out.get(peer, table.version + 1):
             raise Violation(f"removed node: node {node_id} accepts node {peer}, which was removed")
@@ -177,4 +177,4 @@ class MemberChecks:
             first = self._stores.setdefault(peer, known.store_id)
             if store_id != first:
                 raise Violation(f"wiped node: node {node_id} accepts node {peer} with a new disk")
-        self._judged[node_id, peer, store_id] = table
+        self._validated[node_id, peer, store_id] = table

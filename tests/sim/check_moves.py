@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from tests.sim.world import World
 
 Contents: TypeAlias = dict[bytes, tuple[int, bytes]]
-"""By DATA key, from the bucket on: the deadline and the value."""
+"""By DATA key, from the bucket on: the expiry time and the value."""
 
 
 @dataclass(slots=True)
@@ -45,7 +45,7 @@ class Frozen:
 
 
 class MoveChecks:
-    """The rules for the state of buckets. Each entry is judged when the first replica executes it.
+    """The rules for the state of buckets. Each entry is checked when the first replica executes it.
 
     A group that gives buckets away stops serving them before the other group begins. So the newest
     states of two groups never serve the same bucket, however late other replicas are.
@@ -236,13 +236,13 @@ def left_over(replica: ShardReplica) -> str:
         name = key[layout.PREFIX_BYTES :]
         if name.startswith((b"import", b"export")):
             return f"the record {name!r}"
-    places = dict.fromkeys(layout.DIRTY_MARKS, layout.PREFIX_BYTES)
-    for kind, place in (*places.items(), (layout.EXPIRY, HINT_BUCKET)):
+    offsets = dict.fromkeys(layout.DIRTY_MARKS, layout.PREFIX_BYTES)
+    for kind, offset in (*offsets.items(), (layout.EXPIRY, EXPIRY_BUCKET_AT)):
         for key, _ in rows.scan(*layout.kind_range(generation, kind)):
-            if not served[(key[place] & ~layout.OF_FIELDS) << 8 | key[place + 1]]:
+            if not served[(key[offset] & ~layout.OF_FIELDS) << 8 | key[offset + 1]]:
                 return f"the row {key[layout.GENERATION_BYTES :]!r}, which it does not serve"
     return ""
 
 
-HINT_BUCKET = layout.PREFIX_BYTES + 8
+EXPIRY_BUCKET_AT = layout.PREFIX_BYTES + 8
 """Where the bucket is in an EXPIRY row's key."""

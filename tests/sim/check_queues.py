@@ -82,7 +82,7 @@ class Jobs:
         pushes = {job: it for job, it in self.pushes.items() if it.known or job in seen}
         for job, call in pushes.items():
             step = QueueStep("ANY", b"", call.called, call.returned, pushed=job)
-            step.connection, step.place = call.connection, call.place
+            step.connection, step.position = call.connection, call.position
             if call.known and len(call.commands) > 1:
                 step.pops, step.result = True, call.result[1]
             steps.append(step)

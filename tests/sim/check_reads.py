@@ -80,7 +80,7 @@ class ReadChecks:
             moment, commit, as_leader = asked.pop(ticket)
             if index < commit:
                 raise Violation(
-                    f"read position: node {node_id} may read group {replica.gid} as of"
+                    f"read index: node {node_id} may read group {replica.gid} as of"
                     f" {index}, but {commit} was committed at the request"
                 )
             if as_leader and not replica.host.leasing.was_enabled:
@@ -100,7 +100,7 @@ class ReadChecks:
                 _, commit = self._due.pop(id(request), (request, 0))
                 if replica.applied < commit:
                     raise Violation(
-                        f"read position: node {node_id} reads group {replica.gid} as of"
+                        f"read index: node {node_id} reads group {replica.gid} as of"
                         f" {replica.applied}, but {commit} was committed at the request"
                     )
             serve(reads)

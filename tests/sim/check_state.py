@@ -58,10 +58,10 @@ class DurableGroup:
 
     def term(self, index: int) -> int:
         """Return the term of an entry, 0 if the log does not have it."""
-        place = index - self.base_index - 1
-        if place == -1:
+        position = index - self.base_index - 1
+        if position == -1:
             return self.base_term
-        return self.terms[place] if 0 <= place < len(self.terms) else 0
+        return self.terms[position] if 0 <= position < len(self.terms) else 0
 
     def since(self, index: int) -> list[int]:
         """Return the terms of this entry and of all after it."""

@@ -120,7 +120,7 @@ class Checks:
         else:
             self.disks[node_id] = {gid: recovered(log, gid) for gid in log.groups}
             for gid, group in log.groups.items():
-                self.members.founded(node_id, gid, group.state.replica_id)
+                self.members.bootstrapped(node_id, gid, group.state.replica_id)
                 self._learn(gid, log)
             self._positions[node_id] = log.position
         self._under_way[node_id] = deque()
@@ -347,15 +347,15 @@ class Checks:
         except ProtocolError:
             return  # a malformed change has no effect
         known = self.group(gid)
-        place = index - 1
-        while place > max(known.commit, group.base_index):
-            entry = known.entries[place, group.term(place)]
+        position = index - 1
+        while position > max(known.commit, group.base_index):
+            entry = known.entries[position, group.term(position)]
             if entry[1] == CONF_CHANGE:
                 raise Violation(
-                    f"one change at a time: group {gid}, entries {place} and {index} change the"
+                    f"one change at a time: group {gid}, entries {position} and {index} change the"
                     f" configuration, but only {known.commit} is committed"
                 )
-            place -= 1
+            position -= 1
         if index > known.commit and group.term(known.commit) != term and not leaves:
             raise Violation(
                 f"change before the first commit: group {gid}, entry {index} of term {term} changes"

@@ -62,7 +62,7 @@ class Histories:
     late_us: int = 0
     """How much earlier or later than its time to live a key may expire."""
     wall_clocks: bool = True
-    """Whether wall clocks are right. Only then can absolute deadlines be checked."""
+    """Whether wall clocks are right. Only then can absolute expiry times be checked."""
     time_lost: list[tuple[int, int]] = field(default_factory=list)
     """Moments at which the leader of a group did not know how much time had passed, each after the
     one since when it did not."""
@@ -146,7 +146,7 @@ class SimulatedClient:
         self._count = 0
         self._node = 0
         self._since_us = 0
-        self._greeted = True
+        self._has_handshake = True
         """Whether the node has answered READONLY, if the client has sent that."""
         self._conversation: Conversation | None = None
 
@@ -163,7 +163,7 @@ class SimulatedClient:
         for name, key in commands:
             self._count += 1
             value = self._value() if name in WRITES else b""
-            operation = Operation(name, value, called, connection=connection, place=self._count)
+            operation = Operation(name, value, called, connection=connection, position=self._count)
             parts: list[list[bytes]] = []
             if name in DECLARED:
                 operation.tag = databases.TAGS[0] if self.world.standalone else b""
@@ -246,7 +246,7 @@ class SimulatedClient:
             self._conversation = world.connect(self._node)
             self._conversation.on_data = self.listen
             if self.readonly and not world.standalone:
-                self._greeted = False
+                self._has_handshake = False
                 self._conversation.send("READONLY")
         return self._conversation
 
@@ -264,7 +264,7 @@ class SimulatedClient:
         self.world.trace(f"client {self.number} leaves node {self._node}: {why}")
         conversation.on_data = None
         conversation.hang_up()
-        self._greeted = True
+        self._has_handshake = True
         self._node = 0 if self.rng.random() < 0.5 else self._node
         self.waiting.clear()
 
@@ -290,15 +290,15 @@ class SimulatedClient:
         if conversation is None:
             return
         moved = 0
-        place = 0
+        offset = 0
         data = conversation.received
         moment = self.histories.now()
-        while (found := parse(data, place)) is not None:
-            reply, place = found
-            if not self._greeted:
+        while (found := parse(data, offset)) is not None:
+            reply, offset = found
+            if not self._has_handshake:
                 if reply != b"OK" and not reply.startswith(b"LOADING"):  # a node that is new
                     raise Violation(f"answers: client {self.number} gets {reply!r} for READONLY")
-                self._greeted = True
+                self._has_handshake = True
                 continue
             if not self.waiting:
                 raise Violation(f"answers: client {self.number} gets {data!r} without a request")
@@ -309,7 +309,7 @@ class SimulatedClient:
             else:
                 moved = self._told(key, operation, moment, reply) or moved
             self._since_us = self.world.now_us
-        conversation.received = data[place:]
+        conversation.received = data[offset:]
         if moved and not self.waiting:
             self.leave("moved")
             # A client that reads from followers tries any node, not always the leader.

@@ -69,7 +69,7 @@ class Nemesis:
             self.fail_reads,
             leadership.step_down,
             leadership.campaign,
-            leadership.hand_over,
+            leadership.transfer,
             leadership.rivals,
             leadership.reconfigure,
             leadership.reconfigure,
@@ -84,7 +84,7 @@ class Nemesis:
         self.kinds += [self.slow_disks] * 2 if world.conditions.measures_disks else []
         early_kinds: list[Callable[[int, int], None]] = [
             leadership.change_early,
-            leadership.hand_over_early,
+            leadership.transfer_early,
             leadership.read_early,
             leadership.read_early,
             self._stall_early,
@@ -395,8 +395,8 @@ class Nemesis:
     def jump_clock(self) -> None:
         """Set the wall clock of a node to another time."""
         node_id = self._node()
-        most_ms = self.rng.choice((10_000, 3_600_000))
-        self.world.wall_offset_ms[node_id] = self.rng.randint(-most_ms, most_ms)
+        max_ms = self.rng.choice((10_000, 3_600_000))
+        self.world.wall_offset_ms[node_id] = self.rng.randint(-max_ms, max_ms)
         self._trace(f"the clock of node {node_id} is {self.world.wall_offset_ms[node_id]} ms off")
 
     # Disks

@@ -83,20 +83,20 @@ class LeadershipFaults:
                 )
                 node.outbox.send(replica.members.node_of(successor), message, False)
 
-    def hand_over(self) -> None:
+    def transfer(self) -> None:
         """Let a leader hand over to another replica."""
         found = self._leading()
         if found is not None:
-            self._hand_over(*found)
+            self._transfer(*found)
 
-    def hand_over_early(self, node_id: int, gid: int) -> None:
+    def transfer_early(self, node_id: int, gid: int) -> None:
         """Let a leader that has just been elected hand over."""
         if node_id not in self.world.paused:
             replica = self.world.nodes[node_id].replicas.get(gid)
             if replica is not None:
-                self._hand_over(node_id, replica)
+                self._transfer(node_id, replica)
 
-    def _hand_over(self, node_id: int, replica: Replica) -> None:
+    def _transfer(self, node_id: int, replica: Replica) -> None:
         successor = self.rng.choice(replica.raft.conf.members)
         with self.world.acting(node_id) as node, suppress(EraftError):
             replica.raft.transfer_leadership(successor)

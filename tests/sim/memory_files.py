@@ -36,14 +36,14 @@ class _Content:
         kept_size = self.synced_size
         for offset, _, data in self.unsynced:
             chance = rng.choice((0.0, 0.5, 1.0))
-            place = 0
-            while place < len(data):
-                step = SECTOR_BYTES - (offset + place) % SECTOR_BYTES
-                piece = data[place : place + step]
+            pos = 0
+            while pos < len(data):
+                step = SECTOR_BYTES - (offset + pos) % SECTOR_BYTES
+                piece = data[pos : pos + step]
                 if rng.random() < chance:
-                    self.data[offset + place : offset + place + len(piece)] = piece
-                    kept_size = max(kept_size, offset + place + len(piece))
-                place += len(piece)
+                    self.data[offset + pos : offset + pos + len(piece)] = piece
+                    kept_size = max(kept_size, offset + pos + len(piece))
+                pos += len(piece)
         del self.data[kept_size:]
         self.sync()
 

@@ -11,7 +11,7 @@ from tests.sim.faults import Nemesis
 from tests.sim.portable_random import PortableRandom
 from tests.sim.world import World
 
-MOST_GROUPS = 4
+MAX_GROUPS = 4
 REPLICAS = 3
 REACHES = (0, 10, 300, 3000)
 """How many buckets on either side of a key's bucket move with it."""
@@ -117,10 +117,10 @@ class Mover(Asking):
     def _join(self) -> Work:
         """Found a group."""
         staying = [it for it in self.nemesis.good() if it not in self.nemesis.outgoing]
-        if len(self._gids()) < MOST_GROUPS and len(staying) >= REPLICAS:
+        if len(self._gids()) < MAX_GROUPS and len(staying) >= REPLICAS:
             self._gid += 1
-            homes = sorted(self.rng.sample(staying, REPLICAS))
-            yield from self.ask("JOIN", self._gid, *homes)
+            node_ids = sorted(self.rng.sample(staying, REPLICAS))
+            yield from self.ask("JOIN", self._gid, *node_ids)
 
     def _leave(self) -> Work:
         """Dissolve a group, which gives all its buckets away first."""

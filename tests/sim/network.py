@@ -225,23 +225,23 @@ class Network:
             return
         if (a, b) in self.blocked or (b, a) in self.blocked:
             return
-        greeted = []
+        accepted = []
         try:
-            for greeter, greeted_id in ((a, b), (b, a)):
-                greeting = handshake.encode(
-                    world.disks[greeter].identity, greeted_id, link.channel, 1
+            for sender_id, receiver_id in ((a, b), (b, a)):
+                hello = handshake.encode(
+                    world.disks[sender_id].identity, receiver_id, link.channel, 1
                 )
-                ((_, body),) = frames.FrameReader(limits.PEER_HANDSHAKE_BYTES).feed(greeting)
-                node = world.nodes[greeted_id]
+                ((_, body),) = frames.FrameReader(limits.PEER_HANDSHAKE_BYTES).feed(hello)
+                node = world.nodes[receiver_id]
                 found = handshake.check(body, node.identity, node.table)
-                greeted.append((node.handshakes, found))
+                accepted.append((node.handshakes, found))
         except ProtocolError as error:
             world.trace(f"node {a} cannot connect to node {b}: {error}")
             return
         link.end()
         link.up = True
         hang_up = partial(self._hung_up, link)
-        link.kept = [handshakes.keep(found, hang_up) for handshakes, found in greeted]
+        link.kept = [handshakes.keep(found, hang_up) for handshakes, found in accepted]
         link.stores = (world.disks[a].identity.store_id, world.disks[b].identity.store_id)
         world.checks.members.connected(a, b, link.stores)
         link.last_us = 0

@@ -24,7 +24,7 @@ _LIMITS = dict(vars(limits))
 """The limits before any test has patched them."""
 
 
-def homes_of(gid: int, nodes: int, replicas: int, members: int) -> list[int]:
+def node_ids_of(gid: int, nodes: int, replicas: int, members: int) -> list[int]:
     """Return the nodes of a group: neighbours that begin at another node for each group.
 
     If only the first `members` nodes have the metaserver, each group has its own nodes after them.
@@ -32,7 +32,7 @@ def homes_of(gid: int, nodes: int, replicas: int, members: int) -> list[int]:
     if members:
         first = members + replicas * (gid - 1) + 1
         return list(range(first, first + replicas))
-    return sorted((gid - 1 + place) % nodes + 1 for place in range(min(replicas, nodes)))
+    return sorted((gid - 1 + index) % nodes + 1 for index in range(min(replicas, nodes)))
 
 
 def bootstrapped(
@@ -47,7 +47,7 @@ def bootstrapped(
 ) -> World:
     """Return a cluster that is opened by commands, from empty disks.
 
-    Its groups 1..n own all buckets, and have the nodes that `homes_of` says.
+    Its groups 1..n own all buckets, and have the nodes that `node_ids_of` says.
     """
     world = World(nodes, seed, members, conditions=conditions)
     world.standalone = mode == databases.STANDALONE
@@ -60,8 +60,8 @@ def bootstrapped(
         )
     )
     for gid in range(1, groups + 1):
-        homes = homes_of(gid, nodes, replicas, members)
-        assert world.meta(1, "JOIN", str(gid), *map(str, homes)).startswith(b"$")
+        node_ids = node_ids_of(gid, nodes, replicas, members)
+        assert world.meta(1, "JOIN", str(gid), *map(str, node_ids)).startswith(b"$")
     if mode != "cluster":
         assert world.meta(1, "MODE", mode).startswith(b"$")
     assert world.meta(1, "OPEN").startswith(b"$")
@@ -71,9 +71,10 @@ def bootstrapped(
 
 
 def _owned(world: World, gid: int) -> bool:
-    homes = world.table.groups[gid].node_ids
+    node_ids = world.table.groups[gid].node_ids
     return all(
-        world.nodes[home].replicas[gid].state_machine.ownership.served_runs for home in homes
+        world.nodes[node_id].replicas[gid].state_machine.ownership.served_runs
+        for node_id in node_ids
     )
 
 
@@ -117,7 +118,7 @@ def reopened(
     }
     world = World(nodes, seed, members, replace(conditions, dial_us=(0, 0)), disks)
     world.standalone = mode == databases.STANDALONE
-    _elect(world, groups, lambda _, homes: world.rng.choice(homes))
+    _elect(world, groups, lambda _, node_ids: world.rng.choice(node_ids))
     return world
 
 
@@ -125,8 +126,8 @@ def _elect(world: World, groups: int, choose: Callable[[int, list[int]], int]) -
     """Tell one replica of each group to stand at once. `choose` gets the group and its nodes."""
     world.run_for(0)
     for gid in range(groups + 1):
-        homes = [node_id for node_id in world.ids if gid in world.nodes[node_id].replicas]
-        with world.acting(choose(gid, homes)) as node:
+        node_ids = [node_id for node_id in world.ids if gid in world.nodes[node_id].replicas]
+        with world.acting(choose(gid, node_ids)) as node:
             node.replicas[gid].raft.campaign()
             node.turn.touch(node.replicas[gid])
     world.until(lambda: all(world.ready(gid) for gid in range(groups + 1)))

@@ -18,8 +18,8 @@ from tests.sim.faults import Nemesis
 from tests.sim.portable_random import PortableRandom
 from tests.sim.world import World
 
-MOST_NODES = 5
-LEAST_REPLICAS = 3
+MAX_NODES = 5
+MIN_REPLICAS = 3
 """With fewer replicas a group could not spare one."""
 HASTE_US = (50_000, 150_000)
 
@@ -104,8 +104,8 @@ class Operator(Asking):
                 new = self._add(table)
             elif _registered(table, new):
                 for gid, group in table.groups.items():
-                    homes = [replica.node_id for replica in group.replicas]
-                    leaving = [node_id for node_id in homes if node_id in leaves]
+                    node_ids = [replica.node_id for replica in group.replicas]
+                    leaving = [node_id for node_id in node_ids if node_id in leaves]
                     if leaving and new not in group.node_ids:
                         yield from self.ask("REPLICAS", gid, "ADD", new, "REMOVE", leaving[0])
             yield
@@ -143,7 +143,7 @@ class Operator(Asking):
 
     def _grow(self) -> Work:
         """Add a node, with a replica of every group."""
-        if len(self.world.ids) >= MOST_NODES:
+        if len(self.world.ids) >= MAX_NODES:
             return
         table = yield from self.table()
         new = self._add(table)
@@ -160,7 +160,7 @@ class Operator(Asking):
     def _shrink(self) -> Work:
         """Remove a node, if that leaves enough replicas."""
         table = yield from self.table()
-        if any(len(group.replicas) <= LEAST_REPLICAS for group in table.groups.values()):
+        if any(len(group.replicas) <= MIN_REPLICAS for group in table.groups.values()):
             return
         old = self.rng.choice(self.world.ids)
         self.trace(f"node {old} is to be removed")
@@ -179,8 +179,8 @@ class Operator(Asking):
 
     def _add(self, table: ConfigTable) -> int:
         """Start a new node, which knows the present members of the metaserver. Return its id."""
-        homes = [replica.node_id for replica in table.groups[METASERVER_GID].members]
-        metaserver = {home: table.nodes[home].peer for home in homes}
+        node_ids = [replica.node_id for replica in table.groups[METASERVER_GID].members]
+        metaserver = {it: table.nodes[it].peer for it in node_ids}
         node_id = self.world.add(metaserver)
         self.trace(f"node {node_id} is new")
         return node_id
@@ -229,8 +229,8 @@ class Operator(Asking):
 
 def _hosted(table: ConfigTable, node_ids: set[int]) -> bool:
     """Whether groups have members on these nodes, joining and leaving ones included."""
-    homes = {member.node_id for group in table.groups.values() for member in group.members}
-    return not homes.isdisjoint(node_ids)
+    replica_nodes = {member.node_id for group in table.groups.values() for member in group.members}
+    return not replica_nodes.isdisjoint(node_ids)
 
 
 def _registered(table: ConfigTable, node_id: int) -> bool:

@@ -50,7 +50,7 @@ class PipelineRecorder:
         """The address in the last MOVED."""
         self._histories = histories
         self._connection = connection
-        self._place = 0
+        self._position = 0
         self._unparsed = b""
         self._replies = 0
         """The number of replies so far to the commands of the first pending request."""
@@ -75,9 +75,9 @@ class PipelineRecorder:
         operation = request.operation
         if operation is None:
             return []
-        self._place += 1
+        self._position += 1
         operation.called = called
-        operation.connection, operation.place = self._connection, self._place
+        operation.connection, operation.position = self._connection, self._position
         if request.ttl_ms:
             operation.lapses = self._histories.expiry_window(called, request.ttl_ms)
         if operation.name == "FLUSHSOME":  # a key may move on to another group that the node leads

@@ -29,9 +29,9 @@ class PortableRandom(Random):
         return seq[int(self.random() * len(seq))]
 
     def shuffle(self, x: MutableSequence[Any]) -> None:
-        for place in range(len(x) - 1, 0, -1):
-            other = int(self.random() * (place + 1))
-            x[place], x[other] = x[other], x[place]
+        for index in range(len(x) - 1, 0, -1):
+            other = int(self.random() * (index + 1))
+            x[index], x[other] = x[other], x[index]
 
     def sample(self, population: Sequence[Any], k: int, *, counts: Any = None) -> list[Any]:
         pool = list(population)

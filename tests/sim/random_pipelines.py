@@ -127,7 +127,7 @@ class RandomPipelines:
         return [self.request(key, SETS, caller=""), self._any(key), self.request(key, GETS)]
 
     def in_one_entry(self, key: bytes) -> list[Request]:
-        """Return two scripts, of which the second reads what the first has written to the draft."""
+        """Return two scripts. The second reads the first one's changes from the write set."""
         commands = (("SET", "SET key value"), ("GET", "GET key"))
         return [self.request(key, [it], "EVAL", transaction=False, token=False) for it in commands]
 

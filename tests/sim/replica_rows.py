@@ -22,14 +22,16 @@ def rows_of(replica: Replica) -> list[tuple[bytes, bytes]]:
         # Each founder knows only its own store id.
         key = layout.conf_key(generation)[layout.GENERATION_BYTES :]
         return [(name, row if name != key else _without_stores(row)) for name, row in rows]
-    _check_hints(rows)
+    _check_expiry_index(rows)
     own = (layout.EXPIRY, layout.STAGED, layout.SPILLED, *layout.DIRTY_MARKS.values())
     return [(key, row) for key, row in rows if key[0] not in own]
 
 
-def _check_hints(rows: list[tuple[bytes, bytes]]) -> None:
-    """Each key that expires has a hint at that time or before. Where it is, and others that are
-    left, differ between replicas."""
+def _check_expiry_index(rows: list[tuple[bytes, bytes]]) -> None:
+    """Each key that expires has an index entry at that time or before.
+
+    The exact time differs between replicas, and so do stale entries.
+    """
     first: dict[bytes, int] = {}
     for key, _ in rows:
         if key[0] == layout.EXPIRY:
@@ -39,7 +41,7 @@ def _check_hints(rows: list[tuple[bytes, bytes]]) -> None:
         if expiry_ms and first.get(
             key[1:], expiry_ms + limits.EXPIRY_INDEX_MS
         ) > layout.expiry_index_ms(expiry_ms):
-            raise Violation(f"hints: nothing finds {key!r}, which expires at {expiry_ms}")
+            raise Violation(f"expiry index: nothing finds {key!r}, which expires at {expiry_ms}")
 
 
 def _without_stores(row: bytes) -> bytes:

@@ -71,8 +71,8 @@ READ_US = (100, 30_000)
 REPLACE_TICKS = 1200
 KEYS_LOADED = 2
 """So few keys at a time learns a replica after a start: there are few."""
-OPERATIONS_LEAST = 200
-STRIKES_LEAST = 5
+MIN_OPERATIONS = 200
+MIN_STRIKES = 5
 
 EARLY_US = 50_000
 """How much too early a key with a time to live may expire: 1% of that time, and some."""
@@ -96,7 +96,7 @@ class Profile:
     """The number of texts, numbers, pairs and others that each group has in the beginning."""
     clients: int = 5
     ticks: int = 600
-    operations: int = OPERATIONS_LEAST
+    operations: int = MIN_OPERATIONS
     """Faults go on beyond `ticks` until there were so many."""
 
 
@@ -263,7 +263,7 @@ class Simulation:
         return sum(id(it) not in pending for its in self.histories.of_key.values() for it in its)
 
     def _enough(self) -> bool:
-        has_faults = self.nemesis.strikes >= STRIKES_LEAST
+        has_faults = self.nemesis.strikes >= MIN_STRIKES
         return has_faults and self._operations() >= self.profile.operations
 
     # Faults and load
@@ -328,7 +328,7 @@ class Simulation:
         increments = [key for name, key in commands if name == "INCR"]
         twice = sorted(key for key in {*increments} if increments.count(key) > 1)
         for client in self.watching_clients if twice else ():
-            client.go_on(self.rng.choice(twice))
+            client.advance(self.rng.choice(twice))
 
     def _count_on(self, client: TokenClient) -> None:
         if self._over:
@@ -340,7 +340,7 @@ class Simulation:
 
     def _watch_on(self, client: WatchingClient) -> None:
         if not self._over or client.busy:
-            client.go_on()
+            client.advance()
             # Most attempts are refused, or another client is faster.
             self.world.later(self.workload.pause_us() // 4, 0, self._watch_on, client)
 
@@ -460,7 +460,7 @@ class Simulation:
         for gid in self._gids():
             what = "all replicas have applied the same entries"
             self._until(lambda gid=gid: self._caught_up(gid), what)
-            first, *others = self._homes(gid)
+            first, *others = self._replica_nodes(gid)
             rows = rows_of(world.nodes[first].replicas[gid])
             for node_id in others:
                 found = rows_of(world.nodes[node_id].replicas[gid])
@@ -541,21 +541,23 @@ class Simulation:
         for node in map(self.world.nodes.__getitem__, good):
             for replica in node.replicas.values():
                 for peer in replica.raft.status().peers if replica.serving else ():
-                    home = replica.members.nodes[peer.replica_id]
-                    if home in good:
-                        yield node, home, peer.state
+                    node_id = replica.members.nodes[peer.replica_id]
+                    if node_id in good:
+                        yield node, node_id, peer.state
 
     def _check_divergence(self) -> None:
         """Change the state of one replica: it must be quarantined, and no other one."""
         world = self.world
         key = self.histories.texts[0]
         gid = self._owner(key)
-        replicas = {home: world.nodes[home].replicas[gid] for home in self._homes(gid)}
+        replicas = {
+            its_node: world.nodes[its_node].replicas[gid] for its_node in self._replica_nodes(gid)
+        }
         voters = {*replicas[world.leader(gid)].raft.conf.voters}
         node_id = self.rng.choice(
             [
-                home
-                for home, replica in replicas.items()
+                its_node
+                for its_node, replica in replicas.items()
                 if 2 * len(voters - {replica.replica_id}) > len(voters)
             ]
         )
@@ -570,15 +572,15 @@ class Simulation:
 
     def _caught_up(self, gid: int) -> bool:
         nodes = self.world.nodes
-        homes = [nodes[home] for home in self._homes(gid)]
-        if not all(gid in node.replicas for node in homes):
+        node_ids = [nodes[node_id] for node_id in self._replica_nodes(gid)]
+        if not all(gid in node.replicas for node in node_ids):
             return False
-        return len({node.replicas[gid].applied for node in homes}) == 1
+        return len({node.replicas[gid].applied for node in node_ids}) == 1
 
-    def _homes(self, gid: int) -> list[int]:
+    def _replica_nodes(self, gid: int) -> list[int]:
         """Return the good nodes that have a replica of a group."""
         good = self.nemesis.good()
-        return [home for home in self.world.table.groups[gid].node_ids if home in good]
+        return [node_id for node_id in self.world.table.groups[gid].node_ids if node_id in good]
 
 
 def simulate(

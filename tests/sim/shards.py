@@ -59,16 +59,16 @@ class Shards(Scenario):
             ClusterClient(self.world, self.histories, number, self.rng)
             for number in range(1, clients + 1)
         ]
-        self.gids = {place: place for place in range(1, groups + 1)}
+        self.gids = {index: index for index in range(1, groups + 1)}
         """The group at each place."""
         self._last_gid = groups
         self._appending = False
 
     # Groups
 
-    def nodes(self, place: int) -> list[int]:
+    def nodes(self, index: int) -> list[int]:
         """Return the nodes of a place."""
-        first = MEMBERS + REPLICAS * (place - 1) + 1
+        first = MEMBERS + REPLICAS * (index - 1) + 1
         return list(range(first, first + REPLICAS))
 
     def meta(self, *words: object) -> dict[str, object]:
@@ -78,18 +78,18 @@ class Shards(Scenario):
         answer: dict[str, object] = orjson.loads(reply.partition(b"\r\n")[2])
         return answer
 
-    def join(self, *places: int) -> None:
+    def join(self, *indexes: int) -> None:
         """Found a group at each of these places, and spread the buckets evenly."""
-        for place in places:
+        for index in indexes:
             self._last_gid += 1
-            self.gids[place] = self._last_gid
-            self.meta("JOIN", self._last_gid, *self.nodes(place))
+            self.gids[index] = self._last_gid
+            self.meta("JOIN", self._last_gid, *self.nodes(index))
         self.meta("REBALANCE")
 
-    def leave(self, *places: int) -> None:
+    def leave(self, *indexes: int) -> None:
         """Dissolve the groups at these places."""
-        for place in places:
-            self.meta("LEAVE", self.gids.pop(place))
+        for index in indexes:
+            self.meta("LEAVE", self.gids.pop(index))
 
     def arrive(self, seconds: float = 30.0) -> None:
         """Wait until every bucket is where it is wanted, and groups that leave are gone."""

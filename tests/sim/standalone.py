@@ -104,7 +104,7 @@ class StandaloneSimulation(Simulation):
     def _check_outcome(self) -> None:
         super()._check_outcome()
         for gid in self._gids()[1:]:
-            node_id = self._homes(gid)[0]
+            node_id = self._replica_nodes(gid)[0]
             check_tags(node_id, self.world.nodes[node_id].replicas[gid])
 
     def _check_last_faults(self) -> None:

@@ -49,10 +49,10 @@ class Holder:
     @property
     def replies(self) -> list[Reply]:
         """All replies so far."""
-        found, place = [], 0
-        while (item := parse(self.conversation.received, place)) is not None:
+        found, offset = [], 0
+        while (item := parse(self.conversation.received, offset)) is not None:
             found.append(item[0])
-            place = item[1]
+            offset = item[1]
         return found
 
     def check(self) -> None:

@@ -80,34 +80,34 @@ def test_groups_lose_most_nodes_while_buckets_move(
     shards.begin_appends()
     shards.join(3)
     shards.run(1.5 * rng.random())
-    places = rng.sample([1, 2, 3], rng.choice((1, 1, 2)))
-    nodes = {place: rng.sample(shards.nodes(place), 3) for place in places}
-    lost = {shards.gids[place] for place in places}
+    indexes = rng.sample([1, 2, 3], rng.choice((1, 1, 2)))
+    nodes = {index: rng.sample(shards.nodes(index), 3) for index in indexes}
+    lost = {shards.gids[index] for index in indexes}
     shards.cut_off(*(left for left, *_ in nodes.values()))
     shards.run(rng.random() * rng.choice((0.05, 0.5, 2)))
     before = shards.world.table
     shards.crash(*(node_id for _, *others in nodes.values() for node_id in others))
     shards.world.heal()
     if rng.random() < 0.3:
-        shards.crash(nodes[places[0]][0])
-        shards.restart(nodes[places[0]][0])
+        shards.crash(nodes[indexes[0]][0])
+        shards.restart(nodes[indexes[0]][0])
     shards.run(4)
     shards.meta("RATE", 0)
-    for place in places:
-        left = nodes[place][0]
-        ask(shards, shards.gids[place], left)
+    for index in indexes:
+        left = nodes[index][0]
+        ask(shards, shards.gids[index], left)
         if rng.random() < 0.5:
             shards.run(0.2 * rng.random())
             shards.crash(left)
             shards.restart(left)
-        shards.until(lambda: shards.world.leader(shards.gids[place]) == left)  # noqa: B023
+        shards.until(lambda: shards.world.leader(shards.gids[index]) == left)  # noqa: B023
     shards.run(1)
     shards.end_appends()
     shards.arrive()
     check_buckets(shards)
     shards.execute([("GETRANGE", key) for key in shards.keys], 30.0)
-    homes = {key: owners_of(before, hashing.bucket_of(key)) for key in shards.keys}
-    whole = {key: it for key, it in shards.histories.of_key.items() if not homes[key] & lost}
+    node_ids = {key: owners_of(before, hashing.bucket_of(key)) for key in shards.keys}
+    whole = {key: it for key, it in shards.histories.of_key.items() if not node_ids[key] & lost}
     assert explain_all(whole) == ""
 
 
@@ -129,7 +129,7 @@ def test_the_metaserver_knows_the_last_moves_after_a_restart_of_all_nodes(chosen
     owners = world.table.owners()
     shards.run(0.2)
     shards.crash(*list(world.ids))
-    shards.restart(chosen, *(node_id for place in (1, 2, 3) for node_id in shards.nodes(place)))
+    shards.restart(chosen, *(node_id for index in (1, 2, 3) for node_id in shards.nodes(index)))
     shards.run(5)
     recover(shards, 0, chosen)
     assert world.table.owners() == owners

@@ -108,7 +108,7 @@ class SteadyFollower:
     def append(self, node_id: int, term: int, entries: int) -> None:
         """Receive an append to the end of the log."""
         raft, nodes = self.raft, self.node.replicas[1].members.nodes
-        (sender,) = (it for it, home in nodes.items() if home == node_id)
+        (sender,) = (it for it, its_node in nodes.items() if its_node == node_id)
         message = Message(MessageKind.APPEND, 1, sender, raft.replica_id, term)
         message.index, message.log_term = raft.last_index, raft.log.last_term
         message.entries = entry_log.encode_entry(raft.term, EntryKind.NOOP, b"") * entries

@@ -29,7 +29,7 @@ def ask_leader(world: World, *commands: str) -> bytes:
     return answer(world, world.connect(leader_of(world)), *commands)
 
 
-def hand_over(world: World, to: int) -> None:
+def transfer_leadership(world: World, to: int) -> None:
     shard = shard_of(world)
     with world.acting(leader_of(world)) as node:
         shard.raft.transfer_leadership(world.nodes[to].replicas[shard.gid].replica_id)
@@ -58,7 +58,7 @@ def test_the_refusal_of_an_old_attempt_does_not_count() -> None:
     assert answer(world, client) == replies(1)
 
 
-def test_a_first_attempt_that_has_only_read_is_not_played_again() -> None:
+def test_a_first_attempt_that_has_only_read_is_not_executed_again() -> None:
     world = standalone()
     client, attempts = world.connect(FRONT), intercept(world, FRONT, frames.RELAY)
     client.ask(IF_FLAG)
@@ -77,10 +77,10 @@ def overtake(world: World, *commands: str) -> tuple[bytes, Callable[[], None]]:
     client, attempts = world.connect(FRONT), intercept(world, FRONT, frames.RELAY)
     client.ask(commands[0])
     ((leader, first),) = attempts
-    hand_over(world, min({*shard_of(world).members.voter_nodes} - {leader}))
+    transfer_leadership(world, min({*shard_of(world).members.voter_nodes} - {leader}))
     release(world, FRONT)
     received = answer(world, client, *commands[1:])
-    hand_over(world, leader)
+    transfer_leadership(world, leader)
     return received, partial(deliver, world, FRONT, frames.RELAY, leader, first)
 
 
@@ -113,7 +113,7 @@ def test_no_script_sees_the_writes_of_a_repeated_batch() -> None:
     world.until(lambda: bool(attempts[FRONT]))
     client = world.connect(other)
     client.ask(IF_FLAG)
-    with world.acting(leader):  # so both are played for one entry
+    with world.acting(leader):  # so both are executed for one entry
         for front, ((_, body),) in attempts.items():
             world.inbounds[leader].take(front, frames.RELAY, body)
     assert answer(world, client) == replies(2)

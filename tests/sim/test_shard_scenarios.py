@@ -41,16 +41,16 @@ def balanced(shards: Shards) -> bool:
 @pytest.mark.system
 def test_buckets_are_spread_evenly_after_each_join_and_leave() -> None:
     shards = Shards()
-    for places in ((2,), (3,)):
-        shards.join(*places)
+    for indexes in ((2,), (3,)):
+        shards.join(*indexes)
         shards.arrive()
         assert balanced(shards)
-        for place in places:
-            assert shards.world.table.groups[shards.gids[place]].node_ids == tuple(
-                shards.nodes(place)
+        for index in indexes:
+            assert shards.world.table.groups[shards.gids[index]].node_ids == tuple(
+                shards.nodes(index)
             )
-    for place in (1, 2):
-        shards.leave(place)
+    for index in (1, 2):
+        shards.leave(index)
         shards.arrive()
         assert balanced(shards)
 
@@ -157,7 +157,7 @@ def test_values_survive_moves_and_a_restart_of_all_groups_from_snapshots() -> No
     shards.join(1)
     shards.append_all()
     shards.arrive()
-    everywhere = [node_id for place in (1, 2, 3) for node_id in shards.nodes(place)]
+    everywhere = [node_id for index in (1, 2, 3) for node_id in shards.nodes(index)]
     shards.crash(*everywhere)
     shards.restart(*everywhere)
     shards.check_values()
@@ -180,7 +180,7 @@ def test_servers_that_miss_configurations_catch_up() -> None:
     shards = Shards()
     shards.append_all()
     shards.join(2)
-    first, second, _ = zip(*(shards.nodes(place) for place in (1, 2, 3)), strict=True)
+    first, second, _ = zip(*(shards.nodes(index) for index in (1, 2, 3)), strict=True)
     shards.crash(*first)
     shards.join(3)
     shards.leave(2)
@@ -213,11 +213,11 @@ def test_clients_append_while_groups_join_and_leave_and_restart(lossy: bool) -> 
     shards.leave(1)
     shards.arrive()
     shards.crash(*shards.nodes(1))
-    for place in (2, 3):
-        shards.crash(*shards.nodes(place))
+    for index in (2, 3):
+        shards.crash(*shards.nodes(index))
     shards.run(1)
-    for place in (1, 2, 3):
-        shards.restart(*shards.nodes(place))
+    for index in (1, 2, 3):
+        shards.restart(*shards.nodes(index))
     shards.join(1)
     shards.leave(2)
     shards.run(1)
@@ -238,11 +238,11 @@ def test_restarting_groups_get_buckets_from_several_groups() -> None:
     shards.leave(2)
     shards.run(1)
     shards.join(2)
-    for place in (2, 3):
-        shards.crash(*shards.nodes(place))
+    for index in (2, 3):
+        shards.crash(*shards.nodes(index))
     shards.run(1)
-    for place in (2, 3):
-        shards.restart(*shards.nodes(place))
+    for index in (2, 3):
+        shards.restart(*shards.nodes(index))
     shards.run(1)
     shards.end_appends()
     shards.arrive()
@@ -276,8 +276,8 @@ def test_moved_buckets_are_deleted() -> None:
     shards = Shards()
     shards.histories.paddings = (VALUE_BYTES,)
     shards.append_all()
-    for place in (2, 3):
-        shards.join(place)
+    for index in (2, 3):
+        shards.join(index)
         shards.arrive()
     shards.leave(1)
     shards.leave(2)

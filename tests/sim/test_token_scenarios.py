@@ -117,8 +117,8 @@ class Requests:
             value = self.value(key)
             marks = [value[at : at + MARK_BYTES] for at in range(0, len(value), MARK_BYTES)]
             assert sorted(marks) == sorted(mark for name, mark in self.attempts if name == key)
-            for place, mark in enumerate(marks, 1):
-                assert self.replies(key, mark) == {place * MARK_BYTES}
+            for index, mark in enumerate(marks, 1):
+                assert self.replies(key, mark) == {index * MARK_BYTES}
 
 
 @pytest.mark.system

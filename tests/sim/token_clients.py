@@ -110,7 +110,7 @@ class TokenClient:
         if isinstance(reply, Refusal) and reply.startswith(NO_ANSWERS):
             moved = MOVED.match(reply)
             node_id = int(moved[1]) if moved else self._rng.choice(self._world.ids)
-            self._world.later(PAUSE_US, 0, self._go_on, operation, node_id)
+            self._world.later(PAUSE_US, 0, self._advance, operation, node_id)
             return
         if not isinstance(reply, int):
             raise Violation(f"answers: {self._request!r} is answered {reply!r}")
@@ -133,6 +133,6 @@ class TokenClient:
         self._clock_ms = max([self._clock_ms, *(replica.clock_ms for replica in replicas)])
         return self._clock_ms
 
-    def _go_on(self, operation: Operation, node_id: int) -> None:
+    def _advance(self, operation: Operation, node_id: int) -> None:
         if self.operation is operation:
             self._ask_again(node_id)

@@ -41,7 +41,7 @@ class WatchingClient:
         """When it has heard that the key is watched."""
         self._conversation: Conversation | None = None
 
-    def go_on(self, key: bytes = b"") -> None:
+    def advance(self, key: bytes = b"") -> None:
         """Begin to increment a number, by default any, or notice that a reply does not come."""
         if self.busy:
             late = self._world.now_us - self._sent_us > PATIENCE_US
@@ -78,11 +78,11 @@ class WatchingClient:
         conversation = self._conversation
         if conversation is None:
             return
-        place = 0
-        while (found := parse(conversation.received, place)) is not None:
-            reply, place = found
+        offset = 0
+        while (found := parse(conversation.received, offset)) is not None:
+            reply, offset = found
             self._replies.append(reply)
-        conversation.received = conversation.received[place:]
+        conversation.received = conversation.received[offset:]
         if len(self._replies) < self._expected:
             return
         self.busy = False

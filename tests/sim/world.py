@@ -47,8 +47,8 @@ START_MS = 1_700_000_000_000
 TICK_US = 50_000
 DISK_CHECK_TICKS = 20
 
-HAND_OVER_SHARE = 0.5
-"""Of the events after which what is to be logged and sent leaves without a turn."""
+FLUSH_SHARE = 0.5
+"""The share of the events whose frames and log records are flushed without a turn."""
 
 
 class World(Timeline):
@@ -107,7 +107,7 @@ class World(Timeline):
         self._acting = {node_id: Acting(self, node_id) for node_id in self.ids}
         self._ticks: dict[int, int] = {}
         self._awake: set[int] = set()
-        self._gathering: dict[int, float] = {}
+        self._lingering: dict[int, float] = {}
         """By node: when the timer ends for replicas whose work can wait."""
         self.network = Network(self)
         self._disk_work = DiskWork(self)
@@ -241,7 +241,7 @@ class World(Timeline):
             conversation.closed = conversation.closed or "the node is gone"
         self._end_node(node_id)
         self._awake.discard(node_id)
-        self._gathering.pop(node_id, None)
+        self._lingering.pop(node_id, None)
         self.checks.members.stopped(node_id, node)
         self.network.crashed(node_id)
 
@@ -346,12 +346,12 @@ class World(Timeline):
             self.checks.woken(node_id, node)
             # The shell does this only after some events. It has to be right after all of them.
             due = node.outbox.frames or node.journal.next.items or turn.to_drain or turn.to_apply
-            if due and node_id not in self._awake and self._hands_over(node_id):
-                self._hand_over(node_id, node)
+            if due and node_id not in self._awake and self._flushes(node_id):
+                self._flush(node_id, node)
                 if node_id not in self.nodes:
                     return  # its disk has failed
         if turn.linger_until_s != inf:
-            self._gather(node_id, node)
+            self._linger(node_id, node)
         if node_id not in self._awake and node.has_work:
             self.wake(node_id)
 
@@ -420,15 +420,15 @@ class World(Timeline):
             for preparation in node.log.preparations():
                 self._disk_work.prepare(node_id, preparation)
 
-    def _hands_over(self, node_id: int) -> bool:
+    def _flushes(self, node_id: int) -> bool:
         if node_id in self.conditions.only_slow_path:
             return False
-        return self.rng.random() < HAND_OVER_SHARE
+        return self.rng.random() < FLUSH_SHARE
 
-    def _hand_over(self, node_id: int, node: Node) -> None:
-        """Let leave what an event has left to be logged or sent, without a turn."""
+    def _flush(self, node_id: int, node: Node) -> None:
+        """Flush the frames and the log record that an event has made, without a turn."""
         try:
-            if node.turn.to_drain and self._hands_over(node_id):
+            if node.turn.to_drain and self._flushes(node_id):
                 node.turn.drain_replicas()
             outputs = Outputs(node.outbox.take_frames(), record=node.journal.next_record())
             self._carry_out(node_id, node, outputs)
@@ -440,16 +440,16 @@ class World(Timeline):
         except StorageError as error:
             self.failed(node_id, error)
 
-    def _gather(self, node_id: int, node: Node) -> None:
+    def _linger(self, node_id: int, node: Node) -> None:
         """Set a timer for the replicas whose work can wait, unless one ends early enough."""
         turn = node.turn
-        if turn.linger_until_s < self._gathering.get(node_id, inf):
-            self._gathering[node_id] = turn.linger_until_s
+        if turn.linger_until_s < self._lingering.get(node_id, inf):
+            self._lingering[node_id] = turn.linger_until_s
             wait_s = max(0.0, turn.linger_until_s - turn.now_s)
-            self.later(int(wait_s * 1e6) + 1, node_id, self._end_gathering, node_id)
+            self.later(int(wait_s * 1e6) + 1, node_id, self._end_lingering, node_id)
 
-    def _end_gathering(self, node_id: int) -> None:
-        self._gathering.pop(node_id, None)
+    def _end_lingering(self, node_id: int) -> None:
+        self._lingering.pop(node_id, None)
         with self.acting(node_id) as node:
             node.turn.end_linger()
 
@@ -487,9 +487,9 @@ class World(Timeline):
 
     def admin(self, node_id: int, *words: str) -> bytes:
         """Send a command to a node's admin port, and wait for the reply."""
-        slots = self.send_admin(node_id, *words).replies
-        self.until(lambda: bool(slots.output))
-        return slots.take()
+        replies = self.send_admin(node_id, *words).replies
+        self.until(lambda: bool(replies.output))
+        return replies.take()
 
     def send_admin(self, node_id: int, *words: object) -> AdminClient:
         """Send a command to a node's admin port on a new connection, and return that."""

@@ -21,12 +21,12 @@ from tests.storage.small_log import OPTIONS, RETAINED, SEGMENT, entry, fill, reo
 def test_the_log_does_not_grow(new_log: NewLog) -> None:
     """It takes the retention, the spare segment, and the segments that a header still refers to."""
     files, log = new_log(log_options(**OPTIONS))
-    most = 0
+    maximum = 0
     for number in range(1, 2000, 50):
         fill(log, files, number, number + 49)
-        most = max(most, sum(files.open(name).size() for name in files.names()))
+        maximum = max(maximum, sum(files.open(name).size() for name in files.names()))
         assert sum(files.open(name).size() for name in files.names()) == log.size_bytes
-    assert most <= (RETAINED + 4) * SEGMENT
+    assert maximum <= (RETAINED + 4) * SEGMENT
     assert log.segments_awaited == 0
     for one in (log, reopened(files)):
         group = one.groups[1]

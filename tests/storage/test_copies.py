@@ -212,13 +212,13 @@ def test_of_many_groups_few_are_looked_at_for_one_record(
 
     def most_looked_at(count: int, each: int = 10) -> int:
         """Write records; return how many groups were looked at for one of them at most."""
-        most = 0
+        maximum = 0
         for _ in range(count):
             looked.clear()
             write(log, node_item(bytes(each)))
             prepare(log, files)
-            most = max(most, len(looked))
-        return most
+            maximum = max(maximum, len(looked))
+        return maximum
 
     assert most_looked_at(40, size // 20) <= 3 * 20, "for new segments"
     assert most_looked_at(40) <= 3 * 20

@@ -135,8 +135,8 @@ def test_large_values_that_are_overwritten_take_no_more(tmp_path: Path, row_byte
     rows = Overwriter(store, 1, live, row_bytes)
 
     def compacted() -> bool:
-        figures = store.stats()
-        return not figures["flushes_pending"] and not figures["compaction_pending_bytes"]
+        stats = store.stats()
+        return not stats["flushes_pending"] and not stats["compaction_pending_bytes"]
 
     for _ in range(40):
         rows.write(live // 4)
@@ -175,9 +175,9 @@ def test_a_snapshot_keeps_what_it_sees_and_no_more(tmp_path: Path) -> None:
         seen = size(tmp_path, "*.sst")
         rows.write(40 * limits.MIB)
         snapshot.close()
-        most = max(sizes)
-        assert most < seen + 3 * live + FIXED
-        assert most > seen + live, "the snapshot kept nothing"
+        maximum = max(sizes)
+        assert maximum < seen + 3 * live + FIXED
+        assert maximum > seen + live, "the snapshot kept nothing"
         rows.write(20 * limits.MIB)
         wait_until(lambda: sizes[-1] < 3 * live + FIXED, "the space is given back")
     store.close()

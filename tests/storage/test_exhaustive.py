@@ -126,18 +126,18 @@ def test_every_bit_flipped(built: Built) -> None:
     outcomes = {"refused": 0, "torn": 0, "harmless": 0}
     for segment in built.log._segments.values():
         name, data = segment.file.name, built.image[segment.file.name]
-        for place in [*range(HEADER_USED_BYTES), *range(HEADER_BYTES, segment.end)]:
-            in_final = name == final.file.name and place >= final.offset
+        for offset in [*range(HEADER_USED_BYTES), *range(HEADER_BYTES, segment.end)]:
+            in_final = name == final.file.name and offset >= final.offset
             for bit in range(8):
                 flipped = bytearray(data)
-                flipped[place] ^= 1 << bit
+                flipped[offset] ^= 1 << bit
                 found = recovered(built.image | {name: bytes(flipped)})
                 if found is None:
                     outcomes["refused"] += 1
                 elif found == whole:
                     outcomes["harmless"] += 1
                 else:
-                    assert (found, in_final) == (before, True), (name, place, bit)
+                    assert (found, in_final) == (before, True), (name, offset, bit)
                     outcomes["torn"] += 1
     assert outcomes["refused"] > 5000
     assert outcomes["torn"] > 300

@@ -1,6 +1,6 @@
 """The log of a node that lives through many power cuts, at any step of any work.
 
-Groups are founded, written to, replaced by snapshots and removed. Segments are prepared, recycled
+Groups are created, written to, replaced by snapshots and removed. Segments are prepared, recycled
 and made on the spot, before or while a record is written. The power cut comes before any change of
 a file, also during recovery. Afterwards the log is as it was after some record, not before the last
 reported one.
@@ -173,8 +173,8 @@ class Lives:
 
     def live(self) -> None:
         """Live once, until a power cut or a stop."""
-        most = self.rng.choice((8, 60, 400))
-        files = Fused(self.files, self.rng.randint(0, most))
+        maximum = self.rng.choice((8, 60, 400))
+        files = Fused(self.files, self.rng.randint(0, maximum))
         try:
             log = self.open(files)
             quiet = self.rng.choice((0, *GIDS))

@@ -94,7 +94,7 @@ def test_a_crash_keeps_what_was_synced_and_part_of_the_rest() -> None:
         file.pwrite(b"n" * SECTOR_BYTES, 5 * SECTOR_BYTES)
         files.crash(random.Random(seed))
         after = files.open("a").pread(1 << 20, 0)
-        sectors = [after[place * SECTOR_BYTES :][:SECTOR_BYTES] for place in range(6)]
+        sectors = [after[index * SECTOR_BYTES :][:SECTOR_BYTES] for index in range(6)]
         assert all(len(set(sector)) <= 1 for sector in sectors)
         kept.add(b"".join(sector[:1] for sector in sectors[:3]))
         sizes.add(len(after))

@@ -114,8 +114,8 @@ def test_a_stalled_batch_is_not_written_and_can_be_written_again(tmp_path: Path)
     value = rng.randbytes(64 * 1024)
     overlay = ReplicaRows(store, 9)
     for number in range(20_000):
-        for place in range(64):
-            overlay.put(layout.meta_key(9, b"%d.%d" % (number, place)), value)
+        for index in range(64):
+            overlay.put(layout.meta_key(9, b"%d.%d" % (number, index)), value)
         try:
             overlay.write()
         except StoreStalled:

@@ -263,10 +263,10 @@ def test_every_flipped_bit_of_a_chunk_is_refused() -> None:
         sink = SnapshotSink(MemoryStore(), 1, 11, 9)
         for earlier in chunks[:number]:
             sink.add(earlier)
-        for place in range(len(chunk)):
+        for offset in range(len(chunk)):
             for bit in range(8):
                 flipped = bytearray(chunk)
-                flipped[place] ^= 1 << bit
+                flipped[offset] ^= 1 << bit
                 with pytest.raises(ProtocolError):
                     sink.add(bytes(flipped))
         assert sink.add(chunk)

@@ -58,11 +58,11 @@ def node(node_id, *groups, quarantined=None):
 DOWN = {"node_id": 3, "admin": "127.0.0.1:9003", "error": "127.0.0.1:9003: Connection refused"}
 
 
-def table(homes, *owners):
+def table(node_ids, *owners):
     """Return a config table with groups on these nodes; the owners share the buckets."""
     groups = {
         str(gid): {"weight": 1, "replicas": [{"node_id": it} for it in nodes], "leaving": []}
-        for gid, nodes in homes.items()
+        for gid, nodes in node_ids.items()
     }
     buckets = [[gid, gid, gid] for gid in owners]
     nodes = {"1": {"machine": "m1"}, "2": {"machine": "m1"}, "3": {"machine": "m3"}}
@@ -136,8 +136,8 @@ def test_nodes_of_different_versions_are_named_without_an_alarm():
 
 @pytest.mark.parametrize("learners", [[], [9]])
 def test_groups_with_two_replicas_on_one_machine_are_named(learners):
-    for homes, named in (([1, 2, 3], True), ([1, 3], False)):
-        known = table({1: homes}, 1)
+    for node_ids, named in (([1, 2, 3], True), ([1, 3], False)):
+        known = table({1: node_ids}, 1)
         nodes = [node(1, group(1, "leader", learners=learners)), node(2), node(3)]
         nodes = [it | known["nodes"][str(it["node_id"])] for it in nodes]
         lines = status_command.describe(report(*nodes, known=known))
@@ -158,10 +158,10 @@ def test_a_group_without_a_leader_is_reported():
 
 
 def test_without_a_leader_the_report_says_which_votes_were_refused():
-    veto = "refuses node 2: the other log lacks entries"
-    groups = group(1, "follower", refuses_votes=veto), group(1, "pre_candidate")
+    rejection = "refuses node 2: the other log lacks entries"
+    groups = group(1, "follower", refuses_votes=rejection), group(1, "pre_candidate")
     lines = status_command.describe(report(node(1, groups[0]), node(2, groups[1])))
-    assert lines[1].endswith(f"has elected no leader. Node 1 {veto}.")
+    assert lines[1].endswith(f"has elected no leader. Node 1 {rejection}.")
 
 
 def out_of_reach(*nodes):

@@ -31,11 +31,11 @@ SINGLE = {
 JOINED = {b"MGET": ReplyShape.VALUES, b"EXISTS": ReplyShape.COUNT, b"TOUCH": ReplyShape.COUNT}
 
 times = st.one_of(st.integers(0, 4), st.integers(0, 5000), st.integers(0, 2**62))
-deadlines = st.one_of(st.just(0), times)
+expiries = st.one_of(st.just(0), times)
 rows = st.one_of(
     st.none(),
-    st.builds(encode_row, st.integers(0, 9), deadlines, st.binary(max_size=12)),
-    st.builds(encode_row, st.integers(0, 9), deadlines, st.binary(min_size=200, max_size=900)),
+    st.builds(encode_row, st.integers(0, 9), expiries, st.binary(max_size=12)),
+    st.builds(encode_row, st.integers(0, 9), expiries, st.binary(min_size=200, max_size=900)),
 )
 ends = st.one_of(
     st.integers(-15, 15), st.integers(-1000, 1000), st.sampled_from([-(2**23), 2**23 - 1])

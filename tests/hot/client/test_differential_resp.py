@@ -12,7 +12,7 @@ from eraft._core.kv import row_codec
 from eraft._pure.client import inline_commands as pure_inline
 from eraft._pure.client import resp as pure
 from tests.hot.differential import agree, outcome, thorough
-from tests.hot.parsing import PLAIN_COMMANDS, PREFIXES, Connection, command
+from tests.hot.parsing import FAST_COMMANDS, PREFIXES, Connection, command
 
 pytestmark = pytest.mark.slow
 
@@ -23,7 +23,7 @@ LIMITS: dict[str, Any] = {
     "command_bytes": 420,
     "args": 36,
     "line_bytes": 64,
-    "lane_bytes": 300,
+    "batch_bytes": 300,
 }
 
 NAMES = b"""
@@ -58,7 +58,7 @@ ends = st.sampled_from([b"\r\n", b"\r\n", b"\r\n", b"\r\n", b"\rx", b"\n", b"\0\
 commands = st.builds(lambda name, rest: command(name, *rest), names, st.lists(args, max_size=4))
 keys = st.sampled_from([b"a", b"{a}x", b"b"])
 words = st.sampled_from([b"ex", b"EX", b"XX", b"get", b"KEEPTTL", b"1", b"9999999999", b"v", b""])
-plain = st.one_of(
+fast = st.one_of(
     st.builds(lambda key, rest: command(b"SET", key, b"v", *rest), keys, st.lists(words)),
     st.builds(lambda name, keys: command(name, *keys), names, st.lists(keys, max_size=5)),
     st.builds(lambda name, count: command(name, *[b"a"] * count), names, st.integers(28, 34)),
@@ -79,7 +79,7 @@ headers = st.builds(
     numbers,
     ends,
 )
-fragments = st.one_of(plain, plain, commands, lines, headers, ends, st.binary(max_size=40))
+fragments = st.one_of(fast, fast, commands, lines, headers, ends, st.binary(max_size=40))
 
 
 @st.composite
@@ -123,7 +123,7 @@ def act(connection: Connection, step: tuple[Any, ...]) -> Any:
         case "data", data, reads_pending:
             return connection.parse(data, reads_pending), state(connection)
         case "parse", reads_pending:
-            return connection.go_on(reads_pending), state(connection)
+            return connection.resume(reads_pending), state(connection)
         case "take", k:
             return connection.batches[k].take(k)
         case "fast", fast:
@@ -137,7 +137,7 @@ def act(connection: Connection, step: tuple[Any, ...]) -> Any:
             connection.batches[2].large_rows = rows
         case "prefixes", prefixes:
             resp = connection.resp
-            connection.parser.table = resp.CommandTable(PLAIN_COMMANDS, prefixes)
+            connection.parser.table = resp.CommandTable(FAST_COMMANDS, prefixes)
         case "feed", data:
             connection.parser.feed(data)
     return state(connection)
@@ -159,7 +159,7 @@ def test_any_stream(pieces: list[bytes], data: st.DataObject) -> None:
 
 @pytest.mark.ci
 @thorough
-@given(st.lists(plain, max_size=20), st.integers(1, 40))
+@given(st.lists(fast, max_size=20), st.integers(1, 40))
 def test_fast_path_commands_in_equal_pieces(parts: list[bytes], size: int) -> None:
     data = b"".join(parts)
     pieces = [data[start : start + size] for start in range(0, len(data), size)]

@@ -12,7 +12,7 @@ from eraft._pure.client import resp as pure
 from eraft._pure.wire.hashing import bucket_of
 from eraft._shared.pending_replies import Queue
 from eraft.types import BUCKETS
-from tests.hot.parsing import PLAIN_COMMANDS, PREFIXES, Connection, command
+from tests.hot.parsing import FAST_COMMANDS, PREFIXES, Connection, command
 
 pytestmark = pytest.mark.slow
 
@@ -32,9 +32,9 @@ REQUESTS = [
 
 
 def connected(resp: Any) -> Connection:
-    connection = Connection(resp, lane_bytes=20_000)
+    connection = Connection(resp, batch_bytes=20_000)
     parser = connection.parser
-    parser.table = resp.CommandTable(PLAIN_COMMANDS, wrappers=(b"MULTI", b"EXEC", b"ERAFT.ONCE"))
+    parser.table = resp.CommandTable(FAST_COMMANDS, wrappers=(b"MULTI", b"EXEC", b"ERAFT.ONCE"))
     parser.admits_multi, parser.replies = True, Queue(resp, print, print, print, print)
     parser.log_message = lambda args, tag: None if args[1] == b"b" else [b"_SENT", tag, *args[1:]]
     parser.remember([b"BLPOP", b"a", b"0"])

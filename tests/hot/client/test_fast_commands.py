@@ -19,7 +19,7 @@ from tests.hot.parsing import BUCKETS, PREFIXES, Connection, command
 pytestmark = pytest.mark.slow
 
 
-PLAIN_COMMANDS = fast_path_commands()
+FAST_COMMANDS = fast_path_commands()
 KEY = b"k"  # of an odd bucket, so of batch 2
 NX = FastOption(b"NX", 1)
 
@@ -59,7 +59,7 @@ WRITTEN = "WRITES", 2, 1
 
 
 @pytest.mark.parametrize(
-    ("line", "plain"),
+    ("line", "is_fast"),
     [
         ("SETEX k 1 v", True),
         ("SETEX k 999999999999999 v", True),
@@ -86,14 +86,14 @@ WRITTEN = "WRITES", 2, 1
         ("MSET k", False),
     ],
 )
-def test_writes_that_fit_are_admitted(connection: Connection, line: str, plain: bool) -> None:
+def test_writes_that_fit_are_admitted(connection: Connection, line: str, is_fast: bool) -> None:
     """What does not fit is handed out, and refused elsewhere if it is wrong."""
     args = [b"" if arg == "''" else arg.encode() for arg in line.split()]
-    expected = [WRITTEN] if plain else [("COMMAND", args, 0)]
+    expected = [WRITTEN] if is_fast else [("COMMAND", args, 0)]
     assert connection.parse(command(*args)) == expected
-    connection.go_on()
+    connection.resume()
     assert connection.parse(line.encode() + b"\r\n") == expected
-    assert connection.gathered(2) == (2 * command(*args) if plain else b"")
+    assert connection.batched(2) == (2 * command(*args) if is_fast else b"")
 
 
 @pytest.mark.parametrize(
@@ -103,7 +103,7 @@ def test_writes_that_fit_are_admitted(connection: Connection, line: str, plain: 
 def test_only_valid_offsets_and_bits_are_admitted(
     connection: Connection, name: bytes, fitting: bytes, others: bytes
 ) -> None:
-    connection.parser.table = connection.resp.CommandTable(PLAIN_COMMANDS)
+    connection.parser.table = connection.resp.CommandTable(FAST_COMMANDS)
     for arg in fitting.split() + others.split():
         (item,) = connection.parse(command(name, KEY, arg))
         assert item[0] == ("READS" if arg in fitting.split() else "COMMAND"), arg
@@ -125,22 +125,22 @@ def test_each_form_is_a_run_and_some_commands_are_runs_of_their_own(
 
 
 def test_the_form_of_a_range_has_its_start_and_end(connection: Connection) -> None:
-    places = (0, 1, -1, 1000, LIMIT - 1, -LIMIT)
-    for start, end in ((start, end) for start in places for end in places):
+    offsets = (0, 1, -1, 1000, LIMIT - 1, -LIMIT)
+    for start, end in ((start, end) for start in offsets for end in offsets):
         sent = command(b"GETRANGE", KEY, b"%d" % start, b"%d" % end)
         ((_, subject, _),) = connection.parse(sent)
         assert subject == 2 | range_shape(start, end) << 8
         assert -(2**63) <= subject < 2**63
         assert (subject >> 8 & 255, range_of(subject >> 8)) == (ReplyShape.RANGE, (start, end))
-    for place in (LIMIT, -LIMIT - 1):
-        for args in ((b"0", b"%d" % place), (b"%d" % place, b"0")):
+    for offset in (LIMIT, -LIMIT - 1):
+        for args in ((b"0", b"%d" % offset), (b"%d" % offset, b"0")):
             assert connection.parse(command(b"GETRANGE", KEY, *args))[0][0] == "COMMAND"
 
 
 def test_who_copies_a_large_value_is_weighed_elsewhere(twin: Any, connection: Connection) -> None:
     batch = connection.batches[2]
     copying = [b"APPEND", KEY, b"v"], [b"SET", KEY, b"v", b"GET"]
-    for rows, plain in (
+    for rows, is_fast in (
         (None, False),
         (set(), True),
         ({twin.row_codec.data_key(PREFIXES[1], b"{k}1")}, True),
@@ -148,7 +148,7 @@ def test_who_copies_a_large_value_is_weighed_elsewhere(twin: Any, connection: Co
     ):
         batch.large_rows = rows
         for args in copying:
-            expected = WRITTEN if plain else ("COMMAND", args, 0)
+            expected = WRITTEN if is_fast else ("COMMAND", args, 0)
             assert connection.parse(command(*args)) == [expected]
         assert connection.parse(command(b"SET", KEY, b"v")) == [WRITTEN]
 
@@ -180,7 +180,7 @@ def test_a_large_value_counts_before_it_is_applied(twin: Any, connection: Connec
 
 
 def test_all_keys_need_a_prefix(connection: Connection) -> None:
-    table = connection.resp.CommandTable(PLAIN_COMMANDS, [b"k", b"{k}:"])
+    table = connection.resp.CommandTable(FAST_COMMANDS, [b"k", b"{k}:"])
     connection.parser.table = table
     assert connection.parse(command(b"DEL", KEY, b"{k}:1")) == [WRITTEN]
     refused = [b"DEL", KEY, b"{k}1"]
@@ -218,13 +218,13 @@ BY_KIND = {
 @st.composite
 def calls(draw: st.DrawFn) -> list[bytes]:
     """Return a call that fits its line in the table, but for options that exclude each other."""
-    plain = draw(st.sampled_from(PLAIN_COMMANDS))
-    repeated = plain.kinds[-plain.repeats :] * draw(st.integers(0, 9)) if plain.repeats else b""
-    args = [plain.name, *(draw(BY_KIND[kind]) for kind in plain.kinds + repeated)]
-    if plain.open:
+    syntax = draw(st.sampled_from(FAST_COMMANDS))
+    repeated = syntax.kinds[-syntax.repeats :] * draw(st.integers(0, 9)) if syntax.repeats else b""
+    args = [syntax.name, *(draw(BY_KIND[kind]) for kind in syntax.kinds + repeated)]
+    if syntax.open:
         args += draw(st.lists(BY_KIND[ord("v")], max_size=4))
-    if plain.options:
-        for option in draw(st.lists(st.sampled_from(plain.options), max_size=3)):
+    if syntax.options:
+        for option in draw(st.lists(st.sampled_from(syntax.options), max_size=3)):
             args += [draw(st.sampled_from([option.word, option.word.lower()]))]
             args += [draw(BY_KIND[kind]) for kind in option.value]
     return args
@@ -236,7 +236,7 @@ def calls(draw: st.DrawFn) -> list[bytes]:
 def test_what_the_parser_admits_is_well_formed(resp: Any, args: list[bytes]) -> None:
     """It is logged as sent, and what copies its key's old value is known to do so."""
     connection = Connection(resp, admit=bytearray(b"\1") * BUCKETS)
-    connection.parser.table = resp.CommandTable(PLAIN_COMMANDS)
+    connection.parser.table = resp.CommandTable(FAST_COMMANDS)
     connection.batches[1].large_rows = set()
     (item,) = connection.parse(command(*args))
     spec = validation.lookup(args)
@@ -250,5 +250,5 @@ def test_what_the_parser_admits_is_well_formed(resp: Any, args: list[bytes]) -> 
 
 
 def test_fast_path_commands_are_commands() -> None:
-    for plain in PLAIN_COMMANDS:
-        assert COMMANDS[plain.name].kind is (Kind.READ if plain.form else Kind.WRITE)
+    for syntax in FAST_COMMANDS:
+        assert COMMANDS[syntax.name].kind is (Kind.READ if syntax.form else Kind.WRITE)

@@ -41,7 +41,7 @@ def test_values(twin: Any) -> None:
         (2**64 - 1, 2**64 - 2, 2**64 - 2, b"$1\r\nv\r\n"),
     ],
 )
-def test_deadlines(
+def test_expiry_times(
     twin: Any, expiry_ms: int, clock_ms: int, now_ms: int, expected: bytes | None
 ) -> None:
     rows, counts = [None, row(1, expiry_ms, b"v"), None], twin.pending_replies.Counts()

@@ -27,7 +27,7 @@ WAITING = "BLMOVE BLMPOP BLPOP BRPOP BRPOPLPUSH BZMPOP BZPOPMAX BZPOPMIN WATCH"
 
 
 def connect(resp, tag=b"", table=None, is_paged=True):
-    connection = Connection(resp, admit=bytearray(b"\1") * BUCKETS, lane_bytes=1 << 30)
+    connection = Connection(resp, admit=bytearray(b"\1") * BUCKETS, batch_bytes=1 << 30)
     parser = connection.parser
     parser.table = table or resp.CommandTable(fast_path_commands(), inspectors=inspectors())
     connection.batches[1].large_rows = set()
@@ -48,7 +48,7 @@ def admitted(connection, args):
     if connection.parser.tag:
         batch = connection.parser.relayed[number - connection.resp.RELAYED_WRITES]
         return batch.take(0)[TIMESTAMP_BYTES:]
-    return connection.gathered(number)
+    return connection.batched(number)
 
 
 def is_fast(connection, line):
@@ -155,8 +155,8 @@ def test_a_call_of_the_parser_inspects_only_so_many(twin):
     found = connection.parse(command(*args) * (limits.PARSED_INSPECTIONS + 2))
     assert (len(found[0][2]), found[1:]) == (limits.PARSED_INSPECTIONS, [("COMMAND", args, 0)])
     assert connection.parser.inspections == limits.PARSED_INSPECTIONS
-    assert (connection.go_on()[0][0], connection.parser.inspections) == ("READS", 1)
-    assert (connection.go_on(), connection.parser.inspections) == ([], 0)
+    assert (connection.resume()[0][0], connection.parser.inspections) == ("READS", 1)
+    assert (connection.resume(), connection.parser.inspections) == ([], 0)
 
 
 def test_a_relayed_batch_has_no_more_elements_than_the_leader_takes(twin):

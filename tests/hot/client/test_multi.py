@@ -6,7 +6,7 @@ from zlib import crc32
 import pytest
 
 from eraft import limits
-from tests.hot.parsing import PLAIN_COMMANDS, PREFIXES, Connection, command
+from tests.hot.parsing import FAST_COMMANDS, PREFIXES, Connection, command
 
 NAMES = (b"MULTI", b"EXEC", b"ERAFT.ONCE")
 MULTI, EXEC = command(b"MULTI"), command(b"EXEC")
@@ -17,7 +17,7 @@ INCR = command(b"INCR", b"{a}2")
 @pytest.fixture
 def connection(twin: Any) -> Connection:
     found = Connection(twin.resp)
-    found.parser.table = twin.resp.CommandTable(PLAIN_COMMANDS, wrappers=NAMES)
+    found.parser.table = twin.resp.CommandTable(FAST_COMMANDS, wrappers=NAMES)
     found.parser.admits_multi = True
     return found
 
@@ -29,7 +29,7 @@ def test_a_transaction(connection: Connection) -> None:
         ("ANSWERED", b"+OK\r\n+QUEUED\r\n+QUEUED\r\n", 0),
         ("WRITES", 2, 2),
     ]
-    assert connection.gathered(2) == SET + command(b"_EXEC", b"{a}1", b"", SET + INCR) + SET
+    assert connection.batched(2) == SET + command(b"_EXEC", b"{a}1", b"", SET + INCR) + SET
     calls = {name: count for name, (count, _, _) in connection.calls.items()}
     assert calls == {b"SET": 3, b"MULTI": 1, b"INCR": 1, b"EXEC": 1}
 
@@ -44,7 +44,7 @@ def test_a_token(connection: Connection) -> None:
     data = command(b"eraft.once", b"a", b"token", b"incr", b"{a}2")
     assert connection.parse(data) == [("WRITES", 2, 1)]
     logged = command(b"_ONCE", b"a", b"token", b"%d" % crc32(INCR), b"", INCR)
-    assert connection.gathered(2) == logged
+    assert connection.batched(2) == logged
     assert connection.calls == {b"ERAFT.ONCE": (1, 0, 0)}
 
 
@@ -92,18 +92,18 @@ def test_half_a_transaction_is_handed_out(connection: Connection) -> None:
     for end in range(len(MULTI), len(whole)):
         assert connection.parse(whole[:end])[0] == ("COMMAND", [b"MULTI"], 0)
         connection = Connection(connection.resp)
-        connection.parser.table = connection.resp.CommandTable(PLAIN_COMMANDS, wrappers=NAMES)
+        connection.parser.table = connection.resp.CommandTable(FAST_COMMANDS, wrappers=NAMES)
         connection.parser.admits_multi = True
 
 
 @pytest.mark.parametrize("missing", NAMES)
 def test_only_what_the_user_may_call(twin: Any, connection: Connection, missing: bytes) -> None:
     names = [name for name in NAMES if name != missing]
-    connection.parser.table = twin.resp.CommandTable(PLAIN_COMMANDS, [b"{a}"], names)
+    connection.parser.table = twin.resp.CommandTable(FAST_COMMANDS, [b"{a}"], names)
     once = command(b"ERAFT.ONCE", b"{a}", b"token", b"INCR", b"{a}2")
     found = connection.parse(once if missing == NAMES[2] else MULTI + SET + EXEC)
     assert found[0][0] == "COMMAND"
-    connection.go_on()
+    connection.resume()
     other = MULTI + SET + EXEC if missing == NAMES[2] else once
     assert connection.parse(other)[-1] == ("WRITES", 2, 1)
     outside = command(b"ERAFT.ONCE", b"a", b"token", b"INCR", b"{a}2")
@@ -115,20 +115,22 @@ def test_it_waits_as_other_writes(connection: Connection) -> None:
     assert connection.parse(data, reads_pending=True) == []
     assert connection.stopped == "READS_FIRST"
     connection.batches[2].charge(1 << 20)
-    assert connection.go_on() == []
+    assert connection.resume() == []
     assert connection.stopped == "BATCH_FULL"
-    connection.gathered(2)
-    assert connection.go_on()[-1] == ("WRITES", 2, 1)
+    connection.batched(2)
+    assert connection.resume()[-1] == ("WRITES", 2, 1)
 
 
-def test_a_large_value_is_copied_by_no_plain_transaction(twin: Any, connection: Connection) -> None:
-    bounded = [it._replace(bounded=True) for it in PLAIN_COMMANDS]
+def test_a_large_value_is_copied_by_no_fast_path_transaction(
+    twin: Any, connection: Connection
+) -> None:
+    bounded = [it._replace(bounded=True) for it in FAST_COMMANDS]
     connection.parser.table = twin.resp.CommandTable(bounded, wrappers=NAMES)
     appends = command(b"APPEND", b"{a}1", b"x") + command(b"APPEND", b"a", b"x")
     batch = connection.batches[2]
     batch.large_rows = {twin.row_codec.data_key(PREFIXES[1], b"a")}
     assert connection.parse(MULTI + appends + EXEC)[0][0] == "COMMAND"
-    while connection.go_on():
+    while connection.resume():
         pass
     batch.large_rows = set()
     before_bytes = connection.parser.reserved_bytes
@@ -136,7 +138,7 @@ def test_a_large_value_is_copied_by_no_plain_transaction(twin: Any, connection: 
     assert connection.parser.reserved_bytes > before_bytes
 
 
-def test_a_write_that_returns_a_value_is_not_composed_with_a_token(connection: Connection) -> None:
+def test_a_write_that_returns_a_value_is_not_admitted_with_a_token(connection: Connection) -> None:
     connection.batches[2].large_rows = set()
     for option, kind in ((b"XX", "WRITES"), (b"GET", "COMMAND")):
         data = command(b"ERAFT.ONCE", b"a", b"t", b"SET", b"a", b"x", option)
@@ -145,7 +147,7 @@ def test_a_write_that_returns_a_value_is_not_composed_with_a_token(connection: C
 
 @pytest.mark.slow
 @pytest.mark.parametrize("case", ["slow", "watching", "moved", "queueing"])
-def test_nothing_is_composed_otherwise(connection: Connection, case: str) -> None:
+def test_no_request_is_admitted_whole_otherwise(connection: Connection, case: str) -> None:
     connection.parser.fast = case != "slow"
     connection.parser.admits_multi = case != "watching"
     connection.parser.queue = connection.resp.WriteBatch(b"", 0) if case == "queueing" else None
@@ -166,17 +168,19 @@ def test_the_commands_of_a_transaction_have_the_limits_of_the_connection(
 def test_a_transaction_may_have_any_bytes_where_redis_skips_them(connection: Connection) -> None:
     sloppy = SET.replace(b"\n", b"?").replace(b"x\r", b"x!")
     assert connection.parse(MULTI + sloppy + EXEC)[-1] == ("WRITES", 2, 1)
-    assert connection.gathered(2) == command(b"_EXEC", b"{a}1", b"", SET)
+    assert connection.batched(2) == command(b"_EXEC", b"{a}1", b"", SET)
 
 
 @pytest.mark.parametrize("data", [b"MULTI\r\n" + SET + EXEC, b"ERAFT.ONCE a token INCR a\r\n"])
-def test_inline_commands_are_not_composed(connection: Connection, data: bytes) -> None:
+def test_inline_commands_are_not_admitted_as_one_request(
+    connection: Connection, data: bytes
+) -> None:
     assert connection.parse(data)[0][0] == "COMMAND"
 
 
 @pytest.mark.parametrize(("excess", "kind"), [(0, "WRITES"), (1, "COMMAND")])
 @pytest.mark.parametrize("prefix", [(), (b"ERAFT.ONCE", b"a", b"token")])
-def test_the_largest_composed_command_has_the_size_of_a_cached_row(
+def test_the_largest_admitted_request_has_the_size_of_a_cached_row(
     connection: Connection, prefix: tuple[bytes, ...], excess: int, kind: str
 ) -> None:
     overhead = len(command(*prefix, b"SET", b"a", bytes(10_000))) - 10_000
@@ -189,7 +193,7 @@ def test_a_request_with_a_token_is_admitted_once_after_it_has_waited(
 ) -> None:
     data = command(b"ERAFT.ONCE", b"a", b"token", b"INCR", b"a")
     assert connection.parse(data, reads_pending=True) == []
-    assert connection.go_on() == [("WRITES", 2, 1)]
+    assert connection.resume() == [("WRITES", 2, 1)]
     assert connection.parser.buffered_bytes == 0
 
 

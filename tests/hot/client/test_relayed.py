@@ -3,7 +3,7 @@
 import pytest
 
 from eraft import limits
-from tests.hot.parsing import PLAIN_COMMANDS, PREFIXES, command
+from tests.hot.parsing import FAST_COMMANDS, PREFIXES, command
 
 CHEAP = command(b"SET", b"{db1}large", b"v") + command(b"GET", b"{db1}k")
 STOPS = {
@@ -21,7 +21,7 @@ STOPS = {
 def scan(twin, commands: bytes, max_values: int) -> tuple[int, int, int]:
     batch = twin.resp.WriteBatch(PREFIXES[1], 1)
     batch.large_rows = {twin.row_codec.data_key(PREFIXES[1], b"{db1}large")}
-    scanner = twin.relayed.Scanner(twin.resp.CommandTable(PLAIN_COMMANDS), b"{db1}", commands)
+    scanner = twin.relayed.Scanner(twin.resp.CommandTable(FAST_COMMANDS), b"{db1}", commands)
     return scanner.skip_cheap(batch, max_values), scanner.count, scanner.offset
 
 

@@ -15,7 +15,7 @@ from eraft.fast_syntax import ReplyShape
 from tests.hot.memory import traced_memory
 from tests.hot.parsing import (
     BUCKETS,
-    PLAIN_COMMANDS,
+    FAST_COMMANDS,
     PREFIXES,
     TIMESTAMP_BYTES,
     VALUE_BYTES,
@@ -55,7 +55,7 @@ def test_only_fast_path_commands_of_other_nodes_that_the_user_may_call_are_redir
     connection: Connection,
 ) -> None:
     moved = b"-MOVED 1 a:1\r\n"
-    connection.parser.table = connection.resp.CommandTable(PLAIN_COMMANDS, [b"a", b"b"])
+    connection.parser.table = connection.resp.CommandTable(FAST_COMMANDS, [b"a", b"b"])
     connection.parser.redirects = dict.fromkeys(range(BUCKETS), moved)
     connection.admit[1::2] = bytes(BUCKETS // 2)
     sets = [command(b"SET", key, b"1") for key in (b"a", b"b", b"a", b"c")]
@@ -85,8 +85,8 @@ def test_runs_are_by_batch_and_in_order(connection: Connection) -> None:
     ]
     assert connection.stopped == "NEED_DATA"
     assert [batch.count for batch in connection.batches[1:]] == [1, 4]
-    assert connection.gathered(1) == data[3]
-    assert connection.gathered(2) == b"".join([*data[:3], data[4]])
+    assert connection.batched(1) == data[3]
+    assert connection.batched(2) == b"".join([*data[:3], data[4]])
 
 
 def test_a_transaction_takes_fast_path_commands_of_one_bucket(connection: Connection) -> None:
@@ -123,7 +123,7 @@ def test_reads_follow_writes_in_one_call(connection: Connection) -> None:
     kinds = [item[:2] for item in connection.parse(data, True)]
     assert kinds == []
     assert connection.stopped == "READS_FIRST"
-    kinds = [item[:2] for item in connection.go_on()]
+    kinds = [item[:2] for item in connection.resume()]
     assert kinds == [("WRITES", 2), ("READS", 2 | VALUE)]
     assert connection.stopped == "NEED_DATA"
 
@@ -133,10 +133,10 @@ def test_a_write_waits_for_reads_of_this_call(connection: Connection) -> None:
     assert [item[0] for item in connection.parse(data)] == ["READS"]
     assert connection.stopped == "READS_FIRST"
     assert connection.parser.buffered_bytes == len(data) - len(command(b"GET", b"a"))
-    assert connection.go_on(True) == []
+    assert connection.resume(True) == []
     assert connection.stopped == "READS_FIRST"
-    assert connection.go_on() == [("WRITES", 1, 1), ("COMMAND", [b"PING"], 0)]
-    assert connection.go_on() == []
+    assert connection.resume() == [("WRITES", 1, 1), ("COMMAND", [b"PING"], 0)]
+    assert connection.resume() == []
     assert connection.stopped == "NEED_DATA"
 
 
@@ -146,8 +146,8 @@ def test_a_write_that_waits_may_be_odd(connection: Connection, data: bytes) -> N
     assert connection.stopped == "READS_FIRST"
     assert connection.parser.buffered_bytes == len(data)
     assert connection.parse(b"GET b\r\n", True) == []
-    assert [item[:2] for item in connection.go_on()] == [("WRITES", 1), ("READS", 1 | VALUE)]
-    assert connection.gathered(1) == command(b"SET", b"b", b"1")
+    assert [item[:2] for item in connection.resume()] == [("WRITES", 1), ("READS", 1 | VALUE)]
+    assert connection.batched(1) == command(b"SET", b"b", b"1")
 
 
 def test_reads_and_general_commands_do_not_wait(connection: Connection) -> None:
@@ -157,7 +157,7 @@ def test_reads_and_general_commands_do_not_wait(connection: Connection) -> None:
 
 def test_a_full_batch_stops_its_writes(twin: Any) -> None:
     write = command(b"SET", b"a", b"1")
-    connection = Connection(twin.resp, lane_bytes=2 * len(write) - 1)
+    connection = Connection(twin.resp, batch_bytes=2 * len(write) - 1)
     assert connection.parse(command(b"SET", b"b", b"1") + 3 * write) == [
         ("WRITES", 1, 1),
         ("WRITES", 2, 2),
@@ -165,11 +165,11 @@ def test_a_full_batch_stops_its_writes(twin: Any) -> None:
     assert connection.stopped == "BATCH_FULL"
     assert connection.batches[2].full
     assert not connection.batches[1].full
-    assert connection.go_on() == []
+    assert connection.resume() == []
     assert connection.stopped == "BATCH_FULL"
     assert connection.parse(command(b"GET", b"a")) == []
-    assert connection.gathered(2) == 2 * write
-    assert [item[:2] for item in connection.go_on()] == [("WRITES", 2), ("READS", 2 | VALUE)]
+    assert connection.batched(2) == 2 * write
+    assert [item[:2] for item in connection.resume()] == [("WRITES", 2), ("READS", 2 | VALUE)]
 
 
 # What is not admitted
@@ -195,7 +195,7 @@ def test_other_commands_are_handed_out(connection: Connection, args: tuple[bytes
     assert connection.parse(command(*args) + rest) == [("COMMAND", list(args), 0)]
     assert connection.stopped == "COMMAND"
     assert connection.parser.buffered_bytes == len(rest)
-    assert connection.go_on() == [("WRITES", 2, 1)]
+    assert connection.resume() == [("WRITES", 2, 1)]
 
 
 def test_only_admitted_buckets(connection: Connection) -> None:
@@ -256,7 +256,7 @@ def test_a_write_that_is_not_light_is_handed_out(connection: Connection) -> None
 )
 def test_the_log_has_the_canonical_form(connection: Connection, data: bytes) -> None:
     assert connection.parse(data) == [("WRITES", 2, 1)]
-    assert connection.gathered(2) == command(b"SET", b"a", b"xy")
+    assert connection.batched(2) == command(b"SET", b"a", b"xy")
 
 
 def test_commands_are_handed_out_as_sent(connection: Connection) -> None:
@@ -296,10 +296,10 @@ def test_every_split_gives_the_same(twin: Any) -> None:
     expected = merged(whole.parse_all([data]))
     assert [item[0] for item in expected].count("COMMAND") == 3
     entries = [batch.take(7) for batch in whole.batches[1:]]
-    for place in range(1, len(data)):
+    for offset in range(1, len(data)):
         connection = Connection(twin.resp)
-        pieces = [data[:place], data[place:]]
-        assert merged(connection.parse_all(pieces)) == expected, f"split at {place}"
+        pieces = [data[:offset], data[offset:]]
+        assert merged(connection.parse_all(pieces)) == expected, f"split at {offset}"
         assert [batch.take(7) for batch in connection.batches[1:]] == entries
         assert connection.parser.buffered_bytes == 0
     for step in range(1, 9):
@@ -316,15 +316,15 @@ def test_any_buffer_will_do(connection: Connection, kind: Any) -> None:
     source = bytearray(data[5:])
     connection.parser.feed(kind(source))
     source[:] = b"x" * len(source)
-    assert [item[0] for item in connection.go_on()] == ["WRITES", "READS"]
-    assert connection.gathered(2) == 2 * command(b"SET", b"a", b"1")
+    assert [item[0] for item in connection.resume()] == ["WRITES", "READS"]
+    assert connection.batched(2) == 2 * command(b"SET", b"a", b"1")
 
 
 def test_feed_only_takes(connection: Connection) -> None:
     connection.parser.feed(command(b"SET", b"a", b"1"))
     connection.parser.feed(command(b"PING"))
     assert connection.batches[2].count == 0
-    assert connection.go_on() == [("WRITES", 2, 1), ("COMMAND", [b"PING"], 0)]
+    assert connection.resume() == [("WRITES", 2, 1), ("COMMAND", [b"PING"], 0)]
 
 
 # Limits
@@ -396,7 +396,7 @@ def test_nothing_behind_an_error_takes_effect(connection: Connection) -> None:
     ]
     assert connection.stopped == "BROKEN"
     assert connection.parse(write) == []
-    assert connection.go_on() == []
+    assert connection.resume() == []
     assert connection.batches[2].count == 1
     assert connection.stopped == "BROKEN"
 
@@ -427,9 +427,9 @@ def memory_of(work: Callable[[], object]) -> tuple[int, int]:
 
 def test_an_announcement_costs_nothing(connection: Connection) -> None:
     head = b"*%d\r\n$3\r\nSET\r\n$1\r\na\r\n$%d\r\n" % (100_000, VALUE_BYTES)
-    _, most = memory_of(lambda: connection.parse(head))
+    _, maximum = memory_of(lambda: connection.parse(head))
     assert connection.parser.buffered_bytes == len(head)
-    assert most < 4 * KIB
+    assert maximum < 4 * KIB
 
 
 @pytest.mark.slow
@@ -442,11 +442,11 @@ def test_half_a_command_costs_what_has_arrived(connection: Connection) -> None:
         for _ in range(VALUE_BYTES // 4096 // 2):
             connection.parse(piece)
 
-    left, most = memory_of(half)
+    left, maximum = memory_of(half)
     arrived = connection.parser.buffered_bytes
     assert arrived == len(head) + VALUE_BYTES // 2
     assert left <= 2 * arrived
-    assert most <= 3 * arrived
+    assert maximum <= 3 * arrived
 
 
 @pytest.mark.slow

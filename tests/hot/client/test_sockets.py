@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from eraft import limits
-from tests.hot.parsing import BUCKETS, PLAIN_COMMANDS, command
+from tests.hot.parsing import BUCKETS, FAST_COMMANDS, command
 from tests.hot.tls_pair import close_notify, decrypted, tls_pair
 
 BUFFER_BYTES = 4096
@@ -77,7 +77,7 @@ class Client:
         )
 
         sizes = (1000, 4000, 100, 100)
-        table = twin.resp.CommandTable(PLAIN_COMMANDS)
+        table = twin.resp.CommandTable(FAST_COMMANDS)
         batches = [None, batch]
         parser = twin.resp.Parser(table, bytearray(b"\1") * BUCKETS, batches, *sizes)
         self.counts = twin.pending_replies.Counts()

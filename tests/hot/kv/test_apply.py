@@ -60,7 +60,7 @@ def test_read_command(twin: Any) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("data", "place"),
+    ("data", "offset"),
     [
         (b"", 8),
         (b"SET a b\r\n", 8),
@@ -81,8 +81,8 @@ def test_read_command(twin: Any) -> None:
         (b"*999999999999999999\r\n$1\r\nx\r\n", 36),
     ],
 )
-def test_a_malformed_entry_breaks_an_invariant(twin: Any, data: bytes, place: int) -> None:
-    with pytest.raises(InvariantViolation, match=f"not at byte {place} of its payload"):
+def test_a_malformed_entry_breaks_an_invariant(twin: Any, data: bytes, offset: int) -> None:
+    with pytest.raises(InvariantViolation, match=f"not at byte {offset} of its payload"):
         twin.apply.read_command(STAMP + data, 8)
 
 
@@ -285,7 +285,7 @@ def test_many_entries_have_the_effect_of_one_after_the_other(twin: Any) -> None:
     ("kind", "payload"),
     [(1, b""), (3, STAMP), (0, STAMP[:7]), (0, STAMP + command(b"_TICK"))],
 )
-def test_a_run_of_entries_ends_before_one_that_is_not_plain(
+def test_a_run_of_entries_ends_before_one_that_takes_the_slow_path(
     twin: Any, rows: ReplicaRows, kind: int, payload: bytes
 ) -> None:
     good = STAMP + command(b"SET", b"a", b"1")
@@ -312,7 +312,7 @@ def test_a_row_that_replaces_one_that_waits_is_counted(rows: ReplicaRows) -> Non
     assert rows.replaced == 0
 
 
-def test_hints_count_in_the_size_of_what_waits(rows: ReplicaRows) -> None:
+def test_expiry_index_entries_count_in_the_size_of_what_waits(rows: ReplicaRows) -> None:
     before_bytes, before = rows.size_hint, dict(rows.rows)
     applied(rows, command(b"SETEX", b"new", b"5", b"1"))
     added = rows.rows.items() - before.items()

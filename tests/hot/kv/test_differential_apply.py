@@ -20,8 +20,8 @@ def payloads(draw: st.DrawFn) -> bytes:
     """Commands, and sometimes damage."""
     data = bytearray(8) + b"".join(draw(st.lists(commands, max_size=10)))
     if len(data) > 8 and draw(st.integers(0, 2)) == 0:
-        place = draw(st.integers(8, len(data) - 1))
-        data[place : place + draw(st.integers(0, 3))] = draw(
+        offset = draw(st.integers(8, len(data) - 1))
+        data[offset : offset + draw(st.integers(0, 3))] = draw(
             st.one_of(st.binary(max_size=3), st.sampled_from([b"0", b"9" * 18, b"9" * 19, b"-1"]))
         )
     return bytes(data)
@@ -31,10 +31,10 @@ def payloads(draw: st.DrawFn) -> bytes:
 @given(st.one_of(payloads(), st.binary(max_size=40)), st.integers(-3, 60))
 def test_read_command(payload: bytes, offset: int) -> None:
     for start in (offset, 8):
-        place = start
+        pos = start
         while True:
-            found = agree(compiled.read_command, pure.read_command, payload, place)
+            found = agree(compiled.read_command, pure.read_command, payload, pos)
             if found[0] != "returned":
                 break
-            place = found[1][1]
+            pos = found[1][1]
     agree(compiled.timestamp, pure.timestamp, payload)

@@ -10,7 +10,7 @@ from eraft._pure.kv import key_index as pure
 from eraft._pure.kv.row_codec import data_key
 from eraft.storage import rows as layout
 from eraft.types import BUCKETS
-from tests.hot.row_bytes import HINTS, PREFIX
+from tests.hot.row_bytes import EXPIRY_PREFIX, PREFIX
 
 LAST = BUCKETS - 1
 ALL = b"\1" * BUCKETS
@@ -39,7 +39,7 @@ def test_it_lacks_a_key_only_once_it_is_loaded_so_far(index: Any) -> None:
     assert not index.lacks(row_key("b"))
 
 
-def test_it_knows_the_deadlines_of_all_keys(index: Any) -> None:
+def test_it_knows_the_expiry_times_of_all_keys(index: Any) -> None:
     index.put(row_key("a"), 500)
     index.put(row_key("b"), 0)
     assert [index.expiry_ms(row_key(name)) for name in "abc"] == [500, 0, 0]
@@ -57,7 +57,7 @@ def test_due_keys_do_not_count(index: Any) -> None:
         index.put(row_key(f"{{x}}{n}"), n)
     index.put(row_key("{fv}"), 2)
     assert bucket("{x}") // 128 == bucket("{fv}") // 128 != 0
-    one = bytes(place == bucket("{x}") for place in range(BUCKETS))
+    one = bytes(position == bucket("{x}") for position in range(BUCKETS))
     assert [index.count(one, clock_ms) for clock_ms in (0, 1, 8, 3, 9)] == [10, 9, 2, 7, 1]
     index.remove(row_key("{fv}"))
     for n in range(1, 4):
@@ -119,7 +119,7 @@ def test_nothing_is_known_from_the_cursor_on(twin: Any) -> None:
 
 
 def test_wrong_keys_and_buckets_are_refused(index: Any) -> None:
-    for key in (HINTS + bytes(20), PREFIX, row_key("")[:-1]):
+    for key in (EXPIRY_PREFIX + bytes(20), PREFIX, row_key("")[:-1]):
         for ask in (lambda key: index.put(key, 0), index.remove, index.expiry_ms):
             with pytest.raises(ValueError, match="not the key of a DATA row"):
                 ask(key)

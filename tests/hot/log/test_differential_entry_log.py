@@ -29,9 +29,9 @@ def blobs(draw: st.DrawFn) -> bytes:
         term += step
         blob += header.pack(len(payload), step % 2, term) + payload
     if blob and draw(st.integers(0, 3)) == 0:
-        place = draw(st.integers(0, len(blob) - 1))
-        blob[place] = draw(st.integers(0, 255))
-        del blob[draw(st.integers(place, len(blob))) :]
+        offset = draw(st.integers(0, len(blob) - 1))
+        blob[offset] = draw(st.integers(0, 255))
+        del blob[draw(st.integers(offset, len(blob))) :]
     return bytes(blob)
 
 

@@ -56,8 +56,8 @@ def test_kinds_of_badness(twin: Any) -> None:
 
 def test_the_salt_is_where_recovery_looks_for_it(twin: Any) -> None:
     record = twin.wal.encode_record(0x1122334455667788, 1, 1, 0, [(1, 3, 1, b"abc")])
-    place = twin.wal.SALT_OFFSET
-    assert record[place : place + 8] == (0x1122334455667788).to_bytes(8, "little")
+    offset = twin.wal.SALT_OFFSET
+    assert record[offset : offset + 8] == (0x1122334455667788).to_bytes(8, "little")
 
 
 def test_both_halves_of_the_salt_seed_the_checksums(twin: Any) -> None:
@@ -83,10 +83,10 @@ def test_checksums_of_all_lengths_and_places(twin: Any) -> None:
 
 def test_a_flipped_bit_anywhere_in_a_large_record(twin: Any) -> None:
     record = bytearray(twin.wal.encode_record(5, 1, 1, 0, [(1, 3, 1, bytes(1000))]))
-    for place in range(twin.wal.RECORD_HEADER_BYTES + twin.wal.ITEM_HEADER_BYTES + 1000):
-        record[place] ^= 1 << place % 8
+    for offset in range(twin.wal.RECORD_HEADER_BYTES + twin.wal.ITEM_HEADER_BYTES + 1000):
+        record[offset] ^= 1 << offset % 8
         assert twin.wal.scan(record, 0, 5, 1)[0] != twin.wal.VALID
-        record[place] ^= 1 << place % 8
+        record[offset] ^= 1 << offset % 8
 
 
 @pytest.mark.slow
@@ -127,8 +127,8 @@ def test_the_twins_classify_damage_alike(
     items: list[Any], changes: list[tuple[int, int]], cut: int, offset: int
 ) -> None:
     record = bytearray(pure.encode_record(7, 1, 2, 1, items) + bytes(50))
-    for place, value in changes:
-        record[place % len(record)] = value
+    for pos, value in changes:
+        record[pos % len(record)] = value
     data = bytes(record[: len(record) - cut]) if cut < len(record) else bytes(record)
     for start in (0, offset):
         assert compiled.scan(data, start, 7, 1) == pure.scan(data, start, 7, 1)

@@ -256,11 +256,11 @@ def test_answers_leave_once_their_request_is_durable(
     bell: int, fd: int, writer: Any, wired: list[Wired]
 ) -> None:
     for position in range(1, 40):
-        answers = [(one.wire, b"%d-%05d" % (place, position)) for place, one in enumerate(wired)]
+        answers = [(one.wire, b"%d-%05d" % (index, position)) for index, one in enumerate(wired)]
         writer.submit(fd, 0, b"%05d" % position, position, answers)
         del answers
-        for place, one in enumerate(wired):
-            assert one.far.recv(100) == b"%d-%05d" % (place, position)
+        for index, one in enumerate(wired):
+            assert one.far.recv(100) == b"%d-%05d" % (index, position)
             assert os.pread(fd, 5, 0) == b"%05d" % position
     wait_for(writer, bell, 39)
     assert writer.take_unsent() == []

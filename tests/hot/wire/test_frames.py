@@ -160,13 +160,13 @@ def test_frames_arrive_in_any_pieces(twin: Any, seed: int) -> None:
     rng = random.Random(seed)
     sent = [(rng.randint(1, 7), rng.randbytes(rng.choice((0, 1, 9, 500)))) for _ in range(100)]
     stream = b"".join(twin.frames.encode_frame(kind, body) for kind, body in sent)
-    for most in (1, 8, 40, 3000):
+    for maximum in (1, 8, 40, 3000):
         reader = twin.frames.FrameReader(LIMIT_BYTES)
         idle = sys.getsizeof(reader)
         received = []
         offset = 0
         while offset < len(stream):
-            size = rng.randint(1, most)
+            size = rng.randint(1, maximum)
             received += reader.feed(stream[offset : offset + size])
             offset += size
         assert received == sent

@@ -115,7 +115,7 @@ def test_refuses_what_is_no_reply(twin: Any) -> None:
         resp.encode([endless], 0, 1, 2)
 
 
-# Lanes
+# Write batches
 
 
 def test_a_batch_makes_a_payload(twin: Any) -> None:

@@ -45,10 +45,10 @@ def test_what_follows_close_notify_is_dropped_and_replies_still_leave(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("place", [0, 3, 6, -1])
-def test_a_changed_record_is_refused(pair: tuple[Any, Any], place: int) -> None:
+@pytest.mark.parametrize("offset", [0, 3, 6, -1])
+def test_a_changed_record_is_refused(pair: tuple[Any, Any], offset: int) -> None:
     client, server = pair
     record = bytearray(client.encrypt(b"PING"))
-    record[place] ^= 0x80
+    record[offset] ^= 0x80
     with pytest.raises(ssl.SSLError):
         decrypted(server, bytes(record))

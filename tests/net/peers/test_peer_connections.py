@@ -26,7 +26,7 @@ pytestmark = pytest.mark.slow
 
 
 COUNT = 1000
-GREETING = handshake.encode(Identity("test", 2, "a", {}), 1, handshake.MAIN, 1)
+HELLO_FRAME = handshake.encode(Identity("test", 2, "a", {}), 1, handshake.MAIN, 1)
 NEW_NODE = handshake.encode(Identity("test", 3, "b", {}), 1, handshake.MAIN, 1)
 ANNOUNCEMENT = frames.encode_frame(frames.LEADS, b"{}")
 
@@ -70,7 +70,7 @@ async def test_a_node_that_asks_for_much_gets_a_little_at_a_time(
         stream = await Stream.to(options.peer)
         bodies = [b"%01000d" % number for number in range(COUNT)]  # more than arrives at once
         requests = [frames.encode_frame(frames.TABLE_REQUEST, body) for body in bodies]
-        stream.writer.write(GREETING + b"".join(requests))
+        stream.writer.write(HELLO_FRAME + b"".join(requests))
         await until(lambda: len(taken) == COUNT)
         stream.reset()
     assert [body for _, body in taken] == bodies
@@ -130,7 +130,7 @@ def until_closed(connection: socket.socket) -> None:
 async def test_a_long_frame_waits_until_its_connection_has_the_place_of_its_node(
     options: NodeOptions, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Others can repeat a greeting: only one connection may hold much in the name of a node."""
+    """Others can repeat a handshake: only one connection may hold much in the name of a node."""
     monkeypatch.setattr("eraft.net.peers.peer_receiver.PEER_LASTS_S", 0.5)
     taken: list[tuple[int, int]] = []
     async with serving(options) as server:
@@ -141,7 +141,7 @@ async def test_a_long_frame_waits_until_its_connection_has_the_place_of_its_node
         monkeypatch.setattr(server.ports.receivers.inbound, "take", take)
         streams = [await Stream.to(options.peer) for _ in range(2)]
         for stream in streams:
-            stream.writer.write(GREETING)
+            stream.writer.write(HELLO_FRAME)
             await stream.reader.read(1)
         frame = frames.encode_frame(frames.RAFT, bytes(20 * limits.MIB))
         streams[1].writer.write(frame)
@@ -163,7 +163,7 @@ async def test_a_connection_that_times_out_logs_no_traceback(node: Node, caplog)
 async def test_a_freeze_ends_the_connections_in_which_old_batches_may_wait(options, frozen) -> None:
     async with serving(options) as server:
         stream, receivers = await Stream.to(options.peer), server.ports.receivers
-        stream.writer.write(GREETING)
+        stream.writer.write(HELLO_FRAME)
         await until(lambda: receivers.known)
         (receiver,) = receivers.known.values()
         heard_s = receiver.heard_s = receiver.heard_s - 1

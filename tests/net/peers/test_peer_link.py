@@ -23,7 +23,7 @@ LARGE = bytes(range(1, 251)) * 40_000
 
 @asynccontextmanager
 async def linked(records: Any = None) -> AsyncIterator[tuple[Any, socket.socket]]:
-    """A link whose peer has greeted, and the peer's end of the connection."""
+    """A link whose peer has shaken hands, and the peer's end of the connection."""
     table = SimpleNamespace(nodes={}, protocol=1)
     node = SimpleNamespace(identity=Identity("test", 1, "a", {}), table=table)
     shell = SimpleNamespace(node=node, wires={})
@@ -34,7 +34,7 @@ async def linked(records: Any = None) -> AsyncIterator[tuple[Any, socket.socket]
     near.setblocking(False)
     await asyncio.get_running_loop().create_connection(lambda: link._protocol(records), sock=near)
     if records is None:
-        await asyncio.to_thread(far.recv, 1000)  # the greeting
+        await asyncio.to_thread(far.recv, 1000)  # the handshake
     link._forget = lambda: None
     try:
         yield link, far
@@ -81,7 +81,7 @@ async def test_frames_that_the_transport_sends_keep_answers_back() -> None:
 async def test_records_leave_at_once_and_in_the_order_of_their_encryption(tmp_path: Path) -> None:
     client, server = tls_pair(tls_records, tmp_path)
     async with linked(client) as (link, far):
-        assert decrypted(server, await asyncio.to_thread(far.recv, 1000))  # the greeting
+        assert decrypted(server, await asyncio.to_thread(far.recv, 1000))  # the handshake
         link.send([b"one", b"two"])
         assert not link.unsent_bytes
         assert decrypted(server, far.recv(1000)) == b"onetwo"

@@ -38,7 +38,7 @@ HOSTS = ["127.0.0.1"]
 SECOND = Identity("test", 2, "a", {})
 NOT_VERIFIED = ""
 """TLS itself refuses these, and the other end hears no reason."""
-STRANGERS = {"another cluster": "other", "another authority": NOT_VERIFIED, "late": NOT_VERIFIED}
+STRANGERS = {"another cluster": "other", "another CA": NOT_VERIFIED, "late": NOT_VERIFIED}
 """Names of certificates of machine m2 that are not the right one, with what refuses them."""
 
 
@@ -53,9 +53,9 @@ def certs(tmp_path: Path) -> Path:
         "late": ours,
         "another machine": ours,
     }
-    for name in (*others, "another authority"):
+    for name in (*others, "another CA"):
         (tmp_path / name).mkdir()
-    others["another authority"] = ca.make(tmp_path / "another authority", "test")
+    others["another CA"] = ca.make(tmp_path / "another CA", "test")
     for name, issuer in others.items():
         machine = "m3" if name == "another machine" else "m2"
         replace(issuer, directory=tmp_path / name).issue(
@@ -94,7 +94,7 @@ async def register(server: Server, peer: str = "127.0.0.1:1") -> None:
     await until(lambda: 2 in server.node.table.nodes)
 
 
-def greeting(to: int, channel: int = handshake.MAIN) -> bytes:
+def hello_frame(to: int, channel: int = handshake.MAIN) -> bytes:
     return handshake.encode(SECOND, to, channel, 1)
 
 
@@ -113,7 +113,7 @@ async def test_a_node_is_let_in_only_with_the_certificate_of_its_machine_and_clu
             data = b""
             with suppress(OSError):
                 stream = await Stream.to(server.options.peer, context(certs, name))
-                stream.writer.write(greeting(to=1))
+                stream.writer.write(hello_frame(to=1))
                 data = await stream.reader.read(10_000)
                 stream.writer.close()
             if why == NOT_VERIFIED:
@@ -136,14 +136,14 @@ async def test_a_node_talks_only_to_the_certificate_of_the_machine_and_cluster_t
     async def answer_handshake(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writers.append(writer)
         ((_, body),) = frames.FrameReader(10_000).feed(await reader.read(10_000))
-        writer.write(greeting(to=1, channel=orjson.loads(body)["channel"]))
+        writer.write(hello_frame(to=1, channel=orjson.loads(body)["channel"]))
         await reader.read()
         writer.close()
 
     async def be_refused(server: Server, number: int) -> None:
         for name, why in {
             "another cluster": "comes with a certificate of cluster 'other'",
-            "another authority": "certificate verify failed",
+            "another CA": "certificate verify failed",
             "late": "certificate has expired",
             "another machine": "is on machine 'm2', and comes with the certificate of 'm3'",
         }.items():
@@ -287,7 +287,7 @@ def test_a_node_whose_ca_has_expired_takes_a_new_one(
 
 @pytest.mark.slow
 async def test_a_node_says_that_another_one_may_not_take_its_certificate(certs: Path) -> None:
-    other = certs / "another authority"
+    other = certs / "another CA"
     picky = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(other / "ca.crt"))
     picky.verify_mode = ssl.CERT_REQUIRED
     picky.load_cert_chain(certs / "right" / "it.crt", certs / "right" / "it.key")

@@ -76,12 +76,16 @@ def test_a_write_that_copies_the_old_value_is_weighed_so(group: Group, args: lis
 
 def test_adding_long_numbers_is_weighed_by_their_digits(group: Group) -> None:
     """The few bytes of 1e4900 do not show it, nor do those of a number that is added to it."""
-    for key, amount, heavy in (("k", "1e4900", True), ("k", "1", True), ("other", "1.5", False)):
+    for key, amount, is_expensive in (
+        ("k", "1e4900", True),
+        ("k", "1", True),
+        ("other", "1.5", False),
+    ):
         size_bytes = group.execute("STRLEN", key)
         sent = [b"INCRBYFLOAT", key.encode(), amount.encode()]
         weight_bytes = cost.estimate(sent, lambda _, size_bytes=size_bytes: size_bytes)
-        assert (weight_bytes > limits.CHEAP_WRITE_BYTES) == heavy
-        assert (work(group, *sent) > limits.CHEAP_WRITE_BYTES) == heavy
+        assert (weight_bytes > limits.CHEAP_WRITE_BYTES) == is_expensive
+        assert (work(group, *sent) > limits.CHEAP_WRITE_BYTES) == is_expensive
 
 
 @pytest.mark.parametrize(

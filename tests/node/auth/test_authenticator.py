@@ -122,10 +122,10 @@ def test_fast_path_writes_of_limited_users_take_the_fast_path(world: World) -> N
     client = world.connect(leader)
     ask(world, client, "ACL SETUSER x on nopass ~app:* ~b:* +@read +@write", "AUTH x p")
     statistics = world.nodes[leader].service.statistics
-    for key, plain in (("app:1", 1), ("b:", 1), ("b", 0), ("other", 0)):
+    for key, is_fast in (("app:1", 1), ("b:", 1), ("b", 0), ("other", 0)):
         before = statistics.counters["plain_writes"]
         ask(world, client, f"SET {key} a")
-        assert statistics.counters["plain_writes"] - before == plain, key
+        assert statistics.counters["plain_writes"] - before == is_fast, key
 
 
 @pytest.mark.slow

@@ -12,13 +12,13 @@ from tests.sim.world import World
 KEYS = 50
 
 
-def hints(world: World, node_id: int) -> int:
+def expiry_entries(world: World, node_id: int) -> int:
     rows = world.nodes[node_id].replicas[1].rows
     return len(list(rows.scan(*layout.kind_range(rows.generation, layout.EXPIRY))))
 
 
 @pytest.mark.slow
-def test_their_deadlines_are_deleted_on_every_node_also_after_a_restart(
+def test_their_expiry_times_are_deleted_on_every_node_also_after_a_restart(
     world: World, client: Conversation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("eraft.shardkv.moves.sweeping.SWEEP_EXPIRY_ENTRIES", 7)
@@ -27,12 +27,12 @@ def test_their_deadlines_are_deleted_on_every_node_also_after_a_restart(
     propose(world, "_EXPORT 99 2 0 8000", "_FREEZE 99", "_RELEASE 99")
     world.tick(1)
     sleeper = world.leader(1) % 3 + 1
-    assert hints(world, sleeper) == KEYS
+    assert expiry_entries(world, sleeper) == KEYS
     world.stop(sleeper)
     world.start(sleeper)
     left = int(client.ask("DBSIZE")[1:])
     assert 0 < left < KEYS
-    world.until(lambda: all(hints(world, node_id) == left for node_id in world.ids))
+    world.until(lambda: all(expiry_entries(world, node_id) == left for node_id in world.ids))
 
 
 def test_flushall_behind_a_freeze_in_the_log_is_refused(world: World, client: Conversation) -> None:

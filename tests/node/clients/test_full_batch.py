@@ -30,8 +30,8 @@ def route_again(world: World, client: Conversation, count: int, args: list[bytes
     """Let the node route writes of a client again, as if another group had rejected them."""
     node = world.nodes[client.node_id]
     write = NotOwned(hashing.bucket_of(b"k"), args)
-    slot = client.client.replies.open(count, 2, node.turn.now_s + node.turn.answer_s)
-    node.listener.on_rejected(slot, [write] * count)
+    pending = client.client.replies.open(count, 2, node.turn.now_s + node.turn.answer_s)
+    node.listener.on_rejected(pending, [write] * count)
     node.service.waiting.readmit()
 
 

@@ -44,13 +44,13 @@ def test_large_replies_come_in_pieces_that_the_client_takes(
     taken = client.received = b""
     client.send(asked * 20 + b"STRLEN a\r\n")
     waiting = client.client.replies
-    most = 0
+    maximum = 0
     client.take = lambda: None  # type: ignore[method-assign]
     for _ in range(60):
         world.settle()
         client.client.output_full = bool(waiting.output)
         world.tick(2)
-        most = max(most, waiting.size_bytes)
+        maximum = max(maximum, waiting.size_bytes)
         if waiting.output:
             taken += waiting.take()
         client.client.output_full = False
@@ -58,7 +58,7 @@ def test_large_replies_come_in_pieces_that_the_client_takes(
     reply = LARGE_REPLY if asked.startswith(b"GET") else b"*1\r\n" + LARGE_REPLY
     reply += b"+PONG\r\n" if b"PING" in asked else b""
     assert taken == reply * 20 + b":%d\r\n" % len(LARGE)
-    assert most < limits.CLIENT_OUTPUT_BYTES
+    assert maximum < limits.CLIENT_OUTPUT_BYTES
     assert not client.closed
 
 
@@ -124,10 +124,10 @@ def test_watched_keys_count_for_the_size_of_a_transaction(
     client.ask(*(encoded(b"SET", key, b"v") for key in keys), encoded(b"WATCH", *keys))
     assert client.ask("MULTI", "INCR k", "EXEC").endswith(b"*1\r\n:1\r\n")
     entries = world.nodes[client.node_id].replicas[1].entries
-    assert len(entries.payload(entries.last_index)) < 100, "the leader has judged them"
+    assert len(entries.payload(entries.last_index)) < 100, "the leader has validated them"
 
 
-def test_large_replies_of_one_group_do_not_keep_back_a_read_of_another_before_them() -> None:
+def test_large_replies_of_one_group_do_not_delay_a_read_of_another_before_them() -> None:
     world, leader = led_by_one()
     (small,), (large,) = keys_of(world, 1, 1), keys_of(world, 2, 1)
     client = world.connect(leader)

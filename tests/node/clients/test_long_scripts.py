@@ -143,7 +143,7 @@ def test_it_ends_without_effect_after_its_time(world: World, client: Conversatio
 
 
 @pytest.mark.slow
-def test_a_command_on_many_elements_gives_way(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_command_on_many_elements_yields(monkeypatch: pytest.MonkeyPatch) -> None:
     world = opened(nodes=1)
     client = world.connect(1)
     world.connect(1).ask("SADD k" + "".join(f" {n}" for n in range(9000)))

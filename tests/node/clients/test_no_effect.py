@@ -163,7 +163,7 @@ def test_a_transaction_has_no_effect_if_compiling_its_script_meets_a_limit(
 
 
 @pytest.mark.usefixtures("estimates")
-def test_a_transaction_is_not_judged_by_values_that_are_about_to_grow(
+def test_a_transaction_is_not_validated_by_values_that_are_about_to_grow(
     world: World, client: Conversation
 ) -> None:
     with one_entry(world):

@@ -62,11 +62,11 @@ class Reader:
 
     def check(self) -> int:
         """Check all replies. Return how many different states the reads have seen."""
-        data, place, state, states = self.conversation.received, 0, 0, 0
+        data, offset, state, states = self.conversation.received, 0, 0, 0
         for own in self._asked:
-            answer = parse(data, place)
+            answer = parse(data, offset)
             assert answer is not None, f"no reply to one of {len(self._asked)} commands"
-            reply, place = answer
+            reply, offset = answer
             assert not isinstance(reply, Refusal), reply
             if own is not None:
                 assert int(reply or 0) == own, "a read and a write of a connection change places"
@@ -80,7 +80,7 @@ class Reader:
             assert now >= state, f"a read sees state {now} after another one saw {state}"
             states += now > state
             state = now
-        assert place == len(data)
+        assert offset == len(data)
         return states
 
 

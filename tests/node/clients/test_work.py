@@ -25,17 +25,17 @@ def small_budgets(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.slow
 def test_a_light_write_waits_for_one_expensive_write_at_most(world: World) -> None:
     leader = world.leader(1)
-    heavy = [world.connect(leader) for _ in range(10)]
-    for number, client in enumerate(heavy):
+    expensive = [world.connect(leader) for _ in range(10)]
+    for number, client in enumerate(expensive):
         client.send(encoded(b"SET", b"%d" % number, LARGE))
     world.step()
     client = world.connect(leader)
     client.send("SET light 1")
     while not client.received:
         world.step()
-    assert sum(bool(client.received) for client in heavy) <= 2
+    assert sum(bool(client.received) for client in expensive) <= 2
     world.settle()
-    assert [client.received for client in heavy] == [OK] * 10
+    assert [client.received for client in expensive] == [OK] * 10
 
 
 @pytest.mark.slow
@@ -81,8 +81,8 @@ def test_a_value_that_has_grown_since_the_last_expensive_write_is_weighed_as_it_
     world: World, client: Conversation
 ) -> None:
     client.ask(encoded(b"MSET", b"k", b"1", b"{k}", LARGE), encoded(b"SET", b"k", bytes(100_000)))
-    heavy = world.nodes[world.leader(1)].replicas[1].expensive
-    assert heavy.estimate_cost([b"APPEND", b"k", b"x"]) > 100_000
+    expensive = world.nodes[world.leader(1)].replicas[1].expensive
+    assert expensive.estimate_cost([b"APPEND", b"k", b"x"]) > 100_000
 
 
 def test_what_follows_an_expensive_write_takes_effect_after_it(client: Conversation) -> None:

@@ -105,10 +105,10 @@ def test_the_slowlog_can_have_more_or_fewer_commands() -> None:
     node.execute(session, "HELLO 3")
     node.execute(session, "CONFIG SET slowlog-max-len 1 slowlog-log-slower-than 1000")
     assert [it.args[0] for it in turn.timings.slow.found] == [b"HELLO"]
-    most = limits.SLOW_COMMANDS_MAX
-    assert node.execute(session, f"CONFIG SET slowlog-max-len {most}") == resp.OK
-    refusal = node.execute(session, f"CONFIG SET slowlog-max-len {most + 1}")
-    assert refusal.endswith(b"argument must be between 0 and %d inclusive" % most)
+    maximum = limits.SLOW_COMMANDS_MAX
+    assert node.execute(session, f"CONFIG SET slowlog-max-len {maximum}") == resp.OK
+    refusal = node.execute(session, f"CONFIG SET slowlog-max-len {maximum + 1}")
+    assert refusal.endswith(b"argument must be between 0 and %d inclusive" % maximum)
 
 
 def test_with_a_threshold_of_0_the_slowlog_has_reads_writes_and_all_others() -> None:

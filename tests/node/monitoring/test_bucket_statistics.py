@@ -30,7 +30,7 @@ def status(world: World, node_id: int, what: str) -> dict[str, Any]:
     return found
 
 
-def place(key: str) -> int:
+def range_of(key: str) -> int:
     return hashing.bucket_of(key.encode()) // RUN
 
 
@@ -49,11 +49,15 @@ def test_bytes_are_summed_where_the_keys_are() -> None:
     leader = world.leader(1)
     found = status(world, leader, "BYTES")
     assert found["gids"] == [1]
-    figures = found["figures"]
-    assert len(figures) == limits.LOAD_RANGES
-    assert {n for n, figure in enumerate(figures) if figure} == {place("a"), place("b"), place("c")}
-    assert 1000 < figures[place("a")] < 1100
-    assert 3000 < figures[place("b")] < 3100
+    stats = found["figures"]
+    assert len(stats) == limits.LOAD_RANGES
+    assert {n for n, figure in enumerate(stats) if figure} == {
+        range_of("a"),
+        range_of("b"),
+        range_of("c"),
+    }
+    assert 1000 < stats[range_of("a")] < 1100
+    assert 3000 < stats[range_of("b")] < 3100
     follower = next(node_id for node_id in world.ids if node_id != leader)
     assert status(world, follower, "BYTES") == {
         "gids": [],
@@ -67,10 +71,10 @@ def test_load_counts_reads_and_writes_where_the_keys_are() -> None:
     world = opened()
     do(world, "SET a 1", "SET a 2", "GET a", "INCR b", "STRLEN b", "TTL b")
     found = status(world, world.leader(1), "LOAD")
-    figures = found["figures"]
+    stats = found["figures"]
     assert found["measured_s"] > 0
-    assert {n for n, figure in enumerate(figures) if figure} == {place("a"), place("b")}
-    assert figures[place("a")] == pytest.approx(figures[place("b")], abs=1)
+    assert {n for n, figure in enumerate(stats) if figure} == {range_of("a"), range_of("b")}
+    assert stats[range_of("a")] == pytest.approx(stats[range_of("b")], abs=1)
 
 
 def test_load_is_that_of_the_last_periods() -> None:

@@ -39,8 +39,8 @@ def test_nodes_know_why_others_refuse_votes() -> None:
         1
     ].role_log.rejection = "refuses node 3: the other log lacks entries"
     cluster.tick(60)
-    (veto,) = cluster.watches[1].reports[2].vetoes
-    assert veto == (1, "refuses node 3: the other log lacks entries")
+    (rejection,) = cluster.watches[1].reports[2].vetoes
+    assert rejection == (1, "refuses node 3: the other log lacks entries")
 
 
 def test_nodes_of_other_versions_know_the_fields_of_reports() -> None:

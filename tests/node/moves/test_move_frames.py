@@ -69,11 +69,11 @@ def test_outcomes_arrive_as_they_were() -> None:
 
 
 @given(st.binary(max_size=60), st.binary(min_size=1, max_size=3), st.integers(0, 400))
-def test_damaged_frames_are_refused(junk: bytes, patch: bytes, place: int) -> None:
+def test_damaged_frames_are_refused(junk: bytes, patch: bytes, offset: int) -> None:
     page = Page(PageHead(1, 2, 3, 4, 5, 6, 7, False, True, 8), (Chunk(b"\0\1", b"rows", 1),))
     whole = body(page.encode())
-    patched = whole[:place] + patch + whole[place + len(patch) :]
-    for damaged in (junk, patched, whole[:place]):
+    patched = whole[:offset] + patch + whole[offset + len(patch) :]
+    for damaged in (junk, patched, whole[:offset]):
         for kind in (Pull, Page, MoveOutcome):
             try:
                 kind.decode(damaged)

@@ -46,7 +46,9 @@ def transfer_leadership(world: World, gid: int, node_id: int) -> None:
     if leader != node_id:
         with world.acting(leader) as node:
             replica = node.replicas[gid]
-            successor = next(it for it, home in replica.members.nodes.items() if home == node_id)
+            successor = next(
+                it for it, its_node in replica.members.nodes.items() if its_node == node_id
+            )
             replica.raft.transfer_leadership(successor)
             node.turn.touch(replica)
     world.until(lambda: world.leader(gid) == node_id and world.ready(gid))

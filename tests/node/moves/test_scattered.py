@@ -101,8 +101,8 @@ def test_a_bucket_costs_the_same_however_many_move() -> None:
 def test_many_short_moves_are_open_at_the_same_time() -> None:
     world = cluster()
     move(world, 2 * limits.GROUP_MOVES)
-    most = 0
+    maximum = 0
     while world.table.bucket_count(2) != 8192 + 2 * limits.GROUP_MOVES:
         world.run_for(100)
-        most = max(most, len(world.table.moves))
-    assert most == limits.GROUP_MOVES
+        maximum = max(maximum, len(world.table.moves))
+    assert maximum == limits.GROUP_MOVES

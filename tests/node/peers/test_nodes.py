@@ -17,7 +17,7 @@ CHECKS = 3
 
 
 @pytest.mark.slow
-def test_a_node_that_founded_nothing_registers_and_hosts_groups() -> None:
+def test_a_node_that_bootstrapped_nothing_registers_and_hosts_groups() -> None:
     world = World(nodes=5, members=3)
     world.until(lambda: all(len(node.table.nodes) == 5 for node in world.nodes.values()))
     world.until(lambda: all(node.table.nodes[5].client for node in world.nodes.values()))

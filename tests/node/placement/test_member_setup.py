@@ -25,7 +25,7 @@ def add_member(world, goal):
     return node_id, set_up(world, node_id, goal)
 
 
-def founded(founders):
+def bootstrapped_by(founders):
     world = World(founders, state_machine=Sums)
     setups = [set_up(world, node_id, MemberGoal(2)) for node_id in world.ids]
     world.until(lambda: all(it.done for it in setups) and world.ready(GID))
@@ -36,7 +36,7 @@ def founded(founders):
 
 @pytest.fixture
 def world():
-    return founded(3)
+    return bootstrapped_by(3)
 
 
 def registered(node):
@@ -146,7 +146,7 @@ def test_a_further_group_needs_only_a_majority(world):
 
 @pytest.mark.parametrize("goal", [MemberGoal(2, joins=True), MemberGoal(2, replaces=1)])
 def test_a_cluster_with_one_founder_takes_no_other_member(goal):
-    world = founded(1)
+    world = bootstrapped_by(1)
     _, setup = add_member(world, goal)
     with pytest.raises(ConfigError, match="created by one member"):
         world.until(lambda: setup.done)
@@ -155,7 +155,7 @@ def test_a_cluster_with_one_founder_takes_no_other_member(goal):
 
 @pytest.mark.slow
 def test_a_cluster_does_not_grow_until_it_would_survive_the_loss_of_all_founders():
-    world = founded(2)
+    world = bootstrapped_by(2)
     for _ in range(2):
         _, setup = add_member(world, MemberGoal(2, joins=True))
         world.until(lambda: setup.done, ticks=2000)  # noqa: B023

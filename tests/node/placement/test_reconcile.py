@@ -23,13 +23,15 @@ from eraft.types import ConfState, ReplicaAddress
 LAST = 10_000
 
 
-def home(replica_id: int, node_id: int | None = None) -> ReplicaAddress:
+def address_of(replica_id: int, node_id: int | None = None) -> ReplicaAddress:
     """Return the address of a replica; by default replica n is on node n."""
     return ReplicaAddress(replica_id, replica_id if node_id is None else node_id, "s")
 
 
 def group(*wanted: int, joining: tuple[int, ...] = (), leaving: tuple[int, ...] = ()) -> Group:
-    return Group(1, tuple(map(home, wanted)), (1, 2, 3), joining, tuple(map(home, leaving)))
+    return Group(
+        1, tuple(map(address_of, wanted)), (1, 2, 3), joining, tuple(map(address_of, leaving))
+    )
 
 
 def step(
@@ -97,7 +99,7 @@ def test_no_step_loses_the_quorum() -> None:
     assert not found.changes
     assert "of the voters 1 2 it would have then, 1 can be reached and 2 are needed" in found.what
     assert step(group(1, 2, leaving=(3,)), voters(1, 2, 3)).changes == (Change(REMOVE, 3),)
-    single = Group(1, (home(4, 1),), (1,), (4,), (home(1),))
+    single = Group(1, (address_of(4, 1),), (1,), (4,), (address_of(1),))
     assert "refuses to remove the only voter" in step(single, voters(1)).what
 
 
@@ -120,10 +122,12 @@ def test_a_learner_that_is_wanted_no_more_is_given_up() -> None:
 
 
 def test_in_place_the_old_one_leaves_first() -> None:
-    wanted = Group(1, (home(1), home(2), home(4, 3)), (1, 2, 3), (4,), (home(3),))
+    wanted = Group(
+        1, (address_of(1), address_of(2), address_of(4, 3)), (1, 2, 3), (4,), (address_of(3),)
+    )
     assert step(wanted, voters(1, 2, 3), unreachable={3}).changes == (Change(REMOVE, 3),)
     assert step(wanted, voters(1, 2)).what == "waits until the replaced replica is forgotten"
-    forgotten = Group(1, (home(1), home(2), home(4, 3)), (1, 2, 3), (4,))
+    forgotten = Group(1, (address_of(1), address_of(2), address_of(4, 3)), (1, 2, 3), (4,))
     assert step(forgotten, voters(1, 2)).changes == (Change(ADD_LEARNER, 4),)
 
 
@@ -150,11 +154,11 @@ def test_any_change_gets_there_by_steps_that_keep_a_quorum(data: st.DataObject) 
     before = data.draw(st.lists(st.integers(1, 5), min_size=1, max_size=5, unique=True))
     keep = [it for it in before if data.draw(st.booleans())]
     fresh = data.draw(st.integers(0 if keep else 1, 3))
-    homes = data.draw(st.lists(st.integers(1, 9), min_size=3, max_size=3, unique=True))
-    joining = tuple(ReplicaAddress(11 + n, homes[n], "s") for n in range(fresh))
+    node_ids = data.draw(st.lists(st.integers(1, 9), min_size=3, max_size=3, unique=True))
+    joining = tuple(ReplicaAddress(11 + n, node_ids[n], "s") for n in range(fresh))
     taken = {it.node_id for it in joining}
-    kept = tuple(home(it) for it in keep if it not in taken)
-    leaving = tuple(home(it) for it in before if home(it) not in kept)
+    kept = tuple(address_of(it) for it in keep if it not in taken)
+    leaving = tuple(address_of(it) for it in before if address_of(it) not in kept)
     wanted = Group(1, kept + joining, (1,), tuple(it.replica_id for it in joining), leaving)
     conf, leader_id = ConfState(tuple(sorted(before))), before[0]
     for _ in count():

@@ -36,7 +36,7 @@ class Writer:
         self._next = 0
         self._conversation: Conversation | None = None
 
-    def go_on(self) -> None:
+    def advance(self) -> None:
         """Take the answer if there is one, and send the next write."""
         conversation = self._conversation
         if conversation is not None and not conversation.closed:
@@ -93,7 +93,7 @@ def until(world: World, writer: Writer, condition: Callable[[], bool]) -> None:
     for _ in range(TICKS):
         if condition():
             return
-        writer.go_on()
+        writer.advance()
         world.tick()
     raise AssertionError(
         [
@@ -109,7 +109,7 @@ def change(world: World, node_id: int, gid: int, *words: str) -> None:
     assert reply.startswith(b"$"), reply
 
 
-def settled(world: World, gid: int, *homes: int) -> bool:
+def settled(world: World, gid: int, *node_ids: int) -> bool:
     """Return whether the group is as wanted, on these nodes, and all nodes know it."""
     leader = world.leader(gid)
     if not leader:
@@ -117,14 +117,14 @@ def settled(world: World, gid: int, *homes: int) -> bool:
     conf = world.nodes[leader].replicas[gid].raft.conf
     for node in world.nodes.values():
         group = node.table.groups[gid]
-        if group.changing or sorted(group.node_ids) != sorted(homes):
+        if group.changing or sorted(group.node_ids) != sorted(node_ids):
             return False
     ids = tuple(sorted(it.replica_id for it in world.nodes[leader].table.groups[gid].replicas))
     return conf.voters == ids and not conf.learners and not conf.outgoing
 
 
-def equal(world: World, gid: int, *homes: int) -> bool:
-    replicas = [world.nodes[node_id].replicas[gid] for node_id in homes]
+def equal(world: World, gid: int, *node_ids: int) -> bool:
+    replicas = [world.nodes[node_id].replicas[gid] for node_id in node_ids]
     return len({(it.applied, it.rows.digest) for it in replicas}) == 1
 
 
@@ -148,13 +148,13 @@ def test_a_node_whose_disk_is_gone_is_replaced_while_clients_write(role: str) ->
     until(world, writer, lambda: bool(world.leader(0) and world.leader(1)))
     for gid in (1, METASERVER_GID):
         change(world, asked, gid, "ADD", "4", "REMOVE", str(victim))
-    homes = {1, 2, 3, 4} - {victim}
-    until(world, writer, lambda: settled(world, 1, *homes) and settled(world, 0, *homes))
+    node_ids = {1, 2, 3, 4} - {victim}
+    until(world, writer, lambda: settled(world, 1, *node_ids) and settled(world, 0, *node_ids))
     assert world.meta(asked, "FORGET", str(victim)).startswith(b"$")
     written = len(writer.acknowledged)
     until(world, writer, lambda: len(writer.acknowledged) > written + 10)
     world.tick(20)
-    world.until(lambda: equal(world, 1, *homes) and equal(world, 0, *homes))
+    world.until(lambda: equal(world, 1, *node_ids) and equal(world, 0, *node_ids))
     writer.check()
 
 
@@ -163,8 +163,8 @@ def test_a_living_leader_transfers_leadership_and_leaves() -> None:
     leader = world.leader(1)
     asked = other(world, 1)
     change(world, asked, 1, "ADD", "4", "REMOVE", str(leader))
-    homes = {1, 2, 3, 4} - {leader}
-    until(world, writer, lambda: settled(world, 1, *homes))
+    node_ids = {1, 2, 3, 4} - {leader}
+    until(world, writer, lambda: settled(world, 1, *node_ids))
     world.tick(4)
     assert 1 not in world.nodes[leader].replicas
     assert world.nodes[leader].log.tombstones.keys() == {1}
@@ -215,8 +215,8 @@ def test_the_new_node_dies_before_it_has_caught_up() -> None:
     what = leader.reconcilers.of(leader.replicas[1])
     until(world, writer, lambda: "cannot be reached" in what.what)
     change(world, asked, 1, "ADD", "5", "REMOVE", "4")
-    homes = {1, 2, 3, 5} - {victim}
-    until(world, writer, lambda: settled(world, 1, *homes))
+    node_ids = {1, 2, 3, 5} - {victim}
+    until(world, writer, lambda: settled(world, 1, *node_ids))
     writer.check()
 
 
@@ -232,10 +232,10 @@ def test_the_leader_dies_in_the_middle_of_the_change() -> None:
     until(world, writer, begun)
     leader = world.leader(1)
     world.crash(leader)
-    homes = {1, 2, 3, 4} - {victim}
-    until(world, writer, lambda: settled(world, 1, *homes))
+    node_ids = {1, 2, 3, 4} - {victim}
+    until(world, writer, lambda: settled(world, 1, *node_ids))
     world.start(leader)
-    until(world, writer, lambda: equal(world, 1, *homes))
+    until(world, writer, lambda: equal(world, 1, *node_ids))
     writer.check()
 
 
@@ -256,8 +256,8 @@ def test_what_would_lose_the_quorum_waits_and_says_so() -> None:
     until(world, writer, lambda: len(writer.acknowledged) > written)
     assert len(world.nodes[world.leader(1)].replicas[1].raft.conf.voters) == 3
     world.start(down)
-    homes = {1, 2, 3} - {leaves}
-    until(world, writer, lambda: settled(world, 1, *homes))
+    node_ids = {1, 2, 3} - {leaves}
+    until(world, writer, lambda: settled(world, 1, *node_ids))
     writer.check()
 
 
@@ -327,11 +327,11 @@ def test_a_diverged_replica_is_replaced(role: str, where: str) -> None:
     until(world, writer, lambda: 1 in world.nodes[victim].quarantines)
     successor = victim if where == "its own node" else 4
     change(world, victim, 1, "ADD", str(successor), "REMOVE", str(victim))
-    homes = {1, 2, 3} - {victim} | {successor}
-    until(world, writer, lambda: settled(world, 1, *homes))
+    node_ids = {1, 2, 3} - {victim} | {successor}
+    until(world, writer, lambda: settled(world, 1, *node_ids))
     until(world, writer, lambda: not world.nodes[victim].quarantines)
     assert world.nodes[victim].log.tombstones == {1: before}
-    until(world, writer, lambda: equal(world, 1, *homes))
+    until(world, writer, lambda: equal(world, 1, *node_ids))
     writer.check()
 
 
@@ -361,8 +361,12 @@ def test_a_node_that_was_away_while_all_others_were_replaced_is_told_where_they_
         until(world, writer, lambda new=new: registered(world, new))
         for gid in (1, METASERVER_GID):
             change(world, asked, gid, "ADD", str(new), "REMOVE", str(old))
-        homes = (2, 3, 4) if old == 1 else (3, 4, 5)
-        until(world, writer, lambda homes=homes: all(settled(world, it, *homes) for it in (0, 1)))
+        node_ids = (2, 3, 4) if old == 1 else (3, 4, 5)
+        until(
+            world,
+            writer,
+            lambda node_ids=node_ids: all(settled(world, it, *node_ids) for it in (0, 1)),
+        )
         assert world.meta(new, "FORGET", str(old)).startswith(b"$")
         lose(world, old)
     world.start(3)

@@ -106,13 +106,13 @@ def test_leaders_spread_while_another_group_has_lost_its_majority() -> None:
 @pytest.mark.slow
 def test_a_node_that_hangs_is_handed_nothing() -> None:
     world, leader = led_by_one()
-    node, homes = world.nodes[leader], []
+    node, node_ids = world.nodes[leader], []
     for gid in (1, 2):
         replica = node.replicas[gid]
         transfer = replica.raft.transfer_leadership
 
         def watched(replica_id: int, replica: Any = replica, transfer: Any = transfer) -> None:
-            homes.append(replica.members.nodes[replica_id])
+            node_ids.append(replica.members.nodes[replica_id])
             transfer(replica_id)
 
         replica.raft.transfer_leadership = watched
@@ -120,7 +120,7 @@ def test_a_node_that_hangs_is_handed_nothing() -> None:
     world.paused.add(hangs)
     world.until(lambda: {world.leader(1), world.leader(2)} == {leader, other}, ticks=1500)
     assert node.peers[hangs].connected, "the connections of a process that hangs stay open"
-    assert homes == [other]
+    assert node_ids == [other]
 
 
 def leave(world: World, node_id: int) -> None:

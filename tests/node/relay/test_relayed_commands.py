@@ -70,11 +70,11 @@ def test_a_request_with_a_token_gets_the_tag_also_as_an_array(ask):
 
 
 def test_each_command_of_a_transaction_counts_for_the_size_of_a_batch(world):
-    most, size = limits.RELAY_BATCH_BYTES // limits.RELAY_COMMAND_BYTES, 100
+    maximum, size = limits.RELAY_BATCH_BYTES // limits.RELAY_COMMAND_BYTES, 100
     transaction = encoded(b"MULTI") + size * encoded(b"INCR", b"n") + encoded(b"EXEC")
     sent = intercept(world, FRONT, frames.RELAY)
-    world.connect(FRONT).ask(transaction * (most // size + 2))
-    assert size < relay_frames.decode_request(sent[0][1])[2].count(b"INCR") <= most + size
+    world.connect(FRONT).ask(transaction * (maximum // size + 2))
+    assert size < relay_frames.decode_request(sent[0][1])[2].count(b"INCR") <= maximum + size
 
 
 def test_a_late_batch_does_not_get_the_replies_of_a_later_one():

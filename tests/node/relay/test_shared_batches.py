@@ -64,8 +64,8 @@ def test_a_pipeline_of_long_scripts_lets_other_writes_in(mode):
 @pytest.mark.parametrize("mode", MODES)
 def test_client_kill_ends_a_pipeline_of_long_scripts(mode):
     world = single(mode)
-    greedy, operator = begin_scripts(world), world.connect(1)
-    assert answer(world, operator, f"CLIENT KILL ID {greedy.client.session.id}") == replies(1)
+    demanding, operator = begin_scripts(world), world.connect(1)
+    assert answer(world, operator, f"CLIENT KILL ID {demanding.client.session.id}") == replies(1)
     scripts_run = int(answer(world, operator, "INCR n")[1:]) // 1200
     assert scripts_run <= 4
 
@@ -73,10 +73,10 @@ def test_client_kill_ends_a_pipeline_of_long_scripts(mode):
 @pytest.mark.parametrize("mode", MODES)
 def test_a_pipeline_of_large_reads_lets_other_reads_in(mode):
     world = single(mode)
-    greedy, modest, before_mib = world.connect(1), world.connect(1), []
+    demanding, modest, before_mib = world.connect(1), world.connect(1), []
     answer(world, modest, encoded(b"SET", b"k", bytes(limits.MIB)))
-    modest.on_data = lambda: before_mib.append(len(greedy.received) // limits.MIB)
-    greedy.send(encoded(b"GET", b"k") * 64)
+    modest.on_data = lambda: before_mib.append(len(demanding.received) // limits.MIB)
+    demanding.send(encoded(b"GET", b"k") * 64)
     answer(world, modest, "GET other")
     assert before_mib[0] <= 24
 
@@ -168,7 +168,7 @@ def test_full_disks_refuse_no_read_of_a_mixed_pipeline(mode):
 
 
 @pytest.mark.skipif(IMPL == "python", reason="it has no compiled handlers")
-def test_a_few_scripts_do_not_cut_plain_writes_into_many_entries(world, ask):
+def test_a_few_scripts_do_not_cut_fast_path_writes_into_many_entries(world, ask):
     ask("SET k v")
     before = shard_of(world).entries.last_index
     ask(20 * (100 * encoded(b"SET", b"k", b"v") + encoded(b"EVAL", b"return 1", b"0")))

@@ -39,7 +39,7 @@ def quarantined(world: World, gid: int) -> list[int]:
     return [node_id for node_id, node in world.nodes.items() if gid in node.quarantines]
 
 
-def writes_go_on(world: World, gid: int, key: bytes) -> None:
+def writes_continue(world: World, gid: int, key: bytes) -> None:
     world.until(lambda: world.ready(gid), 100)
     client = world.connect(world.leader(gid))
     client.send(b"*3\r\n$3\r\nSET\r\n$%d\r\n%b\r\n$1\r\ny\r\n" % (len(key), key))
@@ -56,7 +56,7 @@ def test_the_one_that_differs_is_quarantined_for_good(world: World, leads: bool)
     plant(world, victim, b"a", b"wrong")
     append(world, gid, b"a")
     world.until(lambda: bool(quarantined(world, gid)), 30)
-    writes_go_on(world, gid, b"a")
+    writes_continue(world, gid, b"a")
     node = world.nodes[victim]
     assert quarantined(world, gid) == [victim]
     assert gid not in node.replicas and 3 - gid in node.replicas
@@ -68,7 +68,7 @@ def test_the_one_that_differs_is_quarantined_for_good(world: World, leads: bool)
     before = (node.quarantines[gid].hard_state, shown["quarantined"])
     world.crash(victim)
     world.start(victim)
-    writes_go_on(world, gid, b"a")
+    writes_continue(world, gid, b"a")
     world.tick(10 * CHECK_TICKS)
     node = world.nodes[victim]
     assert quarantined(world, gid) == [victim]
@@ -80,7 +80,7 @@ def test_the_one_that_differs_is_quarantined_for_good(world: World, leads: bool)
     world.tick(100)
     assert world.leader(gid) == 0
     world.start(others[0])
-    writes_go_on(world, gid, b"a")
+    writes_continue(world, gid, b"a")
 
 
 @pytest.mark.slow
@@ -136,7 +136,7 @@ def test_of_two_the_third_decides_if_it_comes_in_time(world: World, returns: boo
     if returns:
         world.start(away)
         world.until(lambda: bool(quarantined(world, gid)), 60)
-        writes_go_on(world, gid, b"a")
+        writes_continue(world, gid, b"a")
         assert quarantined(world, gid) == [victim]
     else:
         world.checks.diverged.add(leader)
@@ -175,7 +175,7 @@ def test_a_restart_between_note_and_verdict_is_only_a_delay(world: World) -> Non
     world.start(victim)
     assert not quarantined(world, gid)
     world.until(lambda: bool(quarantined(world, gid)), 60)
-    writes_go_on(world, gid, b"a")
+    writes_continue(world, gid, b"a")
     assert quarantined(world, gid) == [victim]
 
 
@@ -214,7 +214,7 @@ def test_reports_of_strangers_are_refused(world: World) -> None:
     node = world.nodes[world.leader(gid)]
     stranger, other = (node_id for node_id in world.ids if node_id != node.identity.node_id)
     replica = node.replicas[gid]
-    theirs = next(it for it, home in replica.members.nodes.items() if home == other)
+    theirs = next(it for it, its_node in replica.members.nodes.items() if its_node == other)
     for report in (
         DigestReport(gid, theirs, 9, 9),
         DigestReport(gid, 999, 9, 9),

@@ -96,7 +96,7 @@ class Driven:
         replica.raft.campaign()
         self.node.turn.touch(replica)
         self.rest()
-        (sender,) = (it for it, home in replica.members.nodes.items() if home == PEERS[0])
+        (sender,) = (it for it, node_id in replica.members.nodes.items() if node_id == PEERS[0])
         for kind, ahead in ((MessageKind.PRE_VOTE_REPLY, 1), (MessageKind.VOTE_REPLY, 0)):
             raft = replica.raft
             vote = Message(kind, GROUP, sender, raft.replica_id, raft.term + ahead)
@@ -113,8 +113,8 @@ class Driven:
         ended = [outcome(self._inbound.take, node_id, *frame)[0] for frame in arrived]
         return [kind for kind in ended if kind != "returned"]
 
-    def hand_over(self) -> None:
-        """Let leave what is ready for that without a turn."""
+    def flush(self) -> None:
+        """Flush the frames and the log record that are ready, without a turn."""
         self._leave(self.node.outbox.take_frames(), self.node.journal.next_record())
 
     def propose(self, payload: bytes) -> None:
@@ -239,7 +239,7 @@ class Peer:
         if replica is None:
             return Message(MessageKind.APPEND, gid, 1, 1, 1)
         raft, entries = replica.raft, replica.raft.log
-        senders = [it for it, home in replica.members.nodes.items() if home == node_id]
+        senders = [it for it, its_node in replica.members.nodes.items() if its_node == node_id]
         term = raft.term + rng.choice((0,) * 30 + (1, 1, -1))
         index = entries.last_index + rng.choice((0,) * 12 + (-1, -2, 1))
         if raft._leadership is not None and rng.random() < 0.95:
@@ -329,7 +329,7 @@ def test_the_path_of_a_frame_makes_no_difference(seed: int) -> None:
             for path in paths:
                 path.client.receive(commands)
         else:
-            act = rng.choice((Driven.hand_over, Driven.turn, Driven.sync, Driven.rest))
+            act = rng.choice((Driven.flush, Driven.turn, Driven.sync, Driven.rest))
             for path in paths:
                 act(path)
         if at_once or step > 0.97:
@@ -425,7 +425,9 @@ class Follower(Driven):
         super().__init__(fast)
         replica = self.node.replicas[GROUP]
         self.raft = replica.raft
-        (self._leader,) = (it for it, home in replica.members.nodes.items() if home == PEERS[0])
+        (self._leader,) = (
+            it for it, node_id in replica.members.nodes.items() if node_id == PEERS[0]
+        )
         self._term = self.raft.term + 1
         self.append(NOOP)
         self.rest()
@@ -514,7 +516,9 @@ class Leader(Driven):
     def acknowledge(self, node_id: int) -> None:
         """Take from this node an acknowledgement of all entries, in the name of the first peer."""
         raft = self.replica.raft
-        (sender,) = (it for it, home in self.replica.members.nodes.items() if home == PEERS[0])
+        (sender,) = (
+            it for it, its_node in self.replica.members.nodes.items() if its_node == PEERS[0]
+        )
         reply = Message(MessageKind.APPEND_REPLY, GROUP, sender, raft.replica_id, raft.term)
         reply.index = raft.last_index
         self.receive(node_id, [(frames.RAFT, _body(0, [reply]))])

@@ -5,7 +5,7 @@ from eraft.metaserver.table import ConfigTable
 from eraft.types import NodeAddress, ReplicaAddress
 
 
-def table(homes: dict[int, tuple[int, ...]], *buckets: tuple[int, int, int]) -> ConfigTable:
+def table(node_ids: dict[int, tuple[int, ...]], *buckets: tuple[int, int, int]) -> ConfigTable:
     """Nodes 1 to 4, with groups on these nodes and these buckets."""
     return ConfigTable(
         version=5,
@@ -16,7 +16,7 @@ def table(homes: dict[int, tuple[int, ...]], *buckets: tuple[int, int, int]) -> 
             gid: Group.bootstrapped(
                 1, tuple(ReplicaAddress(10 * gid + n, n, f"s{n}") for n in nodes)
             )
-            for gid, nodes in homes.items()
+            for gid, nodes in node_ids.items()
         },
         nodes={
             n: NodeAddress(

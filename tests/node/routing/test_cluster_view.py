@@ -160,8 +160,8 @@ def test_the_last_leader_stays_the_master_of_a_group_that_has_none() -> None:
 
 
 def test_every_node_has_one_role_in_every_view() -> None:
-    homes = {1: (1, 2, 3), 2: (2, 3, 4), 3: (3, 4, 1), 4: (4, 1, 2)}
-    known = table(homes, (0, 9, 1), (10, 19, 2), (20, 29, 3))  # group 4 owns nothing
+    node_ids = {1: (1, 2, 3), 2: (2, 3, 4), 3: (3, 4, 1), 4: (4, 1, 2)}
+    known = table(node_ids, (0, 9, 1), (10, 19, 2), (20, 29, 3))  # group 4 owns nothing
     shown = view(known, {1: 1, 2: 3, 3: 1, 4: 4})
     masters = {name(1), name(3)}
     listed = {}

@@ -84,8 +84,8 @@ def test_time_passes_as_fast_as_it_says_whatever_the_wall_clocks_do(
         assert time_ms >= latest_ms
         latest_ms = time_ms
         passed_ms = (now_s - 1000) * 1000
-        most_ms = CLOCK_STEER_SHARE * passed_ms + 1 + 2 * changes
-        assert abs(time_ms - START_MS - passed_ms) <= most_ms
+        max_ms = CLOCK_STEER_SHARE * passed_ms + 1 + 2 * changes
+        assert abs(time_ms - START_MS - passed_ms) <= max_ms
 
 
 def test_a_clock_that_is_off_comes_to_agree_with_the_others() -> None:

@@ -40,8 +40,8 @@ def test_subcommands_have_their_own_specification() -> None:
 def test_arity_of_every_command(name: bytes) -> None:
     for spec in (COMMANDS[name], *COMMANDS[name].subcommands):
         words = spec.name.split(b"|")
-        least = abs(spec.arity)
-        wrong = [least - 1] + ([least + 1] if spec.arity > 0 else [])
+        minimum = abs(spec.arity)
+        wrong = [minimum - 1] + ([minimum + 1] if spec.arity > 0 else [])
         for count in wrong:
             args = (words + [b"x"] * count)[:count]
             if len(args) >= len(words) and args:

@@ -26,6 +26,6 @@ def compare(redis: Connection, commands: list[list[bytes]]) -> None:
     group = Group(wall_ms=2_000_000_000_000)
     redis.execute(b"FLUSHALL")
     theirs = redis.pipeline(commands)
-    for place, (args, reply) in enumerate(zip(commands, theirs, strict=True)):
+    for index, (args, reply) in enumerate(zip(commands, theirs, strict=True)):
         ours = group.execute(*args)
-        assert typed(ours) == typed(reply), (place, commands[max(place - 8, 0) : place + 1])
+        assert typed(ours) == typed(reply), (index, commands[max(index - 8, 0) : index + 1])

@@ -23,14 +23,14 @@ def value(rng: random.Random) -> bytes:
     return found
 
 
-def place(rng: random.Random) -> bytes:
-    """A place in a value, mostly near one of its ends."""
+def position(rng: random.Random) -> bytes:
+    """A position in a value, mostly near one of its ends."""
     size = rng.choice((2, 10, 100, 3000, 1 << 40))
     return b"%d" % rng.randint(-size, size)
 
 
 def range_command(rng: random.Random) -> list[bytes]:
-    args = [place(rng) for _ in range(rng.choice((0, 1, 2, 2, 2)))]
+    args = [position(rng) for _ in range(rng.choice((0, 1, 2, 2, 2)))]
     if len(args) == 2 and rng.random() < 0.7:
         args.append(rng.choice((b"BIT", b"byte", b"BIT", b"BYTE", b"x")))
     name = rng.choice(([b"BITCOUNT"], [b"BITPOS", b"0"], [b"BITPOS", b"1"]))

@@ -75,8 +75,10 @@ def test_both_make_the_same_of_damaged_payloads(redis: Connection, seed: int) ->
     for _ in range(1500):
         data = bytearray(rng.choice(payloads))
         for _ in range(rng.choice((0, 1, 1, 2))):
-            place = rng.randrange(1, min(len(data), rng.choice((3, 9, 10**6))))
-            data[place] = rng.choice((0, 1, 0x40, 0x80, 0x81, 0xC0, 0xC3, 0xC4, rng.randrange(256)))
+            offset = rng.randrange(1, min(len(data), rng.choice((3, 9, 10**6))))
+            data[offset] = rng.choice(
+                (0, 1, 0x40, 0x80, 0x81, 0xC0, 0xC3, 0xC4, rng.randrange(256))
+            )
         args = [b"RESTORE", b"k", b"0", signed(bytes(data[: rng.choice((None, None, 2, -1))]))]
         compressed_bytes = dump_format.size_of(args[3]) if args[3][1] == 0xC3 else 1
         if not 0 < compressed_bytes <= limits.VALUE_SIZE_BYTES:
@@ -113,9 +115,9 @@ def test_a_newer_dump_is_logged_as_redis_7_0_writes_it(
 @pytest.mark.parametrize("version", [10, 11, 80])
 def test_a_damaged_dump_is_refused_whatever_its_version(group: Group, version: int) -> None:
     payload = signed(b"\0\5hello", version)
-    for place, bit in product(range(len(payload)), range(8)):
+    for offset, bit in product(range(len(payload)), range(8)):
         damaged = bytearray(payload)
-        damaged[place] ^= 1 << bit
+        damaged[offset] ^= 1 << bit
         assert group.execute("RESTORE", "k", 0, bytes(damaged)) == NOT_INTACT
 
 

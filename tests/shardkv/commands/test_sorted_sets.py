@@ -130,7 +130,7 @@ def test_members_that_are_only_counted_or_skipped_are_not_read(args: str) -> Non
         "SORT k DESC STORE k",
     ],
 )
-def test_a_command_on_many_members_gives_way_and_has_the_same_effect(
+def test_a_command_on_many_members_yields_and_has_the_same_effect(
     monkeypatch: pytest.MonkeyPatch, args: str
 ) -> None:
     make_tiny(monkeypatch)

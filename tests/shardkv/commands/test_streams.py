@@ -206,12 +206,12 @@ def test_readers_get_the_entries_that_fit_the_reply(
 
 
 def test_counters_overflow_without_harm(group: Group) -> None:
-    most = 2**63 - 1
+    maximum = 2**63 - 1
     fill(group, 1)
-    run(group, f"XSETID s 1 ENTRIESADDED {most}", f"XGROUP SETID s g 1 ENTRIESREAD {most}")
+    run(group, f"XSETID s 1 ENTRIESADDED {maximum}", f"XGROUP SETID s g 1 ENTRIESREAD {maximum}")
     run(group, "XADD s 2 f v", "XREADGROUP GROUP g c STREAMS s >")
-    run(group, f"XCLAIM s g c 0 2 RETRYCOUNT {most}", "XCLAIM s g c 0 2")
-    assert run(group, "XPENDING s g - + 1")[0][3] == -most - 1
+    run(group, f"XCLAIM s g c 0 2 RETRYCOUNT {maximum}", "XCLAIM s g c 0 2")
+    assert run(group, "XPENDING s g - + 1")[0][3] == -maximum - 1
     assert run(group, "XINFO GROUPS s")[0][b"lag"] == 0
 
 

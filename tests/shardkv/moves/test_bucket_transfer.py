@@ -1,4 +1,4 @@
-"""A run of buckets moves from one group to another while it is written to."""
+"""A range of buckets moves from one group to another while it is written to."""
 
 from collections.abc import Callable
 from itertools import count
@@ -23,7 +23,7 @@ from tests.shardkv.mover import FIRST, KEYS, LAST, OTHER, Mover, rows_of
 
 @pytest.fixture
 def mover() -> Mover:
-    """The source has a value for each of KEYS, and the last ten have a deadline."""
+    """The source has a value for each of KEYS, and the last ten have a TTL."""
     source, target = Group(), Group(own=None)
     for key in KEYS[:20]:
         source.execute("SET", key, "old")
@@ -95,9 +95,9 @@ def test_a_key_that_is_due_while_its_bucket_moves_expires_afterwards(mover: Move
     mover.freeze()
     source.wall_ms += 100_000
     assert source.expire_due() == 0
-    hint = [b"_EXPIRE", b"0", *rows_of(source, layout.EXPIRY)[:1], b"%d" % (START_MS + 100_000)]
-    hint[2] = hint[2][9:]
-    assert source.entry(hint) == [0]  # proposed before the freeze, applied after it
+    expire = [b"_EXPIRE", b"0", *rows_of(source, layout.EXPIRY)[:1], b"%d" % (START_MS + 100_000)]
+    expire[2] = expire[2][9:]
+    assert source.entry(expire) == [0]  # proposed before the freeze, applied after it
     mover.copy()
     target.wall_ms = source.wall_ms
     assert target.expire_due() == 0

@@ -57,7 +57,7 @@ class Moving(RuleBasedStateMachine):
         self.owners = [0] * len(KEYS)
         """What the table says, by the place of the key."""
         self.model: dict[bytes, tuple[bytes, int]] = {}
-        """Value and deadline (0 for none)."""
+        """Value and expiry time (0 for none)."""
         self.requests: dict[tuple[bytes, bytes], tuple[int, int]] = {}
         """By key and token: the first reply, and until when it is known."""
         self.epoch = 1
@@ -150,7 +150,7 @@ class Moving(RuleBasedStateMachine):
         group.leader = number
 
     @rule(side=SIDE, number=st.integers(0, 1), flush=st.booleans())
-    def hand_over_rows(self, side: int, number: int, flush: bool) -> None:
+    def write_rows(self, side: int, number: int, flush: bool) -> None:
         replica = self.groups[side].replicas[number]
         replica.rows.write()
         if flush:
@@ -207,7 +207,7 @@ class Moving(RuleBasedStateMachine):
 
     @precondition(lambda self: self.moves)
     @rule(which=SIDE, times=st.integers(1, 4))
-    def go_on(self, which: int, times: int) -> None:
+    def advance(self, which: int, times: int) -> None:
         """Do what the leaders would do next."""
         move = self.moves[-which]
         for _ in range(times):

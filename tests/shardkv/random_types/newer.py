@@ -14,14 +14,14 @@ ON_STREAMS = (
     b"XADD XADD XADD XADD XGROUP XREADGROUP XREADGROUP XACKDEL XDELEX XTRIM XREAD XRANGE XPENDING"
 ).split()
 ON_SORTED_SETS = b"ZADD ZRANK ZREVRANK".split()
-FAMILIES = (ON_STRINGS, ON_HASHES, ON_STREAMS, ON_SORTED_SETS)
+COMMAND_GROUPS = (ON_STRINGS, ON_HASHES, ON_STREAMS, ON_SORTED_SETS)
 SPOILED = frozenset(b"MSETEX HSETEX HGETEX HGETDEL XACKDEL XDELEX ZRANK ZREVRANK".split())
 
 
 def command(rng: random.Random, keys: Sequence[bytes]) -> list[bytes]:
-    family = rng.choices(range(len(FAMILIES)), (2, 4, 6, 1))[0]
-    name = rng.choice(FAMILIES[family])
-    own = [keys[family % len(keys)]] * 20 + list(keys)  # so that a key mostly keeps its type
+    group = rng.choices(range(len(COMMAND_GROUPS)), (2, 4, 6, 1))[0]
+    name = rng.choice(COMMAND_GROUPS[group])
+    own = [keys[group % len(keys)]] * 20 + list(keys)  # so that a key mostly keeps its type
     word = rng.choice((b"EXAT", b"EXAT", b"PXAT", b"PXAT", b"EX", b"PX"))
     args = [name, *_arguments(rng, name, own, [word, TIME])]
     if name in SPOILED:

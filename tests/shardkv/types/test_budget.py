@@ -184,10 +184,10 @@ def test_pages_that_an_earlier_entry_has_changed_count_again(filled: Group) -> N
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("plain", [False, True])
-def test_a_script_counts_as_its_entry_will(filled: Group, plain: bool) -> None:
+@pytest.mark.parametrize("is_fast", [False, True])
+def test_a_script_counts_as_its_entry_will(filled: Group, is_fast: bool) -> None:
     filled.configure(2 * LIST_BYTES)
-    calls = calls_on(filled.rows, filled.index + 1, filled.wall_ms, plain=plain)
+    calls = calls_on(filled.rows, filled.index + 1, filled.wall_ms, is_fast=is_fast)
     *fitting, last = copies("a", "b", "c")
     assert [calls.call_declared(it) for it in fitting] == [1, 1]
     with pytest.raises(Aborted, match="command_memory_bytes"):

@@ -118,9 +118,9 @@ def copied(text: str) -> list[bytes]:
 def files(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A private CA with certificates, of which the server's lacks the address."""
     path = tmp_path_factory.mktemp("tls")
-    authority = ca.make(path, "source")
+    issuer = ca.make(path, "source")
     for name in ("server", "client"):
-        authority.issue(name, [f"{name}.example"], 2)
+        issuer.issue(name, [f"{name}.example"], 2)
     key = serialization.load_pem_private_key((path / "client.key").read_bytes(), None)
     encryption = serialization.BestAvailableEncryption(SECRET.encode())
     (path / "locked.key").write_bytes(

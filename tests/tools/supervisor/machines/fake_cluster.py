@@ -30,9 +30,9 @@ class Cluster(Members):
         self._last = 0
         for name, nodes in machines.items():
             self.start(name, nodes)
-        founded = {name: self.nodes_of(name) for name in machines}
+        first_nodes = {name: self.nodes_of(name) for name in machines}
         # The metaserver of this table has the first three nodes, wherever they are.
-        for gid, nodes in replica_placement.first_groups(founded).items():
+        for gid, nodes in replica_placement.first_groups(first_nodes).items():
             assert "version" in self.meta.request(Join(gid, tuple(nodes)))
         self.meta.request(Open())
 

@@ -24,7 +24,7 @@ from tests.sim.commands import Refusal
 BUNDLE = "bundle"
 BUNDLE_OPERATIONS = 100
 NAMES = ("a", "b", "c")
-COMMANDS_AT_MOST = 3
+MAX_COMMANDS = 3
 SCRIPTED = 0.3
 """The share of a transaction's commands that a script executes."""
 
@@ -58,7 +58,7 @@ class Request:
     """Whether it may be sent twice, mostly as it has a token."""
 
 
-class ComposedClient(Client):
+class BundleClient(Client):
     """A client that has several commands executed at once."""
 
     def _work(self) -> None:
@@ -92,7 +92,7 @@ class ComposedClient(Client):
 
     def _some(self, keys: list[bytes]) -> tuple[Operation, list[Words]]:
         """Return some commands, and the operation that they are together."""
-        count = self._chance.randint(1, COMMANDS_AT_MOST)
+        count = self._chance.randint(1, MAX_COMMANDS)
         commands = [self._words(keys) for _ in range(count)]
         return Operation("ANY", b"", 0.0, parts=tuple(map(tuple, commands))), commands
 
