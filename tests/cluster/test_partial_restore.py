@@ -11,7 +11,6 @@ from redis.exceptions import BusyLoadingError
 
 from eraft import limits
 from eraft.cli.archive.opening import now_ms
-from eraft.cli.backup import restore_command
 from eraft.cli.main import main
 from eraft.tools import times
 from eraft.tools.backup import command_sender, group_copies, replay_request, restoring
@@ -156,13 +155,8 @@ def test_a_damaged_stream_and_a_full_disk_change_nothing(
     source.clients[3].set("later", 1)
     damaged = stream.replace(b"07770777", b"07770778")
     assert subprocess.run(command, input=damaged, capture_output=True, check=False).returncode == 2
-    ask_all = restore_command.status_report.ask_all
     with monkeypatch.context() as patch:
-        patch.setattr(
-            restore_command.status_report,
-            "ask_all",
-            lambda *it: {at: node | {"room_bytes": 1000} for at, node in ask_all(*it).items()},
-        )
+        let_nodes_tell(patch, room_bytes=1000)
         assert source.restore("--database", 3, "--replace") == 1
     assert "has room for" in capsys.readouterr().err and source.clients[3].exists("later")
     subprocess.run(command, input=stream, capture_output=True, check=True)
