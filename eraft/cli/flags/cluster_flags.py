@@ -12,7 +12,6 @@ from eraft.tools.cluster_client.nodes import Nodes, is_hosted
 from eraft.tools.cluster_client.status_report import Status, gather
 from eraft.tools.failures import CommandFailed
 from eraft.tools.settings import address, environment
-from eraft.tools.supervisor.local_cluster import cluster_file
 
 _COMMAND = re.compile(
     r"eraft (meta (?!adopt)[a-z]+( \d+)*|machine balance|recover (all|\d+)|queues$)", re.MULTILINE
@@ -57,6 +56,8 @@ def named_nodes(args: argparse.Namespace) -> Nodes:
         for where in given:
             address.parse(where, "--node" if args.node else environment.variable("node"))
         return Nodes({-n: where for n, where in enumerate(given)})
+    from eraft.tools.supervisor.local_cluster import cluster_file  # only --dir needs a supervisor
+
     cluster = cluster_file.read(Path(args.dir).absolute())
     return Nodes({node.id: node.admin for node in cluster.nodes}, cluster.cluster_id)
 
