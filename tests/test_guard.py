@@ -19,7 +19,7 @@ HANGS = """
 import signal
 import time
 from pathlib import Path
-from eraft.cli.lifecycle import processes
+from eraft.tools.supervisor.lifecycle import processes
 
 signal.signal(signal.SIGINT, signal.default_int_handler)  # a job in the background ignores it
 

@@ -18,8 +18,6 @@ from typing import Final
 from eraft import limits
 from eraft.scripting.script import Stopped
 
-__all__ = ["SELECT", "Bytecode", "rewrite"]
-
 SELECT: Final = b"..."
 """The global name under which rewritten code finds `select`, also while a library is loaded."""
 

@@ -7,8 +7,6 @@ from typing import Final
 
 from eraft.scripting.script import ScriptError, unquoted
 
-__all__ = ["Function", "Library"]
-
 _NAME: Final = re.compile(rb"\w+", re.ASCII)
 
 

@@ -4,8 +4,6 @@ from dataclasses import dataclass
 from hashlib import sha1
 from typing import Final
 
-__all__ = ["FLAGS", "Exceeded", "Script", "ScriptError", "Stopped", "unquoted"]
-
 FLAGS: Final = frozenset(
     {b"no-writes", b"allow-oom", b"allow-stale", b"no-cluster", b"allow-cross-slot-keys"}
 )

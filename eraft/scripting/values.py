@@ -11,8 +11,6 @@ from typing import Any, Final
 from eraft._impl import resp
 from eraft.scripting.script import Exceeded
 
-__all__ = ["flatten", "integer", "unflatten"]
-
 SCALAR, NULL, LIST, MAP, STATUS, ERROR, DOUBLE, VERBATIM, BIG_NUMBER, SET = range(1, 11)
 
 _INT64_MIN: Final = -(1 << 63)

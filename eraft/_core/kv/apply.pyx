@@ -1,8 +1,9 @@
 """The loop that applies the commands of committed entries, through their compiled handlers.
 
 Every replica executes every write, so this loop reads the arguments in place, and makes no Python
-object for them. `eraft.shardkv.entry_executor` calls it. The loop stops when the work budget is
-spent, or at a command that needs Python. The caller executes that command, and calls again.
+object for them. `eraft.shardkv.entry_executor` calls it. The loop stops when the budget of work or
+of replies is spent, after a wait for the disk, or at a command that needs Python. The caller
+executes that command, and calls again.
 
 The twin `eraft._pure.kv.apply` documents the interface and the format of payloads.
 """

@@ -5,7 +5,8 @@ updates the overlay, the key index, the expiry index and the digest, so that no 
 
 A loop over commands makes one cursor, calls `begin` for each entry, and `move` for each key. A
 handler then calls `find`, `read` and `set` for a string, or `open` and `store` for a collection.
-Rows change at once. The digest and the counters reach the replica when the loop calls `save`.
+`set` and `store` write to the overlay at once. The digest and the counters reach the replica when
+the loop calls `save`.
 """
 
 cimport cython
@@ -197,7 +198,8 @@ cdef class Key:
             cached_row(self._cached, self._row_key, None) if found == NULL else <object>found
         )
         if row is None:
-            if self._row_key in self._large and not may_be_paged(&self._pos):  # a root is small
+            # A paged key may be marked as large, but its root row is small.
+            if self._row_key in self._large and not may_be_paged(&self._pos):
                 raise SlowPath
             row = self._rows.get(self._row_key)
             self.fetched = True
@@ -331,7 +333,7 @@ cdef class Key:
         self.prefetch_row()
         tree = Tree.__new__(Tree)
         if is_first:
-            if self.work_bytes > self.turn_bytes:  # within a transaction
+            if self.work_bytes > self.turn_bytes:  # a transaction has used up the turn's work
                 raise SlowPath
             self._begin_pages()
         self.field_expiry_ms = 0

@@ -146,7 +146,7 @@ __attribute__((visibility("default"))) int eraft_lua_keep(lua_State *lua)
     return 0;
 }
 
-/* wrap(for_commands): returns new_command, or else a Lua function that calls `offered`. */
+/* wrap(for_commands): returns new_command for true, and else a function that calls `offered`. */
 __attribute__((visibility("default"))) int eraft_lua_wrap(lua_State *lua)
 {
     lua_CFunction function = lua_toboolean_(lua, 1) ? new_command : call_out;

@@ -58,7 +58,7 @@ class Writing:
         for gid, replica in self._replicas.items():
             if self.residencies.has(replica.rows):
                 self._due.pop(gid, None)
-                self._bound_hold(replica.rows)
+                self._bound_residency(replica.rows)
                 continue
             waited = (gid + self._ticks) % limits.WRITE_BEHIND_TICKS == 0
             if self._stalled or waited or _fills_batch(replica.rows) or replica.rows.needs_steps:
@@ -70,7 +70,7 @@ class Writing:
         for rows in self.residencies.spilling:
             self._spill(rows, limits.SPILLS_PER_TICK * limits.SPILL_BYTES)
 
-    def _bound_hold(self, rows: ReplicaRows) -> None:
+    def _bound_residency(self, rows: ReplicaRows) -> None:
         """End a residency once the rows that cannot be spilled fill a batch."""
         if rows.exceeds(limits.WRITE_MEANWHILE_ROWS, limits.WRITE_MEANWHILE_BYTES):
             self.residencies.end(rows)
@@ -171,7 +171,7 @@ class Writing:
         for replica in self._replicas.values():
             rows = replica.rows
             if rows in self.residencies.by_rows:  # `has` is interpreted
-                self._bound_hold(rows)
+                self._bound_residency(rows)
                 if not rows.shadows.room_bytes:
                     self._spill(rows, limits.SPILL_BYTES)
                 continue

@@ -144,7 +144,7 @@ class MemberSetup:
         self.done = False
         self.obstacle = _UNFINISHED
         """Why the set-up is not done, in words for the program and its operator."""
-        self._plan = goal
+        self._goal = goal
         self._own = own
         self._turn = turn
         self._meta = meta
@@ -176,7 +176,7 @@ class MemberSetup:
             self._meta.request(step, self._on_answer)
 
     def _choose(self, table: ConfigTable, peers: Peers) -> Operation | str | None:
-        node_id, step = self._own.node_id, next_step(table, self._own, self._plan)
+        node_id, step = self._own.node_id, next_step(table, self._own, self._goal)
         if not is_new(table):  # a member with data must not stop on the word of an emptied one
             return step
         _check_admitted(node_id, peers)

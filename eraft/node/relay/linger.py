@@ -16,9 +16,9 @@ from math import inf
 from eraft.node.turn import Turn
 
 SHARE = 0.85  # lingering ends when this share of the expected clients has sent again
-FEW_CLIENTS = 4  # are taken off the expected clients first, so that a few clients never wait
+FEW_CLIENTS = 4  # so many expected clients are never waited for; SHARE applies to the rest
 LINGER_S = 0.001  # the usual wait after an answer
-GAP_S = 50e-6  # the wait after each further client: a busy node spends LINGER_S on sending replies
+GAP_S = 50e-6  # the least wait after each arrival, as sending the replies can use up LINGER_S
 GATHER_S = 0.003  # the longest wait, and the time for which an answered client is expected
 PROMPT_S = 0.005  # a worker is expected only if it popped again this soon after its last job
 

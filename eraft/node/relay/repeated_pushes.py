@@ -29,7 +29,7 @@ def merge(carryover: list[Run], is_optional: Callable[[Sender], bool]) -> None:
 
     The copy must come from another connection of the same user, and must not time out sooner. That
     connection must have no command that `is_optional`, or the copy might be dropped with it. A push
-    stays if another write of its own connection follows, which may remove the job elsewhere.
+    stays if another write of its own connection follows: that may delete the job's other copy.
     """
     unreliable = {run.waiter.queue for run in carryover if is_optional(run.waiter)}
     copies: dict[tuple[bytes, bytes], tuple[int, float]] = {}

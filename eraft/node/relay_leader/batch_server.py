@@ -2,7 +2,8 @@
 
 A front repeats a batch until it is answered, so attempts can come twice, late, or to a former
 leader. `BatchServer` drops or redirects those. Any other attempt becomes a `ReadBatch`, or a
-`LoggedBatch` that passes admission. Batches come in RELAY frames, or by a call of `Relays.send`.
+`LoggedBatch` that passes admission, or on full disks a `RefusedBatch`. Batches come in RELAY
+frames, or by a call of `Relays.send`.
 """
 
 from __future__ import annotations
@@ -75,8 +76,9 @@ class BatchServer:
                 self._write(batch, users, texts)
             except Exception as error:
                 batch.close_on_error(error)
+                # Raising closes the peer's connection. For a local batch, it would stop the node.
                 if isinstance(error, ProtocolError) and front != self._router.node_id:
-                    raise  # closes the peer's connection; from this node, it would stop the node
+                    raise
         else:
             reads = self._requests[key] = ReadBatch(self._context, shard, front, attempt, commands)
             reads.begin()
@@ -99,7 +101,8 @@ class BatchServer:
         newest = self._newest.get(key)
         if newest and attempt <= newest:
             _, _, newest_start, _, _ = newest
-            if kind == WRITES or start == newest_start:  # reads name a random number as their start
+            # The start of reads is random, so only attempts with the same start have an order.
+            if kind == WRITES or start == newest_start:
                 return False
         self._newest[key] = attempt
         before = self._requests.get(key)

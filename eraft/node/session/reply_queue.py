@@ -14,16 +14,6 @@ from eraft._impl import resp
 from eraft._shared import base_classes, pending_replies
 from eraft.errors import stops_node
 from eraft.node.session.session import Session
-
-__all__ = [
-    "PENDING_REPLY_BYTES",
-    "ClientMemory",
-    "PendingReply",
-    "ReplyQueue",
-    "do_nothing",
-    "output_limit_bytes",
-    "session_of",
-]
 from eraft.shardkv import internal_errors
 
 logger = logging.getLogger("eraft.node")

@@ -2,7 +2,8 @@
 
 The tickets of a dead front would take jobs that no worker gets. So the leader logs an `_EVICT`:
 first for the waiting tickets, and after a longer silence for the filled ones, whose elements
-return. `TicketServer` calls this at ticks, when a link breaks, and when its buckets change.
+return. Moves that cannot be undone go last. A broken link evicts the waiting tickets at once.
+`TicketServer` calls this at ticks, when a link breaks, and when its buckets change.
 
 Silence counts from the last *new* message, because a front that gets no answers repeats its old
 one. It counts only while this leader could have logged a message, and never faster than real time.

@@ -7,7 +7,7 @@ graces end with the client's next pop, and never get any.
 from dataclasses import dataclass
 from math import inf
 
-_BATCHES = 2  # of a database: the one under way, and that of the commands behind it
+_BATCHES = 2  # a worker's command is in the batch under way or in the next, so both must end
 
 
 @dataclass(slots=True)
@@ -18,7 +18,7 @@ class Probe:
     batches: int = _BATCHES
     """How many relayed batches still have to end, once the message is answered."""
     awaited_s: float = inf
-    """The batches that began until then are awaited next."""
+    """`batches` counts down once every batch that began by this time has ended."""
 
 
 @dataclass(slots=True)

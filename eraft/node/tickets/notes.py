@@ -3,8 +3,8 @@
 Until its note is stored, a job exists only in its ticket and in the worker's memory, so `Verdicts`
 waits for the note. That comes on another connection, and is matched by the tag of the job.
 
-Only a connection whose previous job was noted has to wait. Any other may belong to a program that
-writes no notes, or that sends them to another node.
+A verdict waits only if the connection's previous job got a note. Any other connection may belong to
+a program that writes no notes, or that sends them to another node.
 
 `Graces` calls `expect` for each such job, and the relay shows its answered writes to `on_written`.
 """

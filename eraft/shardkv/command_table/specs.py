@@ -16,19 +16,6 @@ from eraft._impl import resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.grammar import FindKeys, RawSyntax, Reader, Syntax
 
-__all__ = [
-    "ALL_COMMANDS",
-    "CATEGORIES",
-    "COMMANDS",
-    "INTERNAL",
-    "CollectionCommands",
-    "CommandGroup",
-    "CommandSpec",
-    "Kind",
-    "in_order",
-    "spec_of",
-]
-
 F = TypeVar("F", bound=Callable[..., Any])
 KeyUse: TypeAlias = tuple[str, ...]
 """The effect on a key, in Redis's terms: RO reads, RW changes, OW overwrites whatever there was, RM
