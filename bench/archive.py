@@ -30,8 +30,10 @@ from eraft.cli.archive.opening import now_ms
 from eraft.cli.arguments import positive
 from eraft.errors import EraftError
 from eraft.limits import MIB
-from eraft.tools.archive.contents import Archive, sequences_in
+from eraft.tools.archive.contents import Archive
+from eraft.tools.archive.stores import open_store
 from eraft.tools.archive.stores.directory import DirectoryStore
+from eraft.tools.archive.stores.listing import Listing
 from eraft.tools.bench.measuring import cpu_s
 from eraft.tools.terminal.layout import columns
 
@@ -63,12 +65,12 @@ def archiver(system: ScaledSystem, directory: Path, *, hangs: bool = False) -> I
     program = "import sys, bench.archive as it; sys.exit(it.archive_with_hangs(sys.argv[1:]))"
     words = ["archive", "run", url, "--spool", directory, "--node", system.node(1).admin]
     process = subprocess.Popen([sys.executable, "-c", program, *words], stderr=subprocess.DEVNULL)
-    store, began_ms = DirectoryStore(str(url)), now_ms()
+    store, began_ms = open_store(str(url)), now_ms()
 
     def is_ready() -> bool:
         if process.poll() is not None:
             raise EraftError(f"the archiver has ended with status {process.returncode}")
-        return bool(sequences_in(store)) and Archive(store).newest.archived_ms > began_ms
+        return bool(Listing(store).first) and Archive(store).newest.archived_ms > began_ms
 
     try:
         wait_until(is_ready, WAIT_S, lambda: "the first base")
@@ -119,7 +121,7 @@ def measure_memory(system: ScaledSystem, directory: Path, keys: int) -> list[str
         system.send(SET, range(stored, stored := count))
         with archiver(system, directory) as pid:
             (url,) = directory.glob("tmp*")
-            base = Archive(DirectoryStore(str(url))).newest.tracks[0].base
+            base = Archive(open_store(str(url))).newest.tracks[0].base
             rows.append((f"{count:,}", f"{base.size_bytes / MIB:.0f}", f"{peak_mib(pid):.0f}"))
     return columns(("keys", "base, MiB", "archiver's peak, MiB"), rows)
 

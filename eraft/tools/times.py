@@ -8,7 +8,12 @@ from eraft.errors import ConfigError
 
 _EPOCH: Final = datetime.fromtimestamp(0, UTC)
 _MS: Final = timedelta(milliseconds=1)
-_DURATION: Final = re.compile(r"([1-9][0-9]{0,5})([smhd])")
+_DURATION: Final = re.compile(r"([0-9]{1,6})([smhd]) ?")
+_ISO_8601: Final = re.compile(
+    r"(\d{4}-\d\d-\d\d|\d{8}|\d{4}-?W\d\d-?\d)"
+    r"([^\d+](?!\d\d-\d\d$)\d\d(:?\d\d(:?\d\d([.,]\d+)?)?)? ?(Z|[+-]\d\d(:?[0-5]\d){0,2})?)?"
+)
+"""Python's own reader guesses: it takes 14.05 for 14:00:00.05, and skips a PM."""
 _UNIT_MS: Final = {"s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 
 
@@ -18,10 +23,12 @@ def shown(time_ms: int) -> str:
 
 
 def read_duration(text: str) -> int:
-    """Return a duration such as 90s, 15m, 12h or 7d in ms."""
-    if (found := _DURATION.fullmatch(text.strip())) is None:
-        raise ConfigError(f"{text.strip()!r} is not a duration such as 90s, 15m, 12h or 7d")
-    return int(found[1]) * _UNIT_MS[found[2]]
+    """Return a duration such as 90s, 1h30m or 7d in ms."""
+    text = text.strip()
+    total_ms = sum(int(count) * _UNIT_MS[unit] for count, unit in _DURATION.findall(text))
+    if not total_ms or _DURATION.sub("", text):
+        raise ConfigError(f"{text!r} is not a duration such as 90s, 1h30m or 7d")
+    return total_ms
 
 
 def read_moment(text: str, now_ms: int) -> int:
@@ -30,7 +37,8 @@ def read_moment(text: str, now_ms: int) -> int:
     if text.endswith("ago"):
         return max(now_ms - read_duration(text.removesuffix("ago")), 0)
     try:
-        moment = datetime.fromisoformat(re.sub(" ?UTC$", "Z", text))
+        found = _ISO_8601.fullmatch(re.sub(" ?UTC$", "Z", text))
+        moment = datetime.fromisoformat(re.sub(" (?=[Z+-])", "", found[0]) if found else "")
     except ValueError:
         raise ConfigError(f'{text!r} is not a time such as {shown(now_ms)} or "10m ago"') from None
     if moment.tzinfo is None:

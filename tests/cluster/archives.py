@@ -58,9 +58,10 @@ def interrupt_at(monkeypatch: pytest.MonkeyPatch, step: int, then: Callable[[], 
 class Archiver:
     """`eraft archive run`, which ends with its cluster."""
 
-    def __init__(self, cluster: Cluster, url: object, *flags: str) -> None:
+    def __init__(self, cluster: Cluster, url: object, *flags: str, node: str = "") -> None:
         self.url, self.log = str(url), cluster.directory.with_name("archiver.log")
-        command = [*ERAFT, "archive", "run", self.url, "--dir", str(cluster.directory), *flags]
+        where = ("--node", node) if node else ("--dir", str(cluster.directory))
+        command = [*ERAFT, "archive", "run", self.url, *where, *flags]
         self.process = cluster.serve(command, self.log)
 
     def archived_ms(self) -> int:

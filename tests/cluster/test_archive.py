@@ -238,9 +238,12 @@ def test_a_lost_site_serves_again_from_s3(s3, site: Cluster, tmp_path: Path) -> 
 def test_s3_creates_once_and_names_its_errors(s3, monkeypatch: pytest.MonkeyPatch) -> None:
     store = open_store(f"s3://{BUCKET}/a/b/")
     assert [store.create("log/x", it) for it in (b"1", b"2")] == [True, False]
-    assert (store.read("log/x"), store.read("log/y"), [*store.names("log")]) == (b"1", None, ["x"])
+    assert (store.read("log/x"), store.read("log/y"), store.read("log/x", 32)) == (b"1", None, b"1")
+    store.create("log/y", b"long")
+    assert store.read("log/y", 2) == b"ng"
+    assert [store.list("log", it, 1) for it in "wx"] == [(["x"], True), (["y"], False)]
     store.delete("log/x")
-    assert not [*store.names("log")]
+    assert store.list("log", "0", 9).names == ["y"]
     assert "NoSuchBucket" in refused(1, "archive", "status", "s3://missing/prod")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "wrong")
     with pytest.raises(StoreFailed, match="SignatureDoesNotMatch"):

@@ -17,6 +17,7 @@ from eraft.tools.archive.recording.recorder import Recorder, Written
 from eraft.tools.archive.recording.tailer import AskAnother, Conversation, Tailer
 from eraft.tools.archive.replaying import extraction, verification
 from eraft.tools.archive.replaying.machine import Replay, Scratch
+from eraft.tools.archive.stores.store import Page
 from tests.sim.checks import Violation
 from tests.sim.commands import Refusal, parse
 from tests.sim.portable_random import PortableRandom
@@ -42,6 +43,11 @@ class DictStore:
 
     def read(self, name: str) -> bytes | None:
         return self.objects.get(name)
+
+    def list(self, folder: str, after: str, count: int) -> Page:
+        """Pages are short, so that even a small archive has to seek."""
+        names = sorted(it for it in self.names(folder) if it > after)
+        return Page(names[:3], len(names) > 3)
 
     def names(self, folder: str) -> Iterator[str]:
         return (it.partition("/")[2] for it in [*self.objects] if it.startswith(f"{folder}/"))

@@ -7,7 +7,7 @@ import tempfile
 from contextlib import suppress
 
 from eraft.cli.archive import check_commands, extract_command, log_command, opening
-from eraft.cli.arguments import Commands, add_command, add_operations, add_path
+from eraft.cli.arguments import Commands, add_command, add_count, add_operations, add_path
 from eraft.cli.flags.cluster_flags import add_nodes, all_nodes
 from eraft.errors import EraftError
 from eraft.tools import times
@@ -39,7 +39,8 @@ wait for it. One cluster has one archiver.
 """
 FORGET_TEXT = """
 Tells the nodes that the cluster has no archiver any longer, which ends their warnings. Stop
-`eraft archive run` first. The archive stays as it is.
+`eraft archive run` first. The archive stays as it is. If it is lost, this lets a new one begin
+at its URL.
 """
 
 
@@ -63,6 +64,8 @@ def add_parser(commands: Commands) -> None:
     )
     summary = "where up to 1 GiB waits while the store is away (default: the temporary directory)"
     add_path(archiver, "--spool", "DIR", summary)
+    summary = "go on behind object N with a copy of the cluster; the refusal names N"
+    add_count(archiver, "--take-over", summary)
     add_nodes(archiver)
     check_commands.add_status(inner)
     log_command.add_parser(inner)
@@ -72,7 +75,7 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    policy = Policy(args.keep, args.base_every, args.spool or tempfile.gettempdir())
+    policy = Policy(args.keep, args.base_every, args.spool or tempfile.gettempdir(), args.take_over)
     archiver = Archiver(all_nodes(args), open_store(args.url), policy)
     logs.start("text")
     with interruptible():

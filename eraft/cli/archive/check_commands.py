@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Any, TypeVar
 
 import orjson
@@ -15,15 +16,17 @@ from eraft.diagnosis.advice import duration
 from eraft.quoting import counted
 from eraft.tools import times
 from eraft.tools.archive.contents import Archive
-from eraft.tools.archive.objects import Damaged
+from eraft.tools.archive.objects import Expired
 from eraft.tools.archive.replaying import verification
 from eraft.tools.archive.report import report_on
 from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal.layout import columns, size
 
 STATUS_TEXT = """
-Shows which moments the archive can restore, its gaps, and each group's last base. The command reads
-about one object for each base. It fails if no moment is restorable, or if an object is missing.
+Shows which moments the archive can restore, its gaps, and each group's last base. It fails if no
+moment is restorable, or if an object is missing. In a bucket, it looks for missing objects only
+among the newest 10,000 and their bases, unless you give --all.
+
 While the cluster is idle, the last moment is up to a minute old.
 """
 VERIFY_TEXT = """
@@ -37,6 +40,7 @@ def add_status(commands: Commands) -> None:
     parser = add_command(commands, "status", status, "show the restorable moments", STATUS_TEXT)
     opening.add_url(parser)
     add_json(parser)
+    add_switch(parser, "--all", "look for missing objects in the whole archive")
 
 
 def add_verify(commands: Commands) -> None:
@@ -47,7 +51,7 @@ def add_verify(commands: Commands) -> None:
 
 
 def status(args: argparse.Namespace) -> int:
-    report = _beside_retention(args.url, "status", report_on)
+    report = _beside_retention(args.url, "status", lambda it: report_on(it, checks_all=args.all))
     print(orjson.dumps(report).decode() if args.json else "\n".join(_lines(args.url, report)))
     return 0 if report["from_ms"] and not report["missing"] else 1
 
@@ -69,6 +73,8 @@ def _lines(url: str, report: dict[str, Any]) -> Iterator[str]:
     for it in report["missing"]:
         span = f"from {shown(it['before_ms']) if it['before_ms'] else 'the start'} to the next base"
         yield f"!! {it['name']} is missing: so are the moments {span}"
+    if since_ms := report["checked_from_ms"]:
+        yield f"objects before {shown(since_ms)} were not checked: --all looks for those too"
     rows = [
         (
             *(str(it["gid"]), shown(it["to_ms"]), str(it["index"]), shown(it["base_ms"])),
@@ -88,12 +94,8 @@ def verify(args: argparse.Namespace) -> int:
 def _beside_retention(url: str, name: str, check: Callable[[Archive], _T]) -> _T:
     """Return the result of a check, which starts again if objects expire under it."""
     while True:
-        with opening.opened(url, name) as archive:
-            try:
-                return check(archive)
-            except Damaged:
-                if not archive.has_expired(archive.sequences[0]):
-                    raise
+        with suppress(Expired), opening.opened(url, name) as archive:
+            return check(archive)
         print("the oldest objects have expired meanwhile: starting again", file=sys.stderr)
 
 
@@ -105,6 +107,6 @@ def _verified(archive: Archive, args: argparse.Namespace) -> str:
         with opening.scratch_for(archive, args) as scratch:
             for stretches in histories:
                 verification.check_replays(scratch, stretches)
-    logs, bases = len(archive.sequences), sum(map(len, histories))
+    logs, bases = archive.newest.sequence + 1 - archive.first, sum(map(len, histories))
     replayed = ", all replayed" * args.replay
     return f"archive OK: {counted(logs, 'log object')}, {counted(bases, 'base')}{replayed}"

@@ -6,7 +6,7 @@ from typing import Final
 
 from eraft.errors import ConfigError
 from eraft.metaserver.users import DEFAULT
-from eraft.tools.cluster_client.credentials import context, mine
+from eraft.tools.cluster_client.credentials import mine
 from eraft.tools.files import text_files
 from eraft.tools.settings import environment
 from eraft.tools.settings.node_settings import flag
@@ -62,4 +62,4 @@ def take(args: argparse.Namespace) -> None:
         mine.read(file)
     if args.my_tls_cert and not args.my_tls_ca:
         raise ConfigError("--tls-cert needs --tls-ca")
-    mine.context = context(args.my_tls_ca, args.my_tls_cert, args.my_tls_key)
+    mine.read_tls(args.my_tls_ca, args.my_tls_cert, args.my_tls_key)

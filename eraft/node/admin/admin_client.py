@@ -50,8 +50,8 @@ def _is_gid(text: bytes) -> bool:
     return text.isdigit() and len(text) < 10
 
 
-def _are_numbers(texts: list[bytes], count: int) -> bool:
-    return len(texts) == count and all(it.isdigit() and len(it) < 19 for it in texts)
+def _are_numbers(texts: list[bytes], *counts: int) -> bool:
+    return len(texts) in counts and all(it.isdigit() and len(it) < 19 for it in texts)
 
 
 class AdminClient:
@@ -208,10 +208,10 @@ class AdminClient:
             self._archiving.begin_base(int(args[1]), answer)
         elif name == b"LOG" and _are_numbers(args[1:], 2) and int(args[2]):
             self._archiving.read_log(int(args[1]), int(args[2]), answer, reply)
-        elif name == b"ARCHIVED" and _are_numbers(args[1:], 3):
+        elif name == b"ARCHIVED" and _are_numbers(args[1:], 3, 5):
             node.catalog.archive.take(*map(int, args[1:]))
-            revision = node.authenticator.revision
-            succeed({"table_version": node.table.version, "users_revision": revision})
+            known = {"table_version": node.table.version, "identity": node.catalog.archive.identity}
+            succeed(known | {"users_revision": node.authenticator.revision})
         elif name == b"BACKED-UP" and len(args) == 2 and args[1].isdigit() and len(args[1]) < 16:
             node.catalog.note_backup(int(args[1]))
             succeed(None)

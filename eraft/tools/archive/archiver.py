@@ -22,15 +22,16 @@ from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
 from eraft.node.replica.snapshots.rate import Rate
 from eraft.tools import times
-from eraft.tools.archive import objects
-from eraft.tools.archive.contents import Archive, Unrestorable, find_missing
+from eraft.tools.archive import objects, resuming
+from eraft.tools.archive.contents import Archive, find_missing
 from eraft.tools.archive.objects import Header
 from eraft.tools.archive.recording import retention
 from eraft.tools.archive.recording.recorder import Recorder, Written
-from eraft.tools.archive.recording.tailer import Conversation, Tailer
+from eraft.tools.archive.recording.tailer import Conversation, Diverged, Tailer
 from eraft.tools.archive.spool import Spool
-from eraft.tools.archive.stores.store import Store, StoreFailed
-from eraft.tools.cluster_client import admin
+from eraft.tools.archive.stores.listing import Listing
+from eraft.tools.archive.stores.store import StaleKeys, Store, StoreFailed
+from eraft.tools.cluster_client import admin, credentials
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed, restated
 
@@ -46,8 +47,8 @@ _LEADER_S: Final = 30.0
 """After this time at a leader, a follower is tried again."""
 _BASE_WAIT_S: Final = 60.0
 """How long a node keeps a snapshot for a store that takes nothing."""
-_OTHER_S: Final = 3 * _TICK_S
-"""A running archiver tells the nodes more often."""
+_COMPARE_S: Final = 5.0
+"""The first upload waits so long for the comparison of further groups with the archive."""
 _FINISH_S: Final = 10.0
 """For the last entries, and again for the store."""
 _EXPIRE_S: Final = 600.0
@@ -57,7 +58,6 @@ _QUIET_S: Final = 5.0
 _REPEAT_S: Final = 60.0
 _NOTED_GAP_MS: Final = 3000
 """The nodes do not warn of a shorter gap, such as any group may leave when it is removed."""
-_PROBES: Final = "probe"
 _T = TypeVar("_T")
 
 
@@ -68,6 +68,7 @@ class Policy:
     keep_ms: int | None
     base_every_ms: int
     spool: str
+    take_over: int | None
 
 
 class _Fault:
@@ -113,8 +114,12 @@ class Archiver:
         """The archived moment and the end of the last gap, by what the store has acknowledged."""
         self._caught_up_s: dict[int, float] = {}
         """By group with a base: when its last fetch began that has left nothing behind."""
+        self._compared: set[int] = set()
+        """The groups whose logs were compared with the archive."""
+        self._is_scrubbed = threading.Event()
         self._recorder: Recorder
         self._last_stored: Header
+        self._last_sha256 = ""
 
     def _now_ms(self) -> int:
         """Return the time by the wall clock at the start: a later step of it has no effect."""
@@ -132,56 +137,16 @@ class Archiver:
                 "the cluster cannot be archived yet: upgrade all nodes, and run"
                 " `eraft upgrade finish`"
             )
-        self._refuse_second()
-        last, sha256 = self._find_end(status["cluster_id"])
-        self._probe()
+        last, sha256 = resuming.find_end(
+            self._nodes, self._table, status["cluster_id"], self._store, self._policy.take_over
+        )
         self._recorder = Recorder(last, sha256, self._spool.put)
         self._recorder.on_table(self._table)
-        self._on_stored(last)
-        self._scrub()
+        self._on_stored(last, sha256)
         self._keep_running(self._keep_scrubbing)
-        self._keep_running(self._upload)
+        self._is_scrubbed.wait(_TICK_S)  # the log of a busy day takes longer, and is not waited for
+        self._keep_running(self._renew_login)
         self._keep_running(self._supervise)
-        if self._policy.keep_ms is not None:
-            self._keep_running(self._expire, self._policy.keep_ms)
-        end = f"from {times.shown(last.archived_ms)} on" if last.archived_ms else "from now on"
-        logger.info("archiving to %s, %s", self._store.url, end)
-
-    def _refuse_second(self) -> None:
-        """Wait if another archiver has just told the nodes: it may have died since."""
-        first = self._nodes.ask("STATUS")["archive"]
-        if first is None or first["silent_s"] is None or first["silent_s"] > _OTHER_S:
-            return
-        time.sleep(_OTHER_S - first["silent_s"])
-        second = self._nodes.ask("STATUS")["archive"]
-        if second and second["silent_s"] is not None and second["silent_s"] < _OTHER_S - _RETRY_S:
-            raise CommandFailed("another archiver is running on this cluster: stop that one first")
-
-    def _find_end(self, cluster: str) -> tuple[Header, str]:
-        table, url = self._table, self._store.url
-        try:
-            archive = Archive(self._store)
-        except Unrestorable:
-            return Header(secrets.token_hex(16), cluster, table.mode), ""
-        last, sha256, _ = archive.read(archive.newest.sequence)
-        stores = {it.store_id for it in table.nodes.values()}
-        if stores.isdisjoint(last.stores) or last.mode != table.mode:
-            raise ConfigError(
-                f"{url} is the archive of another cluster, with none of these nodes: give a new"
-                " directory or prefix"
-            )
-        return last, sha256
-
-    def _probe(self) -> None:
-        """Raise ConfigError unless the store refuses to overwrite an object."""
-        store, name = self._store, f"{_PROBES}/{self._id}"
-        store.prepare((objects.LOG, objects.BASE, _PROBES))
-        store.create(name, b"first")
-        is_overwritten = store.create(name, b"second") or store.read(name) != b"first"
-        with suppress(StoreFailed):  # without --keep, its keys need not allow that
-            store.delete(name)
-        if is_overwritten:
-            raise ConfigError(f"{store.url} ignores If-None-Match, which protects the archive")
 
     def record(self) -> None:
         """Raise what ends a thread. This one does no work, as an interruption can come anywhere."""
@@ -197,6 +162,8 @@ class Archiver:
         self._lock.acquire()  # for good: the other threads record nothing more
         self._recorder.cut()
         is_stored = self._spool.wait_until_empty(_FINISH_S)
+        if self._failures:
+            raise self._failures[0]
         until = f"up to {times.shown(self._stored[0])}" if self._stored[0] else "no moment yet"
         if not is_stored or late:
             why = (
@@ -214,14 +181,41 @@ class Archiver:
     # The clock
 
     def _supervise(self) -> None:
+        self._await_comparison()
+        end = f"from {times.shown(self._stored[0])} on" if self._stored[0] else "from now on"
+        logger.info("archiving to %s, %s", self._store.url, end)
+        self._keep_running(self._upload)
+        self._keep_running(self._answer_knocks)
+        if self._policy.keep_ms is not None:
+            self._keep_running(self._expire, self._policy.keep_ms)
         while True:
             with self._lock:
                 for node_id in self._table.nodes:
                     self._keep_running(self._tell, node_id)
-                for gid in self._table.groups.keys() & self._recorder.tracks.keys():
-                    self._keep_running(self._follow, gid)
+                self._follow_all()
                 self._tick()
             time.sleep(_TICK_S)
+
+    def _await_comparison(self) -> None:
+        """Wait until the groups' logs fit the archive: a clone must store and delete nothing."""
+        until_s = inf
+        while not self._failures:
+            with self._lock:
+                gids = {it for it in self._follow_all() if self._last_stored.track(it).history}
+            if gids & self._compared:
+                until_s = min(until_s, time.monotonic() + _COMPARE_S)
+            if gids <= self._compared or time.monotonic() > until_s:
+                return
+            time.sleep(_POLL_S)
+            with suppress(EraftError):
+                self._on_table(self._nodes.ask("STATUS", "TABLE"))
+        raise self._failures[0]
+
+    def _follow_all(self) -> set[int]:
+        gids = self._table.groups.keys() & self._recorder.tracks.keys()
+        for gid in gids:
+            self._keep_running(self._follow, gid)
+        return gids
 
     def _tick(self) -> None:
         recorder = self._recorder
@@ -249,33 +243,56 @@ class Archiver:
             written = self._spool.first()
             try:
                 self._create(written)
+            except StaleKeys as error:
+                raise CommandFailed(f"{error}; start the archiver with new ones") from error
             except StoreFailed as error:
                 fault.note(error)
                 time.sleep(_TICK_S)
                 continue
             fault.end()
             if written.header is not None:
-                self._on_stored(written.header)
+                self._on_stored(written.header, written.data[-objects.HASH_BYTES :].hex())
             self._spool.pop()
 
     def _create(self, written: Written) -> None:
         """Store an object. If it exists, an attempt of this process may have made it."""
         name, data, _ = written
+        self._check_store()
         if not self._store.create(name, data) and self._store.read(name) != data:
             raise CommandFailed(f"another archiver has written {self._store.url}/{name}")
 
-    def _on_stored(self, header: Header) -> None:
+    def _check_store(self) -> None:
+        """Raise unless the store still has the last object: a mount can replace it at any time."""
+        store, name = self._store, objects.log_name(self._last_stored.sequence)
+        if (store.read(name, objects.HASH_BYTES) or b"").hex() == self._last_sha256:
+            return
+        if not Listing(store).first:
+            raise StoreFailed(f"{store.url} is empty: is its disk mounted?")
+        raise CommandFailed(f"{store.url} no longer has {name} as this archiver has written it")
+
+    def _answer_knocks(self) -> None:
+        """Show a starting archiver that this one runs, even if the cluster is idle."""
+        while True:
+            last = self._last_stored
+            with suppress(StoreFailed):
+                if last is self._recorder.last and self._store.read(objects.knock_name(last)):
+                    with self._lock:
+                        self._recorder.cut()
+            time.sleep(_TICK_S)
+
+    def _on_stored(self, header: Header, sha256: str) -> None:
         gaps = (it for it in header.gaps if it.after_ms - it.before_ms >= _NOTED_GAP_MS)
         self._stored = header.archived_ms, max((it.after_ms for it in gaps), default=0)
-        self._last_stored = header
+        self._last_stored, self._last_sha256 = header, sha256
 
     def _keep_scrubbing(self) -> None:
         while True:
-            time.sleep(_SCRUB_S)
             try:
                 self._scrub()
             except StoreFailed as error:
                 logger.warning("cannot look for missing objects: %s", error)
+            self._is_scrubbed.set()
+            time.sleep(_SCRUB_S)
 
     def _scrub(self) -> None:
         """Give a new base to each group whose present state the store cannot restore."""
@@ -289,11 +306,29 @@ class Archiver:
         while True:
             time.sleep(min(_EXPIRE_S, keep_ms / 1000 / 4))
             try:
-                retention.expire(Archive(self._store), keep_ms, self._now_ms())
+                archive = Archive(self._store)
+                if archive.newest.archive == self._last_stored.archive:
+                    retention.expire(archive, keep_ms, self._now_ms())
             except EraftError as error:
                 logger.warning("cannot delete old objects: %s", error)
 
     # Nodes
+
+    def _renew_login(self) -> None:
+        fault = _Fault("renew the login to the nodes")
+        while True:
+            try:
+                credentials.mine.renew()
+                fault.end()
+            except ConfigError as error:
+                fault.note(error)
+            time.sleep(_TICK_S)
+
+    def _on_table(self, described: dict[str, object]) -> None:
+        table = ConfigTable.from_dict(described)
+        with self._lock:
+            self._table = max(self._table, table, key=lambda it: it.version)
+            self._recorder.on_table(table)
 
     def _tell(self, node_id: int) -> None:
         """Tell a node how far the store has come, and learn the table and the users from it."""
@@ -313,11 +348,11 @@ class Archiver:
         # The first bases count as a lag, or nobody would notice that they never end.
         archived_ms = min(archived_ms or self._began_ms, self._now_ms())
         known = connection.json("ARCHIVED", self._id, archived_ms, gap_ms)
+        identity = resuming.identity(self._store.url, self._last_stored)
+        if self._last_stored.sequence and known.get("identity", identity) != identity:
+            connection.json("ARCHIVED", self._id, archived_ms, gap_ms, *identity)
         if known["table_version"] > self._table.version:
-            table = ConfigTable.from_dict(connection.json("STATUS", "TABLE"))
-            with self._lock:
-                self._table = max(self._table, table, key=lambda it: it.version)
-                self._recorder.on_table(table)
+            self._on_table(connection.json("STATUS", "TABLE"))
         if known["users_revision"] > self._users_revision:
             accounts = Accounts.from_dict(connection.json("META", "USERS"))
             with self._lock:
@@ -330,6 +365,7 @@ class Archiver:
     def _follow(self, gid: int) -> None:
         with self._lock:
             tailer = Tailer(gid, self._recorder, self._policy.base_every_ms, self._now_ms)
+        tailer.takes_over = self._policy.take_over == self._last_stored.sequence
         fault, turn, answer_s = _Fault(f"read group {gid}"), gid, _ANSWER_S
         while (group := self._table.groups.get(gid)) is not None:
             nodes = self._table.nodes
@@ -342,6 +378,9 @@ class Archiver:
                     for _ in self._rounds(tailer, connection, is_alone=len(members) == 1):
                         fault.end()
                         answer_s = _ANSWER_S
+                        self._compared.add(gid)
+            except Diverged as why:
+                raise resuming.clone_error(self._store.url, self._last_stored, why) from None
             except EraftError as error:
                 fault.note(error)
                 answer_s = min(answer_s * 1.5, _ANSWER_LONGEST_S)  # an entry may be large

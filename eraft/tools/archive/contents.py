@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from array import array
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
 from functools import cached_property, lru_cache
+from multiprocessing.pool import AsyncResult, ThreadPool
 from typing import Final, NamedTuple, TypeVar
 
 from eraft import limits
@@ -17,7 +16,17 @@ from eraft.metaserver.users import Accounts
 from eraft.raft.kinds import COMMANDS
 from eraft.tools import times
 from eraft.tools.archive import objects
-from eraft.tools.archive.objects import Base, Damaged, Gap, Header, LogObject, Track
+from eraft.tools.archive.objects import (
+    Base,
+    Damaged,
+    Expired,
+    Gap,
+    Header,
+    LogObject,
+    Missing,
+    Track,
+)
+from eraft.tools.archive.stores.listing import Listing
 from eraft.tools.archive.stores.store import Store
 
 _CACHED_HEADERS: Final = 256
@@ -63,24 +72,20 @@ def entries_of(track: Track, blob: bytes) -> Iterator[Entry]:
         yield Entry(index, log.term(index), log.kind(index), log.payload(index), track)
 
 
-def sequences_in(store: Store) -> array[int]:
-    """Return the sequences of the log objects in a store, in order."""
-    found = map(objects.sequence_in, store.names(objects.LOG))
-    return array("q", sorted(it for it in found if it is not None))
-
-
 class Archive:
     """The objects that a store has when this is made. Any method may raise Damaged."""
 
     def __init__(self, store: Store) -> None:
         self.store = store
-        self.sequences = sequences_in(store)
-        if not self.sequences:
+        self.listing = Listing(store)
+        self.first = self.listing.first
+        """The sequence of the oldest log object."""
+        if not self.first:
             raise Unrestorable(f"{store.url} has no archive: `eraft archive run` makes one")
         self.on_read: Callable[[int, float], None] = lambda size_bytes, share: None
         """Called for each object of a base or of a run of log objects, with its share so far."""
         self.header = lru_cache(_CACHED_HEADERS)(lambda sequence: self.read(sequence).header)
-        self.newest = self._read(self.sequences[-1]).header
+        self.newest = self._read(self.listing.last()).header
 
     # Objects
 
@@ -91,17 +96,23 @@ class Archive:
             raise Damaged(f"{self._where(sequence)} belongs to another archive than the last one")
         return found
 
-    def has_expired(self, sequence: int) -> bool:
-        """Return whether retention has deleted a log object by now. It deletes the oldest first."""
-        return any(sequence < first for first in sequences_in(self.store)[:1])
-
     def _read(self, sequence: int) -> LogObject:
         return objects.decode_log(self._fetch(objects.log_name(sequence)), sequence, self.store.url)
 
     def _fetch(self, name: str) -> bytes:
-        if (data := self.store.read(name)) is None:
-            raise Damaged(f"{self.store.url}/{name} is missing")
-        return data
+        if (data := self.store.read(name)) is not None:
+            return data
+        # Retention deletes the oldest log objects first, and then their bases.
+        if (
+            self.first
+            <= (objects.sequence_in(name.partition("/")[2]) or 0)
+            < Listing(self.store).first
+        ):
+            raise Expired(
+                f"{self.store.url}/{name} has expired while it was needed: give the archiver a"
+                " longer --keep"
+            )
+        raise Missing(f"{self.store.url}/{name} is missing")
 
     def _where(self, sequence: int) -> str:
         return f"{self.store.url}/{objects.log_name(sequence)}"
@@ -139,15 +150,14 @@ class Archive:
                 yield from (it for it in entries if it.entry_index > index)
                 index = track.index
 
-    def bases(self, gid: int) -> Iterator[Base]:
-        """Yield the bases of a group that have not expired, the newest first."""
-        count = len(self.sequences)
-        while count:
-            track = self.header(self.sequences[count - 1]).track(gid)
-            if track.base and track.base.sequence >= self.sequences[0]:
+    def bases(self, gid: int, since: int) -> Iterator[Base]:
+        """Yield the bases of a group that the objects from a sequence on need, the newest first."""
+        header: Header | None = self.newest
+        while header and header.sequence >= since:
+            track = header.track(gid)
+            if track.base and track.base.sequence >= self.first:
                 yield track.base
-            start = track.base.sequence if track.base else track.start
-            count = bisect_left(self.sequences, start, hi=count - 1)
+            header = self.header_before(track.base.sequence if track.base else track.start)
 
     def accounts(self, time_ms: int) -> Accounts | None:
         """Return the users, functions and settings as of about a second after a moment."""
@@ -159,15 +169,34 @@ class Archive:
     def first_with(self, holds: Callable[[Header], bool]) -> Header | None:
         """Return the first header of which something holds that also holds of all later ones."""
         at = self._find(holds)
-        return self.header(self.sequences[at]) if at < len(self.sequences) else None
+        return self._from(at) if at <= self.newest.sequence else None
 
     def last_without(self, holds: Callable[[Header], bool]) -> Header | None:
         """Return the header before that of `first_with`."""
         at = self._find(holds)
-        return self.header(self.sequences[at - 1]) if at else None
+        return self.header(at - 1) if at > self.first else None
 
     def _find(self, holds: Callable[[Header], bool]) -> int:
-        return bisect_left(self.sequences, True, key=lambda it: holds(self.header(it)))
+        """Return the sequence after the last object of which something does not hold."""
+        # Most searches end behind the last bases, and then read nothing older.
+        low, high = max(first_needed(self.newest), self.first), self.newest.sequence + 1
+        if holds(self._from(low)):
+            low, high = self.first, low
+        return bisect_left(range(high), True, low, key=lambda it: holds(self._from(it)))
+
+    def _from(self, sequence: int) -> Header:
+        """Return the header of an object, or of the next one if it is missing."""
+        try:
+            return self.header(self.listing.seek(sequence) if self.listing.is_cached else sequence)
+        except Missing:
+            return self.header(self.listing.seek(sequence + 1) or sequence)
+
+    def header_before(self, sequence: int) -> Header | None:
+        """Return the header of the last object before a sequence."""
+        try:
+            return self.header(sequence - 1) if sequence > self.first else None
+        except Missing:
+            return self.last_without(lambda it: it.sequence >= sequence)
 
     @cached_property
     def gaps(self) -> list[Gap]:
@@ -175,7 +204,7 @@ class Archive:
         found = {*self.newest.gaps}
         while len(found) >= objects.KEPT_GAPS:
             at = self._find(lambda it: bool(it.gaps) and it.gaps[-1] in found)
-            around = map(self.header, self.sequences[max(at - 1, 0) : at + 1])
+            around = map(self._from, (max(at - 1, self.first), at))
             if not (older := [gap for it in around for gap in it.gaps if gap not in found]):
                 break
             found.update(older)
@@ -193,7 +222,7 @@ class Archive:
         return max(it.base.time_ms for it in header.tracks if it.base and not it.is_removed)
 
     def _is_whole(self, header: Header) -> bool:
-        return first_needed(header) >= self.sequences[0]
+        return first_needed(header) >= self.first
 
     def stretch_at(self, gid: int, time_ms: int) -> Stretch:
         """Return what has to be replayed for a moment; raises Unrestorable."""
@@ -228,7 +257,7 @@ class Archive:
 
         header = self.last_without(is_past)
         track = header.track(gid) if header else Track(gid)
-        if track.history == history and track.base and track.base.sequence >= self.sequences[0]:
+        if track.history == history and track.base and track.base.sequence >= self.first:
             return Stretch(gid, track.base, last.sequence)
         earliest_ms = self.earliest_ms()
         raise Unrestorable(
@@ -263,9 +292,9 @@ class Archive:
                 if track.history == history and track.index - track.count < index:
                     entries = entries_of(track, self.read(header.sequence).sections()[0][gid])
                     yield header, next(it for it in entries if it.entry_index == index)
-                elif wanted in (None, history) and header.sequence > self.sequences[0]:
+                elif wanted in (None, history) and header.sequence > self.first:
                     self.header(header.sequence - 1)  # if it is missing, it may have had the entry
-            last = self.last_without(lambda it: is_reached(it, (history, 0)))
+            last = self.header_before(last.track(gid).start)
 
 
 def _in_gap(gap: Gap, time_ms: int) -> Unrestorable:
@@ -284,13 +313,8 @@ def first_needed(header: Header) -> int:
 
 def find_missing(store: Store, header: Header) -> dict[int, str]:
     """Return by group the first object that its state at this header needs, and the store lacks."""
-    first = first_needed(header)
-    stored = {
-        f"{folder}/{it}"
-        for folder in (objects.BASE, objects.LOG)
-        for it in store.names(folder)
-        if (objects.sequence_in(it) or 0) >= first
-    }
+    first, folders = first_needed(header), (objects.BASE, objects.LOG)
+    stored = {name for it in folders for _, name in Listing(store, it).since(max(first, 1))}
     missing = {}
     for track in header.tracks:
         if (base := track.base) is not None and not track.is_removed:
@@ -305,14 +329,15 @@ def _ahead(
     read: Callable[[_K], _V], keys: Iterable[_K], size_of: Callable[[_V], int]
 ) -> Iterator[_V]:
     """Yield the results in order, and read ahead: many small objects, or a few large ones."""
-    waiting, window = deque[Future[_V]](), 1
-    with ThreadPoolExecutor(limits.ARCHIVE_READS_AHEAD) as pool:
+    waiting, window = deque[AsyncResult[_V]](), 1
+    # Unlike an executor, this pool does not wait at its end for reads that are being retried.
+    with ThreadPool(limits.ARCHIVE_READS_AHEAD) as pool:
         for key in keys:
-            waiting.append(pool.submit(read, key))
+            waiting.append(pool.apply_async(read, (key,)))
             while len(waiting) >= window:
-                result = waiting.popleft().result()
+                result = waiting.popleft().get()
                 fitting = limits.ARCHIVE_OBJECT_BYTES // (size_of(result) + 1)
                 window = min(2 + fitting, limits.ARCHIVE_READS_AHEAD)
                 yield result
         while waiting:
-            yield waiting.popleft().result()
+            yield waiting.popleft().get()

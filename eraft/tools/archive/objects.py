@@ -2,6 +2,7 @@
 
     log/SEQUENCE                    a `Header`, and the new entries of all groups
     base/SEQUENCE-GID-ID-NUMBER     a piece of a snapshot: u32 size and chunk, again and again
+    probe/                          what a starting archiver writes for a moment; no data
 
 Each object is a line of `MAGIC`, a line of JSON, its body in zstd, and the SHA-256 of all that. The
 body of a log object has the entries of each track as a Raft log has them, and then perhaps the
@@ -22,7 +23,7 @@ from typing import Annotated, Any, Final, NamedTuple
 
 import orjson
 
-from eraft import __version__, schema
+from eraft import __version__, features, schema
 from eraft.errors import EraftError, ProtocolError
 from eraft.schema import U32, U63, array, optional, whole
 from eraft.types import PROTOCOL
@@ -36,15 +37,24 @@ FORMAT: Final = 1
 MAGIC: Final = b"eraft archive\n"
 LOG: Final = "log"
 BASE: Final = "base"
+PROBE: Final = "probe"
 KEPT_GAPS: Final = 32
+HASH_BYTES: Final = 32
 
-_HASH_BYTES: Final = 32
 _SIZE: Final = struct.Struct("<I")
 _Offset = Annotated[int, whole(-U63, U63)]
 
 
 class Damaged(EraftError):
     """An object of an archive is missing, or is not what it should be."""
+
+
+class Missing(Damaged):
+    """The store has lost an object."""
+
+
+class Expired(Damaged):
+    """Retention has deleted an object since the archive was opened."""
 
 
 class TooNew(Damaged):
@@ -114,6 +124,8 @@ class Track:
     size_bytes: int = 0
     skips: Annotated[tuple[Skip, ...], array(schema.Codec(Skip).read_array, U32)] = ()
     """Those in these entries."""
+    replica_id: Annotated[int, schema.Since(features.ARCHIVED_REPLICAS)] = 0
+    """The replica that was read last, or 0. A later recovery makes one with a higher id."""
 
     @property
     def covered_ms(self) -> int:
@@ -190,6 +202,11 @@ def piece_names(gid: int, base: Base) -> list[str]:
     return [piece_name(gid, base, it) for it in range(base.pieces)]
 
 
+def knock_name(last: Header) -> str:
+    """Return the name of the object that asks a running archiver for its next log object."""
+    return f"{PROBE}/knock-{last.sequence}"
+
+
 def sequence_in(name: str) -> int | None:
     """Return the sequence with which a name within a folder begins, None for foreign files."""
     digits = name.partition("-")[0]
@@ -200,7 +217,7 @@ def encode_log(header: Header, body: bytes) -> tuple[bytes, str]:
     """Return a log object and its SHA-256."""
     fields = orjson.loads(schema.dumps(header))
     data = _seal(log_name(header.sequence), fields, body)
-    return data, data[-_HASH_BYTES:].hex()
+    return data, data[-HASH_BYTES:].hex()
 
 
 def decode_log(data: bytes, sequence: int, url: str) -> LogObject:
@@ -211,7 +228,7 @@ def decode_log(data: bytes, sequence: int, url: str) -> LogObject:
         header = _HEADER.read(fields, "header")
     except ProtocolError as error:
         raise Damaged(f"{where} is damaged: {error}") from error
-    return LogObject(header, data[-_HASH_BYTES:].hex(), packed)
+    return LogObject(header, data[-HASH_BYTES:].hex(), packed)
 
 
 def encode_piece(name: str, chunks: list[bytes]) -> bytes:
@@ -235,7 +252,7 @@ def _seal(name: str, fields: dict[str, Any], body: bytes) -> bytes:
 
 
 def _unseal(data: bytes, name: str, where: str) -> tuple[dict[str, Any], bytes]:
-    sealed, digest = data[:-_HASH_BYTES], data[-_HASH_BYTES:]
+    sealed, digest = data[:-HASH_BYTES], data[-HASH_BYTES:]
     if not sealed.startswith(MAGIC) or hashlib.sha256(sealed).digest() != digest:
         raise Damaged(f"{where} is damaged: it is cut off, or does not match its checksum")
     line, _, packed = sealed.removeprefix(MAGIC).partition(b"\n")

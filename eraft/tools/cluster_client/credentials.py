@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 import ssl
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,6 +24,27 @@ class Credentials:
     context: ssl.SSLContext | None = None
     from_file: password_files.Password | None = None
     """The file of the password."""
+    tls_files: tuple[str, str, str] = ("", "", "")
+    """The CA, the certificate and its key."""
+    _contents: dict[str, bytes] | None = None
+
+    def read_tls(self, ca_file: str, cert: str, key: str) -> None:
+        """Load the TLS files."""
+        self.context, self.tls_files = context(ca_file, cert, key), (ca_file, cert, key)
+
+    def renew(self) -> None:
+        """Read the files again if one has changed. After a ConfigError, the old login stays."""
+        password_file = self.from_file.file if self.from_file else ""
+        contents = {}
+        for file in filter(os.path.isfile, (*self.tls_files, password_file)):  # a pipe is used up
+            with restated(OSError, ConfigError, file):
+                contents[file] = Path(file).read_bytes()
+        if contents != self._contents:
+            if self.tls_files[0] in contents:
+                self.read_tls(*self.tls_files)
+            if password_file in contents:
+                self.read(password_file)
+            self._contents = contents
 
     def read(self, file: str) -> None:
         """Read the password from a file."""

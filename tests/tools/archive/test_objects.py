@@ -115,13 +115,30 @@ def test_objects_that_expire_during_a_verification_are_no_damage(monkeypatch, ca
 def test_objects_that_expire_during_a_status_are_not_missing(monkeypatch) -> None:
     store, bases = written(2000)[0], Archive.bases
 
-    def late_bases(archive, gid):
+    def late_bases(archive, *args):
         retention.expire(Archive(store), 0, U63)
-        return bases(archive, gid)
+        return bases(archive, *args)
 
     monkeypatch.setattr(opening, "open_store", lambda _: store)
     monkeypatch.setattr(Archive, "bases", late_bases)
     assert main(["archive", "status", "memory"]) == 0
+
+
+def test_retention_beside_an_extract_is_no_damage() -> None:
+    store, moments = written(2000)
+    archive = Archive(store)
+    stretch = archive.stretch_at(1, moments[1])
+    retention.expire(Archive(store), 0, U63)
+    for reading in (archive.entries(stretch), archive.chunks(1, stretch.base)):
+        with pytest.raises(objects.Expired, match="longer --keep"):
+            next(reading)
+
+
+def test_an_extract_reads_nothing_before_its_base() -> None:
+    store, moments = written(3000)
+    for sequence in range(1, Archive(store).newest.track(1).base.sequence):
+        store.objects[objects.log_name(sequence)] = b"unreadable"
+    assert value_at(store, max(moments[-1], Archive(store).newest.archived_ms)) == 11
 
 
 def test_a_replay_passes_over_the_bases_that_have_expired_meanwhile() -> None:
@@ -198,7 +215,16 @@ def test_retention_keeps_the_window_of_a_group_while_another_was_behind() -> Non
 
 @pytest.mark.parametrize(
     "text",
-    ["2030-01-31T14:05:00Z", "2030-01-31 16:05+02:00", " 2030-01-31 14:05:00 UTC\r", "10m ago"],
+    [
+        "2030-01-31T14:05:00Z",
+        "2030-01-31 16:05+02:00",
+        " 2030-01-31 14:05:00 UTC\r",
+        "10m ago",
+        "9m60s ago",
+        "0h 10m ago",
+        "20300131T140500Z",
+        "2030-01-31 15:05:00,000 +0100",
+    ],
 )
 def test_a_moment_has_a_zone_or_is_relative(text: str) -> None:
     now_ms = times.read_moment("2030-01-31T14:15:00.000Z", 0)
@@ -210,6 +236,13 @@ def test_a_moment_has_a_zone_or_is_relative(text: str) -> None:
     [
         ("2030-01-31T14:05", "no time zone"),
         ("2030-01-31", "no time zone"),
+        ("2030-01-31 14.05 UTC", "not a time"),
+        ("2030-01-31 14:05.30Z", "not a time"),
+        ("2030-01-31T14-05", "not a time"),
+        ("2030-01-31 02:05:00.000000 PM +00:00", "not a time"),
+        ("1.5h ago", "not a duration"),
+        ("1h30 ago", "not a duration"),
+        ("5ms ago", "not a duration"),
         ("yesterday", "not a time"),
         ("9999-12-31T23:59-10:00", "too far"),
         ("10 ago", "not a duration"),

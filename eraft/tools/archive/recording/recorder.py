@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from eraft import limits
+from eraft import features, limits
+from eraft.metaserver.parts import Group
 from eraft.metaserver.table import ConfigTable
 from eraft.tools.archive import objects
 from eraft.tools.archive.objects import Base, Gap, Header, Track
@@ -37,6 +38,7 @@ class Recorder:
         """By group: a base of which the store has lost a piece, or a log object behind it."""
         self.version = -1
         """Of the config table."""
+        self.groups: Mapping[int, Group] = {}
         self._header = replace(last, previous=sha256)
         """The next one, but for its tracks and what follows from them."""
         self._entries: dict[int, list[bytes]] = {}
@@ -87,7 +89,7 @@ class Recorder:
             return
         if table.version > self.version + 1:
             self._unseen_ms = table.time_ms
-        self.version = table.version
+        self.version, self.groups = table.version, table.groups
         for gid in table.groups.keys() - self.tracks.keys() - {0}:
             self.tracks[gid] = Track(gid, earlier_ms=self.last.archived_ms)
         for gid in table.removed_groups:
@@ -114,6 +116,8 @@ class Recorder:
         if before.history and track.history != before.history:
             self.cut()  # an object has one history of each group
             track = replace(_emptied(track), start=self.sequence)
+        if self._header.protocol < features.ARCHIVED_REPLICAS:  # older tools refuse the field
+            track = replace(track, replica_id=0)
         self.tracks[track.gid] = track
         if entries:
             self._entries.setdefault(track.gid, []).append(entries)

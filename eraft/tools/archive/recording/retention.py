@@ -1,7 +1,10 @@
 """Deletion of the objects that no moment of a window needs."""
 
+from itertools import takewhile
+
 from eraft.tools.archive import objects
 from eraft.tools.archive.contents import Archive, first_needed
+from eraft.tools.archive.stores.listing import Listing
 
 
 def expire(archive: Archive, keep_ms: int, now_ms: int) -> int:
@@ -14,10 +17,9 @@ def expire(archive: Archive, keep_ms: int, now_ms: int) -> int:
     header = archive.last_without(
         lambda it: any(track.covered_ms > oldest_ms for track in it.tracks)
     )
-    first, store = 0 if header is None else first_needed(header), archive.store
-    names = [objects.log_name(it) for it in archive.sequences if it < first]
-    pieces = (it for it in store.names(objects.BASE) if (objects.sequence_in(it) or first) < first)
-    names += (f"{objects.BASE}/{it}" for it in sorted(pieces))
-    for name in names:
-        store.delete(name)
-    return len(names)
+    first, count = 0 if header is None else first_needed(header), 0
+    for listing in (archive.listing, Listing(archive.store, objects.BASE)):
+        for _, name in takewhile(lambda it: it[0] < first, listing.since(1)):
+            archive.store.delete(name)
+            count += 1
+    return count

@@ -35,11 +35,15 @@ _BASE_FACTOR: Final = 4
 _STEP_MS: Final = 10_000
 """If all clocks are so far behind a track, they were ahead: its moments until then are lost."""
 _COMPACTED: Final = "the nodes have compacted entries that were not archived"
-_REPLACED: Final = "a recovery has replaced the end of its log"
+_REPLACED: Final = "a recovery or a copy has replaced the end of its log"
 
 
 class AskAnother(EraftError):
     """This replica cannot help, but another one may."""
+
+
+class Diverged(EraftError):
+    """A group's log differs from the archived one, and no recovery explains that."""
 
 
 class _Head(NamedTuple):
@@ -64,6 +68,8 @@ class Tailer:
         self.copying: Base | None = None
         """The base that is under way."""
         self.is_at_leader = False
+        self.takes_over = False
+        """Whether the operator allows the log to differ from the archived one."""
         self._recorder = recorder
         self._base_every_ms = base_every_ms
         self._now_ms = now_ms
@@ -123,7 +129,7 @@ class Tailer:
         head, blob = yield from self._read_log(self._track.index + 1)
         self._is_caught_up = False
         if head.applied < self._track.index:
-            self._end(_REPLACED)
+            self._on_replaced(head)
         elif head.fields["compacted"]:
             self._on_compacted(head)
         elif head.source != self._source:
@@ -176,7 +182,15 @@ class Tailer:
         if crc == track.anchored_crc:
             self._source = source
         else:
-            self._end(_REPLACED)
+            self._on_replaced(head)
+
+    def _on_replaced(self, head: _Head) -> None:
+        group = self._recorder.groups.get(self.gid)
+        if group is None or all(it.replica_id != head.source[1] for it in group.members):
+            raise AskAnother("the config table does not name that replica yet")
+        if min(group.founders) <= self._track.replica_id and not self.takes_over:
+            raise Diverged(f"group {self.gid} has another log than the archive")
+        self._end(_REPLACED)
 
     def _on_compacted(self, head: _Head) -> None:
         if head.source not in self._lacking:
@@ -190,7 +204,7 @@ class Tailer:
         self._lacking.clear()
 
     def _record(self, head: _Head, blob: bytes) -> None:
-        track = self._track
+        track, self.takes_over = self._track, False
         if (present_ms := max(head.time_ms, self._now_ms())) < track.time_ms - _STEP_MS:
             self._recorder.add_gap(Gap(self.gid, present_ms, track.time_ms))
         log = _log_of(track.index + 1, blob)
@@ -226,6 +240,7 @@ class Tailer:
             count=track.count + len(indexes),
             size_bytes=track.size_bytes + len(blob),
             skips=(*track.skips, *skips),
+            replica_id=head.source[1],
         )
         self._recorder.add(track, blob)
 
@@ -260,6 +275,7 @@ class Tailer:
             anchor=anchor,
             anchored_crc=crc,
             is_removed=before.is_removed,
+            replica_id=head.source[1],
         )
         self._recorder.add(track)
         self._source, self._has_ended = head.source, False

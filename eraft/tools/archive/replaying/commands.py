@@ -93,7 +93,7 @@ def writes(archive: Archive, wanted: Filter) -> Iterator[Write]:
 
 def _in_order(archive: Archive, wanted: Filter) -> Iterator[Write]:
     early = archive.last_without(lambda it: any(t.time_ms >= wanted.from_ms - 1 for t in it.tracks))
-    first = early.sequence + 1 if early else archive.sequences[0]  # which may be missing
+    first = early.sequence + 1 if early else archive.first  # which may be missing
     last = archive.first_with(lambda it: it.archived_ms > wanted.to_ms) or archive.newest
     is_standalone, held = archive.newest.mode == databases.STANDALONE, list[Write]()
     for found in archive.read_all(first, last.sequence):

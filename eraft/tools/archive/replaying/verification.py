@@ -7,15 +7,15 @@ from itertools import zip_longest
 
 from eraft.tools.archive import objects
 from eraft.tools.archive.contents import Archive, Stretch
-from eraft.tools.archive.objects import Damaged, Header, Track
+from eraft.tools.archive.objects import Damaged, Expired, Header, Track
 from eraft.tools.archive.replaying.machine import Differs, Replay, Scratch
 
 
 def check_objects(archive: Archive) -> list[list[Stretch]]:
     """Read all objects; return the stretches of each history, one for each base. Raises Damaged."""
     histories: dict[tuple[int, int], list[Stretch]] = {}
-    first, before = archive.sequences[0], None
-    for found in archive.read_all(first, archive.sequences[-1]):
+    first, before = archive.first, None
+    for found in archive.read_all(first, archive.newest.sequence):
         header = found.header
         found.sections()
         for track in header.tracks:
@@ -50,9 +50,8 @@ def check_replays(scratch: Scratch, stretches: list[Stretch]) -> None:
     for stretch, following in zip_longest(stretches, stretches[1:]):
         try:
             _check_replay(scratch, stretch._replace(last=stretches[-1].last), following)
-        except Damaged:  # an older base may have expired since `check_objects`
-            is_newest = stretch.base == archive.newest.track(stretch.gid).base
-            if is_newest or not archive.has_expired(stretch.base.sequence):
+        except Expired:  # an older base may have expired since `check_objects`
+            if stretch.base == archive.newest.track(stretch.gid).base:
                 raise
 
 

@@ -1,20 +1,38 @@
 """The stores of an archive: flat maps of names to objects, which are created once."""
 
-import re
+import os
+import warnings
+from contextlib import suppress
 
 from eraft.errors import ConfigError
+from eraft.quoting import printable
+from eraft.tools.archive.stores import urls
 from eraft.tools.archive.stores.directory import DirectoryStore
-from eraft.tools.archive.stores.store import Store
+from eraft.tools.archive.stores.listing import Listing
+from eraft.tools.archive.stores.patient import PatientStore
+from eraft.tools.archive.stores.store import Store, StoreFailed
 
 
 def open_store(url: str) -> Store:
-    """Return the store of `s3://bucket/prefix`, or of a directory."""
-    if url.startswith("s3://"):
-        try:
-            from eraft.tools.archive.stores.s3 import S3Store
-        except ModuleNotFoundError as error:
-            raise ConfigError(f"S3 needs {error.name}: pip install 'eraft[s3]'") from error
-        return S3Store(url)
-    if re.match(r"(?i)\w+:/|s3:|s3//", url):  # a mistyped URL must not become a local directory
-        raise ConfigError(f"{url}: an archive is in a directory, or at s3://bucket/prefix")
-    return DirectoryStore(url)
+    """Return the store of `s3://bucket/prefix`, or of a directory.
+
+    A near miss is refused, unless an earlier release has put an archive there.
+    """
+    shown, flaw = printable(os.fsencode(urls.redacted(url))), urls.flaw_of(url)
+    store = PatientStore((_bucket if url.startswith("s3://") else DirectoryStore)(url, shown))
+    if not flaw:
+        return store
+    with suppress(StoreFailed):
+        if Listing(store).first:
+            warnings.warn(f"the URL '{shown}' {flaw}, but it has an archive", stacklevel=1)
+            return store
+    raise ConfigError(f"the URL '{shown}' {flaw}: give s3://bucket/prefix, /path or ./path")
+
+
+def _bucket(url: str, shown: str) -> Store:
+    try:
+        from eraft.tools.archive.stores.s3 import S3Store
+    except ModuleNotFoundError as error:
+        raise ConfigError("S3 needs boto3: pip install 'eraft[s3]'") from error
+    urls.check_variables()
+    return S3Store(url, shown)

@@ -1,20 +1,25 @@
 """A store in a directory, whose files only their owner can read."""
 
+import errno
 import os
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Final
 
 from eraft.storage.log_files import sync_directory
-from eraft.tools.archive.stores.store import StoreFailed
+from eraft.tools.archive.stores.store import Page, StoreFailed, StoreRefused
+
+_PASSING: Final = (errno.EIO, errno.ESTALE, errno.ETIMEDOUT, errno.EAGAIN, errno.EHOSTDOWN)
+"""The errors of a network file system whose server is away."""
 
 
 class DirectoryStore:
     """See `Store`. A link makes a synced file visible, and fails if the name is taken."""
 
-    def __init__(self, path: str) -> None:
-        self.url = path
+    def __init__(self, path: str, shown: str) -> None:
+        self.url = shown
         self._path = Path(path)
 
     def prepare(self, folders: tuple[str, ...]) -> None:
@@ -40,18 +45,21 @@ class DirectoryStore:
             sync_directory(str(path.parent))
         return is_new
 
-    def read(self, name: str) -> bytes | None:
-        with self._restated(name), suppress(FileNotFoundError):
-            return (self._path / name).read_bytes()
+    def read(self, name: str, tail_bytes: int = 0) -> bytes | None:
+        with (
+            self._restated(name),
+            suppress(FileNotFoundError),
+            open(self._path / name, "rb") as file,
+        ):
+            if tail_bytes:
+                file.seek(max(os.fstat(file.fileno()).st_size - tail_bytes, 0))
+            return file.read()
         return None
 
-    def names(self, folder: str) -> Iterator[str]:
-        with (
-            self._restated(folder),
-            suppress(FileNotFoundError),
-            os.scandir(self._path / folder) as found,
-        ):
-            yield from (it.name for it in found)
+    def list(self, folder: str, after: str, count: int) -> Page:
+        with self._restated(folder), suppress(FileNotFoundError):
+            return Page(sorted(it for it in os.listdir(self._path / folder) if it > after))
+        return Page([])
 
     def delete(self, name: str) -> None:
         with self._restated(name):
@@ -62,4 +70,5 @@ class DirectoryStore:
         try:
             yield
         except OSError as error:
-            raise StoreFailed(f"{self._path / name}: {error.strerror}") from error
+            kind = StoreFailed if error.errno in _PASSING else StoreRefused
+            raise kind(f"{Path(self.url, name)}: {error.strerror}") from error

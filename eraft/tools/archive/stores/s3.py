@@ -1,66 +1,113 @@
 """A store in an S3 bucket. boto3 finds the keys and the endpoint in its usual places."""
 
+import base64
+import hashlib
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from typing import Final
+from typing import Any, Final
 
-import boto3
+import botocore.session
 from botocore.config import Config
-from botocore.exceptions import BotoCoreError, ClientError
+from botocore.exceptions import (
+    BotoCoreError,
+    ClientError,
+    NoCredentialsError,
+    ParamValidationError,
+    SSLError,
+)
+from botocore.parsers import ResponseParserError
+from urllib3.exceptions import HTTPError
 
 from eraft import limits
 from eraft.errors import ConfigError
-from eraft.tools.archive.stores.store import StoreFailed
+from eraft.tools.archive.stores.store import Page, StaleKeys, StoreFailed, StoreRefused
+from eraft.tools.archive.stores.urls import redacted
 
 _CONFIG: Final = Config(
     connect_timeout=5,
     read_timeout=20,
-    retries={"mode": "standard", "total_max_attempts": 3},
+    retries={"total_max_attempts": 1},  # `PatientStore` retries, also within a body
     max_pool_connections=limits.ARCHIVE_READS_AHEAD,
+    request_checksum_calculation="when_required",  # other services refuse Amazon's newer ones
+    response_checksum_validation="when_required",
 )
+_RENEW_S: Final = 3.0
+"""A new client takes much CPU time, so there is at most one in this time."""
+_BAD_KEYS: Final = ("InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken")
+_PASSING: Final = (408, 409, 429, "RequestTimeout", "BadDigest", "IncompleteBody")
+_MISCONFIGURED: Final = (NoCredentialsError, ParamValidationError)
+_ADVICE: Final = {
+    "NotImplemented": "the archive needs a store with conditional writes (If-None-Match)",
+    "InvalidObjectState": "restore the archive's objects to a storage class with instant access",
+}
 
 
 class _Expected(StoreFailed):
     """The error by which S3 says that an object exists, or that it does not."""
 
 
+def _check_length(response_dict: dict[str, Any], **_: object) -> None:
+    """Refuse an answer that was cut off. boto3 would take an empty one for an empty listing."""
+    body, length = response_dict["body"], response_dict["headers"].get("content-length", 0)
+    if isinstance(body, bytes) and len(body) < int(length):
+        raise HTTPError("the answer was cut off")
+
+
 class S3Store:
     """See `Store`. An object is created with `If-None-Match`."""
 
-    def __init__(self, url: str) -> None:
-        self.url = url.rstrip("/")
-        self._bucket, _, prefix = self.url.removeprefix("s3://").partition("/")
+    def __init__(self, url: str, shown: str) -> None:
+        self.url = shown.rstrip("/")
+        self._bucket, _, prefix = url.rstrip("/").removeprefix("s3://").partition("/")
         self._prefix = f"{prefix}/" if prefix else ""
-        if not url.removeprefix("s3://").partition("/")[0]:
-            raise ConfigError(f"{url} names no bucket: give s3://bucket/prefix")
+        self._log_in(ConfigError)
+
+    def _log_in(self, raised: type[Exception]) -> None:
+        """Make a client, with the keys and the CA that their files have now."""
+        self._renewed_s, session = time.monotonic(), botocore.session.Session()
+        # To parse the dates would be most of the work of a listing.
+        session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)
+        session.register("before-parse.s3", _check_length)
         try:
-            self._client = boto3.Session().client("s3", config=_CONFIG)
+            self._client = session.create_client("s3", config=_CONFIG)
+            self._keys_from = keys.method if (keys := session.get_credentials()) else "none"
         except (BotoCoreError, ValueError) as error:
-            raise ConfigError(f"{url}: {error}") from error
+            raise raised(f"{self.url}: cannot log in: {redacted(str(error))}") from error
 
     def prepare(self, folders: tuple[str, ...]) -> None:
         """Do nothing: a bucket has no folders."""
 
     def create(self, name: str, data: bytes) -> bool:
+        # A bucket with Object Lock requires a checksum, and every service knows this one.
+        md5 = base64.b64encode(hashlib.md5(data, usedforsecurity=False).digest()).decode()
         with suppress(_Expected), self._restated(name, "PreconditionFailed"):
-            self._client.put_object(**self._where(name), Body=data, IfNoneMatch="*")
+            self._client.put_object(**self._where(name), Body=data, IfNoneMatch="*", ContentMD5=md5)
             return True
         return False
 
-    def read(self, name: str) -> bytes | None:
+    def read(self, name: str, tail_bytes: int = 0) -> bytes | None:
+        tail = {"Range": f"bytes=-{tail_bytes}"} if tail_bytes else {}
         with suppress(_Expected), self._restated(name, "NoSuchKey"):
-            data: bytes = self._client.get_object(**self._where(name))["Body"].read()
-            return data
+            data: bytes = self._client.get_object(**self._where(name), **tail)["Body"].read()
+            return data[-tail_bytes:]
         return None
 
-    def names(self, folder: str) -> Iterator[str]:
+    def list(self, folder: str, after: str, count: int) -> Page:
         prefix, pages = f"{self._prefix}{folder}/", self._client.get_paginator("list_objects_v2")
+        can_seek = not self._bucket.endswith("--x-s3")  # Amazon's directory buckets have no order
+        start = {"StartAfter": prefix + after, "MaxKeys": count} if can_seek else {}
+        names = list[str]()
         with self._restated(folder):
-            for page in pages.paginate(Bucket=self._bucket, Prefix=prefix):
-                yield from (it["Key"].removeprefix(prefix) for it in page.get("Contents", ()))
+            for page in pages.paginate(Bucket=self._bucket, Prefix=prefix, **start):
+                found = (it["Key"].removeprefix(prefix) for it in page.get("Contents", ()))
+                names += (it for it in found if it > after)
+                if names and can_seek:  # a page of a versioned bucket can be empty
+                    break
+        return Page(sorted(names), page.get("IsTruncated", False))
 
     def delete(self, name: str) -> None:
-        with self._restated(name):
+        with suppress(_Expected), self._restated(name, "NoSuchKey"):
             self._client.delete_object(**self._where(name))
 
     def _where(self, name: str) -> dict[str, str]:
@@ -70,10 +117,27 @@ class S3Store:
     def _restated(self, name: str, expected: str | None = None) -> Iterator[None]:
         try:
             yield
-        except ClientError as error:
-            is_expected = error.response.get("Error", {}).get("Code", "") == expected
-            raise (_Expected if is_expected else StoreFailed)(
-                f"{self.url}/{name}: {error}"
-            ) from error
-        except BotoCoreError as error:
-            raise StoreFailed(f"{self.url}/{name}: {error}") from error
+        except (ClientError, BotoCoreError, HTTPError, ResponseParserError) as error:
+            kind = StoreRefused if isinstance(error, _MISCONFIGURED) else StoreFailed
+            advice = ""
+            if isinstance(error, ClientError):
+                kind, advice = self._classify(error.response, expected)
+            is_login = issubclass(kind, StoreRefused) or isinstance(error, SSLError)
+            if is_login and time.monotonic() > self._renewed_s + _RENEW_S:
+                self._log_in(StoreFailed)
+            text = redacted(str(error)).replace(" (reached max retries: 0)", "")
+            raise kind(f"{self.url}/{name}: {advice}{advice and ': '}{text}") from error
+
+    def _classify(self, answer: Any, expected: str | None) -> tuple[type[StoreFailed], str]:
+        code = answer.get("Error", {}).get("Code", "")
+        status = answer["ResponseMetadata"]["HTTPStatusCode"]
+        if code == expected:
+            return _Expected, ""
+        if code in _ADVICE:
+            return StoreRefused, _ADVICE[code]
+        if code in _BAD_KEYS and self._keys_from == "env":
+            return StaleKeys, "the store refuses the keys in the environment"
+        if code in _BAD_KEYS or status in (401, 403):
+            return StoreRefused, f"the store refuses the keys ({self._keys_from})"
+        is_passing = status >= 500 or status in _PASSING or code in _PASSING
+        return StoreFailed if is_passing else StoreRefused, ""

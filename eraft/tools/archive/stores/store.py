@@ -1,7 +1,6 @@
 """The interface of a store."""
 
-from collections.abc import Iterator
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from eraft.errors import EraftError
 
@@ -10,10 +9,26 @@ class StoreFailed(EraftError):
     """A call has failed. If it writes, its outcome is unknown."""
 
 
+class StoreRefused(StoreFailed):
+    """A call has failed for a reason that time does not mend, such as a missing permission."""
+
+
+class StaleKeys(StoreRefused):
+    """The store refuses the keys in the environment, which only a new process can renew."""
+
+
+class Page(NamedTuple):
+    """Some names within a folder, in order."""
+
+    names: list[str]
+    has_more: bool = False
+
+
 class Store(Protocol):
     """Objects with names of the form `folder/name`. Any thread may call, and get StoreFailed."""
 
     url: str
+    """For messages: it has no secrets."""
 
     def prepare(self, folders: tuple[str, ...]) -> None:
         """Let objects be created in these folders."""
@@ -21,11 +36,11 @@ class Store(Protocol):
     def create(self, name: str, data: bytes) -> bool:
         """Store a whole object durably; return False, and change nothing, if it exists."""
 
-    def read(self, name: str) -> bytes | None:
-        """Return an object, None if there is none."""
+    def read(self, name: str, tail_bytes: int = 0) -> bytes | None:
+        """Return an object, or else only its last `tail_bytes`; None if there is none."""
 
-    def names(self, folder: str) -> Iterator[str]:
-        """Yield the names within a folder, in any order."""
+    def list(self, folder: str, after: str, count: int) -> Page:
+        """Return about `count` names after a name. A store that cannot seek returns them all."""
 
     def delete(self, name: str) -> None:
         """Delete an object, if it exists."""

@@ -96,7 +96,7 @@ class Cluster:
             if credentials.mine.context is None and node_settings.flag("tls_only") in node.command:
                 files = map(node.setting, ("tls_ca", "tls_cert", "tls_key"))
                 with contextlib.suppress(ConfigError):  # nodes can be stopped without the files
-                    credentials.mine.context = credentials.context(*files)
+                    credentials.mine.read_tls(*files)
 
     def bootstrap_list(self) -> dict[int, str]:
         """Return the peer address of each member of the metaserver, by node id."""
