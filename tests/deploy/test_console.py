@@ -82,6 +82,13 @@ def check_databases_are_shown(browser: Browser) -> None:
     assert all(it in text for it in ("standalone mode", "Databases", "0, 4, 13"))
 
 
+def check_a_healthy_archive_is_shown(browser: Browser) -> None:
+    assert "archived up to" not in browser.text
+    moment = "new Date(2020, 0, 31, 14, 5, 12).getTime()"
+    text = with_change(browser, f"it.archive = {{ archived_ms: {moment} }}")
+    assert "archived up to Jan 31, 14:05:12" in text
+
+
 def check_queues_are_shown(cluster: Cluster, browser: Browser) -> None:
     name, payload = "<img src=x>" + "x" * 200, "<img src=x onerror=alert(1)>" + "y" * 300
     with cluster.client() as client:
@@ -134,6 +141,7 @@ def test_an_operator_sees_what_is_served_and_what_to_do(cluster: Cluster, browse
     check_names_are_text(browser)
     check_counts_agree(browser)
     check_databases_are_shown(browser)
+    check_a_healthy_archive_is_shown(browser)
     check_queues_are_shown(cluster, browser)
     check_an_axis_has_one_unit(browser)
     check_upgrades_are_told(browser)

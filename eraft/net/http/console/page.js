@@ -73,6 +73,7 @@ function status(found) {
     + `, metaserver ${metaserver?.leader ? "led" : "not led"}`
     + (isStandalone(found) ? ", standalone mode" : "")
     + (quiet ? `, no outage seen for ${duration(now - since)}` : ""),
+    ...(found.archive ? [", archived up to ", time(found.archive.archived_ms, now)] : []),
   ]);
   fill($("problems"), problems.map((it) => problem(it, found)));
 }
