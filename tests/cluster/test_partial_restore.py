@@ -1,6 +1,7 @@
 """Restores of one database, or of some keys, into clusters that serve."""
 
 import itertools
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,7 +16,7 @@ from eraft.cli.main import main
 from eraft.tools import times
 from eraft.tools.backup import command_sender, group_copies, replay_request, restoring
 from eraft.tools.cluster_client import admin, status_report
-from tests.cli.local import ERAFT, eraft, wait_until
+from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.archives import interrupt_at, ok
 from tests.cluster.nodes import Cluster, running
 
@@ -108,7 +109,7 @@ def test_an_interrupted_restore_is_shown_and_can_be_abandoned(
     own, directory = source.clients[3], source.cluster.directory
     own.set("other", 1)
     with monkeypatch.context() as patch:
-        interrupt_at(patch, 11, lambda: None)
+        interrupt_at(patch, 13, lambda: None)
         assert source.restore("--database", 3, "--replace", "--match", "queue") == 130
     assert "database 3 refuses clients until" in capsys.readouterr().err
     wait_until(lambda: source.cluster.status()["restoring"] == [3], "the status tells it")
@@ -125,7 +126,7 @@ def test_a_restore_that_has_only_fenced_takes_no_other_backup_and_is_abandoned_w
     source: Source, monkeypatch, capsys
 ) -> None:
     with monkeypatch.context() as patch:
-        interrupt_at(patch, 5, lambda: None)
+        interrupt_at(patch, 7, lambda: None)
         assert source.restore("--database", 3, "--replace") == 130
     assert source.restore("--database", 4, "--into", 3, "--replace") == 1
     assert "unfinished restore of another backup" in capsys.readouterr().err
@@ -244,9 +245,11 @@ def test_a_value_that_the_cluster_would_refuse_changes_nothing(
 
 
 @pytest.mark.parametrize(
-    ("denied", "is_fenced"), [("set", False), ("eraft.fill", False), ("set", True)]
+    ("denied", "is_fenced"),
+    [(it, False) for it in ("-set", "-eraft.fill", "-flushdb", "-del", "resetkeys ~*__* ~*user:*")]
+    + [("-set", True)],
 )
-def test_a_user_who_may_flush_but_not_load_changes_nothing(
+def test_a_user_who_lacks_any_right_changes_nothing(
     source: Source, denied, is_fenced, monkeypatch, capsys
 ) -> None:
     own = source.clients[3]
@@ -256,16 +259,17 @@ def test_a_user_who_may_flush_but_not_load_changes_nothing(
             assert source.restore("--database", 3, "--replace") == 130
 
     def change_rights(rule: str) -> None:
-        own.execute_command("ACL", "SETUSER", "default", rule)
+        own.execute_command("ACL", "SETUSER", "default", *rule.split())
         for name in ("n2", "n3"):
             with Redis.from_url(source.cluster.url(name)) as other:
                 wait_until(lambda: other.acl_list() == own.acl_list(), "all nodes know the rule")
 
-    change_rights(f"-{denied}")
+    change_rights(denied)
     try:
-        assert source.restore("--database", 3, "--replace") == 1
+        matching = ("--match", "user:*") * (denied == "-del")
+        assert source.restore("--database", 3, "--replace", *matching) == 1
     finally:
-        change_rights("+@all")
+        change_rights("+@all allkeys")
     assert "NOPERM" in capsys.readouterr().err
     if is_fenced:
         assert source.restore("--database", 3, "--abandon") == 0
@@ -289,7 +293,7 @@ def test_a_whole_restore_does_not_lock_out_an_unfinished_one(
 ) -> None:
     source.clients[3].flushall()
     with monkeypatch.context() as patch:
-        interrupt_at(patch, 5, lambda: None)
+        interrupt_at(patch, 7, lambda: None)
         assert source.restore("--database", 3) == 130
     wait_until(lambda: source.cluster.status()["restoring"] == [3], "the status tells it")
     monkeypatch.setattr(command_sender, "_RETRY_TIMEOUT_S", 2)
@@ -384,3 +388,53 @@ def test_keys_of_all_types_go_into_another_database(source: Source, tmp_path: Pa
     reads += ("ZSCORE scores a", "PFCOUNT counted", "HPEXPIRETIME user:1 FIELDS 1 name")
     for read in map(str.split, (*reads, "XINFO STREAM x FULL")):
         assert source.clients[9].execute_command(*read) == own.execute_command(*read), read
+
+
+def test_a_dry_run_counts_and_changes_nothing(source: Source, capsys) -> None:
+    own = source.clients[3]
+    own.flushdb()
+    own.rpush("queue", *range(211))
+    own.zadd("delayed", {"a": 1})
+    own.set("other", 1)
+    assert source.restore("--database", 3, "--dry-run") == source.restore("--dry-run") == 1
+    for flags, verb in ((["--dry-run"], "would be"), ([], "were")):
+        assert own.llen("queue") == 211
+        assert source.restore("--database", 3, "--replace", *flags) == 0
+        out, err = capsys.readouterr()
+        assert "discards 3 keys, with 212 elements" in err and f"3 keys {verb} restored" in out
+    own.flushall()
+    assert source.restore("--dry-run") == 0 and not own.dbsize()
+    assert "4 keys would be restored" in capsys.readouterr().out
+
+
+def test_a_dry_run_changes_nothing_in_cluster_mode(matching: list[str], client, capsys) -> None:
+    assert main([*matching[:-1], "--dry-run"]) == 1
+    assert main([*matching, "--dry-run"]) == 0 and client.get("k") == "new"
+    assert "discards 1 key, with 0 elements" in capsys.readouterr().err
+
+
+def test_a_restore_says_that_it_resumes(source: Source, monkeypatch, capsys) -> None:
+    with monkeypatch.context() as patch:
+        interrupt_at(patch, 13, lambda: None)
+        assert source.restore("--database", 3, "--replace") == 130
+    assert "resumes" not in capsys.readouterr().out
+    assert source.restore("--database", 3, "--replace") == 0
+    assert re.search("resumes after [1-9]", capsys.readouterr().out)
+
+
+@pytest.mark.ci
+def test_a_restore_waits_only_for_the_move_of_its_database(tmp_path: Path) -> None:
+    flags = ("--mode", "standalone", "--nodes", 1, "--replicas", 1, "--groups", 2)
+    with running(tmp_path / "c", *flags) as cluster, Redis.from_url(cluster.url("n1", 3)) as own:
+        where, log = ("--dir", str(cluster.directory)), tmp_path / "log"
+        own.rpush("queue", *JOBS * 4)
+        ok("backup", "create", tmp_path / "b", *where)
+        ok("meta", "rate", 1000, *where)
+        ok("meta", "move", 3 - cluster.group_of(3), "db3", *where)
+        wait_until(lambda: cluster.table()["moves"], "the move is open")
+        restore = ("backup", "restore", str(tmp_path / "b"), "--database", "3", *where)
+        ok(*restore, "--into", 9)
+        waiting = cluster.serve([*ERAFT, *restore, "--replace"], log)
+        wait_until(lambda: "waiting for a move" in log.read_text(), "the restore says so")
+        ok("meta", "rate", 10**8, *where)
+        assert waiting.wait(WAIT_S) == 0, log.read_text()

@@ -9,6 +9,8 @@ from typing import Final
 
 from eraft.cli.archive import opening
 from eraft.cli.arguments import Commands, add_command, add_switch, whole
+from eraft.cli.backup.restore_command import database_number
+from eraft.databases import BUCKET_OF, STANDALONE
 from eraft.errors import ConfigError
 from eraft.quoting import counted
 from eraft.tools import times
@@ -51,6 +53,9 @@ def add_parser(commands: Commands) -> None:
         metavar="N",
         help="which command --before means, if a recovery has used its position again",
     )
+    summary = "only this database, which needs no history of other groups"
+    parser.add_argument("--database", type=database_number, metavar="N", help=summary)
+    add_switch(parser, "--allow-partial", "take a moment within a restore or an import too")
     opening.add_replay_flags(parser)
     add_switch(parser, "--ignore-digests", "go on although the replay differs from the cluster")
 
@@ -79,25 +84,33 @@ def _extract(directory: Path, args: argparse.Namespace) -> None:
     ):
         moment = _replayed(scratch, args)
         shares = extraction.shares(scratch, moment)
+        warnings = [*backup_parts.unfinished(archive, moment, shares)]
+        if warnings and not args.allow_partial:
+            raise CommandFailed(f"{warnings[0]}. Give another moment, or --allow-partial")
+        warnings += backup_parts.caveats(moment)
+        newest, time_ms, accounts = archive.newest, moment.time_ms, None
+        if (only := args.database) is not None:
+            time_ms = backup_parts.complete_ms(moment, shares)
+        elif (accounts := archive.accounts(time_ms)) is None:
+            warnings.append("the archive has no users and functions of that moment")
         with restated(OSError, CommandFailed, str(directory)):
             parts = tuple(backup_parts.write_parts(directory, shares))
-            backup_format.check_buckets({part.gid: part.buckets for part in parts})
-            newest, accounts = archive.newest, archive.accounts(moment.time_ms)
-            manifest = Manifest(newest.cluster, moment.time_ms, parts, mode=newest.mode)
-            backup_format.write(directory, manifest, accounts)
-        warnings = [*backup_parts.caveats(moment, shares)]
-        if accounts is None:
-            warnings.append("the archive has no users and functions of that moment")
+            backup_format.check_buckets({part.gid: part.buckets for part in parts}, only)
+            made = Manifest(newest.cluster, time_ms, parts, mode=newest.mode, database=only)
+            backup_format.write(directory, made, accounts)
     for warning in warnings:
         print(f"warning: {warning}", file=sys.stderr)
     when = f"just before {args.before}, at" if args.before else "as of"
-    keys, groups = counted(manifest.keys, "key"), counted(len(parts), "group")
-    print(f"{directory}: {keys} from {groups}, {when} {times.shown(moment.time_ms)}")
+    groups = counted(len(parts), "group")
+    print(f"{directory}: {made.contents} from {groups}, {when} {times.shown(time_ms)}")
 
 
 def _replayed(scratch: Scratch, args: argparse.Namespace) -> Moment:
+    bucket = None if args.database is None else BUCKET_OF[args.database]
+    if bucket is not None and scratch.archive.newest.mode != STANDALONE:
+        raise ConfigError("the archive is from cluster mode, which has no databases")
     if args.latest:
-        return extraction.latest(scratch)
+        return extraction.latest(scratch, bucket)
     if args.before:
-        return extraction.before(scratch, args.before, args.history)
-    return extraction.at(scratch, args.at)
+        return extraction.before(scratch, args.before, args.history, bucket)
+    return extraction.at(scratch, args.at, bucket)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 import sys
+import tempfile
 
 import orjson
 
@@ -97,10 +98,11 @@ def run(args: argparse.Namespace) -> int:
             count = _print_writes(
                 archive, args, Filter(from_ms, to_ms, args.database, args.key, names)
             )
-    for gid, before_ms, after_ms in archive.gaps_within(from_ms, to_ms):
-        span = f"from {times.shown(before_ms)} to {times.shown(after_ms)}"
-        print(f"warning: the archive lacks the writes of group {gid} {span}", file=sys.stderr)
-    from_ms, to_ms = max(from_ms, first_ms), min(to_ms, archive.newest.archived_ms)
+            progress_line.clear()
+            for gid, *ends_ms in archive.gaps_within(from_ms, to_ms):
+                gap = f"group {gid} from {' to '.join(map(times.shown, ends_ms))}"
+                print(f"warning: the archive lacks the writes of {gap}", file=sys.stderr)
+            from_ms, to_ms = max(from_ms, first_ms), min(to_ms, archive.newest.archived_ms)
     span = f"from {times.shown(from_ms)} to {times.shown(to_ms)}"
     what = quoting.counted(count, *(("write",) if args.pushes is None else ("push", "pushes")))
     if args.pushes is not None and is_standalone:
@@ -135,14 +137,20 @@ def _print_writes(archive: Archive, args: argparse.Namespace, wanted: Filter) ->
 def _print_pushes(
     archive: Archive, args: argparse.Namespace, database: int | None, from_ms: int, to_ms: int
 ) -> int:
+    """Print all pushes or none: a reader of the pipe would queue a part of them."""
     count = 0
-    with opening.scratch_for(archive, args) as scratch:
+    with (
+        opening.scratch_for(archive, args) as scratch,
+        tempfile.TemporaryFile("w+", encoding="utf-8", dir=args.scratch) as file,
+    ):
         for _, push in pushes.between(scratch, database, args.pushes, from_ms, to_ms):
-            progress_line.clear()
             if database and not count:
-                print(f"SELECT {database}")
-            print(command_text(push, in_full=True))
+                print(f"SELECT {database}", file=file)
+            print(command_text(push, in_full=True), file=file)
             count += 1
+        progress_line.clear()
+        file.seek(0)
+        sys.stdout.writelines(file)
     return count
 
 

@@ -107,6 +107,5 @@ def run_verify(args: argparse.Namespace) -> int:
     made = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(manifest.began_ms / 1000))
     has_users = "with users" if manifest.users_sha256 else "without users"
     maker = f"made by eraft {manifest.eraft or 'of an unknown version'}"
-    keys = counted(manifest.keys, "key")
-    print(f"backup OK: {keys}, {made}, {has_users}, {maker}, {bar.rate()}")
+    print(f"backup OK: {manifest.contents}, {made}, {has_users}, {maker}, {bar.rate()}")
     return 0

@@ -55,7 +55,9 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
         help="restore only the keys that match this pattern of KEYS, and keep all others",
     )
     add_switch(parser, "--replace", "first delete the database's keys, or those that match")
-    add_switch(parser, "--abandon", "end an interrupted restore, and delete what it has loaded")
+    ending = parser.add_mutually_exclusive_group()
+    add_switch(ending, "--dry-run", "only check, and count what is loaded and what is discarded")
+    add_switch(ending, "--abandon", "end an interrupted restore, and delete what it has loaded")
     add_switch(parser, "--shift-ttls", "give each key the time to live that it had in the backup")
 
 
@@ -111,7 +113,7 @@ def _restore(
     is_partial: bool,
 ) -> None:
     checked, now_ms = reopen(), time.time_ns() // 1_000_000
-    _check_backup(nodes, checked)
+    _check_backup(nodes, checked, selection)
     needs = Needs()
     if isinstance(checked, backup_format.Reader) or is_partial or args.shift_ttls:
         for commands in selection.of(checked.commands(readers.progress_bar("verify", checked).add)):
@@ -125,7 +127,7 @@ def _restore(
         raise CommandFailed("the backup has no such keys: nothing was changed")
     if args.shift_ttls:
         selection = replace(selection, shift_ms=max(now_ms - checked.manifest.began_ms, 0))
-    bar, tally = readers.progress_bar("restore", backup), Tally(now_ms)
+    bar, tally = readers.progress_bar("count" if args.dry_run else "restore", backup), Tally(now_ms)
 
     def batches(selected: Selection) -> Iterator[list[Command]]:
         return tally.count(selected.of(backup.commands(bar.add)))
@@ -133,25 +135,33 @@ def _restore(
     if selection.database is not None:
         name = partial_restore.name_of(checked.manifest, selection.database)
         partial_restore.restore_database(
-            nodes, name, selection, needs, batches, replaces=args.replace
+            nodes, name, selection, needs, batches, replaces=args.replace, is_dry=args.dry_run
         )
     elif is_partial:
         partial_restore.restore_matching(
-            nodes, selection, needs, batches(selection), replaces=args.replace
+            nodes, selection, needs, batches(selection), replaces=args.replace, is_dry=args.dry_run
         )
+    elif args.dry_run:
+        restoring.dry_run(nodes)
     else:
         with partial_restore.hinting(
             partial_restore.UNFINISHED.format("the cluster"), lambda: True, Damaged
         ):
             restoring.restore(nodes, batches(selection), lambda: backup.accounts)
+    for _ in batches(selection) if args.dry_run else ():
+        pass
     progress_line.clear()
+    verbs = ("key would be", "keys would be") if args.dry_run else ("key was", "keys were")
     rate = layout.size(tally.size_bytes) if is_partial else bar.rate()
-    print(f"{counted(tally.keys, 'key was', 'keys were')} restored, {rate}")
+    print(f"{counted(tally.keys, *verbs)} restored, {rate}")
     if tally.expired:
         print(f"{tally.expired} of them had expired since the backup; --shift-ttls keeps such keys")
 
 
-def _check_backup(nodes: Nodes, backup: Backup) -> None:
+def _check_backup(nodes: Nodes, backup: Backup, selection: Selection) -> None:
+    only = backup.manifest.database if isinstance(backup, backup_format.Reader) else None
+    if only not in (None, selection.database):
+        raise CommandFailed(f"the backup has only database {only}: give --database {only}")
     if backup.format > backup_format.format_of(nodes):
         raise CommandFailed(
             f"the cluster does not support backup format {backup.format}: upgrade all nodes, and"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import secrets
 import time
 from collections import defaultdict, deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import groupby
@@ -36,7 +36,7 @@ _RETRYABLE: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "
 NO_COLLECTIONS: Final = "it supports only strings: upgrade all nodes, then `eraft upgrade finish`"
 
 
-class _KeyRefused(CommandFailed):
+class KeyRefused(CommandFailed):
     """A command that the cluster has not applied."""
 
     def __init__(self, name: str, why: str) -> None:
@@ -103,9 +103,14 @@ class CommandSender:
     def request(self, data: bytes, key: bytes = b"") -> Any:
         """Return the reply to an idempotent command, from the leader of a key; may be Refused."""
         try:
-            return self._execute([Command(key, data)], self.timeout_s)[0]
-        except _KeyRefused as error:
+            return self._execute([Command(key, data)], self.timeout_s)[key]
+        except KeyRefused as error:
             raise admin.Refused(error.why) from None
+
+    def for_each(self, name: str, keys: Iterable[bytes], *args: str) -> dict[bytes, Any]:
+        """Send an idempotent command for each key; return the replies by key."""
+        commands = [Command(it, admin.encode(name, it, *args)) for it in keys]
+        return self._execute(commands, self.timeout_s)
 
     def wants_login(self) -> bool:
         """Whether the cluster requires authentication that this client lacks."""
@@ -152,8 +157,8 @@ class CommandSender:
         once = row_commands.encode([b"ERAFT.ONCE", key, secrets.token_bytes(16), *args])
         self.incomplete = key
         try:
-            count: int = self._execute([Command(key, once)], _RETRY_TIMEOUT_S)[0]
-        except (_KeyRefused, admin.Refused):
+            count: int = self._execute([Command(key, once)], _RETRY_TIMEOUT_S)[key]
+        except (KeyRefused, admin.Refused):
             if piece.begins_key:  # the key has its old value
                 self.incomplete = None
             raise
@@ -164,7 +169,7 @@ class CommandSender:
     def remove(self, key: bytes) -> None:
         """Delete a key after a failure."""
         self.begin_clean_up()
-        self._execute([Command(key, admin.encode(b"DEL", key))], self.timeout_s)
+        self.for_each("DEL", [key])
 
     def begin_clean_up(self) -> None:
         """Drop the connections, which may have commands under way, and retry only briefly."""
@@ -172,16 +177,16 @@ class CommandSender:
         self._connections, self._pool = {}, ThreadPoolExecutor(_THREADS)
         self.timeout_s = _REMOVAL_TIMEOUT_S
 
-    def _execute(self, left: Sequence[Command], timeout_s: float) -> list[Any]:
-        """Execute commands in any order, and return the replies in that order."""
+    def _execute(self, left: Sequence[Command], timeout_s: float) -> dict[bytes, Any]:
+        """Execute commands in any order, and return the replies by key."""
         deadline_s = time.monotonic() + timeout_s
-        replies: list[Any] = []
+        replies: dict[bytes, Any] = {}
         while left:
             why = ""
             try:
                 if not self._owners:
                     self._learn()
-                deliver = partial(self._deliver, on_reply=replies.append)
+                deliver = partial(self._deliver, on_reply=replies.__setitem__)
                 results = list(self._pool.map(deliver, *self._sorted(left)))
                 left = [command for failed, _ in results for command in failed]
                 why = next((it for _, it in results if it), "")
@@ -243,7 +248,7 @@ class CommandSender:
             broken.close()
 
     def _deliver(
-        self, where: str, commands: list[Command], on_reply: Callable[[Any], None]
+        self, where: str, commands: list[Command], on_reply: Callable[[bytes, Any], None]
     ) -> tuple[list[Command], str]:
         """Send commands to a node; return the commands to retry, and the reason."""
         failed: list[Command] = []
@@ -259,8 +264,8 @@ class CommandSender:
                 if isinstance(reply, admin.Refused):
                     why = str(reply)
                     if not why.startswith(_RETRYABLE):
-                        raise _KeyRefused(self.name_of(command.key), why)
+                        raise KeyRefused(self.name_of(command.key), why)
                     failed.append(command)
                 else:
-                    on_reply(reply)
+                    on_reply(command.key, reply)
         return failed, why

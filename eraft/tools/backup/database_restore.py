@@ -16,12 +16,11 @@ from typing import Annotated, Final
 import orjson
 
 from eraft import schema
-from eraft.databases import BUCKET_OF
-from eraft.metaserver.table import ConfigTable
+from eraft.databases import BUCKET_OF, TAGS
 from eraft.quoting import counted, shown
 from eraft.shardkv import fence, replay
 from eraft.shardkv.types import row_commands
-from eraft.tools.backup import replay_request
+from eraft.tools.backup import group_copies, replay_request
 from eraft.tools.backup.command_reader import Command
 from eraft.tools.backup.command_sender import CommandSender
 from eraft.tools.backup.selection import Selection
@@ -56,12 +55,13 @@ class OtherRestore(CommandFailed):
 
 
 class DatabaseRestore:
-    """One run on the database `selection.into`, while no bucket moves."""
+    """One run on the database `selection.into`, while that does not move."""
 
     def __init__(self, nodes: Nodes, sender: CommandSender, selection: Selection) -> None:
         assert selection.into is not None, "the flags name a database"
         self.database = selection.into
         self.is_fenced = False
+        self._value = b""
         self._nodes = nodes
         self.sender = sender
         self._selection = selection
@@ -70,31 +70,43 @@ class DatabaseRestore:
     @property
     def position(self) -> str:
         """GROUP:INDEX:NUMBER of the command that has fenced the database."""
-        return f"{self._gid}:{self._position.decode()}"
+        return f"{self._state.gid}:{self._position.decode()}"
 
-    def dry_run(self, commands: Iterable[bytes]) -> None:
-        """Raise CommandFailed if the user may not send these commands. None is executed."""
-        if (found := self._checkpoint()) is not None and found.loaded != _FENCED:
-            return  # no key is left to protect, and a full disk would refuse this before the flush
-        for batch in replay_request.batched(commands):
-            self._request(replay_request.NEVER, b"", batch)
-
-    def begin(self, backup: str, *, replaces: bool) -> None:
-        """Fence the database, or take over an unfinished run; CommandFailed if neither is right."""
-        match, found = self._selection.match.hex(), self._checkpoint()
+    def check(self, backup: str, samples: Iterable[bytes], *, replaces: bool) -> None:
+        """Raise CommandFailed if the run would be refused at any step. Nothing is changed."""
+        match, found, value = self._selection.match.hex(), self._checkpoint(), self._value
         if found is None:
+            key = replay.CHECKPOINTS[self.database]
+            if replay_request.send(self.sender.request, key, replay_request.NEVER, b"", [])[0]:
+                raise CommandFailed(f"database {self.database} has an unfinished import")
             if not replaces:
-                self._refuse_keys()  # before clients notice anything
-            table = ConfigTable.from_dict(self._nodes.ask("STATUS", "TABLE"))
-            found = _Checkpoint(backup, match, table.owner(BUCKET_OF[self.database]))
+                self._refuse_keys()
+            gid = group_copies.current_table(self._nodes).owner(BUCKET_OF[self.database])
+            found = _Checkpoint(backup, match, gid)
         elif (found.backup, found.match) != (backup, match):
             raise OtherRestore(
                 f"database {self.database} has an unfinished restore of another backup or other"
                 f" keys ({shown(bytes.fromhex(found.match))}): repeat that, or give --abandon"
             )
-        self._gid = found.gid
-        self._advance(found)
-        if found.loaded == _FENCED and not replaces:
+        else:
+            loaded = counted(max(found.loaded, 0), "command")
+            print(f"the unfinished restore resumes after {loaded} of the backup", flush=True)
+        self._state, self._value = found, value  # a run that has begun meanwhile keeps its fence
+        if found.loaded == _FENCED:  # later, a full disk would refuse the samples before the flush
+            self._check_rights(samples)
+
+    def _check_rights(self, samples: Iterable[bytes]) -> None:
+        """Have each kind of command admitted, for a key that only a rule for all keys allows."""
+        key, checkpoint = TAGS[self.database] + secrets.token_bytes(8), fence.KEYS[self.database]
+        commands = [[it[0], key, *it[2:]] for it in row_commands.split(b"".join(samples))]
+        commands.append([b"FLUSHDB"] if self._selection.match == _ALL else [b"DEL", key])
+        for batch in replay_request.batched(map(row_commands.encode, commands)):
+            replay_request.send(self.sender.request, checkpoint, replay_request.NEVER, b"", batch)
+
+    def begin(self, *, replaces: bool) -> None:
+        """Fence the database after `check`, or take over the unfinished run."""
+        self._advance(self._state)
+        if self._state.loaded == _FENCED and not replaces:
             try:
                 self._refuse_keys()
             except CommandFailed:
@@ -180,7 +192,7 @@ class DatabaseRestore:
     def _request(self, expected: bytes, wanted: bytes, commands: list[bytes]) -> bytes | None:
         key = fence.KEYS[self.database]
         reply = replay_request.send(self.sender.request, key, expected, wanted, commands)
-        self._value: bytes = reply[0]
+        self._value = reply[0]
         self._keys: int = reply[1]
         self._position: bytes = reply[3]
         self.is_fenced = fence.Fence(self._value).is_up

@@ -18,10 +18,11 @@ from typing import Annotated, Final
 import orjson
 
 from eraft import __version__, features, schema
-from eraft.databases import CLUSTER
+from eraft.databases import BUCKET_OF, CLUSTER, DATABASES
 from eraft.errors import ConfigError, ProtocolError
 from eraft.metaserver.parts import read_range
 from eraft.metaserver.users import Accounts
+from eraft.quoting import counted
 from eraft.storage.log_files import names_in
 from eraft.tools.backup import collection_pieces, command_reader
 from eraft.tools.backup.command_reader import Command, Damaged
@@ -98,6 +99,14 @@ class Manifest:
 
     Before format 3, the default is not written.
     """
+    database: Annotated[int | None, schema.whole(0, DATABASES - 1), schema.Since(4)] = None
+    """The only one that the backup has. Earlier releases refuse a manifest with this field."""
+
+    @property
+    def contents(self) -> str:
+        """The keys, in words."""
+        only = "" if self.database is None else f" of database {self.database} only"
+        return counted(self.keys, "key") + only
 
     @property
     def keys(self) -> int:
@@ -183,12 +192,12 @@ def parse(text: bytes, path: str) -> Manifest:
                 f" {form.get('eraft')}, which created it"
             )
         manifest = _CODEC.read(form, "manifest")
-    check_buckets({part.gid: part.buckets for part in manifest.parts})
+    check_buckets({part.gid: part.buckets for part in manifest.parts}, manifest.database)
     return manifest
 
 
-def check_buckets(buckets: Mapping[int, Iterable[Sequence[int]]]) -> None:
-    """Raise Damaged unless every bucket is in exactly one of these groups' ranges."""
+def check_buckets(buckets: Mapping[int, Iterable[Sequence[int]]], only: int | None = None) -> None:
+    """Raise Damaged unless every bucket, or that of the `only` database, is in one group."""
     owners: dict[int, int] = {}
     for gid, ranges in buckets.items():
         for first, last in ranges:
@@ -196,7 +205,7 @@ def check_buckets(buckets: Mapping[int, Iterable[Sequence[int]]]) -> None:
                 if bucket in owners:
                     raise Damaged(f"bucket {bucket} is in groups {owners[bucket]} and {gid}")
                 owners[bucket] = gid
-    missing = BUCKETS - len(owners)
+    missing = BUCKETS - len(owners) if only is None else int(BUCKET_OF[only] not in owners)
     if missing:
         raise Damaged(f"{missing} buckets are in no group")
 

@@ -52,10 +52,18 @@ def ask_metaserver(nodes: Nodes, *words: str | bytes | int) -> Any:
         raise admin.Unanswered(f"{error}{why_silent(nodes)}") from error
 
 
+def current_table(nodes: Nodes) -> ConfigTable:
+    return ConfigTable.from_dict(ask_metaserver(nodes, "QUERY"))
+
+
 @contextmanager
-def moves_held(nodes: Nodes) -> Iterator[None]:
-    """Hold new moves, and wait until the open ones are done."""
+def moves_held(nodes: Nodes, database: int | None = None) -> Iterator[None]:
+    """Hold new moves, and wait until the open ones are done, or that of a database."""
     done = threading.Event()
+
+    def is_moving() -> bool:
+        moves = current_table(nodes).moves
+        return any(database is None or it.start <= BUCKET_OF[database] <= it.end for it in moves)
 
     def prolong() -> None:
         while not done.wait(HOLD_S / 6):
@@ -67,8 +75,10 @@ def moves_held(nodes: Nodes) -> Iterator[None]:
     thread.start()
     patience_s = 0.0  # a failure or Ctrl-C waits for no election
     try:
-        while ask_metaserver(nodes, "QUERY")["moves"]:
-            time.sleep(0.2)
+        if is_moving():
+            print("waiting for a move between groups: `eraft status` shows it", file=sys.stderr)
+            while is_moving():
+                time.sleep(0.2)
         yield
         patience_s = LEADER_S
     finally:
@@ -138,6 +148,8 @@ def _read_copy(connection: admin.Connection) -> admin.Reply:
 
 def copy_group(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> dict[str, Any]:
     """Write the commands of a group; return the copy's header, with the count as `keys`."""
+    if (nodes.ask("STATUS").get("reserved_for") or "").startswith("eraft-"):  # a restore's user
+        raise CommandFailed("the cluster is half restored: finish or abandon that restore")
     connection, head = through_elections(
         partial(_begin_copy, nodes, gid, bar.check), timeout_s=LEADER_S
     )
@@ -153,8 +165,7 @@ def deletions(nodes: Nodes, database: int | None) -> Iterator[bytes]:
     if database is None:
         gids, options = [*leaders(nodes)], list[int]()
     else:
-        table = ConfigTable.from_dict(ask_metaserver(nodes, "QUERY"))
-        gids, options = [table.owner(BUCKET_OF[database])], [database]
+        gids, options = [current_table(nodes).owner(BUCKET_OF[database])], [database]
     for gid in gids:
         begin = partial(_begin_copy, nodes, gid, lambda: None, "DELETIONS", *options)
         with through_elections(begin, timeout_s=LEADER_S)[0] as connection:

@@ -7,7 +7,7 @@ import re
 import secrets
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
@@ -17,7 +17,7 @@ from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.setting_values import shown
 from eraft.metaserver.users import DEFAULT, Accounts, User
 from eraft.quoting import counted
-from eraft.tools.backup import clock_offsets, group_copies
+from eraft.tools.backup import clock_offsets, group_copies, markers
 from eraft.tools.backup import format as backup_format
 from eraft.tools.backup.command_reader import Command
 from eraft.tools.backup.command_sender import CommandSender
@@ -51,7 +51,8 @@ class _Scope(NamedTuple):
     """The prefix of its users."""
     check: Callable[[], None]
     """Raises Unfit if there are some, and they have to stay."""
-    clear: Callable[[CommandSender], None]
+    clear: Callable[[CommandSender, list[bytes]], None]
+    """Deletes them, and sets these markers."""
     on_closed: Callable[[CommandSender], None] = lambda _: None
     """Called between the clients' last write and the restore's first one; may raise Unfit."""
 
@@ -72,9 +73,12 @@ def client_addresses(nodes: Nodes) -> dict[str, str]:
     return {it: direct.get(it, it) for it in found}
 
 
-def reserved(nodes: Nodes) -> AbstractContextManager[tuple[CommandSender, admin.Connection]]:
-    """Reserve an empty cluster for the yielded connections. After an error it stays reserved."""
+def dry_run(nodes: Nodes, selection: Selection | None = None, *, replaces: bool = False) -> None:
+    """Raise CommandFailed if the restore of all keys, or of the selected ones, could not begin."""
+    _check(nodes, _matching(nodes, selection, replaces=replaces) if selection else _whole(nodes))
 
+
+def _whole(nodes: Nodes) -> _Scope:
     def check() -> None:
         # In a reserved cluster, nobody could end the restore of that database.
         for database in status_report.ask_usage(status_report.gather(dict(nodes.addresses)))[
@@ -83,11 +87,12 @@ def reserved(nodes: Nodes) -> AbstractContextManager[tuple[CommandSender, admin.
             raise Unfit(f"database {database} has an unfinished restore: finish or abandon that")
         _refuse_keys(_count_keys(nodes))
 
-    def clear(sender: CommandSender) -> None:
+    def clear(sender: CommandSender, marked: list[bytes]) -> None:
         while _count_keys(nodes):  # those of an interrupted restore
             through_elections(lambda: _delete_keys(nodes, sender))
+        sender.for_each("SET", marked, "")
 
-    return _reserved(nodes, _Scope(_USER, check, clear))
+    return _Scope(_USER, check, clear)
 
 
 def is_reserved(nodes: Nodes) -> bool:
@@ -104,8 +109,10 @@ def _matching(nodes: Nodes, selection: Selection, *, replaces: bool) -> _Scope:
             what = f"the cluster has {counted(keys, 'key')} under that pattern"
             raise Unfit(f"{what}: give --replace to delete what is there")
 
-    def clear(sender: CommandSender) -> None:
-        deletions = selection.deletions(nodes)
+    def clear(sender: CommandSender, marked: list[bytes]) -> None:
+        exists = sender.for_each("EXISTS", marked)  # a full disk must not stop a rerun's deletions
+        sender.for_each("SET", [it for it in marked if not exists[it]], "")
+        deletions = (it for it in selection.deletions(nodes) if it.key not in exists)
         while batch := [*islice(deletions, _DELETED_AT_ONCE)]:
             sender.send(batch)
 
@@ -114,9 +121,23 @@ def _matching(nodes: Nodes, selection: Selection, *, replaces: bool) -> _Scope:
     return _Scope(f"{_MATCH_USER}{legible}-{digest}-", check, clear)
 
 
+def _check(nodes: Nodes, scope: _Scope) -> Accounts:
+    """Return the users, unless the restore has to be refused before clients notice anything."""
+    accounts = group_copies.copy_accounts(nodes)
+    if not accounts.only:
+        scope.check()
+    elif accounts.only.startswith(scope.user):
+        print("an unfinished restore is not resumed: its keys are deleted first", flush=True)
+    elif not accounts.only.startswith(_CHECK_USER):
+        is_other = accounts.only.startswith((_USER, _MATCH_USER))
+        hint = ": finish the restore that was interrupted, with its flags" * is_other
+        raise CommandFailed(f"the cluster is reserved for user {accounts.only}{hint}")
+    return accounts
+
+
 @contextmanager
 def _reserved(nodes: Nodes, scope: _Scope) -> Iterator[tuple[CommandSender, admin.Connection]]:
-    """Reserve the cluster for the yielded connections, and clear the scope.
+    """Reserve the cluster for the yielded connections, and clear the scope. An error keeps it so.
 
     The cluster is reserved for a separate user until the scope has passed its check. So a rerun
     after an interruption never deletes keys in use. Deleting the user ends the reservation.
@@ -125,14 +146,8 @@ def _reserved(nodes: Nodes, scope: _Scope) -> Iterator[tuple[CommandSender, admi
     addresses, mode = client_addresses(nodes), backup_format.mode_of(nodes)
     password, run = secrets.token_hex(32).encode(), secrets.token_hex(4)
     checker, user = _CHECK_USER + run, scope.user + run
-    accounts = group_copies.copy_accounts(nodes)
-    if accounts.only and not accounts.only.startswith((_CHECK_USER, scope.user)):
-        is_other = accounts.only.startswith((_USER, _MATCH_USER))
-        hint = ": finish the restore that was interrupted, with its flags" * is_other
-        raise CommandFailed(f"the cluster is reserved for user {accounts.only}{hint}")
+    accounts, marked = _check(nodes, scope), markers.of_cluster(group_copies.current_table(nodes))
     interrupted = accounts.only.startswith(scope.user)
-    if not accounts.only:
-        scope.check()  # before clients notice anything
     rules = ("reset", "on", f"#{hashlib.sha256(password).hexdigest()}", "~*", "+@all")
     for name in (checker, user):
         group_copies.ask_metaserver(nodes, "SETUSER", name, *rules)
@@ -154,8 +169,9 @@ def _reserved(nodes: Nodes, scope: _Scope) -> Iterator[tuple[CommandSender, admi
             raise
         _reserve(nodes, operator, user)
         with closing(CommandSender(addresses, mode, user, password)) as sender:
-            scope.clear(sender)
+            scope.clear(sender, marked)
             yield sender, operator
+            sender.for_each("DEL", marked)
             with _awaiting_release(nodes, user, password):
                 _delete_own_users(operator, checker, user)
 
@@ -271,7 +287,7 @@ def restore(
     nodes: Nodes, batches: Iterable[list[Command]], users: Callable[[], Accounts | None]
 ) -> None:
     """Load the keys, and then the users; the cluster is open for all when this returns."""
-    with reserved(nodes) as (sender, operator):
+    with _reserved(nodes, _whole(nodes)) as (sender, operator):
         sender.offsets_ms = clock_offsets.by_bucket(nodes)
         for commands in batches:
             sender.send(commands)
@@ -302,7 +318,7 @@ def abandon_matching(nodes: Nodes, selection: Selection) -> bool:
         raise CommandFailed("the cluster has no unfinished restore")
     scope = _matching(nodes, selection, replaces=True)
     if only.startswith(_CHECK_USER):  # it has changed nothing
-        scope = scope._replace(user=_CHECK_USER + "end-", clear=lambda _: None)
+        scope = scope._replace(user=_CHECK_USER + "end-", clear=lambda *_: None)
     with group_copies.moves_held(nodes), _reserved(nodes, scope):
         return not only.startswith(_CHECK_USER)
 

@@ -40,6 +40,7 @@ def prune(newest: Path, keep: int) -> list[Path]:
 
 def _cluster_of(directory: Path) -> str:
     try:
-        return "" if directory.is_symlink() else backup_format.read(directory).cluster_id
+        manifest = backup_format.read(directory)
     except Damaged:
         return ""
+    return "" if directory.is_symlink() or manifest.database is not None else manifest.cluster_id

@@ -12,7 +12,7 @@ from eraft._impl import row_codec as codec
 from eraft.databases import TAGS
 from eraft.shardkv.glob_patterns import Pattern
 from eraft.shardkv.types import pieces, row_commands
-from eraft.tools.backup import group_copies
+from eraft.tools.backup import group_copies, markers
 from eraft.tools.backup.command_reader import Command
 from eraft.tools.cluster_client.nodes import Nodes
 
@@ -39,16 +39,17 @@ class Selection:
             yield [self._moved(it) for it in commands if self._has(tag, it.key)]
 
     def deletions(self, nodes: Nodes) -> Iterator[Command]:
-        """Yield a DEL for each key of the cluster that could be in the selection."""
+        """Yield a DEL for each key of the cluster that is selected, or is a marker."""
         tag = _tag(self.into)
         for data in group_copies.deletions(nodes, self.into):
             for args in row_commands.split(data):
-                if self._has(tag, args[1]):
+                if self._has(tag, args[1]) or markers.is_marker(args[1]):
                     yield Command(args[1], row_commands.encode(args))
 
     def _has(self, tag: bytes, key: bytes) -> bool:
         pattern = self._pattern
-        return key.startswith(tag) and (pattern.matches_all or pattern.matches(key[len(tag) :]))
+        is_candidate = key.startswith(tag) and not markers.is_marker(key)
+        return is_candidate and (pattern.matches_all or pattern.matches(key[len(tag) :]))
 
     def _moved(self, command: Command) -> Command:
         key, data = command.key, row_commands.shifted(command.data, self.shift_ms)

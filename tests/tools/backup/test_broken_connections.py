@@ -198,7 +198,7 @@ def test_refused_commands_are_not_forgotten_if_the_connection_breaks_after_them(
     sender = command_sender.CommandSender({where: where})
     with monkeypatch.context() as patch:
         patch.setattr(admin.Connection, "pipeline", break_after)
-        left, _ = sender._deliver(where, commands, lambda _: None)
+        left, _ = sender._deliver(where, commands, lambda *_: None)
     sender.close()
     assert keys_of(empty).keys() | {it.key for it in left} == KEYS.keys()
 

@@ -5,20 +5,21 @@ import os
 from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Final
 
+from eraft._impl import row_codec as codec
 from eraft.databases import BY_BUCKET
+from eraft.quoting import shown
 from eraft.shardkv import fence, replay
 from eraft.shardkv.ownership import runs_in
 from eraft.tools import times
-from eraft.tools.archive.replaying.extraction import Moment, Share
+from eraft.tools.archive.contents import Archive
+from eraft.tools.archive.replaying import commands
+from eraft.tools.archive.replaying.extraction import BEHIND_MS, Moment, Share
 from eraft.tools.backup import format as backup_format
+from eraft.tools.backup import markers
 from eraft.tools.backup.format import Part
 from eraft.tools.terminal import progress_line
 from eraft.tools.terminal.progress_bar import ProgressBar
-
-_BEHIND_MS: Final = 3000
-"""A group whose archive ends so much earlier than another's is named."""
 
 
 def write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
@@ -42,13 +43,32 @@ def write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
     progress_line.clear()
 
 
-def caveats(moment: Moment, shares: list[Share]) -> Iterator[str]:
+def caveats(moment: Moment) -> Iterator[str]:
     for gid, end_ms in sorted(moment.ends_ms.items()):
+        if moment.bucket is not None and gid not in moment.replays:
+            continue
         if not end_ms:
             yield f"the archive has no base of group {gid}"
-        elif moment.time_ms - end_ms > _BEHIND_MS:
+        elif moment.time_ms - end_ms > BEHIND_MS:
             yield f"the archive has group {gid} only up to {times.shown(end_ms)}"
+
+
+def complete_ms(moment: Moment, shares: list[Share]) -> int:
+    """Return the time up to which the shares have all writes."""
+    return min(moment.ends_ms.get(it.replay.gid, moment.time_ms) for it in shares)
+
+
+def unfinished(archive: Archive, moment: Moment, shares: list[Share]) -> Iterator[str]:
+    """Yield a sentence for each restore or import of which the shares have only a part."""
     for state, buckets in shares:
         for bucket in (it for it in BY_BUCKET if buckets[it]):
             if fence.read(state.rows, bucket).is_up or replay.is_under_way(state.rows, bucket):
                 yield f"database {BY_BUCKET[bucket]} was being restored or imported: it has a part"
+        for key in (key for it, key in markers.by_bucket().items() if buckets[it]):
+            if state.rows.head(codec.data_key(state.rows.data_prefix, key)) is not None:
+                yield f"the cluster was being restored, as its key {shown(key)} shows"
+    if moment.bucket is None and (end_ms := complete_ms(moment, shares)) < moment.time_ms:
+        # A group that is behind may lack a whole restore, with its marker.
+        deletions = commands.Filter(end_ms + 1, moment.time_ms, names=frozenset([b"DEL"]))
+        if any(markers.is_marker(it.args[1]) for it in commands.writes(archive, deletions)):
+            yield f"the cluster was restored after {times.shown(end_ms)}, where some group ends"

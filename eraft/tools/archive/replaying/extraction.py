@@ -7,10 +7,10 @@ is none, the source has it as it was frozen: nothing is written before the targe
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from eraft import databases
 from eraft.node.replica.skipped_commands import Position
@@ -23,6 +23,9 @@ from eraft.tools.archive.objects import Base, Header, Skip
 from eraft.tools.archive.replaying.commands import boundary_before
 from eraft.tools.archive.replaying.machine import Replay, Scratch
 from eraft.types import BUCKETS
+
+BEHIND_MS: Final = 3000
+"""A group whose archive ends so much earlier than another's is behind."""
 
 
 class Share(NamedTuple):
@@ -37,6 +40,10 @@ class Moment:
     """The replayed groups."""
 
     time_ms: int
+    bucket: int | None
+    """The only one that is wanted, None for all."""
+    plans: dict[int, tuple[Stretch, Callable[[Replay], None]]] = field(default_factory=dict)
+    """By group that is not replayed yet: its stretch, and the call that applies its entries."""
     replays: dict[int, Replay] = field(default_factory=dict)
     """By group."""
     lacking: dict[int, Unrestorable] = field(default_factory=dict)
@@ -48,51 +55,69 @@ class Moment:
     is_latest: bool = False
 
 
-def at(scratch: Scratch, time_ms: int) -> Moment:
+class _Progress:
+    """Reports one rising share for all passes over an archive, in place of a share of each."""
+
+    def __init__(self, archive: Archive) -> None:
+        self._share, self._objects_left = 0.0, 0
+        self._report, archive.on_read = archive.on_read, self._on_read
+
+    def expect(self, stretches: Iterable[Stretch]) -> None:
+        self._objects_left = sum(it.pieces + last + 1 - it.sequence for _, it, last in stretches)
+
+    def _on_read(self, size_bytes: int, _share: float) -> None:
+        if self._objects_left:
+            self._share += (1 - self._share) / self._objects_left
+            self._objects_left -= 1
+        self._report(size_bytes, self._share)
+
+
+def at(scratch: Scratch, time_ms: int, bucket: int | None = None) -> Moment:
     """Replay all writes that were acknowledged before a moment, and none that began behind it."""
-    moment = Moment(time_ms)
+    moment = Moment(time_ms, bucket)
     for track in scratch.archive.newest.tracks:
-        _replay_until(scratch, moment, track.gid, time_ms)
-    return moment
+        _plan_until(scratch, moment, track.gid, time_ms)
+    return _replayed(scratch, moment)
 
 
-def latest(scratch: Scratch) -> Moment:
+def latest(scratch: Scratch, bucket: int | None = None) -> Moment:
     """Replay each group as far as it is archived."""
     archive = scratch.archive
     tracks = [it for it in archive.newest.tracks if not it.is_removed]
-    moment = Moment(max((it.covered_ms for it in tracks), default=0), is_latest=True)
+    moment = Moment(max((it.covered_ms for it in tracks), default=0), bucket, is_latest=True)
     for track in tracks:
         moment.ends_ms[track.gid] = track.covered_ms
         if track.base is None:
-            _replay_until(scratch, moment, track.gid, max(track.covered_ms, 1))
+            _plan_until(scratch, moment, track.gid, max(track.covered_ms, 1))
         else:
             stretch = Stretch(track.gid, track.base, archive.newest.sequence)
-            moment.replays[track.gid] = replay = Replay(scratch, stretch)
-            replay.run()
-            replay.write()
-    return moment
+            moment.plans[track.gid] = stretch, Replay.run
+    return _replayed(scratch, moment)
 
 
-def before(scratch: Scratch, position: Position, history: int | None = None) -> Moment:
+def before(
+    scratch: Scratch, position: Position, history: int | None = None, bucket: int | None = None
+) -> Moment:
     """Replay a group up to a command, and the others up to its time."""
     archive, (gid, index, number) = scratch.archive, position
     header, entry = _find(archive, position, history)
     later = _numbers_from(entry, position)
-    moment = Moment(entry.time_ms, exact_gid=gid)
-    replay = Replay(scratch, archive.stretch_before(header, gid, lambda it: it.index >= index))
-    replay.run_through(index - 1)
-    if number > 1:  # the digest of the object is that behind the whole entry
-        skips = (*entry.track.skips, *(Skip(index, it) for it in later))
-        replay.apply(entry._replace(track=replace(entry.track, digest=None, skips=skips)))
-    replay.write()
-    moment.replays[gid] = replay
+
+    def cut(replay: Replay) -> None:
+        replay.run_through(index - 1)
+        if number > 1:  # the digest of the object is that behind the whole entry
+            skips = (*entry.track.skips, *(Skip(index, it) for it in later))
+            replay.apply(entry._replace(track=replace(entry.track, digest=None, skips=skips)))
+
+    moment = Moment(entry.time_ms, bucket, exact_gid=gid)
+    moment.plans[gid] = archive.stretch_before(header, gid, lambda it: it.index >= index), cut
     for track in archive.newest.tracks:
         time_ms = entry.time_ms - 1  # the other flushes of a FLUSHALL may have the same time
         if 0 < track.covered_ms < time_ms and not track.is_removed:
             time_ms = moment.ends_ms[track.gid] = track.covered_ms
         if track.gid != gid:
-            _replay_until(scratch, moment, track.gid, time_ms)
-    return moment
+            _plan_until(scratch, moment, track.gid, time_ms)
+    return _replayed(scratch, moment)
 
 
 def _find(archive: Archive, position: Position, history: int | None) -> tuple[Header, Entry]:
@@ -125,20 +150,46 @@ def _numbers_from(entry: Entry, position: Position) -> range:
     return range(position.number, len(commands) + 1)
 
 
-def _replay_until(scratch: Scratch, moment: Moment, gid: int, time_ms: int) -> None:
+def _plan_until(scratch: Scratch, moment: Moment, gid: int, time_ms: int) -> None:
     try:
         stretch = scratch.archive.stretch_at(gid, time_ms)
     except Unrestorable as why:
         moment.lacking[gid] = why
         return
-    moment.replays[gid] = replay = Replay(scratch, stretch)
-    replay.run(lambda it: it.time_ms > time_ms)
-    replay.write()
+    moment.plans[gid] = stretch, lambda replay: replay.run(lambda it: it.time_ms > time_ms)
+
+
+def _replayed(scratch: Scratch, moment: Moment) -> Moment:
+    """Replay all groups, or follow one bucket from the base that has it until a group serves it."""
+    plans, bucket, progress = moment.plans, moment.bucket, _Progress(scratch.archive)
+    gids = [*plans]
+    if bucket is not None:
+        gids.sort(key=lambda it: -scratch.epoch_in_base(plans[it][0], bucket))
+    while gids:
+        progress.expect(plans[it][0] for it in (gids if bucket is None else gids[:1]))
+        stretch, cut = plans.pop(gids.pop(0))
+        moment.replays[stretch.gid] = replay = Replay(scratch, stretch)
+        cut(replay)
+        replay.write()
+        if bucket is not None:
+            run = replay.run_of(bucket)
+            if run.peer in gids and (run.state is not State.OWNED or run.peer == moment.exact_gid):
+                gids.insert(0, gids.pop(gids.index(run.peer)))
+            elif any(_is_holder(moment, it, bucket) for it in moment.replays.values()):
+                break
+    return moment
+
+
+def _is_holder(moment: Moment, replay: Replay, bucket: int) -> bool:
+    """Return whether a group serves a bucket. One that is behind may have handed it over since."""
+    behind_ms = moment.time_ms - moment.ends_ms.get(replay.gid, moment.time_ms)
+    return behind_ms <= BEHIND_MS and replay.run_of(bucket).state in SERVED
 
 
 def shares(scratch: Scratch, moment: Moment) -> list[Share]:
-    """Return states that together have each bucket once; raises Unrestorable."""
-    left, found = bytearray(b"\1" * BUCKETS), dict[Replay, bytearray]()
+    """Return states that together have each wanted bucket once; raises Unrestorable."""
+    left = bytearray(moment.bucket in (None, it) for it in range(BUCKETS))
+    found = dict[Replay, bytearray]()
     for replay, run in sorted(_holdings(moment), key=partial(_rank, moment), reverse=True):
         span = slice(run.start, run.end + 1)
         if 1 not in left[span]:

@@ -14,7 +14,9 @@ from eraft.node.replica.skipped_commands import Position
 from eraft.raft.kinds import CHECK, COMMANDS
 from eraft.shardkv import logged_commands
 from eraft.shardkv.key_copy import KeyCopy
+from eraft.shardkv.ownership import Ownership, Run
 from eraft.shardkv.shard_state_machine import ShardStateMachine
+from eraft.storage import rows as layout
 from eraft.storage import snapshots
 from eraft.storage.replica_rows import ReplicaRows, StateStore
 from eraft.tools.archive.contents import Archive, Entry, Stretch
@@ -55,6 +57,29 @@ class Scratch:
             except StoreStalled:
                 self._on_stall()
 
+    def load(self, stretch: Stretch, last_kind: int | None = None) -> ReplicaRows:
+        """Return the rows of a stretch's base, or at least those up to a kind."""
+        (gid, base, _), generation = stretch, next(self.generations)
+        sink = snapshots.SnapshotSink(self.store, gid, base.snapshot_id, generation)
+        try:
+            for chunk in self.archive.chunks(gid, base):
+                self.patiently(partial(sink.add, chunk))
+                if last_kind and sink.cursor.last_key[:1] > bytes([last_kind]):
+                    break
+        except ProtocolError as error:
+            raise Damaged(f"a base of group {gid} is damaged: {error}") from error
+        if base.pieces and not sink.complete and not last_kind:
+            raise Damaged(f"the base of group {gid} at entry {base.index} lacks its end")
+        return ReplicaRows(self.store, generation)
+
+    def epoch_in_base(self, stretch: Stretch, bucket: int) -> int:
+        """Return the epoch with which a base serves a bucket, or else 0, from its first rows."""
+        try:
+            ownership = Ownership(self.load(stretch, layout.BUCKET))
+        except Damaged:  # if the group is needed, its replay raises this again
+            return 0
+        return abs(ownership.epoch_of(bucket)) if ownership.served[bucket] else 0
+
 
 class Replay:
     """The state of a group. It begins as that of a stretch's base."""
@@ -71,21 +96,13 @@ class Replay:
         self.offset_ms = scratch.archive.header(stretch.last).track(self.gid).offset_ms
         self._noted = 0, 0
         """The index of the last CHECK entry, and the digest there."""
-        self.rows = ReplicaRows(scratch.store, self._load(next(scratch.generations)))
+        self.rows = scratch.load(stretch)
         self.rows.late_expiries = True
         self.machine = kind(self.rows)
 
-    def _load(self, generation: int) -> int:
-        gid, base, _ = self.stretch
-        sink = snapshots.SnapshotSink(self._scratch.store, gid, base.snapshot_id, generation)
-        try:
-            for chunk in self._scratch.archive.chunks(gid, base):
-                self._scratch.patiently(partial(sink.add, chunk))
-        except ProtocolError as error:
-            raise Damaged(f"a base of group {gid} is damaged: {error}") from error
-        if base.pieces and not sink.complete:
-            raise Damaged(f"the base of group {gid} at entry {base.index} lacks its end")
-        return generation
+    def run_of(self, bucket: int) -> Run:
+        """Return the state of a bucket in this group."""
+        return self.machine.ownership.within(bucket, bucket)[0]
 
     def entries(self) -> Iterator[Entry]:
         """Yield the entries of the stretch, for `apply`."""

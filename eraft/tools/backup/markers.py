@@ -1,0 +1,29 @@
+"""The keys that mark a reserved cluster as half restored, in the logs that an archive replays."""
+
+from functools import cache
+from typing import Final
+
+from eraft._impl import hashing
+from eraft.databases import BUCKET_OF, STANDALONE, TAGS
+from eraft.metaserver.table import ConfigTable
+
+_NAME: Final = b"__eraft_restoring__"
+_NUMBERS: Final = 110_000
+"""As hash tags, the numbers below this reach every bucket."""
+
+
+@cache
+def by_bucket() -> dict[int, bytes]:
+    """Return the marker of each bucket. Archives have these names, so they never change."""
+    tags = [*(b"{%d}" % it for it in reversed(range(_NUMBERS))), *TAGS]
+    return {hashing.bucket_of(it): it + _NAME for it in tags}
+
+
+def of_cluster(table: ConfigTable) -> list[bytes]:
+    """Return a marker for each database, or in cluster mode for each group."""
+    of_groups = {it.gid: it.start for it in table.buckets}.values()
+    return [by_bucket()[it] for it in (BUCKET_OF if table.mode == STANDALONE else of_groups)]
+
+
+def is_marker(key: bytes) -> bool:
+    return key.endswith(_NAME) and key == by_bucket()[hashing.bucket_of(key)]
