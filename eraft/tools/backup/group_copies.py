@@ -105,8 +105,11 @@ def copy_accounts(nodes: Nodes) -> Accounts:
 
 
 def leaders(nodes: Nodes) -> dict[int, str]:
-    """Return the admin address of the leader of each group that has buckets, once all have one."""
-    return through_elections(partial(_find_leaders, nodes), timeout_s=LEADER_S)
+    """Return the admin address of the leader of each group to be copied, once all have one."""
+    found = through_elections(partial(_find_leaders, nodes), timeout_s=LEADER_S)
+    if (nodes.ask("STATUS").get("reserved_for") or "").startswith("eraft-"):  # a restore's user
+        raise CommandFailed("the cluster is half restored: finish or abandon that restore")
+    return found
 
 
 def _find_leaders(nodes: Nodes, only: int | None = None) -> dict[int, str]:
@@ -148,8 +151,6 @@ def _read_copy(connection: admin.Connection) -> admin.Reply:
 
 def copy_group(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> dict[str, Any]:
     """Write the commands of a group; return the copy's header, with the count as `keys`."""
-    if (nodes.ask("STATUS").get("reserved_for") or "").startswith("eraft-"):  # a restore's user
-        raise CommandFailed("the cluster is half restored: finish or abandon that restore")
     connection, head = through_elections(
         partial(_begin_copy, nodes, gid, bar.check), timeout_s=LEADER_S
     )
@@ -163,7 +164,7 @@ def copy_group(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> dict[s
 def deletions(nodes: Nodes, database: int | None) -> Iterator[bytes]:
     """Yield DELs for all keys of the cluster or of a database, while no bucket moves."""
     if database is None:
-        gids, options = [*leaders(nodes)], list[int]()
+        gids, options = sorted({*current_table(nodes).owners()}), list[int]()
     else:
         gids, options = [current_table(nodes).owner(BUCKET_OF[database])], [database]
     for gid in gids:
