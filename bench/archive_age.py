@@ -82,7 +82,7 @@ def measure(server: s3_server.S3Server, node: str, count: int) -> list[tuple[str
 
 def main(argv: Sequence[str] | None = None) -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.archive_age", description=__doc__)
-    parser.add_argument("--objects", type=positive, nargs="+", default=[6000, 600_000])
+    parser.add_argument("--objects", type=positive, nargs="+", default=[86_400, 604_800])
     parser.add_argument("--delay-ms", type=int, default=20, help="of each request (default 20)")
     args, system, rows = parser.parse_args(argv), ScaledSystem("eraft"), []
     signal.signal(signal.SIGTERM, signal.default_int_handler)

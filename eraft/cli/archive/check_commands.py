@@ -25,7 +25,7 @@ from eraft.tools.terminal.layout import columns, size
 STATUS_TEXT = """
 Shows which moments the archive can restore, its gaps, and each group's last base. It fails if no
 moment is restorable, or if an object is missing. In a bucket, it looks for missing objects only
-among the newest 10,000 and their bases, unless you give --all.
+since the last bases and among the newest 10,000, unless you give --all.
 
 While the cluster is idle, the last moment is up to a minute old.
 """
@@ -52,16 +52,16 @@ def add_verify(commands: Commands) -> None:
 
 def status(args: argparse.Namespace) -> int:
     report = _beside_retention(args.url, "status", lambda it: report_on(it, checks_all=args.all))
-    print(orjson.dumps(report).decode() if args.json else "\n".join(_lines(args.url, report)))
+    print(orjson.dumps(report).decode() if args.json else "\n".join(_lines(report)))
     return 0 if report["from_ms"] and not report["missing"] else 1
 
 
-def _lines(url: str, report: dict[str, Any]) -> Iterator[str]:
+def _lines(report: dict[str, Any]) -> Iterator[str]:
     def shown(time_ms: int | None) -> str:
         return times.shown(time_ms) if time_ms else "-"
 
     what = f"cluster {report['cluster']}, {report['mode']} mode"
-    yield f"{url}: {what}, {counted(report['objects'], 'log object')}"
+    yield f"{report['url']}: {what}, {counted(report['objects'], 'log object')}"
     if report["from_ms"]:
         age = duration(max(opening.now_ms() - report["to_ms"], 0) / 1000)
         yield f"restorable from {shown(report['from_ms'])} to {shown(report['to_ms'])} ({age} ago)"
@@ -73,8 +73,8 @@ def _lines(url: str, report: dict[str, Any]) -> Iterator[str]:
     for it in report["missing"]:
         span = f"from {shown(it['before_ms']) if it['before_ms'] else 'the start'} to the next base"
         yield f"!! {it['name']} is missing: so are the moments {span}"
-    if since_ms := report["checked_from_ms"]:
-        yield f"objects before {shown(since_ms)} were not checked: --all looks for those too"
+    if not report["checked_all"]:
+        yield "objects that only older moments need were not checked: --all looks for those too"
     rows = [
         (
             *(str(it["gid"]), shown(it["to_ms"]), str(it["index"]), shown(it["base_ms"])),

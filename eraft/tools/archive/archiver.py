@@ -22,8 +22,8 @@ from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
 from eraft.node.replica.snapshots.rate import Rate
 from eraft.tools import times
-from eraft.tools.archive import objects, resuming
-from eraft.tools.archive.contents import Archive, find_missing
+from eraft.tools.archive import objects, report, resuming
+from eraft.tools.archive.contents import Archive, first_needed
 from eraft.tools.archive.objects import Header
 from eraft.tools.archive.recording import retention
 from eraft.tools.archive.recording.recorder import Recorder, Written
@@ -47,7 +47,7 @@ _LEADER_S: Final = 30.0
 """After this time at a leader, a follower is tried again."""
 _BASE_WAIT_S: Final = 60.0
 """How long a node keeps a snapshot for a store that takes nothing."""
-_COMPARE_S: Final = 5.0
+_COMPARE_S: Final = 20.0
 """The first upload waits so long for the comparison of further groups with the archive."""
 _FINISH_S: Final = 10.0
 """For the last entries, and again for the store."""
@@ -143,9 +143,8 @@ class Archiver:
         self._recorder = Recorder(last, sha256, self._spool.put)
         self._recorder.on_table(self._table)
         self._on_stored(last, sha256)
-        self._keep_running(self._keep_scrubbing)
-        self._is_scrubbed.wait(_TICK_S)  # the log of a busy day takes longer, and is not waited for
-        self._keep_running(self._renew_login)
+        self._repeat("look for missing objects", self._scrub, _SCRUB_S)
+        self._repeat("renew the login to the nodes", credentials.mine.renew, _TICK_S)
         self._keep_running(self._supervise)
 
     def record(self) -> None:
@@ -156,6 +155,7 @@ class Archiver:
 
     def finish(self) -> None:
         """Store the entries up to now; CommandFailed if a group or the store is too late."""
+        is_scrubbed = self._is_scrubbed.wait(_FINISH_S)
         asked_s = time.monotonic() + _RETRY_S  # a group's clock is rounded down
         while (late := self._fetched_before(asked_s)) and time.monotonic() < asked_s + _FINISH_S:
             time.sleep(_RETRY_S)
@@ -165,10 +165,9 @@ class Archiver:
         if self._failures:
             raise self._failures[0]
         until = f"up to {times.shown(self._stored[0])}" if self._stored[0] else "no moment yet"
-        if not is_stored or late:
-            why = (
-                f"group {late[0]} was not read" if is_stored else "the store lacks the last objects"
-            )
+        if late or not (is_stored and is_scrubbed):
+            why = f"group {late[0]} was not read" if late else "the store was not checked"
+            why = why if is_stored else "the store lacks the last objects"
             raise CommandFailed(f"stopped, but {why}: the archive has {until}")
         logger.info("stopped: the archive has %s", until)
 
@@ -185,9 +184,10 @@ class Archiver:
         end = f"from {times.shown(self._stored[0])} on" if self._stored[0] else "from now on"
         logger.info("archiving to %s, %s", self._store.url, end)
         self._keep_running(self._upload)
-        self._keep_running(self._answer_knocks)
-        if self._policy.keep_ms is not None:
-            self._keep_running(self._expire, self._policy.keep_ms)
+        self._repeat("read from the store", self._answer_knock, _TICK_S)
+        if keep_ms := self._policy.keep_ms:
+            pause_s = min(_EXPIRE_S, keep_ms / 1000 / 4)
+            self._repeat("delete old objects", lambda: self._expire(keep_ms), pause_s, pause_s)
         while True:
             with self._lock:
                 for node_id in self._table.nodes:
@@ -235,6 +235,23 @@ class Archiver:
             thread = self._threads[work, *args] = threading.Thread(target=guarded, daemon=True)
             thread.start()
 
+    def _repeat(
+        self, what: str, work: Callable[[], None], pause_s: float, first_s: float = 0
+    ) -> None:
+        def repeated() -> None:
+            fault, wait_s = _Fault(what), first_s
+            while True:
+                time.sleep(wait_s)
+                try:
+                    work()
+                    wait_s = pause_s
+                    fault.end()
+                except EraftError as error:
+                    wait_s = min(pause_s, _REPEAT_S)
+                    fault.note(error)
+
+        self._keep_running(repeated)
+
     # The store
 
     def _upload(self) -> None:
@@ -243,8 +260,8 @@ class Archiver:
             written = self._spool.first()
             try:
                 self._create(written)
-            except StaleKeys as error:
-                raise CommandFailed(f"{error}; start the archiver with new ones") from error
+            except StaleKeys:
+                raise
             except StoreFailed as error:
                 fault.note(error)
                 time.sleep(_TICK_S)
@@ -264,65 +281,40 @@ class Archiver:
     def _check_store(self) -> None:
         """Raise unless the store still has the last object: a mount can replace it at any time."""
         store, name = self._store, objects.log_name(self._last_stored.sequence)
-        if (store.read(name, objects.HASH_BYTES) or b"").hex() == self._last_sha256:
+        if (tail := store.read(name, objects.HASH_BYTES)) and tail.hex() == self._last_sha256:
             return
-        if not Listing(store).first:
+        if Listing(store).first > (0 if self._last_sha256 else 1):  # 1 may be an earlier attempt's
+            raise CommandFailed(f"{store.url} no longer has the archive that was being written")
+        if self._last_sha256:
             raise StoreFailed(f"{store.url} is empty: is its disk mounted?")
-        raise CommandFailed(f"{store.url} no longer has {name} as this archiver has written it")
 
-    def _answer_knocks(self) -> None:
+    def _answer_knock(self) -> None:
         """Show a starting archiver that this one runs, even if the cluster is idle."""
-        while True:
-            last = self._last_stored
-            with suppress(StoreFailed):
-                if last is self._recorder.last and self._store.read(objects.knock_name(last)):
-                    with self._lock:
-                        self._recorder.cut()
-            time.sleep(_TICK_S)
+        if not self._spool.size_bytes and self._store.read(objects.knock_name(self._last_stored)):
+            with self._lock:
+                self._recorder.cut()
 
     def _on_stored(self, header: Header, sha256: str) -> None:
         gaps = (it for it in header.gaps if it.after_ms - it.before_ms >= _NOTED_GAP_MS)
         self._stored = header.archived_ms, max((it.after_ms for it in gaps), default=0)
         self._last_stored, self._last_sha256 = header, sha256
 
-    def _keep_scrubbing(self) -> None:
-        while True:
-            try:
-                self._scrub()
-            except StoreFailed as error:
-                logger.warning("cannot look for missing objects: %s", error)
-            self._is_scrubbed.set()
-            time.sleep(_SCRUB_S)
-
     def _scrub(self) -> None:
         """Give a new base to each group whose present state the store cannot restore."""
-        header = self._last_stored
-        for gid, name in find_missing(self._store, header).items():
-            logger.warning("group %d gets a new base: %s/%s is missing", gid, self._store.url, name)
-            with self._lock:
-                self._recorder.lost_bases[gid] = header.track(gid).base
+        if self._last_stored.sequence:
+            archive = Archive(self._store)
+            for loss in report.losses(archive, first_needed(archive.newest)):
+                for gid in loss.gids:
+                    logger.warning("group %d gets a new base: %s is missing", gid, loss.name)
+                    with self._lock:
+                        self._recorder.lost_bases[gid] = archive.newest.track(gid).base
+        self._is_scrubbed.set()
 
     def _expire(self, keep_ms: int) -> None:
-        while True:
-            time.sleep(min(_EXPIRE_S, keep_ms / 1000 / 4))
-            try:
-                archive = Archive(self._store)
-                if archive.newest.archive == self._last_stored.archive:
-                    retention.expire(archive, keep_ms, self._now_ms())
-            except EraftError as error:
-                logger.warning("cannot delete old objects: %s", error)
+        if (archive := Archive(self._store)).newest.archive == self._last_stored.archive:
+            retention.expire(archive, keep_ms, self._now_ms())
 
     # Nodes
-
-    def _renew_login(self) -> None:
-        fault = _Fault("renew the login to the nodes")
-        while True:
-            try:
-                credentials.mine.renew()
-                fault.end()
-            except ConfigError as error:
-                fault.note(error)
-            time.sleep(_TICK_S)
 
     def _on_table(self, described: dict[str, object]) -> None:
         table = ConfigTable.from_dict(described)

@@ -5,8 +5,11 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future
+from contextlib import suppress
 from functools import cached_property, lru_cache
-from multiprocessing.pool import AsyncResult, ThreadPool
+from itertools import chain, pairwise
+from threading import Thread
 from typing import Final, NamedTuple, TypeVar
 
 from eraft import limits
@@ -16,17 +19,8 @@ from eraft.metaserver.users import Accounts
 from eraft.raft.kinds import COMMANDS
 from eraft.tools import times
 from eraft.tools.archive import objects
-from eraft.tools.archive.objects import (
-    Base,
-    Damaged,
-    Expired,
-    Gap,
-    Header,
-    LogObject,
-    Missing,
-    Track,
-)
-from eraft.tools.archive.stores.listing import Listing
+from eraft.tools.archive.objects import Base, Damaged, Expired, Gap, Header, LogObject, Track
+from eraft.tools.archive.stores.listing import BLOCK, Listing
 from eraft.tools.archive.stores.store import Store
 
 _CACHED_HEADERS: Final = 256
@@ -103,16 +97,13 @@ class Archive:
         if (data := self.store.read(name)) is not None:
             return data
         # Retention deletes the oldest log objects first, and then their bases.
-        if (
-            self.first
-            <= (objects.sequence_in(name.partition("/")[2]) or 0)
-            < Listing(self.store).first
-        ):
+        sequence = objects.sequence_in(name.partition("/")[2]) or 0
+        if self.first <= sequence < Listing(self.store).first:
             raise Expired(
                 f"{self.store.url}/{name} has expired while it was needed: give the archiver a"
                 " longer --keep"
             )
-        raise Missing(f"{self.store.url}/{name} is missing")
+        raise objects.Missing(f"{self.store.url}/{name} is missing")
 
     def _where(self, sequence: int) -> str:
         return f"{self.store.url}/{objects.log_name(sequence)}"
@@ -159,6 +150,13 @@ class Archive:
                 yield track.base
             header = self.header_before(track.base.sequence if track.base else track.start)
 
+    def holes(self, since: int) -> list[range]:
+        """Return the runs of missing log objects from a sequence on."""
+        end = self.newest.sequence
+        pages = _ahead(self.listing.block, range(since, end, BLOCK), len)
+        found = chain([since - 1], (it for page in pages for it in page if it < end), [end])
+        return [range(it + 1, after) for it, after in pairwise(found) if after > it + 1]
+
     def accounts(self, time_ms: int) -> Accounts | None:
         """Return the users, functions and settings as of about a second after a moment."""
         header = self.first_with(lambda it: it.archived_ms >= time_ms) or self.newest
@@ -188,26 +186,27 @@ class Archive:
         """Return the header of an object, or of the next one if it is missing."""
         try:
             return self.header(self.listing.seek(sequence) if self.listing.is_cached else sequence)
-        except Missing:
+        except objects.Missing:
             return self.header(self.listing.seek(sequence + 1) or sequence)
 
     def header_before(self, sequence: int) -> Header | None:
         """Return the header of the last object before a sequence."""
         try:
             return self.header(sequence - 1) if sequence > self.first else None
-        except Missing:
+        except objects.Missing:
             return self.last_without(lambda it: it.sequence >= sequence)
 
     @cached_property
     def gaps(self) -> list[Gap]:
         """All gaps, by their ends. A header has only the last ones."""
         found = {*self.newest.gaps}
-        while len(found) >= objects.KEPT_GAPS:
-            at = self._find(lambda it: bool(it.gaps) and it.gaps[-1] in found)
-            around = map(self._from, (max(at - 1, self.first), at))
-            if not (older := [gap for it in around for gap in it.gaps if gap not in found]):
-                break
-            found.update(older)
+        with suppress(Expired):  # so have the moments of older gaps
+            while len(found) >= objects.KEPT_GAPS:
+                at = self._find(lambda it: bool(it.gaps) and it.gaps[-1] in found)
+                around = map(self._from, (max(at - 1, self.first), at))
+                if not (older := [gap for it in around for gap in it.gaps if gap not in found]):
+                    break
+                found.update(older)
         return sorted(found, key=lambda it: it.after_ms)
 
     def gaps_within(self, from_ms: int, to_ms: int) -> list[Gap]:
@@ -216,13 +215,10 @@ class Archive:
 
     def earliest_ms(self) -> int | None:
         """Return the moment from which all groups have their bases, None before the first ones."""
-        header = self.first_with(lambda it: it.archived_ms > 0 and self._is_whole(it))
+        header = self.first_with(lambda it: it.archived_ms > 0 and first_needed(it) >= self.first)
         if header is None:
             return None
         return max(it.base.time_ms for it in header.tracks if it.base and not it.is_removed)
-
-    def _is_whole(self, header: Header) -> bool:
-        return first_needed(header) >= self.first
 
     def stretch_at(self, gid: int, time_ms: int) -> Stretch:
         """Return what has to be replayed for a moment; raises Unrestorable."""
@@ -311,33 +307,24 @@ def first_needed(header: Header) -> int:
     return min(header.users or header.sequence, header.sequence, *needed)
 
 
-def find_missing(store: Store, header: Header) -> dict[int, str]:
-    """Return by group the first object that its state at this header needs, and the store lacks."""
-    first, folders = first_needed(header), (objects.BASE, objects.LOG)
-    stored = {name for it in folders for _, name in Listing(store, it).since(max(first, 1))}
-    missing = {}
-    for track in header.tracks:
-        if (base := track.base) is not None and not track.is_removed:
-            names = objects.piece_names(track.gid, base)
-            names += map(objects.log_name, range(base.sequence, header.sequence + 1))
-            if name := next((it for it in names if it not in stored), None):
-                missing[track.gid] = name
-    return missing
-
-
 def _ahead(
     read: Callable[[_K], _V], keys: Iterable[_K], size_of: Callable[[_V], int]
 ) -> Iterator[_V]:
     """Yield the results in order, and read ahead: many small objects, or a few large ones."""
-    waiting, window = deque[AsyncResult[_V]](), 1
-    # Unlike an executor, this pool does not wait at its end for reads that are being retried.
-    with ThreadPool(limits.ARCHIVE_READS_AHEAD) as pool:
-        for key in keys:
-            waiting.append(pool.apply_async(read, (key,)))
-            while len(waiting) >= window:
-                result = waiting.popleft().get()
-                fitting = limits.ARCHIVE_OBJECT_BYTES // (size_of(result) + 1)
-                window = min(2 + fitting, limits.ARCHIVE_READS_AHEAD)
-                yield result
-        while waiting:
-            yield waiting.popleft().get()
+
+    def start(key: _K, result: Future[_V]) -> None:
+        try:
+            result.set_result(read(key))
+        except Exception as error:
+            result.set_exception(error)
+
+    waiting, window = deque[Future[_V]](), 1
+    for key in keys:
+        waiting.append(Future())
+        # An executor would keep an interrupted command alive while a read is being retried.
+        Thread(target=start, args=(key, waiting[-1]), daemon=True).start()
+        while len(waiting) >= window:
+            yield (found := waiting.popleft().result())
+            fitting = limits.ARCHIVE_OBJECT_BYTES // (size_of(found) + 1)
+            window = min(2 + fitting, limits.ARCHIVE_READS_AHEAD)
+    yield from (it.result() for it in waiting)

@@ -13,7 +13,7 @@ import time
 from contextlib import suppress
 from typing import Any, Final, TypeAlias
 
-from eraft.errors import ConfigError
+from eraft.errors import ConfigError, EraftError
 from eraft.metaserver.table import ConfigTable
 from eraft.node.table.archive_note import KEPT_MS
 from eraft.tools import times
@@ -21,7 +21,7 @@ from eraft.tools.archive import objects
 from eraft.tools.archive.contents import Archive, Unrestorable
 from eraft.tools.archive.objects import Header
 from eraft.tools.archive.stores.store import Store, StoreFailed
-from eraft.tools.cluster_client import status_report
+from eraft.tools.cluster_client import admin, status_report
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed
 
@@ -29,6 +29,8 @@ logger = logging.getLogger("eraft.archive")
 
 _OTHER_S: Final = 3.0
 """Within this time, a running archiver tells the nodes, and answers a knock."""
+_CLONE: Final = 0
+"""In place of the name in a clone's notes. Restarts would else knock until one goes unanswered."""
 
 _Note: TypeAlias = dict[str, Any]
 """See `ArchiveNote.described`."""
@@ -53,7 +55,7 @@ def find_end(
     nodes: Nodes, table: ConfigTable, cluster: str, store: Store, take_over: int | None
 ) -> tuple[Header, str]:
     """Return the header behind which the archiver goes on, and the SHA-256 of its object."""
-    note, is_of_all = _last_note(nodes)
+    note, is_of_most = _last_note(nodes)
     try:
         archive = Archive(store)
         last, sha256, _ = archive.read(archive.newest.sequence)
@@ -65,23 +67,38 @@ def find_end(
             f"{store.url} is the archive of another cluster, with none of these nodes: give a new"
             " directory or prefix"
         )
-    own, known = identity(store.url, last), note.get("identity") or [0, 0]
-    if known[0] == own[0] and known != own:
+    tracks = (it for it in last.tracks if it.gid not in table.removed_groups)
+    if any(it.is_removed or it.gid not in table.groups for it in tracks):
         raise ConfigError(
-            f"{store.url} lacks the archive that the nodes know there: is its disk mounted? If it"
-            " is lost, run `eraft archive forget`, and start again"
+            f"{store.url} has later changes of groups than these nodes: give a new URL"
+        )
+    own, known = identity(store.url, last), note.get("identity") or [0, 0]
+    unheard_ms = last.archived_ms - note["archived_ms"] if known[1] == own[1] else 0
+    is_marked = known == [own[0], _CLONE]
+    if known[0] == own[0] and not is_marked and (known != own or unheard_ms < -KEPT_MS):
+        raise ConfigError(
+            f"{store.url} lacks the archive that the nodes know there, or its end: is its disk"
+            " mounted? If it is lost, run `eraft archive forget`, and start again"
         )
     if note and not last.sequence:
         logger.warning("the nodes know an earlier archive, but %s gets a new one", store.url)
-    _probe(store)
-    unheard_ms = last.archived_ms - note["archived_ms"] if known[1] == own[1] else None
-    has_heard = note.get("silent_s") is not None
-    if last.sequence and (unheard_ms is None or unheard_ms > _OTHER_S * 1000 or not has_heard):
-        _knock(store, last)
-    is_old = is_of_all and not has_heard and (unheard_ms or 0) > 2 * KEPT_MS
-    if is_old and take_over != last.sequence and not _was_recovered(table, last):
+    has_heard = bool(note.get("archiver")) and known[1] == own[1]
+    if take_over != last.sequence and is_marked:
+        raise clone_error(store.url, last, "its archiver was seen earlier")
+    is_old = is_of_most and not has_heard and unheard_ms > 2 * KEPT_MS
+    if take_over != last.sequence and is_old and not _was_recovered(table, last):
         why = f"these nodes know it only up to about {times.shown(note['archived_ms'])}"
         raise clone_error(store.url, last, why)
+    _probe(store)
+    is_known = has_heard and unheard_ms < _OTHER_S * 1000
+    if last.sequence and not is_known and _is_knock_answered(store, last):
+        for where in () if has_heard else nodes.addresses.values():
+            with suppress(EraftError):
+                admin.ask(where, "ARCHIVED", 0, last.archived_ms, 0, own[0], _CLONE)
+        raise ConfigError(
+            f"the archiver of another copy of this cluster is writing to {store.url}: give a clone"
+            " a URL of its own"
+        )
     return last, sha256
 
 
@@ -91,25 +108,20 @@ def _was_recovered(table: ConfigTable, last: Header) -> bool:
 
 
 def _last_note(nodes: Nodes) -> tuple[_Note, bool]:
-    """Return the newest note of any node, and whether all have answered.
+    """Return the newest note of any node, and whether most have answered.
 
     If another archiver has just told them, wait: it may have died since.
     """
     answers = [*status_report.ask_all(nodes.addresses).values()]
-    noting = [it for it in answers if it.get("archive")]
-    if heard := [
-        (it["archive"]["silent_s"], it["asked"]) for it in noting if it["archive"]["archiver"]
-    ]:
+    noted = {it["asked"]: it["archive"] for it in answers if it.get("archive")}
+    if heard := [(it["silent_s"], where) for where, it in noted.items() if it["archiver"]]:
         silent_s, where = min(heard)
         time.sleep(max(_OTHER_S - silent_s, 0))
-        again = status_report.ask_all({0: where})[0].get("archive")
+        again = admin.ask(where, "STATUS")["archive"]
         if again and again["archiver"] and again["silent_s"] < 0.95 * _OTHER_S:
             raise CommandFailed("another archiver is running on this cluster: stop that one first")
-    notes = (it["archive"] for it in noting)
-    newest: _Note = max(
-        notes, key=lambda it: (bool(it.get("identity")), it["archived_ms"]), default={}
-    )
-    return newest, all("error" not in it for it in answers)
+    notes = sorted(noted.values(), key=lambda it: (bool(it.get("identity")), it["archived_ms"]))
+    return notes[-1] if notes else {}, 2 * sum("error" in it for it in answers) < len(answers)
 
 
 def _probe(store: Store) -> None:
@@ -127,14 +139,10 @@ def _probe(store: Store) -> None:
         )
 
 
-def _knock(store: Store, last: Header) -> None:
-    """Raise ConfigError if an archiver that these nodes do not hear is writing to the store."""
+def _is_knock_answered(store: Store, last: Header) -> bool:
+    """Return whether another archiver is writing to the store."""
     store.create(objects.knock_name(last), b"knock")
     time.sleep(_OTHER_S)
     with suppress(StoreFailed):
         store.delete(objects.knock_name(last))
-    if store.read(objects.log_name(last.sequence + 1), objects.HASH_BYTES) is not None:
-        raise ConfigError(
-            f"the archiver of another copy of this cluster is writing to {store.url}: give a clone"
-            " a URL of its own"
-        )
+    return store.read(objects.log_name(last.sequence + 1), objects.HASH_BYTES) is not None

@@ -110,6 +110,8 @@ def test_a_clone_needs_an_explicit_step_even_if_the_original_is_silent(site, clo
     push(site, archiver, "of production")
     archiver.stop()
     names = sorted(url.glob("*/*"))
+    assert "was seen earlier" in refused(2, *run)
+    ok("archive", "forget", *run[-2:])
     refusal = refused(2, *run, "--take-over", 1)
     assert "has another log" in refusal and sorted(url.glob("*/*")) == names
     began_ms = now_ms()
@@ -120,13 +122,24 @@ def test_a_clone_needs_an_explicit_step_even_if_the_original_is_silent(site, clo
 
 
 @pytest.mark.system
-def test_a_copy_of_yesterday_is_known_by_its_notes(site, tmp_path):
+def test_a_copy_of_the_nodes_or_of_the_store_is_known_by_its_age(site, tmp_path):
     archiving(site, tmp_path / "archive").stop()
     admin.ask(site.node("n1")["admin"], "ARCHIVED", 1, now_ms() - DAY_MS, 0)
     site.do("stop")
     site.do("start")
     run = ("archive", "run", tmp_path / "archive", "--dir", site.directory)
     assert "know it only up to" in refused(2, *run)
+    admin.ask(site.node("n1")["admin"], "ARCHIVED", 0, now_ms() + DAY_MS, 0)
+    assert "or its end: is its disk mounted" in refused(2, *run)
+
+
+@pytest.mark.system
+def test_a_copy_from_before_a_new_group_cannot_take_over(site, clone_of, tmp_path):
+    clone = clone_of(site)
+    site.do("add-group")
+    archiving(site, tmp_path / "archive").stop()
+    run = ("archive", "run", tmp_path / "archive", "--node", clone.admin)
+    assert "changes of groups" in refused(2, *run)
 
 
 @pytest.mark.system
@@ -144,10 +157,10 @@ def test_a_quick_status_says_which_objects_it_has_not_checked(site, bucket):
         bucket.put(f"prod/{name}", data)
     bucket.delete(f"prod/{objects.log_name(2000)}")
     assert "were not checked: --all" in ok("archive", "status", URL)
-    assert bucket.counts["listed"] < 13_000
+    assert bucket.counts["listed"] < 14_000
     assert "2000 is missing" in eraft("archive", "status", URL, "--all").stdout
-    bucket.delete(f"prod/{objects.log_name(5000)}")
-    assert "5000 is missing" in eraft("archive", "status", URL).stdout
+    bucket.delete(f"prod/{objects.log_name(14_401)}")
+    assert "14401 is missing" in eraft("archive", "status", URL).stdout
 
 
 @pytest.mark.system

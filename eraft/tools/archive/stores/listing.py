@@ -2,12 +2,15 @@
 
 from bisect import bisect_left
 from collections.abc import Iterator
+from itertools import takewhile
 from typing import Final
 
 from eraft.tools.archive import objects
 from eraft.tools.archive.stores.store import Store
 
 _PAGE_NAMES: Final = 1000
+BLOCK: Final = _PAGE_NAMES - 1
+"""A page has so many log objects, and the name that shows their end."""
 _END: Final = ":"
 """Sorts behind all names that begin with a digit."""
 
@@ -33,6 +36,10 @@ class Listing:
                 return
             after = max(after, page.names[-1])
             page = self._store.list(self._folder, after, count)
+
+    def block(self, start: int) -> list[int]:
+        """Return those of BLOCK consecutive sequences that exist."""
+        return [*takewhile(lambda it: it < start + BLOCK, (it for it, _ in self.since(start)))]
 
     def seek(self, sequence: int) -> int:
         """Return the first sequence from this one on, 0 if there is none."""

@@ -11,8 +11,8 @@ from eraft.tools.archive.stores.store import Page, Store, StoreFailed, StoreRefu
 logger = logging.getLogger("eraft.archive")
 
 PATIENCE_S: Final = 600.0
-_FIRST_PATIENCE_S: Final = 15.0
-"""A store that has never answered is more likely to have a wrong address."""
+_FIRST_PATIENCE_S: Final = 25.0
+"""A store that has never answered may have a wrong address. This outlasts one stalled request."""
 _PAUSE_S, _LONGEST_PAUSE_S = 0.05, 4.0
 _REFUSALS: Final = 4
 """A refusal is retried only so often, while the store renews its keys."""

@@ -2,20 +2,17 @@
 
 import base64
 import hashlib
+import re
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, Final
 
 import botocore.session
+from botocore import exceptions
 from botocore.config import Config
-from botocore.exceptions import (
-    BotoCoreError,
-    ClientError,
-    NoCredentialsError,
-    ParamValidationError,
-    SSLError,
-)
+from botocore.exceptions import BotoCoreError, ClientError, SSLError
 from botocore.parsers import ResponseParserError
 from urllib3.exceptions import HTTPError
 
@@ -36,7 +33,7 @@ _RENEW_S: Final = 3.0
 """A new client takes much CPU time, so there is at most one in this time."""
 _BAD_KEYS: Final = ("InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken")
 _PASSING: Final = (408, 409, 429, "RequestTimeout", "BadDigest", "IncompleteBody")
-_MISCONFIGURED: Final = (NoCredentialsError, ParamValidationError)
+_MISCONFIGURED: Final = (exceptions.NoCredentialsError, exceptions.ParamValidationError)
 _ADVICE: Final = {
     "NotImplemented": "the archive needs a store with conditional writes (If-None-Match)",
     "InvalidObjectState": "restore the archive's objects to a storage class with instant access",
@@ -47,11 +44,12 @@ class _Expected(StoreFailed):
     """The error by which S3 says that an object exists, or that it does not."""
 
 
-def _check_length(response_dict: dict[str, Any], **_: object) -> None:
-    """Refuse an answer that was cut off. boto3 would take an empty one for an empty listing."""
-    body, length = response_dict["body"], response_dict["headers"].get("content-length", 0)
-    if isinstance(body, bytes) and len(body) < int(length):
-        raise HTTPError("the answer was cut off")
+def _before_parsing(response_dict: dict[str, Any], **_: object) -> None:
+    if isinstance(body := response_dict["body"], bytes):
+        if len(body) < int(response_dict["headers"].get("content-length", 0)):
+            raise HTTPError("the answer was cut off")  # boto3 would take it for an empty listing
+        # To parse the dates and sizes would take most of a listing's time.
+        response_dict["body"] = re.sub(rb"(?s)</Key>.*?</Contents>", b"</Key></Contents>", body)
 
 
 class S3Store:
@@ -61,14 +59,13 @@ class S3Store:
         self.url = shown.rstrip("/")
         self._bucket, _, prefix = url.rstrip("/").removeprefix("s3://").partition("/")
         self._prefix = f"{prefix}/" if prefix else ""
+        self._renewal = threading.Lock()
         self._log_in(ConfigError)
 
     def _log_in(self, raised: type[Exception]) -> None:
         """Make a client, with the keys and the CA that their files have now."""
         self._renewed_s, session = time.monotonic(), botocore.session.Session()
-        # To parse the dates would be most of the work of a listing.
-        session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)
-        session.register("before-parse.s3", _check_length)
+        session.register("before-parse.s3", _before_parsing)
         try:
             self._client = session.create_client("s3", config=_CONFIG)
             self._keys_from = keys.method if (keys := session.get_credentials()) else "none"
@@ -123,8 +120,9 @@ class S3Store:
             if isinstance(error, ClientError):
                 kind, advice = self._classify(error.response, expected)
             is_login = issubclass(kind, StoreRefused) or isinstance(error, SSLError)
-            if is_login and time.monotonic() > self._renewed_s + _RENEW_S:
-                self._log_in(StoreFailed)
+            with self._renewal:
+                if is_login and time.monotonic() > self._renewed_s + _RENEW_S:
+                    self._log_in(StoreFailed)
             text = redacted(str(error)).replace(" (reached max retries: 0)", "")
             raise kind(f"{self.url}/{name}: {advice}{advice and ': '}{text}") from error
 
@@ -135,8 +133,8 @@ class S3Store:
             return _Expected, ""
         if code in _ADVICE:
             return StoreRefused, _ADVICE[code]
-        if code in _BAD_KEYS and self._keys_from == "env":
-            return StaleKeys, "the store refuses the keys in the environment"
+        if (code in _BAD_KEYS or status == 401) and self._keys_from == "env":
+            return StaleKeys, "the store refuses the keys in the environment; restart with new ones"
         if code in _BAD_KEYS or status in (401, 403):
             return StoreRefused, f"the store refuses the keys ({self._keys_from})"
         is_passing = status >= 500 or status in _PASSING or code in _PASSING

@@ -20,7 +20,9 @@ _FLAWS: Final = {
     r"^s3://.*(//[^/]|\$[\w{(]|\{\{)": "has an empty part, or a variable that was not replaced",
     r"^(?!s3://)([^/]*:|[sS]3//|.*://|[^/]*\.amazonaws\.com)": "is neither a path nor of S3",
 }
-_VARIABLE: Final = re.compile(r"\ufeff?AWS_\w*(KEY|TOKEN|ENDPOINT|REGION|FILE|BUNDLE)")
+_VARIABLE: Final = re.compile(
+    r"\ufeff?AWS_((SECRET_)?ACCESS_KEY|SESSION_TOKEN|ENDPOINT_URL|(DEFAULT_)?REGION|\w*FILE$)"
+)
 
 
 def flaw_of(url: str) -> str:
@@ -30,7 +32,8 @@ def flaw_of(url: str) -> str:
 
 def redacted(text: str) -> str:
     """Return a text without the logins and the queries of its URLs."""
-    return re.sub(r"(\?|%3F)\S+", r"\1...", re.sub(r"(?<=:)(/*)\S+@", r"\1...@", text))
+    text = re.sub(r"(\?|%3F)\S+", r"\1...", text)
+    return re.sub(r"(//|s3:)[^/\s]+:\S*@", r"\1...", text)
 
 
 def check_variables() -> None:
