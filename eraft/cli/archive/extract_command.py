@@ -14,7 +14,7 @@ from eraft.databases import BUCKET_OF, STANDALONE
 from eraft.errors import ConfigError
 from eraft.quoting import counted
 from eraft.tools import times
-from eraft.tools.archive.objects import Damaged, TooNew
+from eraft.tools.archive.objects import Damaged, Expired, TooNew
 from eraft.tools.archive.replaying import backup_parts, extraction
 from eraft.tools.archive.replaying.extraction import Moment
 from eraft.tools.archive.replaying.machine import Scratch
@@ -69,7 +69,7 @@ def run(args: argparse.Namespace) -> int:
         raise ConfigError("--history needs --before")
     try:
         _extract(Path(args.directory), args)
-    except TooNew:
+    except (TooNew, Expired):
         raise
     except Damaged as error:
         raise CommandFailed(f"{error}. {_AFTER_DAMAGE}") from None
