@@ -26,7 +26,6 @@ from bench.programs import BUILD, python_build, say
 from bench.scale import GROWTH, SET, WAIT_S, ScaledSystem
 from bench.systems import stop, wait_until
 from eraft.cli import main as cli
-from eraft.cli.archive.opening import now_ms
 from eraft.cli.arguments import positive
 from eraft.errors import EraftError
 from eraft.limits import MIB
@@ -36,6 +35,7 @@ from eraft.tools.archive.stores.directory import DirectoryStore
 from eraft.tools.archive.stores.listing import Listing
 from eraft.tools.bench.measuring import cpu_s
 from eraft.tools.terminal.layout import columns
+from eraft.tools.times import now_ms
 
 JOBS = 100_000
 PIPELINE = 8

@@ -15,13 +15,13 @@ from bench import s3_server
 from bench.programs import BUILD
 from bench.scale import WAIT_S, ScaledSystem
 from bench.systems import stop, wait_until
-from eraft.cli.archive.opening import now_ms
 from eraft.cli.arguments import positive
 from eraft.metaserver.table import ConfigTable
 from eraft.tools.archive import objects
 from eraft.tools.archive.objects import Base, Header, Track
 from eraft.tools.cluster_client import admin
 from eraft.tools.terminal.layout import columns
+from eraft.tools.times import now_ms
 
 DAY_MS = 86_400_000
 ERAFT = (sys.executable, "-m", "eraft", "archive")

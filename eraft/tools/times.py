@@ -1,6 +1,7 @@
 """Moments and durations as users write and read them. A moment is in Unix ms."""
 
 import re
+import time
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
@@ -15,6 +16,11 @@ _ISO_8601: Final = re.compile(
 )
 """Python's own reader guesses: it takes 14.05 for 14:00:00.05, and skips a PM."""
 _UNIT_MS: Final = {"s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
+
+
+def now_ms() -> int:
+    """Return the wall clock of this machine."""
+    return time.time_ns() // 1_000_000
 
 
 def shown(time_ms: int) -> str:

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 from redis import Redis
 
-from eraft.cli.archive.opening import now_ms
 from eraft.cli.main import main
 from eraft.tools.backup import replay_request
+from eraft.tools.times import now_ms
 from tests.cli.local import wait_until
 from tests.clients.job_libraries import JobLibrary
 from tests.clients.library import Missing

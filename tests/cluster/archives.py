@@ -16,11 +16,11 @@ import pytest
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-from eraft.cli.archive.opening import now_ms
 from eraft.tools.archive.contents import Archive, Unrestorable
 from eraft.tools.archive.stores import open_store
 from eraft.tools.backup import replay_request
 from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
+from eraft.tools.times import now_ms
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Cluster
 

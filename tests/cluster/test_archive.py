@@ -14,11 +14,11 @@ from pathlib import Path
 import pytest
 from redis import Redis, RedisError
 
-from eraft.cli.archive.opening import now_ms
 from eraft.tools import times
 from eraft.tools.archive.stores import open_store
 from eraft.tools.archive.stores.store import StoreFailed
 from eraft.tools.cluster_client import admin
+from eraft.tools.times import now_ms
 from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, eraft, wait_until
 from tests.cluster.archives import BUCKET, WEED, Archiver, has_bucket, ok, refused, s3_server

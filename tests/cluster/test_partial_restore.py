@@ -4,6 +4,7 @@ import itertools
 import re
 import subprocess
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -11,11 +12,11 @@ from redis import Redis
 from redis.exceptions import BusyLoadingError
 
 from eraft import limits
-from eraft.cli.archive.opening import now_ms
 from eraft.cli.main import main
 from eraft.tools import times
-from eraft.tools.backup import command_sender, group_copies, replay_request, restoring
+from eraft.tools.backup import command_sender, group_copies, markers, replay_request, restoring
 from eraft.tools.cluster_client import admin, status_report
+from eraft.tools.times import now_ms
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.archives import interrupt_at, ok
 from tests.cluster.nodes import Cluster, running
@@ -109,7 +110,7 @@ def test_an_interrupted_restore_is_shown_and_can_be_abandoned(
     own, directory = source.clients[3], source.cluster.directory
     own.set("other", 1)
     with monkeypatch.context() as patch:
-        interrupt_at(patch, 13, lambda: None)
+        interrupt_at(patch, 17, lambda: None)
         assert source.restore("--database", 3, "--replace", "--match", "queue") == 130
     assert "database 3 refuses clients until" in capsys.readouterr().err
     wait_until(lambda: source.cluster.status()["restoring"] == [3], "the status tells it")
@@ -244,19 +245,9 @@ def test_a_value_that_the_cluster_would_refuse_changes_nothing(
         assert "value_size_bytes" in capsys.readouterr().err and own.keys() == [b"later"]
 
 
-@pytest.mark.parametrize(
-    ("denied", "is_fenced"),
-    [(it, False) for it in ("-set", "-eraft.fill", "-flushdb", "-del", "resetkeys ~*__* ~*user:*")]
-    + [("-set", True)],
-)
-def test_a_user_who_lacks_any_right_changes_nothing(
-    source: Source, denied, is_fenced, monkeypatch, capsys
-) -> None:
+@contextmanager
+def rights(source: Source, rules: str) -> Iterator[None]:
     own = source.clients[3]
-    if is_fenced:
-        with monkeypatch.context() as patch:
-            interrupt_at(patch, 5, lambda: None)
-            assert source.restore("--database", 3, "--replace") == 130
 
     def change_rights(rule: str) -> None:
         own.execute_command("ACL", "SETUSER", "default", *rule.split())
@@ -264,16 +255,87 @@ def test_a_user_who_lacks_any_right_changes_nothing(
             with Redis.from_url(source.cluster.url(name)) as other:
                 wait_until(lambda: other.acl_list() == own.acl_list(), "all nodes know the rule")
 
-    change_rights(denied)
+    change_rights(rules)
     try:
-        matching = ("--match", "user:*") * (denied == "-del")
-        assert source.restore("--database", 3, "--replace", *matching) == 1
+        yield
     finally:
         change_rights("+@all allkeys")
+
+
+ONLY_USERS = "resetkeys ~*__eraft_restore__ ~*user:[12]"
+
+
+@pytest.mark.parametrize(
+    "denied", ["-set", "-eraft.fill", "-flushdb", "-del", ONLY_USERS, "resetkeys ~*[^e]"]
+)
+def test_a_user_who_lacks_any_right_changes_nothing(source: Source, denied, capsys) -> None:
+    with rights(source, denied):
+        matching = ("--match", "user:*") * (denied == "-del")
+        assert source.restore("--database", 3, "--replace", *matching) == 1
     assert "NOPERM" in capsys.readouterr().err
-    if is_fenced:
-        assert source.restore("--database", 3, "--abandon") == 0
     source.check(3)
+
+
+def test_a_rerun_behind_the_fence_checks_its_rights_before_it_flushes(
+    source: Source, monkeypatch, capsys
+) -> None:
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr("eraft.tools.backup.database_restore.DatabaseRestore.load", interrupt)
+        assert source.restore("--database", 3, "--replace") == 130
+    with rights(source, "-set"):
+        assert source.restore("--database", 3, "--replace") == 1
+    assert "NOPERM" in capsys.readouterr().err
+    assert source.restore("--database", 3, "--abandon") == 0
+    source.check(3)
+
+
+def test_a_user_needs_only_the_keys_that_are_loaded_or_deleted(source: Source, capsys) -> None:
+    flags = ("--database", 3, "--match", "user:*")
+    source.clients[3].set("user:2", "new")
+    source.clients[9].set("user:3", "new")
+    with rights(source, ONLY_USERS):
+        assert source.restore(*flags, "--replace") == 0
+        assert "2 keys were restored" in capsys.readouterr().out
+        assert source.restore(*flags, "--replace", "--into", 9, "--dry-run") == 1
+    source.check(3)
+    with rights(source, "-del"):
+        assert source.restore(*flags, "--into", 4) == 0
+
+
+def test_a_forbidden_key_that_comes_just_before_the_fence_leaves_the_database_open(
+    source: Source, monkeypatch
+) -> None:
+    send, own = replay_request.send, source.clients[3]
+
+    def racing(request, key, expected, wanted, commands):
+        if b'"loaded":-2' in wanted:
+            own.execute_command("ACL", "SETUSER", "other", "on", ">secret", "~*", "+@all")
+            with Redis.from_url(
+                source.cluster.url("n1", 3), username="other", password="secret"
+            ) as other:
+                other.set("user:3", 1)
+            own.acl_deluser("other")
+        return send(request, key, expected, wanted, commands)
+
+    monkeypatch.setattr(replay_request, "send", racing)
+    with rights(source, ONLY_USERS):
+        assert source.restore("--database", 3, "--match", "user:*", "--replace") == 1
+    assert own.dbsize() == 4
+
+
+def test_a_count_that_fails_is_not_zero_and_stops_only_a_dry_run(
+    source: Source, monkeypatch, capsys
+) -> None:
+    def refuse(_connection):
+        raise admin.Refused("as planned")
+
+    monkeypatch.setattr(group_copies, "_read_copy", refuse)
+    assert source.restore("--database", 3, "--replace", "--dry-run") == 1
+    assert source.restore("--database", 3, "--replace") == 0
+    assert "discards keys that cannot be counted" in capsys.readouterr().err
 
 
 def test_a_key_that_is_too_long_for_another_database_changes_nothing(
@@ -357,6 +419,42 @@ def test_a_full_disk_changes_nothing_in_cluster_mode(
         give_up_on_workers(matching, monkeypatch)
     let_nodes_tell(monkeypatch, room_bytes=1)
     assert main(matching) == 1 and client.get("k") == "new"
+
+
+def test_a_group_that_refuses_its_marker_does_not_keep_the_cluster_closed(
+    matching: list[str], client, monkeypatch
+) -> None:
+    pipeline, marking = admin.Connection.pipeline, admin.encode("SET", markers.by_bucket()[0], "")
+
+    def full(connection, data, count):
+        if marking in data:
+            return [admin.Refused("MISCONF eraft refuses writes")] * count
+        return pipeline(connection, data, count)
+
+    monkeypatch.setattr(admin.Connection, "pipeline", full)
+    assert main(matching) == 0 and client.get("k") == "old"
+
+
+@pytest.mark.parametrize("copy", [("backup", "create"), ("export",)])
+def test_a_copy_fails_if_a_restore_begins_meanwhile(
+    cluster: Cluster, matching: list[str], copy, tmp_path, monkeypatch, capsys
+) -> None:
+    leaders = group_copies.leaders
+
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    def racing(nodes):
+        found = leaders(nodes)
+        assert main(matching) == 130
+        return found
+
+    with monkeypatch.context() as patch:
+        patch.setattr(group_copies, "leaders", racing)
+        patch.setattr(command_sender.CommandSender, "send", interrupt)
+        status = main([*copy, str(tmp_path / "copy"), "--dir", str(cluster.directory)])
+    assert main(matching) == 0
+    assert status == 1 and "half restored" in capsys.readouterr().err
 
 
 def test_the_moment_that_undoes_a_restore_is_behind_the_last_write(

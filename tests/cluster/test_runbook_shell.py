@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from eraft.cli.archive.opening import now_ms
 from eraft.tools import times
+from eraft.tools.times import now_ms
 from tests.cli.local import WAIT_S, wait_until
 from tests.cluster.archives import Archiver, ok
 from tests.cluster.nodes import running

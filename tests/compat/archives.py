@@ -10,8 +10,8 @@ from pathlib import Path
 
 from redis import Redis
 
-from eraft.cli.archive.opening import now_ms
 from eraft.databases import BUCKET_OF
+from eraft.tools.times import now_ms
 from tests.cli.local import wait_until
 from tests.cluster.archives import Archiver, ok
 from tests.cluster.nodes import running

@@ -63,7 +63,7 @@ def _lines(report: dict[str, Any]) -> Iterator[str]:
     what = f"cluster {report['cluster']}, {report['mode']} mode"
     yield f"{report['url']}: {what}, {counted(report['objects'], 'log object')}"
     if report["from_ms"]:
-        age = duration(max(opening.now_ms() - report["to_ms"], 0) / 1000)
+        age = duration(max(times.now_ms() - report["to_ms"], 0) / 1000)
         yield f"restorable from {shown(report['from_ms'])} to {shown(report['to_ms'])} ({age} ago)"
     else:
         yield "!! no moment is restorable: some group has no complete base"

@@ -61,7 +61,7 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    if args.at is not None and args.at > opening.now_ms():
+    if args.at is not None and args.at > times.now_ms():
         raise ConfigError(
             f"{times.shown(args.at)} is in the future: check its zone, or give --latest"
         )

@@ -77,7 +77,7 @@ def _command_name(text: str) -> bytes:
 
 def run(args: argparse.Namespace) -> int:
     from_ms, to_ms = args.first or 0, schema.U63 if args.last is None else args.last
-    if from_ms > min(to_ms, opening.now_ms()):
+    if from_ms > min(to_ms, times.now_ms()):
         raise ConfigError(f"--from {times.shown(from_ms)} is later than --to, or in the future")
     if args.pushes is not None and (args.key is not None or args.command or args.json):
         raise ConfigError("--pushes takes neither --key, --command nor --json")

@@ -57,11 +57,7 @@ def position(text: str) -> Position:
 
 
 def moment(text: str) -> int:
-    return times.read_moment(text, now_ms())
-
-
-def now_ms() -> int:
-    return time.time_ns() // 1_000_000
+    return times.read_moment(text, times.now_ms())
 
 
 @contextmanager

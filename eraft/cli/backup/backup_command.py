@@ -13,6 +13,7 @@ from eraft.cli.backup import readers, restore_command
 from eraft.cli.flags.cluster_flags import add_nodes, all_nodes
 from eraft.errors import ConfigError
 from eraft.quoting import counted
+from eraft.tools import times
 from eraft.tools.backup import creation, group_copies, retention
 from eraft.tools.backup import format as backup_format
 from eraft.tools.failures import interruptible
@@ -77,7 +78,7 @@ def run_create(args: argparse.Namespace) -> int:
     if to_stream and sys.stdout.isatty():
         raise ConfigError("cannot write a backup to a terminal: pipe it into a program or a file")
     nodes, bar = all_nodes(args), ProgressBar("backup", bytes_per_s=args.bytes_per_s)
-    began_ms = time.time_ns() // 1_000_000
+    began_ms = times.now_ms()
     directory = Path(args.directory, retention.name(began_ms) if args.keep else "")
     copy = partial(creation.copy_cluster, nodes, began_ms, with_users=not args.without_users)
     with interruptible():

@@ -7,7 +7,6 @@ import os
 import shutil
 import sys
 import tempfile
-import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
@@ -19,9 +18,11 @@ from eraft.cli.flags.cluster_flags import all_nodes
 from eraft.databases import DATABASES
 from eraft.errors import ConfigError
 from eraft.quoting import counted
+from eraft.tools import times
 from eraft.tools.backup import format as backup_format
 from eraft.tools.backup import partial_restore, restoring, stream
 from eraft.tools.backup.command_reader import Command, Damaged
+from eraft.tools.backup.partial_restore import PartialRestore
 from eraft.tools.backup.selection import Needs, Selection, Tally
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed, interruptible, restated
@@ -112,42 +113,38 @@ def _restore(
     *,
     is_partial: bool,
 ) -> None:
-    checked, now_ms = reopen(), time.time_ns() // 1_000_000
-    _check_backup(nodes, checked, selection)
-    needs = Needs()
-    if isinstance(checked, backup_format.Reader) or is_partial or args.shift_ttls:
-        for commands in selection.of(checked.commands(readers.progress_bar("verify", checked).add)):
+    backup, needs, now_ms = reopen(), Needs(), times.now_ms()
+    _check_backup(nodes, backup, selection)
+    if isinstance(backup, backup_format.Reader) or is_partial or args.shift_ttls:
+        for commands in selection.of(backup.commands(readers.progress_bar("verify", backup).add)):
             if is_partial:
                 needs.add(commands)
         progress_line.clear()
-        backup = reopen()
-    else:
-        backup = checked
     if is_partial and not needs.bucket_bytes:
         raise CommandFailed("the backup has no such keys: nothing was changed")
     if args.shift_ttls:
-        selection = replace(selection, shift_ms=max(now_ms - checked.manifest.began_ms, 0))
+        selection = replace(selection, shift_ms=max(now_ms - backup.manifest.began_ms, 0))
     bar, tally = readers.progress_bar("count" if args.dry_run else "restore", backup), Tally(now_ms)
 
     def batches(selected: Selection) -> Iterator[list[Command]]:
-        return tally.count(selected.of(backup.commands(bar.add)))
+        return tally.count(selected.of(reopen().commands(bar.add)))
 
+    def all_commands() -> Iterator[bytes]:
+        for commands in selection.of(reopen().commands(readers.progress_bar("check", backup).add)):
+            yield from (it.data for it in commands)
+
+    part = PartialRestore(nodes, selection, needs, batches, args.replace, args.dry_run)
     if selection.database is not None:
-        name = partial_restore.name_of(checked.manifest, selection.database)
-        partial_restore.restore_database(
-            nodes, name, selection, needs, batches, replaces=args.replace, is_dry=args.dry_run
-        )
+        name = partial_restore.name_of(backup.manifest, selection.database)
+        part.into_database(name, all_commands())
     elif is_partial:
-        partial_restore.restore_matching(
-            nodes, selection, needs, batches(selection), replaces=args.replace, is_dry=args.dry_run
-        )
+        part.into_cluster()
     elif args.dry_run:
-        restoring.dry_run(nodes)
+        restoring.check(nodes, restoring.whole(nodes))
     else:
-        with partial_restore.hinting(
-            partial_restore.UNFINISHED.format("the cluster"), lambda: True, Damaged
-        ):
-            restoring.restore(nodes, batches(selection), lambda: backup.accounts)
+        scope, hint = restoring.whole(nodes), partial_restore.UNFINISHED.format("the cluster")
+        with partial_restore.hinting(hint, lambda: True, Damaged):
+            restoring.restore(nodes, scope, batches(selection), lambda: backup.accounts)
     for _ in batches(selection) if args.dry_run else ():
         pass
     progress_line.clear()

@@ -112,6 +112,10 @@ class CommandSender:
         commands = [Command(it, admin.encode(name, it, *args)) for it in keys]
         return self._execute(commands, self.timeout_s)
 
+    def set_unless_full(self, key: bytes) -> None:
+        """Make an empty string, but do not wait for a group whose disks are full."""
+        self._execute([Command(key, admin.encode("SET", key, ""))], self.timeout_s, "MISCONF")
+
     def wants_login(self) -> bool:
         """Whether the cluster requires authentication that this client lacks."""
         try:
@@ -177,8 +181,10 @@ class CommandSender:
         self._connections, self._pool = {}, ThreadPoolExecutor(_THREADS)
         self.timeout_s = _REMOVAL_TIMEOUT_S
 
-    def _execute(self, left: Sequence[Command], timeout_s: float) -> dict[bytes, Any]:
-        """Execute commands in any order, and return the replies by key."""
+    def _execute(
+        self, left: Sequence[Command], timeout_s: float, *tolerated: str
+    ) -> dict[bytes, Any]:
+        """Execute commands in any order, or up to a `tolerated` error; return replies by key."""
         deadline_s = time.monotonic() + timeout_s
         replies: dict[bytes, Any] = {}
         while left:
@@ -198,6 +204,8 @@ class CommandSender:
                 raise
             except EraftError as error:
                 why = str(error)
+            if why.startswith(tolerated):
+                break
             if left:
                 if time.monotonic() > deadline_s:
                     raise CommandFailed(f"{len(left)} commands were not executed: {why}")

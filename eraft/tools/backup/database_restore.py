@@ -9,21 +9,25 @@ from __future__ import annotations
 import secrets
 import time
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from itertools import islice
+from itertools import chain, islice
 from typing import Annotated, Final
 
 import orjson
 
 from eraft import schema
-from eraft.databases import BUCKET_OF, TAGS
+from eraft.databases import BUCKET_OF
+from eraft.metaserver.users import DEFAULT
 from eraft.quoting import counted, shown
 from eraft.shardkv import fence, replay
 from eraft.shardkv.types import row_commands
 from eraft.tools.backup import group_copies, replay_request
 from eraft.tools.backup.command_reader import Command
 from eraft.tools.backup.command_sender import CommandSender
+from eraft.tools.backup.replay_request import NEVER
 from eraft.tools.backup.selection import Selection
+from eraft.tools.cluster_client.credentials import mine
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed
 
@@ -65,6 +69,9 @@ class DatabaseRestore:
         self._nodes = nodes
         self.sender = sender
         self._selection = selection
+        user = group_copies.copy_accounts(nodes).users.get(mine.user or DEFAULT)
+        self.has_all_keys = user is not None and "~*" in user.keys
+        """Whether the user's right to one key proves the right to all."""
         self._read()
 
     @property
@@ -72,15 +79,13 @@ class DatabaseRestore:
         """GROUP:INDEX:NUMBER of the command that has fenced the database."""
         return f"{self._state.gid}:{self._position.decode()}"
 
-    def check(self, backup: str, samples: Iterable[bytes], *, replaces: bool) -> None:
+    def check(self, backup: str, commands: Iterable[bytes], *, replaces: bool) -> None:
         """Raise CommandFailed if the run would be refused at any step. Nothing is changed."""
         match, found, value = self._selection.match.hex(), self._checkpoint(), self._value
         if found is None:
-            key = replay.CHECKPOINTS[self.database]
-            if replay_request.send(self.sender.request, key, replay_request.NEVER, b"", [])[0]:
+            if self._is_importing():
                 raise CommandFailed(f"database {self.database} has an unfinished import")
-            if not replaces:
-                self._refuse_keys()
+            self._check_old_keys(replaces=replaces)
             gid = group_copies.current_table(self._nodes).owner(BUCKET_OF[self.database])
             found = _Checkpoint(backup, match, gid)
         elif (found.backup, found.match) != (backup, match):
@@ -92,23 +97,32 @@ class DatabaseRestore:
             loaded = counted(max(found.loaded, 0), "command")
             print(f"the unfinished restore resumes after {loaded} of the backup", flush=True)
         self._state, self._value = found, value  # a run that has begun meanwhile keeps its fence
-        if found.loaded == _FENCED:  # later, a full disk would refuse the samples before the flush
-            self._check_rights(samples)
+        if found.loaded == _FENCED:  # later, a full disk would refuse them before the flush
+            self._check_rights(chain([_FLUSH] * (self._selection.match == _ALL), commands))
 
-    def _check_rights(self, samples: Iterable[bytes]) -> None:
-        """Have each kind of command admitted, for a key that only a rule for all keys allows."""
-        key, checkpoint = TAGS[self.database] + secrets.token_bytes(8), fence.KEYS[self.database]
-        commands = [[it[0], key, *it[2:]] for it in row_commands.split(b"".join(samples))]
-        commands.append([b"FLUSHDB"] if self._selection.match == _ALL else [b"DEL", key])
-        for batch in replay_request.batched(map(row_commands.encode, commands)):
-            replay_request.send(self.sender.request, checkpoint, replay_request.NEVER, b"", batch)
+    def _is_importing(self) -> bool:
+        key = replay.CHECKPOINTS[self.database]
+        with suppress(CommandFailed):  # the user may lack this key, and the fence checks again
+            return bool(replay_request.send(self.sender.request, key, NEVER, b"", [])[0])
+        return False
+
+    def _check_old_keys(self, *, replaces: bool) -> None:
+        """Raise CommandFailed if the database has selected keys that this run may not delete."""
+        if not replaces:
+            self._refuse_keys()
+        elif self._selection.match != _ALL:
+            self._check_rights(islice(self._deletions(), 1 if self.has_all_keys else None))
+
+    def _check_rights(self, commands: Iterable[bytes]) -> None:
+        for batch in replay_request.batched(commands):
+            replay_request.send(self.sender.request, fence.KEYS[self.database], NEVER, b"", batch)
 
     def begin(self, *, replaces: bool) -> None:
         """Fence the database after `check`, or take over the unfinished run."""
         self._advance(self._state)
-        if self._state.loaded == _FENCED and not replaces:
+        if self._state.loaded == _FENCED:
             try:
-                self._refuse_keys()
+                self._check_old_keys(replaces=replaces)  # clients have written since `check`
             except CommandFailed:
                 self._open()
                 raise
@@ -140,12 +154,12 @@ class DatabaseRestore:
     def _clear(self) -> None:
         clearing = replace(self._state, loaded=_CLEARING)
         if self._selection.match != _ALL:
-            for batch in replay_request.batched(it.data for it in self._deletions()):
+            for batch in replay_request.batched(self._deletions()):
                 self._advance(clearing, batch)
         self._advance(replace(clearing, loaded=0), [_FLUSH] * (self._selection.match == _ALL))
 
-    def _deletions(self) -> Iterator[Command]:
-        return self._selection.deletions(self._nodes)
+    def _deletions(self) -> Iterator[bytes]:
+        return (it.data for it in self._selection.deletions(self._nodes))
 
     def _refuse_keys(self) -> None:
         if self._selection.match == _ALL:
@@ -187,7 +201,7 @@ class DatabaseRestore:
             raise CommandFailed(f"another restore has taken over database {self.database}")
 
     def _read(self) -> None:
-        self._request(replay_request.NEVER, b"", [])
+        self._request(NEVER, b"", [])
 
     def _request(self, expected: bytes, wanted: bytes, commands: list[bytes]) -> bytes | None:
         key = fence.KEYS[self.database]

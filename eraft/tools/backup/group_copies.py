@@ -18,6 +18,7 @@ from eraft.databases import BUCKET_OF
 from eraft.errors import EraftError
 from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
+from eraft.tools.backup import markers
 from eraft.tools.backup.format import Part, private
 from eraft.tools.cluster_client import admin, status_report
 from eraft.tools.cluster_client.elections import through_elections
@@ -106,14 +107,11 @@ def copy_accounts(nodes: Nodes) -> Accounts:
 
 def leaders(nodes: Nodes) -> dict[int, str]:
     """Return the admin address of the leader of each group to be copied, once all have one."""
-    found = through_elections(partial(_find_leaders, nodes), timeout_s=LEADER_S)
-    if (nodes.ask("STATUS").get("reserved_for") or "").startswith("eraft-"):  # a restore's user
-        raise CommandFailed("the cluster is half restored: finish or abandon that restore")
-    return found
+    return through_elections(partial(_find_leaders, nodes), timeout_s=LEADER_S)
 
 
 def _find_leaders(nodes: Nodes, only: int | None = None) -> dict[int, str]:
-    report = status_report.gather(dict(nodes.addresses))
+    report = status_report.gather(nodes.addresses)
     where = {node["node_id"]: node.get("asked", "") for node in report["nodes"]}
     found = {}
     for group in report["groups"]:
@@ -156,6 +154,7 @@ def copy_group(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> dict[s
     )
     with connection:
         while isinstance(data := _read_copy(connection), bytes):
+            markers.refuse_in(data)
             write(data)
             bar.add(len(data))
         return {**head, "keys": data}

@@ -1,4 +1,4 @@
-"""The keys that mark a reserved cluster as half restored, in the logs that an archive replays."""
+"""The keys that mark a reserved cluster as half restored, for archives, backups and exports."""
 
 from functools import cache
 from typing import Final
@@ -6,6 +6,9 @@ from typing import Final
 from eraft._impl import hashing
 from eraft.databases import BUCKET_OF, STANDALONE, TAGS
 from eraft.metaserver.table import ConfigTable
+from eraft.quoting import shown
+from eraft.shardkv.types import row_commands
+from eraft.tools.failures import CommandFailed
 
 _NAME: Final = b"__eraft_restoring__"
 _NUMBERS: Final = 110_000
@@ -27,3 +30,11 @@ def of_cluster(table: ConfigTable) -> list[bytes]:
 
 def is_marker(key: bytes) -> bool:
     return key.endswith(_NAME) and key == by_bucket()[hashing.bucket_of(key)]
+
+
+def refuse_in(commands: bytes) -> None:
+    """Raise CommandFailed if a group's copy has a marker, as a restore may begin at any time."""
+    for _, key, *_ in row_commands.split(commands) if _NAME in commands else ():
+        if is_marker(key):
+            what = f"the cluster is half restored, as its key {shown(key)} shows"
+            raise CommandFailed(f"{what}: finish or abandon that restore")

@@ -6,14 +6,13 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, nullcontext
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Final
 
 from eraft import features, limits
 from eraft.databases import BUCKET_OF, STANDALONE
 from eraft.errors import ConfigError, EraftError
-from eraft.metaserver.table import ConfigTable
 from eraft.quoting import counted
 from eraft.tools import times
 from eraft.tools.backup import clock_offsets, group_copies, restoring
@@ -26,7 +25,7 @@ from eraft.tools.backup.selection import Needs, Selection
 from eraft.tools.cluster_client import admin, status_report
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed, if_interrupted
-from eraft.tools.terminal import layout
+from eraft.tools.terminal import layout, progress_line
 
 UNFINISHED: Final = "{} refuses clients until you run this command again and it finishes"
 _OR_ABANDON: Final = UNFINISHED + ", or add --abandon"
@@ -51,20 +50,21 @@ def check_cluster(nodes: Nodes, selection: Selection) -> None:
         )
 
 
-def _tell_discarded(nodes: Nodes, sender: CommandSender, selection: Selection) -> None:
-    """Print the number of keys that are replaced, and of the elements that may be jobs."""
+def _count_discarded(nodes: Nodes, sender: CommandSender, selection: Selection) -> str:
+    """Return the number of keys that are replaced, and of the elements that may be jobs."""
     keys, elements, deletions = 0, 0, selection.deletions(nodes)
-    try:
-        while batch := [it.key for it in islice(deletions, _COUNTED_AT_ONCE)]:
-            keys += len(batch)
+    while batch := [it.key for it in islice(deletions, _COUNTED_AT_ONCE)]:
+        keys += len(batch)
+        try:
             types = sender.for_each("TYPE", batch)
             for kind, name in _LENGTHS.items():
                 lengths = sender.for_each(name, [it for it in batch if types[it] == kind])
                 elements += sum(lengths.values())
-        jobs = f"with {counted(elements, 'element')} of lists, sorted sets and streams"
-    except (admin.Refused, KeyRefused) as error:  # a restore needs no right to read
-        keys, jobs = keys + sum(1 for _ in deletions), f"whose elements are not counted: {error}"
-    print(f"--replace discards {counted(keys, 'key')}, {jobs}", file=sys.stderr)
+        except (admin.Refused, KeyRefused) as error:  # a restore needs no right to read
+            keys += sum(1 for _ in deletions)
+            return f"{counted(keys, 'key')}, whose elements are not counted: {error}"
+    jobs = f"{counted(elements, 'element')} of lists, sorted sets and streams"
+    return f"{counted(keys, 'key')}, with {jobs}"
 
 
 def _tell_undo(what: str, moment: str) -> None:
@@ -82,59 +82,69 @@ def name_of(manifest: backup_format.Manifest, database: int) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
-def restore_matching(
-    nodes: Nodes,
-    selection: Selection,
-    needs: Needs,
-    batches: Iterator[list[Command]],
-    *,
-    replaces: bool,
-    is_dry: bool,
-) -> None:
-    def on_closed(sender: CommandSender) -> None:
-        _check_needs(nodes, sender, needs)
-        if replaces:
-            time.sleep(_UNDO_MARGIN_S)
-            _tell_undo("keys", f"--at {times.shown(time.time_ns() // 1_000_000)}")
-            time.sleep(_UNDO_MARGIN_S)
+@dataclass(frozen=True, slots=True)
+class PartialRestore:
+    """The restore of a selection whose backup is verified."""
 
-    if not restoring.is_reserved(nodes):  # before clients notice anything
-        with closing(CommandSender(restoring.client_addresses(nodes))) as sender:
-            _check_needs(nodes, sender, needs)
-            if replaces:
-                _tell_discarded(nodes, sender, selection)
-    if is_dry:
-        restoring.dry_run(nodes, selection, replaces=replaces)
-        return
-    with hinting(_OR_ABANDON.format(_CLUSTER), lambda: restoring.is_reserved(nodes)):
-        restoring.restore_matching(nodes, selection, batches, on_closed, replaces=replaces)
+    nodes: Nodes
+    selection: Selection
+    needs: Needs
+    batches: Callable[[Selection], Iterator[list[Command]]]
+    replaces: bool
+    is_dry: bool
 
-
-def restore_database(
-    nodes: Nodes,
-    name: str,
-    selection: Selection,
-    needs: Needs,
-    batches: Callable[[Selection], Iterator[list[Command]]],
-    *,
-    replaces: bool,
-    is_dry: bool,
-) -> None:
-    with _database(nodes, selection, is_dry=is_dry) as run:
-        bucket = BUCKET_OF[run.database]
-        if not run.is_fenced:
-            _check_needs(nodes, run.sender, needs)
-        run.check(name, needs.samples.values(), replaces=replaces)
-        offset_ms = offsets_ms[bucket] if (offsets_ms := clock_offsets.by_bucket(nodes)) else 0
-        if replaces and not run.is_fenced:
-            _tell_discarded(nodes, run.sender, selection)
-        if is_dry:
+    def into_cluster(self) -> None:
+        """Load the keys while the whole cluster refuses clients."""
+        nodes, selection, replaces = self.nodes, self.selection, self.replaces
+        if not restoring.is_reserved(nodes):  # before clients notice anything
+            with closing(CommandSender(restoring.client_addresses(nodes))) as sender:
+                _check_needs(nodes, sender, self.needs)
+                if replaces:
+                    self._tell_discarded(sender)
+        scope = restoring.matching(nodes, selection, replaces=replaces)
+        if self.is_dry:
+            restoring.check(nodes, scope)
             return
-        run.begin(replaces=replaces)
-        if replaces:
-            moment = f"--database {run.database} --before {run.position}"
-            _tell_undo(f"keys of database {run.database}", moment)
-        run.load(batches(replace(selection, shift_ms=selection.shift_ms + offset_ms)))
+        scope = scope._replace(on_closed=self._on_closed)
+        hint = hinting(_OR_ABANDON.format(_CLUSTER), lambda: restoring.is_reserved(nodes))
+        with hint, group_copies.moves_held(nodes):
+            restoring.restore(nodes, scope, self.batches(selection))
+
+    def _on_closed(self, sender: CommandSender) -> None:
+        _check_needs(self.nodes, sender, self.needs)
+        if self.replaces:
+            time.sleep(_UNDO_MARGIN_S)
+            _tell_undo("keys", f"--at {times.shown(times.now_ms())}")
+            time.sleep(_UNDO_MARGIN_S)
+
+    def into_database(self, name: str, commands: Iterator[bytes]) -> None:
+        """Load the keys behind a fence. All `commands` are read only to check key patterns."""
+        nodes, selection, replaces = self.nodes, self.selection, self.replaces
+        with _database(nodes, selection, is_dry=self.is_dry) as run:
+            bucket, samples = BUCKET_OF[run.database], self.needs.samples.values()
+            if not run.is_fenced:
+                _check_needs(nodes, run.sender, self.needs)
+            run.check(name, samples if run.has_all_keys else commands, replaces=replaces)
+            progress_line.clear()
+            offset_ms = offsets_ms[bucket] if (offsets_ms := clock_offsets.by_bucket(nodes)) else 0
+            if replaces and not run.is_fenced:
+                self._tell_discarded(run.sender)
+            if self.is_dry:
+                return
+            run.begin(replaces=replaces)
+            if replaces:
+                moment = f"--database {run.database} --before {run.position}"
+                _tell_undo(f"keys of database {run.database}", moment)
+            run.load(self.batches(replace(selection, shift_ms=selection.shift_ms + offset_ms)))
+
+    def _tell_discarded(self, sender: CommandSender) -> None:
+        try:
+            count = _count_discarded(self.nodes, sender, self.selection)
+        except EraftError as error:  # a flush needs no list of keys from the leader's admin port
+            if self.is_dry:
+                raise
+            count = f"keys that cannot be counted: {error}"
+        print(f"--replace discards {count}", file=sys.stderr)
 
 
 @contextmanager
@@ -170,11 +180,7 @@ def _check_needs(nodes: Nodes, sender: CommandSender, needs: Needs) -> None:
             f"the backup has a value of {needs.value_bytes} bytes, and the cluster takes"
             f" {max_bytes}: raise `value_size_bytes`"
         )
-    _check_room(nodes, needs)
-
-
-def _check_room(nodes: Nodes, needs: Needs) -> None:
-    table, by_node = ConfigTable.from_dict(nodes.ask("STATUS", "TABLE")), Counter[int]()
+    table, by_node = group_copies.current_table(nodes), Counter[int]()
     owners = table.owners()
     for bucket, size_bytes in needs.bucket_bytes.items():
         by_node.update(dict.fromkeys(table.groups[owners[bucket]].node_ids, size_bytes))

@@ -44,7 +44,7 @@ class Unfit(CommandFailed):
     """The cluster has keys that the restore would replace, or cannot take the new ones."""
 
 
-class _Scope(NamedTuple):
+class Scope(NamedTuple):
     """The keys that a restore takes over."""
 
     user: str
@@ -73,26 +73,23 @@ def client_addresses(nodes: Nodes) -> dict[str, str]:
     return {it: direct.get(it, it) for it in found}
 
 
-def dry_run(nodes: Nodes, selection: Selection | None = None, *, replaces: bool = False) -> None:
-    """Raise CommandFailed if the restore of all keys, or of the selected ones, could not begin."""
-    _check(nodes, _matching(nodes, selection, replaces=replaces) if selection else _whole(nodes))
-
-
-def _whole(nodes: Nodes) -> _Scope:
-    def check() -> None:
+def whole(nodes: Nodes) -> Scope:
+    def check_keys() -> None:
         # In a reserved cluster, nobody could end the restore of that database.
-        for database in status_report.ask_usage(status_report.gather(dict(nodes.addresses)))[
-            "restoring"
-        ]:
+        for database in status_report.ask_usage(status_report.gather(nodes.addresses))["restoring"]:
             raise Unfit(f"database {database} has an unfinished restore: finish or abandon that")
-        _refuse_keys(_count_keys(nodes))
+        if keys := _count_keys(nodes):
+            raise Unfit(
+                f"the cluster has {counted(keys, 'key')}: a restore needs an empty one, unless"
+                " --database or --match chooses a part"
+            )
 
     def clear(sender: CommandSender, marked: list[bytes]) -> None:
         while _count_keys(nodes):  # those of an interrupted restore
             through_elections(lambda: _delete_keys(nodes, sender))
         sender.for_each("SET", marked, "")
 
-    return _Scope(_USER, check, clear)
+    return Scope(_USER, check_keys, clear)
 
 
 def is_reserved(nodes: Nodes) -> bool:
@@ -103,25 +100,25 @@ def is_reserved(nodes: Nodes) -> bool:
         return True
 
 
-def _matching(nodes: Nodes, selection: Selection, *, replaces: bool) -> _Scope:
-    def check() -> None:
+def matching(nodes: Nodes, selection: Selection, *, replaces: bool) -> Scope:
+    def check_keys() -> None:
         if not replaces and (keys := sum(1 for _ in selection.deletions(nodes))):
             what = f"the cluster has {counted(keys, 'key')} under that pattern"
             raise Unfit(f"{what}: give --replace to delete what is there")
 
     def clear(sender: CommandSender, marked: list[bytes]) -> None:
-        exists = sender.for_each("EXISTS", marked)  # a full disk must not stop a rerun's deletions
-        sender.for_each("SET", [it for it in marked if not exists[it]], "")
-        deletions = (it for it in selection.deletions(nodes) if it.key not in exists)
+        for key in marked:  # a full disk must not stop the deletions, and one marker is enough
+            sender.set_unless_full(key)
+        deletions = (it for it in selection.deletions(nodes) if it.key not in marked)
         while batch := [*islice(deletions, _DELETED_AT_ONCE)]:
             sender.send(batch)
 
     legible = re.sub(rb"[^\w.:-]", b"_", selection.match[:24]).decode()  # as `schema.name` allows
     digest = hashlib.sha256(selection.match).hexdigest()[:16]
-    return _Scope(f"{_MATCH_USER}{legible}-{digest}-", check, clear)
+    return Scope(f"{_MATCH_USER}{legible}-{digest}-", check_keys, clear)
 
 
-def _check(nodes: Nodes, scope: _Scope) -> Accounts:
+def check(nodes: Nodes, scope: Scope) -> Accounts:
     """Return the users, unless the restore has to be refused before clients notice anything."""
     accounts = group_copies.copy_accounts(nodes)
     if not accounts.only:
@@ -136,7 +133,7 @@ def _check(nodes: Nodes, scope: _Scope) -> Accounts:
 
 
 @contextmanager
-def _reserved(nodes: Nodes, scope: _Scope) -> Iterator[tuple[CommandSender, admin.Connection]]:
+def _reserved(nodes: Nodes, scope: Scope) -> Iterator[tuple[CommandSender, admin.Connection]]:
     """Reserve the cluster for the yielded connections, and clear the scope. An error keeps it so.
 
     The cluster is reserved for a separate user until the scope has passed its check. So a rerun
@@ -146,7 +143,7 @@ def _reserved(nodes: Nodes, scope: _Scope) -> Iterator[tuple[CommandSender, admi
     addresses, mode = client_addresses(nodes), backup_format.mode_of(nodes)
     password, run = secrets.token_hex(32).encode(), secrets.token_hex(4)
     checker, user = _CHECK_USER + run, scope.user + run
-    accounts, marked = _check(nodes, scope), markers.of_cluster(group_copies.current_table(nodes))
+    accounts, marked = check(nodes, scope), markers.of_cluster(group_copies.current_table(nodes))
     interrupted = accounts.only.startswith(scope.user)
     rules = ("reset", "on", f"#{hashlib.sha256(password).hexdigest()}", "~*", "+@all")
     for name in (checker, user):
@@ -194,14 +191,6 @@ def _delete_own_users(operator: admin.Connection, *users: str) -> None:
                 raise
 
 
-def _refuse_keys(keys: int) -> None:
-    if keys:
-        raise Unfit(
-            f"the cluster has {counted(keys, 'key')}: a restore needs an empty one, unless"
-            " --database or --match chooses a part"
-        )
-
-
 def _await_tickets(nodes: Nodes) -> None:
     """Wait until no worker can pop from a list that is being loaded, nor return a job to it."""
 
@@ -214,16 +203,14 @@ def _await_tickets(nodes: Nodes) -> None:
 
 def _reserve(nodes: Nodes, operator: admin.Connection, user: str) -> None:
     """Reserve the cluster for a user; return when all nodes enforce that."""
+
+    def check_nodes() -> None:
+        for node in status_report.gather(nodes.addresses)["nodes"]:
+            if node.get("reserved_for", user) != user:
+                raise CommandFailed(f"node {node['node_id']} has not stopped serving clients")
+
     _change_users(operator, "RESERVE", user)
-    deadline_s = time.monotonic() + _KNOWN_S
-    while True:
-        report = status_report.gather(dict(nodes.addresses))
-        late = [it for it in report["nodes"] if it.get("reserved_for", user) != user]
-        if not late:
-            return
-        if time.monotonic() > deadline_s:
-            raise CommandFailed(f"node {late[0]['node_id']} has not stopped serving clients")
-        time.sleep(0.05)
+    through_elections(check_nodes, timeout_s=_KNOWN_S)
 
 
 @contextmanager
@@ -248,21 +235,15 @@ def _awaiting_release(nodes: Nodes, user: str, password: bytes) -> Iterator[None
 
 def logged_in(where: str, user: str, password: bytes) -> admin.Connection:
     """Return a connection to a node, once it knows the new user."""
-    deadline_s = time.monotonic() + _KNOWN_S
-    while True:
-        try:
-            return admin.Connection(where, login=Credentials(user, password, mine.context))
-        except admin.Refused:
-            if time.monotonic() > deadline_s:
-                raise
-            time.sleep(0.05)
+    connect = partial(admin.Connection, where, login=Credentials(user, password, mine.context))
+    return through_elections(connect, timeout_s=_KNOWN_S, retried=admin.Refused)
 
 
 def _count_keys(nodes: Nodes) -> int:
     """Return how many keys there are; CommandFailed if a group cannot tell, even after a while."""
 
     def count() -> int:
-        report = status_report.gather(dict(nodes.addresses), count_keys=True)
+        report = status_report.gather(nodes.addresses, count_keys=True)
         groups = [it for it in report["groups"] if it["gid"] != METASERVER_GID and not it["empty"]]
         # A new leader may not have applied all writes before it serves.
         if silent := [it["gid"] for it in groups if not it["serving"] or it["keys"] is None]:
@@ -275,7 +256,7 @@ def _count_keys(nodes: Nodes) -> int:
 
 
 def _delete_keys(nodes: Nodes, sender: CommandSender) -> None:
-    report = status_report.gather(dict(nodes.addresses))
+    report = status_report.gather(nodes.addresses)
     kind = "client" if mine.context is None else "client_tls"
     leaders = {group["leader"] for group in report["groups"] if group["gid"] != METASERVER_GID}
     for node in report["nodes"]:
@@ -284,10 +265,13 @@ def _delete_keys(nodes: Nodes, sender: CommandSender) -> None:
 
 
 def restore(
-    nodes: Nodes, batches: Iterable[list[Command]], users: Callable[[], Accounts | None]
+    nodes: Nodes,
+    scope: Scope,
+    batches: Iterable[list[Command]],
+    users: Callable[[], Accounts | None] = lambda: None,
 ) -> None:
     """Load the keys, and then the users; the cluster is open for all when this returns."""
-    with _reserved(nodes, _whole(nodes)) as (sender, operator):
+    with _reserved(nodes, scope) as (sender, operator):
         sender.offsets_ms = clock_offsets.by_bucket(nodes)
         for commands in batches:
             sender.send(commands)
@@ -295,28 +279,12 @@ def restore(
             _restore_accounts(accounts, sender, operator)
 
 
-def restore_matching(
-    nodes: Nodes,
-    selection: Selection,
-    batches: Iterable[list[Command]],
-    on_closed: Callable[[CommandSender], None],
-    *,
-    replaces: bool,
-) -> None:
-    """Load the selected keys; all others, and the users, stay."""
-    scope = _matching(nodes, selection, replaces=replaces)._replace(on_closed=on_closed)
-    with group_copies.moves_held(nodes), _reserved(nodes, scope) as (sender, _):
-        sender.offsets_ms = clock_offsets.by_bucket(nodes)
-        for commands in batches:
-            sender.send(commands)
-
-
 def abandon_matching(nodes: Nodes, selection: Selection) -> bool:
-    """End an interrupted `restore_matching`; return whether its keys had to be deleted."""
+    """End an interrupted restore of some keys; return whether its keys had to be deleted."""
     only = group_copies.copy_accounts(nodes).only
     if not only:
         raise CommandFailed("the cluster has no unfinished restore")
-    scope = _matching(nodes, selection, replaces=True)
+    scope = matching(nodes, selection, replaces=True)
     if only.startswith(_CHECK_USER):  # it has changed nothing
         scope = scope._replace(user=_CHECK_USER + "end-", clear=lambda *_: None)
     with group_copies.moves_held(nodes), _reserved(nodes, scope):

@@ -22,7 +22,7 @@ from eraft.shardkv.types.value_types import (
 )
 from eraft.tools.cluster_client import admin
 from eraft.tools.importer.left_behind import TOO_LARGE, Unsupported
-from eraft.tools.importer.source import now_ms
+from eraft.tools.times import now_ms
 
 Ask: TypeAlias = Callable[..., Any]
 """Returns the source's reply to a command."""

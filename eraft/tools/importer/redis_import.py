@@ -15,6 +15,7 @@ from eraft.shardkv.types import pieces
 from eraft.shardkv.types.elements import Element
 from eraft.shardkv.types.pieces import Cutter, Piece
 from eraft.shardkv.types.value_types import HASH, STREAM
+from eraft.tools import times
 from eraft.tools.cluster_client import admin
 from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import source
@@ -147,7 +148,7 @@ class _Copier:
         """Return the expiry time in the cluster, 0 for none, from a reply to `_expiry`."""
         if reply < 0:
             return 0
-        later_ms = source.now_ms() + self._ahead_ms if self._expiry == "PTTL" else self._shift_ms
+        later_ms = times.now_ms() + self._ahead_ms if self._expiry == "PTTL" else self._shift_ms
         return min(max(reply + later_ms, 1), INT64_MAX)
 
     def copy(self, names: list[bytes]) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import socket
-import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
@@ -18,6 +17,7 @@ from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.importer.access import tls, url
 from eraft.tools.importer.access.connection import Connection, Dialing, is_socket
 from eraft.tools.settings import address
+from eraft.tools.times import now_ms
 
 ANSWER_S: Final = 60.0
 """As Redis's own `repl-timeout`."""
@@ -254,11 +254,6 @@ def clock_ahead_ms(ask_time: Callable[[], Any]) -> int:
     except admin.Refused:
         return 0
     return int(reply[0]) * 1000 + int(reply[1]) // 1000 - (before_ms + now_ms()) // 2
-
-
-def now_ms() -> int:
-    """Return the wall clock of this machine."""
-    return time.time_ns() // 1_000_000
 
 
 class Info(dict[str, str]):

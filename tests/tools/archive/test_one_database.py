@@ -101,6 +101,21 @@ def test_the_latest_state_is_not_taken_from_a_source_that_is_behind() -> None:
     assert keys_of(scratch, extraction.latest(scratch, BUCKET)) == {"k": "1"}
 
 
+def test_the_state_before_a_command_is_not_taken_from_a_source_that_is_just_behind(
+    monkeypatch,
+) -> None:
+    monkeypatch.setattr(extraction, "BEHIND_MS", 60_000)
+    site = Site()
+    site.mark()
+    site.archiver.paused = {site.owner(0)}
+    site.move(0, site.owner(site.other_database()))
+    site.ask("SET k 1")
+    site.ask("DEL k")
+    scratch, (*_, deletion) = site.scratch(), site.writes()
+    moment = extraction.before(scratch, deletion.position, bucket=BUCKET)
+    assert keys_of(scratch, moment) == {"k": "1"}
+
+
 @pytest.mark.parametrize("bucket", [None, BUCKET])
 def test_the_progress_only_goes_forward(bucket) -> None:
     site, shares = Site(3), []
@@ -108,7 +123,8 @@ def test_the_progress_only_goes_forward(bucket) -> None:
     scratch = site.scratch()
     scratch.archive.on_read = lambda _, share: shares.append(share)
     extraction.latest(scratch, bucket)
-    assert shares == sorted(shares) and shares[0] < 0.5 and shares[-1] == pytest.approx(1)
+    assert shares == sorted(shares) and shares[0] < 0.5 and shares[-1] > 0.8
+    assert shares[-2] < shares[-1], "the bar still moves in the last group"
 
 
 def test_a_restore_that_a_group_lacks_wholly_is_unfinished() -> None:

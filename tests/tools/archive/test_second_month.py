@@ -10,9 +10,9 @@ from redis import Redis
 
 from bench.archive_age import DAY_MS, past_objects
 from bench.s3_server import CUT, SLOW_DOWN
-from eraft.cli.archive.opening import now_ms
 from eraft.tools.archive import objects
 from eraft.tools.cluster_client import admin
+from eraft.tools.times import now_ms
 from tests.cli.local import WAIT_S, eraft, wait_until
 from tests.cluster.archives import Archiver, ok, refused
 from tests.cluster.nodes import Node, running

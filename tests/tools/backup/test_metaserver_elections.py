@@ -61,7 +61,7 @@ def test_a_silent_metaserver_spoils_no_copy(answering, monkeypatch, capsys, tmp_
         assert export.libraries_of(nodes) == []
 
         refused[:] = [USERS]
-        restoring.restore(nodes, [], lambda: None)
+        restoring.restore(nodes, restoring.whole(nodes), [], lambda: None)
         assert not refused
         assert "warning" not in capsys.readouterr().err
 
@@ -98,7 +98,7 @@ def test_a_restore_repeats_each_change_of_users(answering, monkeypatch, tmp_path
 
     def check(nodes: Nodes) -> None:
         accounts = Accounts().with_user("shop", ["on"])
-        restoring.restore(nodes, [], lambda: accounts)
+        restoring.restore(nodes, restoring.whole(nodes), [], lambda: accounts)
         found = group_copies.copy_accounts(nodes)
         assert (found.only, found.users) == ("", accounts.users)
 

@@ -11,6 +11,7 @@ import pytest
 from eraft import limits
 from eraft.databases import STANDALONE
 from eraft.shardkv.types import row_commands
+from eraft.tools import times
 from eraft.tools.backup.rdb_writer import DIALECTS, RdbWriter
 from eraft.tools.backup.redis_commands import Exporter, library_command
 from eraft.tools.importer import redis_collections, redis_import, source
@@ -150,7 +151,7 @@ def test_large_values_of_a_server_do_not_end_the_import(server: Connection) -> N
 def test_a_server_s_expiry_times_stay_as_they_are(server: Connection) -> None:
     if make_dumps.name_of(server) == "redis-6.2":
         pytest.skip("it has no PEXPIRETIME")
-    times_ms = {b"near": source.now_ms() + 1_000_123, b"never": 2**63 - 1}
+    times_ms = {b"near": times.now_ms() + 1_000_123, b"never": 2**63 - 1}
     for name, time_ms in times_ms.items():
         server.execute(b"SET", name, b"v", b"PXAT", b"%d" % time_ms)
         server.pipeline(

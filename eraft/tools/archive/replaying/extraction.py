@@ -42,7 +42,7 @@ class Moment:
     time_ms: int
     bucket: int | None
     """The only one that is wanted, None for all."""
-    plans: dict[int, tuple[Stretch, Callable[[Replay], None]]] = field(default_factory=dict)
+    pending: dict[int, tuple[Stretch, Callable[[Replay], None]]] = field(default_factory=dict)
     """By group that is not replayed yet: its stretch, and the call that applies its entries."""
     replays: dict[int, Replay] = field(default_factory=dict)
     """By group."""
@@ -63,7 +63,9 @@ class _Progress:
         self._report, archive.on_read = archive.on_read, self._on_read
 
     def expect(self, stretches: Iterable[Stretch]) -> None:
-        self._objects_left = sum(it.pieces + last + 1 - it.sequence for _, it, last in stretches)
+        """Spread the rest of the bar over these, but for a tenth: a move may add another pass."""
+        objects = sum(it.pieces + last + 1 - it.sequence for _, it, last in stretches)
+        self._objects_left = objects + objects // 9 + 1
 
     def _on_read(self, size_bytes: int, _share: float) -> None:
         if self._objects_left:
@@ -76,7 +78,7 @@ def at(scratch: Scratch, time_ms: int, bucket: int | None = None) -> Moment:
     """Replay all writes that were acknowledged before a moment, and none that began behind it."""
     moment = Moment(time_ms, bucket)
     for track in scratch.archive.newest.tracks:
-        _plan_until(scratch, moment, track.gid, time_ms)
+        _cut_at(scratch, moment, track.gid, time_ms)
     return _replayed(scratch, moment)
 
 
@@ -88,10 +90,10 @@ def latest(scratch: Scratch, bucket: int | None = None) -> Moment:
     for track in tracks:
         moment.ends_ms[track.gid] = track.covered_ms
         if track.base is None:
-            _plan_until(scratch, moment, track.gid, max(track.covered_ms, 1))
+            _cut_at(scratch, moment, track.gid, max(track.covered_ms, 1))
         else:
             stretch = Stretch(track.gid, track.base, archive.newest.sequence)
-            moment.plans[track.gid] = stretch, Replay.run
+            moment.pending[track.gid] = stretch, Replay.run
     return _replayed(scratch, moment)
 
 
@@ -110,13 +112,13 @@ def before(
             replay.apply(entry._replace(track=replace(entry.track, digest=None, skips=skips)))
 
     moment = Moment(entry.time_ms, bucket, exact_gid=gid)
-    moment.plans[gid] = archive.stretch_before(header, gid, lambda it: it.index >= index), cut
+    moment.pending[gid] = archive.stretch_before(header, gid, lambda it: it.index >= index), cut
     for track in archive.newest.tracks:
         time_ms = entry.time_ms - 1  # the other flushes of a FLUSHALL may have the same time
         if 0 < track.covered_ms < time_ms and not track.is_removed:
             time_ms = moment.ends_ms[track.gid] = track.covered_ms
         if track.gid != gid:
-            _plan_until(scratch, moment, track.gid, time_ms)
+            _cut_at(scratch, moment, track.gid, time_ms)
     return _replayed(scratch, moment)
 
 
@@ -150,24 +152,24 @@ def _numbers_from(entry: Entry, position: Position) -> range:
     return range(position.number, len(commands) + 1)
 
 
-def _plan_until(scratch: Scratch, moment: Moment, gid: int, time_ms: int) -> None:
+def _cut_at(scratch: Scratch, moment: Moment, gid: int, time_ms: int) -> None:
     try:
         stretch = scratch.archive.stretch_at(gid, time_ms)
     except Unrestorable as why:
         moment.lacking[gid] = why
         return
-    moment.plans[gid] = stretch, lambda replay: replay.run(lambda it: it.time_ms > time_ms)
+    moment.pending[gid] = stretch, lambda replay: replay.run(lambda it: it.time_ms > time_ms)
 
 
 def _replayed(scratch: Scratch, moment: Moment) -> Moment:
     """Replay all groups, or follow one bucket from the base that has it until a group serves it."""
-    plans, bucket, progress = moment.plans, moment.bucket, _Progress(scratch.archive)
-    gids = [*plans]
+    pending, bucket, progress = moment.pending, moment.bucket, _Progress(scratch.archive)
+    gids = [*pending]
     if bucket is not None:
-        gids.sort(key=lambda it: -scratch.epoch_in_base(plans[it][0], bucket))
+        gids.sort(key=lambda it: -scratch.epoch_in_base(pending[it][0], bucket))
     while gids:
-        progress.expect(plans[it][0] for it in (gids if bucket is None else gids[:1]))
-        stretch, cut = plans.pop(gids.pop(0))
+        progress.expect(pending[it][0] for it in (gids if bucket is None else gids[:1]))
+        stretch, cut = pending.pop(gids.pop(0))
         moment.replays[stretch.gid] = replay = Replay(scratch, stretch)
         cut(replay)
         replay.write()
@@ -183,14 +185,15 @@ def _replayed(scratch: Scratch, moment: Moment) -> Moment:
 def _is_holder(moment: Moment, replay: Replay, bucket: int) -> bool:
     """Return whether a group serves a bucket. One that is behind may have handed it over since."""
     behind_ms = moment.time_ms - moment.ends_ms.get(replay.gid, moment.time_ms)
-    return behind_ms <= BEHIND_MS and replay.run_of(bucket).state in SERVED
+    tolerated_ms = BEHIND_MS if moment.is_latest else 0  # no two groups end at the same time
+    return behind_ms <= tolerated_ms and replay.run_of(bucket).state in SERVED
 
 
 def shares(scratch: Scratch, moment: Moment) -> list[Share]:
     """Return states that together have each wanted bucket once; raises Unrestorable."""
     left = bytearray(moment.bucket in (None, it) for it in range(BUCKETS))
     found = dict[Replay, bytearray]()
-    for replay, run in sorted(_holdings(moment), key=partial(_rank, moment), reverse=True):
+    for replay, run in sorted(_holdings(moment), key=partial(_precedence, moment), reverse=True):
         span = slice(run.start, run.end + 1)
         if 1 not in left[span]:
             continue
@@ -214,7 +217,7 @@ def _holdings(moment: Moment) -> Iterator[tuple[Replay, Run]]:
         yield from ((replay, it) for it in runs if it.state not in (State.NONE, State.IMPORTING))
 
 
-def _rank(moment: Moment, holding: tuple[Replay, Run]) -> tuple[bool, bool, int, bool]:
+def _precedence(moment: Moment, holding: tuple[Replay, Run]) -> tuple[bool, bool, int, bool]:
     replay, run = holding
     is_exact = replay.gid == moment.exact_gid and run.state in SERVED
     return is_exact, run.state is not State.GONE, run.epoch, run.state is State.OWNED

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
@@ -16,6 +15,7 @@ from eraft.shardkv.command_table import tags, validation
 from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, parse_int
 from eraft.shardkv.types.row_commands import encode
+from eraft.tools import times
 from eraft.tools.cluster_client import admin
 from eraft.tools.failures import CommandFailed
 from eraft.tools.importer.destination import Destination
@@ -354,7 +354,7 @@ def _at_its_time(spec: CommandSpec, args: list[bytes]) -> list[list[bytes]]:
     if spec.name == b"XCLAIM" and (at := _find(args, b"TIME", 6)):
         clock_ms = max(_number(args, at + 1), replay.EARLIEST_MS)
     elif _is_relative(spec.name, args):  # it counts from now, as when Redis loads such a file
-        clock_ms = time.time_ns() // 1_000_000
+        clock_ms = times.now_ms()
     else:
         return [args]
     return [[replay.CLOCK, b"%d" % clock_ms], args, [replay.CLOCK, b"%d" % replay.EARLIEST_MS]]
