@@ -5,11 +5,12 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Callable
+from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from eraft.cli import output
-from eraft.databases import MODES
+from eraft.databases import DATABASES, MODES
 from eraft.tools.files import text_files
 
 if TYPE_CHECKING:
@@ -94,22 +95,39 @@ def add_switch(parser: argparse._ActionsContainer, flag: str, summary: str) -> N
     parser.add_argument(flag, action="store_true", help=summary)
 
 
+def add_value(
+    parser: argparse._ActionsContainer,
+    name: str,
+    metavar: str,
+    read: Callable[[str], object],
+    summary: str,
+    **options: Any,
+) -> None:
+    """Add an argument whose text `read` converts."""
+    parser.add_argument(name, type=read, metavar=metavar, help=summary, **options)
+
+
 def add_path(
     parser: argparse._ActionsContainer, name: str, metavar: str, summary: str, **options: Any
 ) -> None:
     """Add an argument that names a file or a directory; ~ and $NAME count as in a shell."""
-    parser.add_argument(name, type=text_files.path, metavar=metavar, help=summary, **options)
+    add_value(parser, name, metavar, text_files.path, summary, **options)
 
 
 def add_count(parser: argparse._ActionsContainer, flag: str, summary: str, **options: Any) -> None:
     """Add a flag that takes a positive whole number, which its help calls N."""
-    parser.add_argument(flag, type=positive, metavar="N", help=summary, **options)
+    add_value(parser, flag, "N", positive, summary, **options)
 
 
-def add_timeout(parser: argparse.ArgumentParser, default_s: float) -> None:
+def add_database(parser: argparse.ArgumentParser, summary: str, flag: str = "--database") -> None:
+    number = partial(whole, what=f"a database from 0 to {DATABASES - 1}", maximum=DATABASES - 1)
+    add_value(parser, flag, "N", number, summary)
+
+
+def add_timeout(parser: argparse.ArgumentParser, default_s: float, what: str = "timeout") -> None:
     """Add the flag that limits how long a command waits."""
-    summary = f"the timeout in seconds (default {default_s:g})"
-    parser.add_argument("--timeout-s", type=seconds, default=default_s, metavar="S", help=summary)
+    summary = f"the {what} in seconds (default {default_s:g})"
+    add_value(parser, "--timeout-s", "S", seconds, summary, default=default_s)
 
 
 def add_json(parser: argparse.ArgumentParser) -> None:

@@ -11,7 +11,15 @@ from pathlib import Path
 import orjson
 
 from eraft import limits
-from eraft.cli.arguments import Commands, add_command, add_count, add_path, add_switch, seconds
+from eraft.cli.arguments import (
+    Commands,
+    add_command,
+    add_count,
+    add_path,
+    add_switch,
+    add_value,
+    seconds,
+)
 from eraft.cli.flags import cluster_flags
 from eraft.cli.flags.cluster_flags import add_nodes
 from eraft.errors import ConfigError
@@ -89,40 +97,28 @@ def add_parser(commands: Commands) -> None:
     add_count(
         parser, "--pipeline", "the number of commands per pipeline (default 1; 16 with --compare)"
     )
-    parser.add_argument(
-        "--ops",
-        type=operation_names,
-        metavar="OP,...",
-        help=f"the operations to run: {', '.join(operations.NAMES)}, or SETS:GETS"
-        " (default set,get; --compare adds 1:10)",
+    summary = (
+        f"the operations to run: {', '.join(operations.NAMES)}, or SETS:GETS"
+        " (default set,get; --compare adds 1:10)"
     )
+    add_value(parser, "--ops", "OP,...", operation_names, summary)
     length = parser.add_mutually_exclusive_group()
     add_count(length, "--requests", "run each operation for N commands")
-    length.add_argument(
-        "--seconds",
-        type=seconds,
-        metavar="S",
-        help=f"run each operation for S seconds (default {DEFAULT_SECONDS:g})",
-    )
-    parser.add_argument(
-        "--warm-up",
-        type=up_to(86400),
-        metavar="S",
-        help="run each operation for S seconds before measuring (default 1; 0 with --requests)",
-    )
+    summary = f"run each operation for S seconds (default {DEFAULT_SECONDS:g})"
+    add_value(length, "--seconds", "S", seconds, summary)
+    summary = "run each operation for S seconds before measuring (default 1; 0 with --requests)"
+    add_value(parser, "--warm-up", "S", up_to(86400), summary)
     add_count(
         parser,
         "--rate",
         "send N operations per second over all clients (default: as many as possible)",
     )
     add_count(parser, "--keys", "the number of keys (default 10000)")
-    parser.add_argument(
-        "--zipf",
-        type=up_to(operations.MAX_ZIPF),
-        metavar="X",
-        help=f"the skew of the key distribution, from 0 (uniform) to {operations.MAX_ZIPF}"
-        " (default 0; 0.99 for YCSB)",
+    summary = (
+        f"the skew of the key distribution, from 0 (uniform) to {operations.MAX_ZIPF}"
+        " (default 0; 0.99 for YCSB)"
     )
+    add_value(parser, "--zipf", "X", up_to(operations.MAX_ZIPF), summary)
     add_count(
         parser,
         "--value-bytes",

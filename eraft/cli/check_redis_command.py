@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import orjson
 
-from eraft.cli.arguments import Commands, add_command, add_json, seconds
+from eraft.cli.arguments import Commands, add_command, add_json, add_value, seconds
 from eraft.diagnosis.advice import duration
 from eraft.quoting import counted, escaped
 from eraft.tools.importer import source
@@ -49,13 +49,8 @@ def add_parser(commands: Commands) -> None:
     parser.add_argument(
         "source", metavar="redis://HOST:PORT", help="the URL of the server to check"
     )
-    parser.add_argument(
-        "--seconds",
-        type=seconds,
-        default=10.0,
-        metavar="S",
-        help="scan keys for at most this many seconds (default %(default)s)",
-    )
+    summary = "scan keys for at most this many seconds (default %(default)s)"
+    add_value(parser, "--seconds", "S", seconds, summary, default=10.0)
     add_json(parser)
 
 

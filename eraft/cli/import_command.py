@@ -141,8 +141,11 @@ def run(args: argparse.Namespace) -> int:
     addresses = restoring.client_addresses(nodes)
     if server and not args.without_source:
         _refuse_itself(server, nodes, {*addresses, *addresses.values()})
-    accounts = _users_of(server) if server and args.users else None
-    with interruptible(), closing(_report_file(args.report)) as report:
+    with restated(admin.Refused, CommandFailed, "--users: the source refuses ACL LIST"):
+        accounts = users.read(server) if server and args.users else None
+    with restated(OSError, ConfigError, f"--report {args.report}"):
+        report = ReportFile(args.report)
+    with interruptible(), closing(report):
         with target.opened(nodes, only, args.into, report) as cluster:
             destination, outcome, brought = _bring(args, server, cluster, accounts)
         progress_line.clear()
@@ -187,16 +190,6 @@ def _check_flags(args: argparse.Namespace, server: Server | None, only: int | No
     with suppress(OSError):
         if args.report and os.path.samefile(args.report, args.source):
             raise ConfigError("--report would overwrite the source")
-
-
-def _report_file(path: str) -> ReportFile:
-    with restated(OSError, ConfigError, f"--report {path}"):
-        return ReportFile(path)
-
-
-def _users_of(server: Server) -> Accounts:
-    with restated(admin.Refused, CommandFailed, "--users: the source refuses ACL LIST"):
-        return users.read(server)
 
 
 def _offer_users(server: Server) -> None:

@@ -9,7 +9,7 @@ from typing import Final
 
 import orjson
 
-from eraft.cli.arguments import Commands, add_command, add_json, add_operations, add_path
+from eraft.cli.arguments import Commands, add_command, add_json, add_operations, add_path, add_value
 from eraft.tools.log_reader import Shown, read_log
 
 TEXT = """
@@ -36,13 +36,9 @@ def add_parser(commands: Commands) -> None:
         inner, "show", run, "list the log entries that the node has not applied yet", TEXT, EXAMPLES
     )
     add_path(show, "--data-dir", "DIR", "the node's data directory", required=True)
-    show.add_argument(
-        "selection",
-        nargs="?",
-        type=_selection,
-        default=(),
-        metavar="GROUP[:INDEX[:NUMBER]]",
-        help="show only this group, entry or command",
+    summary = "show only this group, entry or command"
+    add_value(
+        show, "selection", "GROUP[:INDEX[:NUMBER]]", _selection, summary, nargs="?", default=()
     )
     add_json(show)
 

@@ -13,16 +13,16 @@ from typing import Final
 import orjson
 
 from eraft import limits, quoting
-from eraft.cli.arguments import Commands, add_command, add_count, add_json, whole
+from eraft.cli.arguments import Commands, add_command, add_count, add_database, add_json, add_value
 from eraft.cli.flags.cluster_flags import add_nodes, named_nodes
 from eraft.cli.status import usage_status
-from eraft.databases import DATABASES, STANDALONE
+from eraft.databases import STANDALONE
 from eraft.diagnosis.advice import duration
 from eraft.errors import ConfigError
 from eraft.jobs.libraries import LIBRARIES
 from eraft.jobs.sources import State
 from eraft.tools.cluster_client import admin, status_report
-from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.cluster_client.nodes import Nodes, mode_of
 from eraft.tools.cluster_client.status_report import Status
 from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal import progress_line
@@ -70,14 +70,9 @@ def add_parser(commands: Commands) -> None:
     watch = add_command(operations, "watch", _watch, "name a queue and its greatest age", _WATCH)
     unwatch = add_command(operations, "unwatch", _watch, "take the name of a queue back")
     for each in (show, find, watch, unwatch):
-        each.add_argument("queue", type=_word, metavar="QUEUE", help="the name or key of the queue")
-        each.add_argument(
-            "--database",
-            type=lambda it: whole(it, "a database", maximum=DATABASES - 1),
-            metavar="N",
-            help="its database (default: the only one that has such a queue, or else 0)",
-        )
-    find.add_argument("text", type=_word, metavar="TEXT", help="the text to search for")
+        add_value(each, "queue", "QUEUE", _word, "the name or key of the queue")
+        add_database(each, "its database (default: the only one that has such a queue, or else 0)")
+    add_value(find, "text", "TEXT", _word, "the text to search for")
     show.set_defaults(text=b"")
     for each, default in ((show, "waiting"), (find, "all")):
         summary = f"only jobs in this state (default: {default})"
@@ -85,13 +80,8 @@ def add_parser(commands: Commands) -> None:
         each.add_argument("--library", choices=[*LIBRARIES], help="if two have such a queue")
         summary = f"print at most so many jobs (default {limits.JOBS_SHOWN})"
         add_count(each, "--limit", summary, default=limits.JOBS_SHOWN)
-    watch.add_argument(
-        "--max-age",
-        type=_age,
-        default=limits.QUEUE_MAX_AGE_S,
-        metavar="AGE",
-        help="such as 90s, 10m (default), 1h30m or 1d; `off` silences the queue's age and workers",
-    )
+    summary = "such as 90s, 10m (default), 1h30m or 1d; `off` silences the queue's age and workers"
+    add_value(watch, "--max-age", "AGE", _age, summary, default=limits.QUEUE_MAX_AGE_S)
     unwatch.set_defaults(max_age="NONE")
     for each in (show, find, watch, unwatch):
         each.argument_default = argparse.SUPPRESS  # these flags may come before the operation too
@@ -127,10 +117,6 @@ def _usage(nodes: Nodes) -> Status:
     return usage
 
 
-def _is_standalone(nodes: Nodes) -> bool:
-    return bool(nodes.ask("STATUS", "TABLE").get("mode") == STANDALONE)
-
-
 def _list(args: argparse.Namespace) -> int:
     nodes = named_nodes(args)
     usage = _usage(nodes)
@@ -138,7 +124,7 @@ def _list(args: argparse.Namespace) -> int:
         found = {"queues": usage["job_queues"], "omitted": usage["omitted_queues"]}
         print(orjson.dumps(found).decode())
     else:
-        lines = usage_status.job_queues(usage, _is_standalone(nodes))
+        lines = usage_status.job_queues(usage, mode_of(nodes) == STANDALONE)
         print("\n".join(lines) or "no job queue is known; name one with `eraft queues watch`")
     return 0
 
@@ -245,7 +231,7 @@ def _watch(args: argparse.Namespace) -> int:
     if len({it["database"] for it in queues}) > 1:
         raise _ambiguous(args, queues)
     database = args.database or (queues[0]["database"] if queues else 0)
-    standalone = _is_standalone(nodes)
+    standalone = mode_of(nodes) == STANDALONE
     if database and not standalone:
         raise ConfigError("--database: in cluster mode there is only database 0")
     raw = args.queue

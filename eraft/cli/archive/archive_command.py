@@ -7,7 +7,14 @@ import tempfile
 from contextlib import suppress
 
 from eraft.cli.archive import check_commands, extract_command, log_command, opening
-from eraft.cli.arguments import Commands, add_command, add_count, add_operations, add_path
+from eraft.cli.arguments import (
+    Commands,
+    add_command,
+    add_count,
+    add_operations,
+    add_path,
+    add_value,
+)
 from eraft.cli.flags.cluster_flags import add_nodes, all_nodes
 from eraft.errors import EraftError
 from eraft.tools import times
@@ -49,19 +56,10 @@ def add_parser(commands: Commands) -> None:
     inner = add_operations(commands, "archive", summary, TEXT, EXAMPLES)
     archiver = add_command(inner, "run", run, "copy a cluster to its archive", RUN_TEXT)
     opening.add_url(archiver)
-    archiver.add_argument(
-        "--keep",
-        type=times.read_duration,
-        metavar="DURATION",
-        help="delete what only older moments need, such as 7d or 12h (default: keep everything)",
-    )
-    archiver.add_argument(
-        "--base-every",
-        type=times.read_duration,
-        default="1d",
-        metavar="DURATION",
-        help="take a base at least this often (default 1d)",
-    )
+    summary = "delete what only older moments need, such as 7d or 12h (default: keep everything)"
+    add_value(archiver, "--keep", "DURATION", times.read_duration, summary)
+    summary = "take a base at least this often (default 1d)"
+    add_value(archiver, "--base-every", "DURATION", times.read_duration, summary, default="1d")
     summary = "where up to 1 GiB waits while the store is away (default: the temporary directory)"
     add_path(archiver, "--spool", "DIR", summary)
     summary = "go on behind object N with a copy of the cluster; the refusal names N"

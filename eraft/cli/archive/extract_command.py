@@ -4,13 +4,21 @@ from __future__ import annotations
 
 import argparse
 import sys
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from eraft.cli.archive import opening
-from eraft.cli.arguments import Commands, add_command, add_switch, whole
-from eraft.cli.backup.restore_command import database_number
-from eraft.databases import BUCKET_OF, STANDALONE
+from eraft.cli.arguments import (
+    Commands,
+    add_command,
+    add_database,
+    add_path,
+    add_switch,
+    add_value,
+    whole,
+)
+from eraft.databases import BUCKET_OF
 from eraft.errors import ConfigError
 from eraft.quoting import counted
 from eraft.tools import times
@@ -21,7 +29,6 @@ from eraft.tools.archive.replaying.machine import Scratch
 from eraft.tools.backup import format as backup_format
 from eraft.tools.backup.format import Manifest
 from eraft.tools.failures import CommandFailed, restated
-from eraft.tools.files import text_files
 
 TEXT = """
 Replays the archive up to a moment, and writes a backup of it to DIR, which must be empty or not
@@ -37,24 +44,15 @@ _AFTER_DAMAGE: Final = (
 def add_parser(commands: Commands) -> None:
     parser = add_command(commands, "extract", run, "write a backup of any moment", TEXT)
     opening.add_url(parser)
-    parser.add_argument("directory", type=text_files.path, metavar="DIR", help="the new backup")
+    add_path(parser, "directory", "DIR", "the new backup")
     moment = parser.add_mutually_exclusive_group(required=True)
-    moment.add_argument("--at", type=opening.moment, metavar="TIME", help="the moment")
-    moment.add_argument(
-        "--before",
-        type=opening.position,
-        metavar="POSITION",
-        help="the moment just before a command, as `eraft archive log` shows it",
-    )
+    add_value(moment, "--at", "TIME", opening.moment, "the moment")
+    summary = "the moment just before a command, as `eraft archive log` shows it"
+    add_value(moment, "--before", "POSITION", opening.position, summary)
     add_switch(moment, "--latest", "each group as far as it is archived")
-    parser.add_argument(
-        "--history",
-        type=lambda text: whole(text, "the number of a history"),
-        metavar="N",
-        help="which command --before means, if a recovery has used its position again",
-    )
-    summary = "only this database, which needs no history of other groups"
-    parser.add_argument("--database", type=database_number, metavar="N", help=summary)
+    summary = "which command --before means, if a recovery has used its position again"
+    add_value(parser, "--history", "N", partial(whole, what="the number of a history"), summary)
+    add_database(parser, "only this database, which needs no history of other groups")
     add_switch(parser, "--allow-partial", "take a moment within a restore or an import too")
     opening.add_replay_flags(parser)
     add_switch(parser, "--ignore-digests", "go on although the replay differs from the cluster")
@@ -78,7 +76,7 @@ def run(args: argparse.Namespace) -> int:
 
 def _extract(directory: Path, args: argparse.Namespace) -> None:
     with (
-        opening.opened(args.url, "extract") as archive,
+        opening.opened(args.url, "extract", args.database) as archive,
         backup_format.prepared(directory),
         opening.scratch_for(archive, args, checks_digests=not args.ignore_digests) as scratch,
     ):
@@ -107,8 +105,6 @@ def _extract(directory: Path, args: argparse.Namespace) -> None:
 
 def _replayed(scratch: Scratch, args: argparse.Namespace) -> Moment:
     bucket = None if args.database is None else BUCKET_OF[args.database]
-    if bucket is not None and scratch.archive.newest.mode != STANDALONE:
-        raise ConfigError("the archive is from cluster mode, which has no databases")
     if args.latest:
         return extraction.latest(scratch, bucket)
     if args.before:

@@ -11,8 +11,7 @@ import orjson
 
 from eraft import quoting, schema
 from eraft.cli.archive import opening
-from eraft.cli.arguments import Commands, add_command, add_switch
-from eraft.cli.backup.restore_command import database_number
+from eraft.cli.arguments import Commands, add_command, add_database, add_switch, add_value
 from eraft.databases import STANDALONE
 from eraft.errors import ConfigError
 from eraft.shardkv.flushes import NAMES
@@ -46,25 +45,16 @@ def add_parser(operations: Commands) -> None:
     opening.add_url(parser)
     for flag, which in (("from", "first"), ("to", "last")):
         summary = f"the {which} moment (default: that of the archive)"
-        parser.add_argument(
-            f"--{flag}", dest=which, type=opening.moment, metavar="TIME", help=summary
-        )
-    summary = "only this database (default: all, and for --pushes 0)"
-    parser.add_argument("--database", type=database_number, metavar="N", help=summary)
+        add_value(parser, f"--{flag}", "TIME", opening.moment, summary, dest=which)
+    add_database(parser, "only this database (default: all, and for --pushes 0)")
     parser.add_argument(
         "--key", type=os.fsencode, help="only the writes that name this key, and flushes"
     )
-    parser.add_argument(
-        "--command",
-        type=_command_name,
-        action="append",
-        default=[],
-        metavar="NAME",
-        help="only this command; can be repeated. FLUSHDB also finds FLUSHALL",
-    )
+    summary = "only this command; can be repeated. FLUSHDB also finds FLUSHALL"
+    add_value(parser, "--command", "NAME", _command_name, summary, action="append", default=[])
     add_switch(parser, "--json", "print each write as a line of JSON")
     summary = "print the pushes to this list as commands"
-    parser.add_argument("--pushes", type=os.fsencode, metavar="KEY", help=summary)
+    add_value(parser, "--pushes", "KEY", os.fsencode, summary)
     opening.add_replay_flags(parser)
 
 
@@ -81,10 +71,8 @@ def run(args: argparse.Namespace) -> int:
         raise ConfigError(f"--from {times.shown(from_ms)} is later than --to, or in the future")
     if args.pushes is not None and (args.key is not None or args.command or args.json):
         raise ConfigError("--pushes takes neither --key, --command nor --json")
-    with opening.opened(args.url, "log") as archive:
+    with opening.opened(args.url, "log", args.database) as archive:
         is_standalone = archive.newest.mode == STANDALONE
-        if args.database is not None and not is_standalone:
-            raise ConfigError("the archive is from cluster mode, which has no databases")
         first_ms = _check_period(archive, args)
         if args.pushes is not None:
             database = (args.database or 0) if is_standalone else None

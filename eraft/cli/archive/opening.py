@@ -10,7 +10,8 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from typing import Final
 
-from eraft.cli.arguments import add_path
+from eraft.cli.arguments import add_path, add_value
+from eraft.databases import STANDALONE
 from eraft.errors import ConfigError, StorageError
 from eraft.node.replica import skipped_commands
 from eraft.node.replica.skipped_commands import Position
@@ -28,25 +29,17 @@ _STALL_S: Final = 0.05
 
 
 def add_url(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "url",
-        type=lambda text: text if "://" in text else text_files.path(text),
-        metavar="URL",
-        help="the archive: a directory, or s3://bucket/prefix",
+    summary = "the archive: a directory, or s3://bucket/prefix"
+    add_value(
+        parser, "url", "URL", lambda text: text if "://" in text else text_files.path(text), summary
     )
 
 
 def add_replay_flags(parser: argparse.ArgumentParser) -> None:
     summary = "where the replay keeps its data (default: the temporary directory)"
     add_path(parser, "--scratch", "DIR", summary)
-    parser.add_argument(
-        "--skip",
-        type=position,
-        action="append",
-        default=[],
-        metavar="POSITION",
-        help="a command of the setting skip_commands that the archiver has missed; can be repeated",
-    )
+    summary = "a command of the setting skip_commands that the archiver has missed; can be repeated"
+    add_value(parser, "--skip", "POSITION", position, summary, action="append", default=[])
 
 
 def position(text: str) -> Position:
@@ -61,9 +54,11 @@ def moment(text: str) -> int:
 
 
 @contextmanager
-def opened(url: str, name: str) -> Iterator[Archive]:
+def opened(url: str, name: str, database: int | None = None) -> Iterator[Archive]:
     """Yield an archive, and show how far each pass over its objects has come."""
     archive, bar = Archive(open_store(url)), ProgressBar(name)
+    if database is not None and archive.newest.mode != STANDALONE:
+        raise ConfigError("the archive is from cluster mode, which has no databases")
 
     def on_read(size_bytes: int, share: float) -> None:
         bar.share = lambda: share
@@ -86,19 +81,10 @@ def scratch_for(
     with ExitStack() as stack:
         with restated(OSError, ConfigError, where):
             path = stack.enter_context(tempfile.TemporaryDirectory("", "eraft-", args.scratch))
-        try:
-            with closing(RocksStore(path)) as store:
-                yield Scratch(
-                    archive,
-                    store,
-                    args.skip,
-                    checks_digests=checks_digests,
-                    on_stall=partial(_await_room, store),
-                )
-        except StorageError as error:
-            raise CommandFailed(
-                f"{where} may be full; give another with --scratch: {error}"
-            ) from None
+        advice = f"{where} may be full; give another with --scratch"
+        with restated(StorageError, CommandFailed, advice), closing(RocksStore(path)) as store:
+            wait = partial(_await_room, store)
+            yield Scratch(archive, store, args.skip, checks_digests=checks_digests, on_stall=wait)
 
 
 def _await_room(store: RocksStore) -> None:

@@ -8,7 +8,14 @@ import time
 from functools import partial
 from pathlib import Path
 
-from eraft.cli.arguments import Commands, add_command, add_count, add_operations, add_switch
+from eraft.cli.arguments import (
+    Commands,
+    add_command,
+    add_count,
+    add_operations,
+    add_switch,
+    add_value,
+)
 from eraft.cli.backup import readers, restore_command
 from eraft.cli.flags.cluster_flags import add_nodes, all_nodes
 from eraft.errors import ConfigError
@@ -55,12 +62,8 @@ def add_parser(commands: Commands) -> None:
     restore = add_command(inner, "restore", restore_command.run, summary, restore_command.TEXT)
     restore_command.add_flags(restore)
     for operation in (create, verify, restore):
-        operation.add_argument(
-            "directory",
-            type=text_files.local,
-            metavar="DIR",
-            help="the backup's directory, or - to stream it",
-        )
+        summary = "the backup's directory, or - to stream it"
+        add_value(operation, "directory", "DIR", text_files.local, summary)
     add_count(create, "--bytes-per-s", "read at most N bytes per second", default=0)
     add_count(
         create,

@@ -8,14 +8,14 @@ from functools import partial
 from pathlib import Path
 
 from eraft.cli import output
-from eraft.cli.arguments import Commands, add_command, add_count, add_switch
+from eraft.cli.arguments import Commands, add_command, add_count, add_switch, add_value
 from eraft.cli.flags.cluster_flags import add_nodes, all_nodes
 from eraft.errors import ConfigError
 from eraft.quoting import counted
-from eraft.tools.backup import format as backup_format
 from eraft.tools.backup.export import OLDEST, export_commands, export_rdb, libraries_of
 from eraft.tools.backup.rdb_writer import DIALECTS
-from eraft.tools.failures import interruptible
+from eraft.tools.cluster_client.nodes import mode_of
+from eraft.tools.failures import interruptible, restated
 from eraft.tools.files import text_files
 from eraft.tools.files.replacing import replaced
 from eraft.tools.terminal import progress_line
@@ -43,12 +43,8 @@ EXAMPLES = """
 def add_parser(commands: Commands) -> None:
     summary = "export all keys as Redis commands or as a dump.rdb"
     parser = add_command(commands, "export", run, summary, TEXT, EXAMPLES)
-    parser.add_argument(
-        "file",
-        type=text_files.local,
-        metavar="FILE",
-        help="the file to write, or - for standard output",
-    )
+    summary = "the file to write, or - for standard output"
+    add_value(parser, "file", "FILE", text_files.local, summary)
     add_switch(parser, "--rdb", "write an RDB file instead of commands")
     parser.add_argument(
         "--for",
@@ -69,10 +65,8 @@ def run(args: argparse.Namespace) -> int:
         print(f"eraft: {args.file} will not be an RDB file: add --rdb", file=sys.stderr)
     nodes = all_nodes(args)
     bar = ProgressBar("export", bytes_per_s=args.bytes_per_s)
-    mode, libraries = (
-        backup_format.mode_of(nodes),
-        [] if args.without_functions else libraries_of(nodes),
-    )
+    mode = mode_of(nodes)
+    libraries = [] if args.without_functions else libraries_of(nodes)
     export = partial(export_rdb, args.dialect) if args.rdb else export_commands
     to_stdout = output.is_stdout(args.file)
     if to_stdout:
@@ -83,11 +77,9 @@ def run(args: argparse.Namespace) -> int:
         except OSError as error:
             return output.lost(error) or 1
     else:
-        try:
-            with interruptible(), replaced(Path(args.file), 0o600) as file:
-                keys = export(nodes, mode, libraries, file, bar)
-        except OSError as error:
-            raise ConfigError(f"{args.file}: {error.strerror}") from error
+        failing = restated(OSError, ConfigError, args.file)
+        with failing, interruptible(), replaced(Path(args.file), 0o600) as file:
+            keys = export(nodes, mode, libraries, file, bar)
     progress_line.clear()
     messages = sys.stderr if to_stdout else sys.stdout
     print(f"{counted(keys, 'key')} exported, {bar.rate()}", file=messages)

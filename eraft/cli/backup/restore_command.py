@@ -11,11 +11,10 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 
-from eraft.cli.arguments import add_switch, whole
+from eraft.cli.arguments import add_database, add_switch, add_value
 from eraft.cli.backup import readers
 from eraft.cli.backup.readers import Backup
 from eraft.cli.flags.cluster_flags import all_nodes
-from eraft.databases import DATABASES
 from eraft.errors import ConfigError
 from eraft.quoting import counted
 from eraft.tools import times
@@ -24,7 +23,7 @@ from eraft.tools.backup import partial_restore, restoring, stream
 from eraft.tools.backup.command_reader import Command, Damaged
 from eraft.tools.backup.partial_restore import PartialRestore
 from eraft.tools.backup.selection import Needs, Selection, Tally
-from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.cluster_client.nodes import Nodes, mode_of
 from eraft.tools.failures import CommandFailed, interruptible, restated
 from eraft.tools.terminal import layout, progress_line
 
@@ -44,26 +43,15 @@ Reopen = Callable[[], Backup]
 
 
 def add_flags(parser: argparse.ArgumentParser) -> None:
-    for flag, summary in (
-        ("--database", "restore only this database, while the others serve"),
-        ("--into", "restore that database under another number"),
-    ):
-        parser.add_argument(flag, type=database_number, metavar="N", help=summary)
-    parser.add_argument(
-        "--match",
-        type=os.fsencode,
-        metavar="GLOB",
-        help="restore only the keys that match this pattern of KEYS, and keep all others",
-    )
+    add_database(parser, "restore only this database, while the others serve")
+    add_database(parser, "restore that database under another number", "--into")
+    summary = "restore only the keys that match this pattern of KEYS, and keep all others"
+    add_value(parser, "--match", "GLOB", os.fsencode, summary)
     add_switch(parser, "--replace", "first delete the database's keys, or those that match")
     ending = parser.add_mutually_exclusive_group()
     add_switch(ending, "--dry-run", "only check, and count what is loaded and what is discarded")
     add_switch(ending, "--abandon", "end an interrupted restore, and delete what it has loaded")
     add_switch(parser, "--shift-ttls", "give each key the time to live that it had in the backup")
-
-
-def database_number(text: str) -> int:
-    return whole(text, f"a database from 0 to {DATABASES - 1}", maximum=DATABASES - 1)
 
 
 def run(args: argparse.Namespace) -> int:
@@ -164,7 +152,7 @@ def _check_backup(nodes: Nodes, backup: Backup, selection: Selection) -> None:
             f"the cluster does not support backup format {backup.format}: upgrade all nodes, and"
             " run `eraft upgrade finish`"
         )
-    if backup.mode != (mode := backup_format.mode_of(nodes)):
+    if backup.mode != (mode := mode_of(nodes)):
         raise CommandFailed(
             f"the backup is from {backup.mode} mode, not {mode} mode: restore it into a cluster"
             f" with --mode {backup.mode}, then convert it with `eraft export` and `eraft import`"

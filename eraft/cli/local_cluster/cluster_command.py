@@ -19,6 +19,7 @@ from eraft.cli.arguments import (
     add_path,
     add_switch,
     add_timeout,
+    add_value,
     positive,
 )
 from eraft.cli.flags import login_flags, setting_flags
@@ -79,13 +80,11 @@ def add_parser(commands: Commands) -> None:
     add_count(start, "--nodes", "the number of nodes (default 3)")
     add_count(start, "--groups", "the number of groups, or shards (default 2)")
     add_count(start, "--replicas", "the number of replicas per group (default 3)")
-    start.add_argument(
-        "--base-port",
-        type=positive,
-        metavar="P",
-        help="use P, P+1, ... as client ports, followed by the peer, admin, HTTP and TLS ports"
-        " (default: free ports)",
+    summary = (
+        "use P, P+1, ... as client ports, followed by the peer, admin, HTTP and TLS ports"
+        " (default: free ports)"
     )
+    add_value(start, "--base-port", "P", positive, summary)
     add_switch(
         start,
         "--sentinel-ports",

@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
-from eraft.cli.arguments import Commands, add_command, add_json, positive
+from eraft.cli.arguments import Commands, add_command, add_json, add_value, positive
 from eraft.cli.flags.cluster_flags import runnable
 from eraft.cli.table.meta_operations import joined
 from eraft.tools.failures import CommandFailed, if_interrupted
@@ -61,7 +61,7 @@ def add_parsers(inner: Commands) -> None:
         "move all buckets of a group to the others, and remove it",
         REMOVE_TEXT,
     )
-    remove.add_argument("gid", type=positive, metavar="GID", help="the group's id")
+    add_value(remove, "gid", "GID", positive, "the group's id")
     for operation in (add, remove):
         add_json(operation)
 

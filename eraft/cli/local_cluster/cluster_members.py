@@ -8,7 +8,7 @@ from contextlib import AbstractContextManager
 from functools import partial
 from pathlib import Path
 
-from eraft.cli.arguments import Commands, add_command, add_json, add_timeout
+from eraft.cli.arguments import Commands, add_command, add_json, add_timeout, add_value
 from eraft.tools.failures import CommandFailed, if_interrupted
 from eraft.tools.supervisor.lifecycle.member_changes import NEW_NODE
 from eraft.tools.supervisor.lifecycle.replica_placement import successor
@@ -44,14 +44,8 @@ It refuses if a group has no quorum without the old node, or is already changing
 def add_parsers(inner: Commands) -> None:
     """Add the operations that add, remove and replace nodes."""
     add = add_command(inner, "add-node", run_add, "add a node", ADD_TEXT)
-    add.add_argument(
-        "--group",
-        type=int,
-        action="append",
-        default=[],
-        metavar="GID",
-        help="add a replica of this group (0 is the metaserver); can be repeated",
-    )
+    summary = "add a replica of this group (0 is the metaserver); can be repeated"
+    add_value(add, "--group", "GID", int, summary, action="append", default=[])
     remove = add_command(
         inner, "remove-node", run_remove, "move a node's replicas away and remove it", REMOVE_TEXT
     )

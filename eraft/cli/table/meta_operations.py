@@ -6,6 +6,7 @@ import argparse
 import contextlib
 import sys
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 import orjson
@@ -17,6 +18,7 @@ from eraft.cli.arguments import (
     add_json,
     add_operations,
     add_switch,
+    add_value,
     positive,
 )
 from eraft.cli.flags.cluster_flags import add_nodes, named_nodes, runnable
@@ -95,28 +97,16 @@ def add_parser(commands: Commands) -> None:
     )
 
     join = add_command(inner, "join", run_join, "add a group with replicas on the given nodes")
-    join.add_argument("gid", type=positive, metavar="GID", help="the new group's id")
-    join.add_argument(
-        "nodes",
-        type=positive,
-        nargs="+",
-        metavar="NODE_ID",
-        help="the nodes that each get a replica",
-    )
+    add_value(join, "gid", "GID", positive, "the new group's id")
+    add_value(join, "nodes", "NODE_ID", positive, "the nodes that each get a replica", nargs="+")
     add_count(join, "--weight", "the group's relative share of the buckets (default 1)")
     replicas = add_command(
         inner, "replicas", run_replicas, "add and remove replicas of a group", REPLICAS_TEXT
     )
     replicas.add_argument("gid", type=int, help="the group's id, or 0 for the metaserver")
     for flag, what in (("--add", "get a new replica"), ("--remove", "lose their replica")):
-        replicas.add_argument(
-            flag,
-            type=positive,
-            nargs="+",
-            default=[],
-            metavar="node_id",
-            help=f"the nodes that {what}",
-        )
+        summary = f"the nodes that {what}"
+        add_value(replicas, flag, "node_id", positive, summary, nargs="+", default=[])
     forget = add_command(
         inner,
         "forget",
@@ -139,21 +129,10 @@ def add_parser(commands: Commands) -> None:
         "open a new cluster by dividing the buckets between its groups",
     )
     query = add_command(inner, "query", run_query, "show the config table")
-    query.add_argument(
-        "version",
-        type=int,
-        nargs="?",
-        metavar="VERSION",
-        help="the version to show (default: the newest)",
-    )
     log = add_command(inner, "log", run_log, "show the history of the config table", LOG_TEXT)
-    log.add_argument(
-        "version",
-        type=int,
-        nargs="?",
-        metavar="VERSION",
-        help="the last version to list (default: the newest)",
-    )
+    for operation, what in ((query, "version to show"), (log, "last version to list")):
+        summary = f"the {what} (default: the newest)"
+        add_value(operation, "version", "VERSION", int, summary, nargs="?")
     add_switch(log, "--all", "list all versions, starting with the first")
     adopt = add_command(
         inner,
@@ -162,19 +141,9 @@ def add_parser(commands: Commands) -> None:
         "copy the config table to a node that cannot find the cluster",
         ADOPT_TEXT,
     )
-    adopt.add_argument(
-        "--from",
-        dest="source",
-        required=True,
-        metavar="HOST:ADMINPORT",
-        help="the admin address of a node that is up to date",
-    )
-    adopt.add_argument(
-        "--node",
-        required=True,
-        metavar="HOST:ADMINPORT",
-        help="the admin address of the node that gets the table",
-    )
+    add_address = partial(adopt.add_argument, required=True, metavar="HOST:ADMINPORT")
+    add_address("--from", dest="source", help="the admin address of a node that is up to date")
+    add_address("--node", help="the admin address of the node that gets the table")
     move_operations.add_parsers(inner)
     for operation in inner.choices.values():
         add_json(operation)

@@ -5,11 +5,12 @@ from __future__ import annotations
 import argparse
 import contextlib
 from collections.abc import Callable
+from functools import partial
 
 import orjson
 
 from eraft import limits
-from eraft.cli.arguments import Commands, add_command, add_switch, positive, whole
+from eraft.cli.arguments import Commands, add_command, add_switch, add_value, positive, whole
 from eraft.cli.flags.cluster_flags import named_nodes
 from eraft.cli.table.meta_request import sends, show
 from eraft.databases import STANDALONE
@@ -60,17 +61,17 @@ def add_parsers(inner: Commands) -> None:
     leave = add_command(
         inner, "leave", run_leave, "move all buckets off a group, and remove it", LEAVE_TEXT
     )
-    leave.add_argument("gid", type=positive, metavar="GID", help="the group's id")
+    add_value(leave, "gid", "GID", positive, "the group's id")
     move = add_command(inner, "move", run_move, "move buckets to a group", MOVE_TEXT)
-    move.add_argument("gid", type=positive, metavar="GID", help="the group that gets the buckets")
+    add_value(move, "gid", "GID", positive, "the group that gets the buckets")
     weight = add_command(
         inner,
         "weight",
         sends("WEIGHT", "gid", "weight"),
         "set the share of the buckets that `rebalance` gives a group",
     )
-    weight.add_argument("gid", type=positive, metavar="GID", help="the group's id")
-    weight.add_argument("weight", type=positive, metavar="N", help="the group's relative share")
+    add_value(weight, "gid", "GID", positive, "the group's id")
+    add_value(weight, "weight", "N", positive, "the group's relative share")
     rebalance = add_command(
         inner,
         "rebalance",
@@ -88,13 +89,8 @@ def add_parsers(inner: Commands) -> None:
     add_switch(rebalance, "--dry-run", "show what would move, and change nothing")
     cancel = add_command(inner, "cancel", run_cancel, "cancel moves of buckets", CANCEL_TEXT)
     for parser, count in ((move, "+"), (cancel, "*")):
-        parser.add_argument(
-            "buckets",
-            type=_buckets,
-            nargs=count,
-            metavar="BUCKET",
-            help="a bucket (8192), a range (0-4095) or a database (db3)",
-        )
+        summary = "a bucket (8192), a range (0-4095) or a database (db3)"
+        add_value(parser, "buckets", "BUCKET", _buckets, summary, nargs=count)
     for parser in (leave, move, rebalance, cancel):
         add_switch(parser, "--wait", "wait until the moves have ended")
     add_command(
@@ -104,12 +100,9 @@ def add_parsers(inner: Commands) -> None:
     rate = add_command(
         inner, "rate", sends("RATE", "bytes_per_s"), "limit how fast buckets are copied"
     )
-    rate.add_argument(
-        "bytes_per_s",
-        type=lambda text: whole(text, "a whole number of bytes per second"),
-        metavar="BYTES_PER_S",
-        help="the limit per node, shared by all groups that it leads; 0 for no limit",
-    )
+    summary = "the limit per node, shared by all groups that it leads; 0 for no limit"
+    speed = partial(whole, what="a whole number of bytes per second")
+    add_value(rate, "bytes_per_s", "BYTES_PER_S", speed, summary)
 
 
 def _buckets(text: str) -> str:
@@ -141,23 +134,15 @@ def run_leave(args: argparse.Namespace) -> int:
 
 
 def run_move(args: argparse.Namespace) -> int:
-    words = [args.gid, *args.buckets]
-    buckets = _named_buckets(args)
-    return _move(
-        args, "MOVE", words, lambda nodes, version: move_progress.arrival(nodes, version, buckets)
-    )
+    arrival = partial(move_progress.arrival, buckets=_named_buckets(args))
+    return _move(args, "MOVE", [args.gid, *args.buckets], arrival)
 
 
 def run_rebalance(args: argparse.Namespace) -> int:
     words = [] if args.by == "buckets" else [args.by, *measured(named_nodes(args), args.by)]
     if args.dry_run:
         return _dry_run(args, words)
-    return _move(
-        args,
-        "REBALANCE",
-        words,
-        lambda nodes, version: move_progress.arrival(nodes, version, range(BUCKETS)),
-    )
+    return _move(args, "REBALANCE", words, move_progress.arrival)
 
 
 def _dry_run(args: argparse.Namespace, words: list[str | int]) -> int:

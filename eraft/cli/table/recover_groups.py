@@ -6,7 +6,7 @@ import argparse
 import sys
 import time
 
-from eraft.cli.arguments import Commands, add_command, add_switch, positive, seconds
+from eraft.cli.arguments import Commands, add_command, add_switch, add_timeout, add_value, positive
 from eraft.cli.flags import cluster_flags
 from eraft.cli.flags.cluster_flags import add_nodes, runnable
 from eraft.diagnosis.advice import more_replicas, name_of
@@ -52,19 +52,10 @@ def add_parser(commands: Commands) -> None:
         TEXT,
         EXAMPLES,
     )
-    parser.add_argument(
-        "gid",
-        type=_group,
-        metavar="GROUP",
-        help="a group's id, 0 for the metaserver, or `all` for every group without a leader",
-    )
-    parser.add_argument(
-        "--from",
-        dest="source",
-        type=positive,
-        metavar="NODE",
-        help="recover from the node with this id (default: the node with the newest data)",
-    )
+    summary = "a group's id, 0 for the metaserver, or `all` for every group without a leader"
+    add_value(parser, "gid", "GROUP", _group, summary)
+    summary = "recover from the node with this id (default: the node with the newest data)"
+    add_value(parser, "--from", "NODE", positive, summary, dest="source")
     add_switch(
         parser, "--anew", "restart a group without any data, if none of its replicas has survived"
     )
@@ -73,13 +64,7 @@ def add_parser(commands: Commands) -> None:
         "--accept-data-loss",
         "carry out the recovery; without this flag, the command only shows a preview",
     )
-    parser.add_argument(
-        "--timeout-s",
-        type=seconds,
-        default=60.0,
-        metavar="S",
-        help="the timeout for each group, in seconds (default 60)",
-    )
+    add_timeout(parser, 60.0, "timeout for each group,")
     add_nodes(parser)
 
 

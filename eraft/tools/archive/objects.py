@@ -26,6 +26,7 @@ import orjson
 from eraft import __version__, features, schema
 from eraft.errors import EraftError, ProtocolError
 from eraft.schema import U32, U63, array, optional, whole
+from eraft.tools.failures import restated
 from eraft.types import PROTOCOL
 
 if sys.version_info >= (3, 14):
@@ -224,10 +225,8 @@ def decode_log(data: bytes, sequence: int, url: str) -> LogObject:
     """Return a log object of the store at a URL; raises Damaged."""
     where = f"{url}/{log_name(sequence)}"
     fields, packed = _unseal(data, log_name(sequence), where)
-    try:
+    with restated(ProtocolError, Damaged, f"{where} is damaged"):
         header = _HEADER.read(fields, "header")
-    except ProtocolError as error:
-        raise Damaged(f"{where} is damaged: {error}") from error
     return LogObject(header, data[-HASH_BYTES:].hex(), packed)
 
 

@@ -10,7 +10,7 @@ from eraft.types import BUCKETS
 def by_bucket(nodes: Nodes) -> list[int]:
     """Return by how many ms each bucket's clock is ahead of the wall clocks, [] if none is off."""
     # Followers know the offset too, but after a start only once their group has had a leader.
-    report = redundancy.settled(lambda: status_report.gather(dict(nodes.addresses)))
+    report = redundancy.settled(lambda: status_report.gather(nodes.addresses))
     by_group = {group["gid"]: group["clock_offset_ms"] or 0 for group in report["groups"]}
     if not any(by_group.values()):
         return []

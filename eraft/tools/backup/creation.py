@@ -10,7 +10,7 @@ from eraft.tools.backup import format as backup_format
 from eraft.tools.backup import group_copies, stream
 from eraft.tools.backup.format import Manifest, Part
 from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.cluster_client.nodes import Nodes, mode_of
 from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal.progress_bar import ProgressBar
 
@@ -24,16 +24,14 @@ def copy_cluster(nodes: Nodes, began_ms: int, copy_parts: CopyParts, *, with_use
     backup_format.check_buckets({part.gid: part.buckets for part in parts})
     accounts = group_copies.copy_accounts(nodes) if with_users else None
     cluster_id = nodes.ask("STATUS")["cluster_id"]
-    version, mode = backup_format.format_of(nodes), backup_format.mode_of(nodes)
+    version, mode = backup_format.format_of(nodes), mode_of(nodes)
     return Manifest(cluster_id, began_ms, parts, format=version, mode=mode), accounts
 
 
 def write_stream(copy: Callable[[CopyParts], Copied], nodes: Nodes, bar: ProgressBar) -> Manifest:
     try:
         with open(1, "wb", closefd=False) as file:
-            writer = stream.Writer(
-                file, backup_format.format_of(nodes), backup_format.mode_of(nodes)
-            )
+            writer = stream.Writer(file, backup_format.format_of(nodes), mode_of(nodes))
             manifest = backup_format.complete(
                 writer.add, *copy(lambda: writer.copy_all(nodes, bar))
             )

@@ -8,10 +8,11 @@ from eraft.errors import ProtocolError
 from eraft.quoting import shown
 from eraft.tools.backup import command_reader, group_copies
 from eraft.tools.backup import format as backup_format
+from eraft.tools.backup.command_reader import Damaged
 from eraft.tools.backup.rdb_writer import DIALECTS, RdbWriter
 from eraft.tools.backup.redis_commands import Exporter, library_command
 from eraft.tools.cluster_client.nodes import Nodes
-from eraft.tools.failures import CommandFailed
+from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.terminal.progress_bar import ProgressBar
 
 OLDEST = "7.0"
@@ -62,9 +63,7 @@ def _copy_groups(nodes: Nodes, write: Callable[[bytes], object], bar: ProgressBa
 
     with group_copies.moves_held(nodes):
         gids = group_copies.leaders(nodes)
-        heads = [group_copies.copy_group(nodes, gid, write_known, bar) for gid in gids]
-    try:
-        backup_format.check_buckets({head["gid"]: head["buckets"] for head in heads})
-    except command_reader.Damaged as error:
-        raise CommandFailed(f"buckets moved during the export, so try again: {error}") from error
-    return sum(head["keys"] for head in heads)
+        parts = [group_copies.copy_group(nodes, gid, write_known, bar) for gid in gids]
+    with restated(Damaged, CommandFailed, "buckets moved during the export, so try again"):
+        backup_format.check_buckets({part.gid: part.buckets for part in parts})
+    return sum(part.keys for part in parts)

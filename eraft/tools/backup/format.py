@@ -26,7 +26,6 @@ from eraft.quoting import counted
 from eraft.storage.log_files import names_in
 from eraft.tools.backup import collection_pieces, command_reader
 from eraft.tools.backup.command_reader import Command, Damaged
-from eraft.tools.cluster_client import config_table
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import restated
 from eraft.tools.files import text_files
@@ -44,11 +43,6 @@ def format_of(nodes: Nodes) -> int:
     """Return the format that a cluster writes, which is also the newest one that it can take."""
     protocol: int = nodes.ask("STATUS", "TABLE").get("protocol", 1)
     return 1 + (protocol >= features.COLLECTIONS) + (protocol >= features.PAGED_STRINGS)
-
-
-def mode_of(nodes: Nodes) -> str:
-    """Return the mode of a cluster."""
-    return config_table.mode(nodes.ask("STATUS", "TABLE"))
 
 
 def _read_range(value: object, where: str) -> tuple[int, int]:
@@ -210,12 +204,6 @@ def check_buckets(buckets: Mapping[int, Iterable[Sequence[int]]], only: int | No
         raise Damaged(f"{missing} buckets are in no group")
 
 
-def users(directory: Path, manifest: Manifest) -> Accounts | None:
-    """Return the users and the libraries of a backup, None if it has none."""
-    path = directory / USERS
-    return parse_users(path.read_bytes, manifest, str(path))
-
-
 def parse_users(load: Callable[[], bytes], manifest: Manifest, path: str) -> Accounts | None:
     """Return the users in the file that `load` reads, None if the manifest names none."""
     if not manifest.users_sha256:
@@ -237,13 +225,11 @@ def commands(
     """
     path = directory / part.file
     digest = hashlib.sha256()
-    keys = size_bytes = 0
+    keys = 0
     last: list[Command] = []
 
     def count(data: bytes) -> None:
-        nonlocal size_bytes
         digest.update(data)
-        size_bytes += len(data)
         on_read(len(data))
 
     with restated(OSError, Damaged, str(path)), path.open("rb") as file:
@@ -252,6 +238,7 @@ def commands(
             keys += collection_pieces.count_keys(found)
             yield last
             last = found
+        size_bytes = file.tell()
     if (size_bytes, keys, digest.hexdigest()) != (part.size_bytes, part.keys, part.sha256):
         raise Damaged(f"{path} does not match the manifest: {size_bytes} bytes with {keys} keys")
     yield last
@@ -264,7 +251,8 @@ class Reader:
         self._directory = directory
         self.manifest = read(directory)
         self.format, self.mode = self.manifest.format, self.manifest.mode
-        self.accounts = users(directory, self.manifest)
+        users = directory / USERS
+        self.accounts = parse_users(users.read_bytes, self.manifest, str(users))
 
     def commands(self, on_read: Callable[[int], None]) -> Iterator[list[Command]]:
         """Yield the commands of all parts in batches."""

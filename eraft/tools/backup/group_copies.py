@@ -147,8 +147,9 @@ def _read_copy(connection: admin.Connection) -> admin.Reply:
         raise
 
 
-def copy_group(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> dict[str, Any]:
-    """Write the commands of a group; return the copy's header, with the count as `keys`."""
+def copy_group(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> Part:
+    """Write the commands of a group; return what a manifest says of them."""
+    digest, size_bytes = hashlib.sha256(), 0
     connection, head = through_elections(
         partial(_begin_copy, nodes, gid, bar.check), timeout_s=LEADER_S
     )
@@ -156,8 +157,12 @@ def copy_group(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> dict[s
         while isinstance(data := _read_copy(connection), bytes):
             markers.refuse_in(data)
             write(data)
+            digest.update(data)
+            size_bytes += len(data)
             bar.add(len(data))
-        return {**head, "keys": data}
+    assert isinstance(data, int), "a copy ends with the number of its keys"
+    ranges = tuple((first, last) for first, last in head["buckets"])
+    return Part(gid, head["index"], ranges, data, size_bytes, digest.hexdigest())
 
 
 def deletions(nodes: Nodes, database: int | None) -> Iterator[bytes]:
@@ -192,7 +197,7 @@ def _copy_part(nodes: Nodes, directory: Path, gid: int, bar: ProgressBar) -> Par
     for attempt in range(_RETRIES):
         try:
             with open(path, "wb", opener=private) as file:
-                part = copy_part(nodes, gid, file.write, bar)
+                part = copy_group(nodes, gid, file.write, bar)
                 file.flush()
                 os.fsync(file.fileno())
                 return part
@@ -204,18 +209,3 @@ def _copy_part(nodes: Nodes, directory: Path, gid: int, bar: ProgressBar) -> Par
             bar.say(f"restarting the copy of group {gid}: {error}")
             bar.wait(_RETRY_S * 3**attempt)  # for a compaction, if the disk is full
     raise AssertionError("the last attempt returns or raises")
-
-
-def copy_part(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> Part:
-    """Write the commands of a group; return what the manifest says of them."""
-    digest, size_bytes = hashlib.sha256(), 0
-
-    def count(data: bytes) -> None:
-        nonlocal size_bytes
-        write(data)
-        digest.update(data)
-        size_bytes += len(data)
-
-    head = copy_group(nodes, gid, count, bar)
-    ranges = tuple((first, last) for first, last in head["buckets"])
-    return Part(gid, head["index"], ranges, head["keys"], size_bytes, digest.hexdigest())

@@ -23,7 +23,7 @@ from eraft.tools.backup.database_restore import DatabaseRestore, OtherRestore
 from eraft.tools.backup.restoring import Unfit
 from eraft.tools.backup.selection import Needs, Selection
 from eraft.tools.cluster_client import admin, status_report
-from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.cluster_client.nodes import Nodes, mode_of
 from eraft.tools.failures import CommandFailed, if_interrupted
 from eraft.tools.terminal import layout, progress_line
 
@@ -37,7 +37,7 @@ _UNDO_MARGIN_S: Final = 0.25
 
 
 def check_cluster(nodes: Nodes, selection: Selection) -> None:
-    if (backup_format.mode_of(nodes) == STANDALONE) == (selection.database is None):
+    if (mode_of(nodes) == STANDALONE) == (selection.database is None):
         raise ConfigError(
             "in standalone mode, --match needs --database"
             if selection.database is None

@@ -18,14 +18,13 @@ from eraft.metaserver.setting_values import shown
 from eraft.metaserver.users import DEFAULT, Accounts, User
 from eraft.quoting import counted
 from eraft.tools.backup import clock_offsets, group_copies, markers
-from eraft.tools.backup import format as backup_format
 from eraft.tools.backup.command_reader import Command
 from eraft.tools.backup.command_sender import CommandSender
 from eraft.tools.backup.selection import Selection
 from eraft.tools.cluster_client import admin, status_report
 from eraft.tools.cluster_client.credentials import Credentials, mine
 from eraft.tools.cluster_client.elections import is_permanent, through_elections
-from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.cluster_client.nodes import Nodes, mode_of
 from eraft.tools.failures import CommandFailed
 from eraft.types import METASERVER_GID
 
@@ -140,7 +139,7 @@ def _reserved(nodes: Nodes, scope: Scope) -> Iterator[tuple[CommandSender, admin
     after an interruption never deletes keys in use. Deleting the user ends the reservation.
     A superseded run has lost its user, and so cannot end the reservation of its successor.
     """
-    addresses, mode = client_addresses(nodes), backup_format.mode_of(nodes)
+    addresses, mode = client_addresses(nodes), mode_of(nodes)
     password, run = secrets.token_hex(32).encode(), secrets.token_hex(4)
     checker, user = _CHECK_USER + run, scope.user + run
     accounts, marked = check(nodes, scope), markers.of_cluster(group_copies.current_table(nodes))

@@ -57,7 +57,7 @@ class Writer:
 
     def _copy(self, nodes: Nodes, gid: int, bar: ProgressBar) -> Part:
         names = (f"group-{gid}.{number:08}.resp" for number in itertools.count())
-        return group_copies.copy_part(nodes, gid, lambda data: self.add(next(names), data), bar)
+        return group_copies.copy_group(nodes, gid, lambda data: self.add(next(names), data), bar)
 
     def end(self) -> None:
         """Write the end of the archive, after the manifest."""

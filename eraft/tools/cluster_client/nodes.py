@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client import admin, config_table
 from eraft.types import METASERVER_GID
 
 
@@ -46,6 +46,11 @@ class Nodes:
         """
         if all(known != where or it > 0 for it, known in self.addresses.items()):
             self.addresses[node_id] = where
+
+
+def mode_of(nodes: Nodes) -> str:
+    """Return the mode of a cluster."""
+    return config_table.mode(nodes.ask("STATUS", "TABLE"))
 
 
 def is_hosted(status: dict[str, Any]) -> bool:

@@ -13,6 +13,7 @@ from eraft.shardkv.permissions import check_command_rules
 from eraft.tools.dev import conf_file
 from eraft.tools.dev.directives import Directive, Report, directive_of
 from eraft.tools.dev.redis_settings import RedisSettings
+from eraft.tools.failures import restated
 from eraft.tools.files.replacing import replace_file
 
 
@@ -54,10 +55,8 @@ class ConfiguredAclFile:
             raise ConfigError("no aclfile can have a name or a pattern with such a character")
         _with_default(self.settings, (directive_of(it.split(), path) for it in lines), report)
         report.check("the next start would refuse them:")
-        try:
+        with restated(OSError, ConfigError, str(path)):
             replace_file(Path(path), b"".join(line + b"\n" for line in lines), 0o600)
-        except OSError as error:
-            raise ConfigError(f"{path}: {error.strerror}") from error
 
 
 def _with_default(settings: RedisSettings, lines: Iterable[Directive], report: Report) -> Users:

@@ -6,7 +6,6 @@ import io
 import os
 import secrets
 import shutil
-import stat
 import tempfile
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -196,14 +195,9 @@ def _replay(
     return replayer, bar
 
 
-def _size_of(file: BinaryIO) -> int:
-    status = os.fstat(file.fileno())
-    return status.st_size if stat.S_ISREG(status.st_mode) else 0
-
-
 def _load_export(file: BinaryIO, name: str, destination: Destination) -> ProgressBar:
     """Load the commands of an export as they are read."""
-    bar = ProgressBar("import", _size_of(file))
+    bar = ProgressBar("import", os.fstat(file.fileno()).st_size)  # 0 for a pipe
     marks, is_empty = command_reader.Marks(), True
     batches = command_reader.commands(file, name, lambda it: bar.add(len(it)), marks)
     for commands in collection_pieces.assembled(batches, name):

@@ -215,7 +215,7 @@ def test_a_backup_takes_them_along(
 def test_an_export_tells_them_to_any_redis(source: Group, monkeypatch: pytest.MonkeyPatch) -> None:
     def copy_group(nodes: Any, gid: int, write: Callable[[bytes], object], bar: ProgressBar) -> Any:
         write(copy_of(source))
-        return {"gid": gid, "keys": 5, "buckets": [[0, BUCKETS - 1]]}
+        return backup_format.Part(gid, 1, ((0, BUCKETS - 1),), 5, 0, "")
 
     monkeypatch.setattr(group_copies, "moves_held", nullcontext)
     monkeypatch.setattr(group_copies, "leaders", lambda nodes: [1])

@@ -40,21 +40,15 @@ def backup(tmp_path: Path) -> Path:
 
 def read_all(directory: Path) -> list[bytes]:
     """Read everything, as `eraft backup verify` does."""
-    manifest = backup_format.read(directory)
-    backup_format.users(directory, manifest)
-    return [
-        command.data
-        for it in manifest.parts
-        for commands in backup_format.commands(directory, it, lambda _: None)
-        for command in commands
-    ]
+    batches = backup_format.Reader(directory).commands(lambda _: None)
+    return [command.data for commands in batches for command in commands]
 
 
 def test_a_backup_is_read_as_it_was_written(backup: Path) -> None:
     assert read_all(backup) == COMMANDS
     manifest = backup_format.read(backup)
     assert (manifest.keys, manifest.cluster_id) == (5, "test")
-    accounts = backup_format.users(backup, manifest)
+    accounts = backup_format.Reader(backup).accounts
     assert accounts is not None
     assert list(accounts.users) == ["default", "x"]
     assert (backup / "users.json").stat().st_mode & 0o777 == 0o600

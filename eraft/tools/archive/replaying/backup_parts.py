@@ -1,7 +1,6 @@
 """The replayed groups as the parts of an ordinary backup."""
 
 import hashlib
-import os
 from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,9 +14,9 @@ from eraft.tools import times
 from eraft.tools.archive.contents import Archive
 from eraft.tools.archive.replaying import commands
 from eraft.tools.archive.replaying.extraction import BEHIND_MS, Moment, Share
-from eraft.tools.backup import format as backup_format
 from eraft.tools.backup import markers
 from eraft.tools.backup.format import Part
+from eraft.tools.files.replacing import replaced
 from eraft.tools.terminal import progress_line
 from eraft.tools.terminal.progress_bar import ProgressBar
 
@@ -28,7 +27,7 @@ def write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
         by_group[share.replay.gid].append(share)
     for gid, own in sorted(by_group.items()):
         digest, keys = hashlib.sha256(), 0
-        with open(directory / f"group-{gid}.resp", "wb", opener=backup_format.private) as file:
+        with replaced(directory / f"group-{gid}.resp", 0o600) as file:
             for data in (it for by, buckets in own for it in by.copy(buckets, by.offset_ms)):
                 if isinstance(data, int):
                     keys += data
@@ -36,8 +35,6 @@ def write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
                     file.write(data)
                     digest.update(data)
                     bar.add(len(data))
-            file.flush()
-            os.fsync(file.fileno())
             ranges = tuple(sorted(it for share in own for it in runs_in(share.buckets)))
             yield Part(gid, own[0].replay.index, ranges, keys, file.tell(), digest.hexdigest())
     progress_line.clear()

@@ -21,6 +21,7 @@ from eraft.storage import snapshots
 from eraft.storage.replica_rows import ReplicaRows, StateStore
 from eraft.tools.archive.contents import Archive, Entry, Stretch
 from eraft.tools.archive.objects import Damaged
+from eraft.tools.failures import restated
 
 _T = TypeVar("_T")
 
@@ -61,13 +62,11 @@ class Scratch:
         """Return the rows of a stretch's base, or at least those up to a kind."""
         (gid, base, _), generation = stretch, next(self.generations)
         sink = snapshots.SnapshotSink(self.store, gid, base.snapshot_id, generation)
-        try:
+        with restated(ProtocolError, Damaged, f"a base of group {gid} is damaged"):
             for chunk in self.archive.chunks(gid, base):
                 self.patiently(partial(sink.add, chunk))
                 if last_kind and sink.cursor.last_key[:1] > bytes([last_kind]):
                     break
-        except ProtocolError as error:
-            raise Damaged(f"a base of group {gid} is damaged: {error}") from error
         if base.pieces and not sink.complete and not last_kind:
             raise Damaged(f"the base of group {gid} at entry {base.index} lacks its end")
         return ReplicaRows(self.store, generation)

@@ -35,7 +35,7 @@ def read_table(nodes: Nodes, version: int | None = None) -> ConfigTable:
     )
 
 
-def arrival(nodes: Nodes, version: int, buckets: Iterable[int]) -> Left:
+def arrival(nodes: Nodes, version: int, buckets: Iterable[int] = range(BUCKETS)) -> Left:
     """Return a counter of the buckets that have not reached their owner in table `version`."""
     asked = read_table(nodes, version)
     owners, wanted = asked.settled_owners(), asked.wanted_owners()
@@ -58,7 +58,7 @@ def arrival(nodes: Nodes, version: int, buckets: Iterable[int]) -> Left:
 def rebalance(nodes: Nodes, name: str) -> None:
     """Give each group its share of the buckets, and return when they have moved."""
     version = nodes.ask("META", "REBALANCE")["version"]
-    wait(nodes, name, arrival(nodes, version, range(BUCKETS)))
+    wait(nodes, name, arrival(nodes, version))
     if read_table(nodes).mode == STANDALONE:
         print(f"{name}: {ON_REQUEST} --node {nodes.first}", file=sys.stderr)
 
