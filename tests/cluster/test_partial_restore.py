@@ -178,7 +178,7 @@ def test_a_restore_that_has_begun_to_delete_goes_on_at_a_full_disk(
         if commands and not deletes and 0 < old_keys < 3:
             raise admin.Refused("OOM the disk is full")
         reply = send(request, key, expected, wanted, commands)
-        old_keys -= deletes
+        old_keys -= deletes and expected != replay_request.NEVER
         if deletes and old_keys == 2:
             raise KeyboardInterrupt
         return reply
