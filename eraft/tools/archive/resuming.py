@@ -81,7 +81,8 @@ def find_end(
             " mounted? If it is lost, run `eraft archive forget`, and start again"
         )
     if note and not last.sequence:
-        logger.warning("the nodes know an earlier archive, but %s gets a new one", store.url)
+        advice = "" if known[0] else ": if that was here, stop, and mount its disk"
+        logger.warning("the nodes know an earlier archive; %s gets a new one%s", store.url, advice)
     has_heard = bool(note.get("archiver")) and known[1] == own[1]
     if take_over != last.sequence and is_marked:
         raise clone_error(store.url, last, "its archiver was seen earlier")

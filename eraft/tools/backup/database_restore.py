@@ -55,7 +55,7 @@ _CODEC: Final = schema.Codec(_Checkpoint)
 
 
 class OtherRestore(CommandFailed):
-    """The database is fenced for another backup, or for other keys."""
+    """The database or the cluster is closed for another backup, or for other keys."""
 
 
 class DatabaseRestore:

@@ -20,6 +20,7 @@ from eraft.quoting import counted
 from eraft.tools.backup import clock_offsets, group_copies, markers
 from eraft.tools.backup.command_reader import Command
 from eraft.tools.backup.command_sender import CommandSender
+from eraft.tools.backup.database_restore import OtherRestore
 from eraft.tools.backup.selection import Selection
 from eraft.tools.cluster_client import admin, status_report
 from eraft.tools.cluster_client.credentials import Credentials, mine
@@ -127,7 +128,7 @@ def check(nodes: Nodes, scope: Scope) -> Accounts:
     elif not accounts.only.startswith(_CHECK_USER):
         is_other = accounts.only.startswith((_USER, _MATCH_USER))
         hint = ": finish the restore that was interrupted, with its flags" * is_other
-        raise CommandFailed(f"the cluster is reserved for user {accounts.only}{hint}")
+        raise OtherRestore(f"the cluster is reserved for user {accounts.only}{hint}")
     return accounts
 
 

@@ -35,8 +35,8 @@ class Credentials:
     def renew(self) -> None:
         """Read the files again if one has changed. After a ConfigError, the old login stays."""
         password_file = self.from_file.file if self.from_file else ""
-        contents = {}
-        for file in filter(os.path.isfile, (*self.tls_files, password_file)):  # a pipe is used up
+        files, contents = [*filter(None, (*self.tls_files, password_file))], {}
+        for file in filter(os.path.isfile, files):  # a pipe is used up
             with restated(OSError, ConfigError, file):
                 contents[file] = Path(file).read_bytes()
         if contents != self._contents:
@@ -45,6 +45,8 @@ class Credentials:
             if password_file in contents:
                 self.read(password_file)
             self._contents = contents
+        if missing := [it for it in files if not os.path.exists(it)]:
+            raise ConfigError(f"{missing[0]} is missing")
 
     def read(self, file: str) -> None:
         """Read the password from a file."""

@@ -28,7 +28,8 @@ def variable(name: str) -> str:
 
 def text(name: str) -> str:
     """Return a setting in the environment, "" if it is not there."""
-    return os.environ.get(variable(name), "").strip()  # a file of them may have Windows' line ends
+    # A file of them may have Windows' line ends, and a byte order mark before its first name.
+    return os.environ.get(variable(name), os.environ.get(f"\ufeff{variable(name)}", "")).strip()
 
 
 def read(settings: Mapping[str, Setting]) -> dict[str, Any]:
@@ -49,6 +50,6 @@ def _typed(name: str, setting: Setting) -> Any:
 def misspelt(names: Collection[str]) -> Iterator[str]:
     """Yield a warning for each variable that is nearly that of one of these settings."""
     known = [*map(variable, names)]
-    for given in sorted(os.environ.keys() - known):
+    for given in sorted(os.environ.keys() - known - {f"\ufeff{it}" for it in known}):
         if near := difflib.get_close_matches(given.upper(), known, 1, _SIMILAR):
             yield f"the variable {given} is ignored: did you mean {near[0]}?"

@@ -30,6 +30,7 @@ def short_pauses(monkeypatch, tmp_path):
         *("", f'"{URL}"', f"'{URL}'", f" {URL}", f"\ufeff{URL}", f"{URL}\r", f"{URL} # ours"),
         *('"/mnt/archive"', "/mnt/archive\r", "arn:aws:s3:::bucket/prod", "minio:bucket", "s3://"),
         *(f"{URL}?a=b:c@d&e=hush", "s3://key:hush/hush@bucket", "https://key:hush@host/bucket"),
+        f"{URL}&secret=hush",
         *("s3://key:hush@bucket", "s3://bucket//prod", "s3://bucket/$STAGE", "b.s3.amazonaws.com"),
     ],
 )

@@ -35,6 +35,7 @@ _BASE_FACTOR: Final = 4
 _STEP_MS: Final = 10_000
 """If all clocks are so far behind a track, they were ahead: its moments until then are lost."""
 _COMPACTED: Final = "the nodes have compacted entries that were not archived"
+_RECOVERED: Final = "it was recovered from a lost majority"
 _REPLACED: Final = "a recovery or a copy has replaced the end of its log"
 
 
@@ -196,7 +197,9 @@ class Tailer:
         if head.source not in self._lacking:
             self._lacking.add(head.source)
             raise AskAnother("that replica has compacted the next entries")
-        self._end(_COMPACTED)
+        group = self._recorder.groups.get(self.gid)
+        was_recovered = group and 0 < self._track.replica_id < min(group.founders)
+        self._end(_RECOVERED if was_recovered else _COMPACTED)
 
     def _end(self, why: str) -> None:
         logger.warning("group %d: the archive has a gap until its next base: %s", self.gid, why)
@@ -210,7 +213,7 @@ class Tailer:
         log = _log_of(track.index + 1, blob)
         indexes = range(log.first_index, log.last_index + 1)
         if RECOVER in blob and any(_is_recovery(log, it) for it in indexes):
-            self._end("it was recovered from a lost majority")
+            self._end(_RECOVERED)
             return
         if not track.history:
             sequence = self._recorder.sequence

@@ -60,7 +60,7 @@ def unfinished(archive: Archive, moment: Moment, shares: list[Share]) -> Iterato
     for state, buckets in shares:
         for bucket in (it for it in BY_BUCKET if buckets[it]):
             if fence.read(state.rows, bucket).is_up or replay.is_under_way(state.rows, bucket):
-                yield f"database {BY_BUCKET[bucket]} was being restored or imported: it has a part"
+                yield f"database {BY_BUCKET[bucket]} was being restored or imported, and lacks keys"
         for key in (key for it, key in markers.by_bucket().items() if buckets[it]):
             if state.rows.head(codec.data_key(state.rows.data_prefix, key)) is not None:
                 yield f"the cluster was being restored, as its key {shown(key)} shows"

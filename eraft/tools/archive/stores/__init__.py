@@ -24,7 +24,7 @@ def open_store(url: str) -> Store:
         return store
     with suppress(StoreFailed):
         if Listing(store).first:
-            warnings.warn(f"the URL '{shown}' {flaw}, but it has an archive", stacklevel=1)
+            warnings.warn(f"warning: '{shown}' {flaw}, but it has an archive", stacklevel=1)
             return store
     raise ConfigError(f"the URL '{shown}' {flaw}: give s3://bucket/prefix, /path or ./path")
 

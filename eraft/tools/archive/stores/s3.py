@@ -134,7 +134,7 @@ class S3Store:
         if code in _ADVICE:
             return StoreRefused, _ADVICE[code]
         if (code in _BAD_KEYS or status == 401) and self._keys_from == "env":
-            return StaleKeys, "the store refuses the keys in the environment; restart with new ones"
+            return StaleKeys, "the store refuses the keys in the environment"
         if code in _BAD_KEYS or status in (401, 403):
             return StoreRefused, f"the store refuses the keys ({self._keys_from})"
         is_passing = status >= 500 or status in _PASSING or code in _PASSING

@@ -15,10 +15,11 @@ _HAS_STRAY: Final = "has quotes, blanks, a comment, a line end or a byte order m
 _FLAWS: Final = {
     r"^$": "is empty, as after a byte order mark in a file of variables",
     _STRAY: _HAS_STRAY,
+    r"^s3://[^/]*:.*@": "has keys, which belong in variables such as AWS_ACCESS_KEY_ID",
     r"^s3://(?![\w.-]+(/|$)|arn:aws[\w-]*:s3:\w)": "names no bucket",
-    r"^s3://.*[?#]": "has options, which belong in variables such as AWS_ENDPOINT_URL",
+    r"^s3://.*([?#]|&\w+=)": "has options, which belong in variables such as AWS_ENDPOINT_URL",
     r"^s3://.*(//[^/]|\$[\w{(]|\{\{)": "has an empty part, or a variable that was not replaced",
-    r"^(?!s3://)([^/]*:|[sS]3//|.*://|[^/]*\.amazonaws\.com)": "is neither a path nor of S3",
+    r"^(?!s3://)([^/]*:|[sS]3//|.*://|[^/]*\.amazonaws\.com)": "names another kind of store",
 }
 _VARIABLE: Final = re.compile(
     r"\ufeff?AWS_((SECRET_)?ACCESS_KEY|SESSION_TOKEN|ENDPOINT_URL|(DEFAULT_)?REGION|\w*FILE$)"
@@ -32,7 +33,7 @@ def flaw_of(url: str) -> str:
 
 def redacted(text: str) -> str:
     """Return a text without the logins and the queries of its URLs."""
-    text = re.sub(r"(\?|%3F)\S+", r"\1...", text)
+    text = re.sub(r"(\?|%3F|&\w+=|%26)\S+", r"\1...", text)
     return re.sub(r"(//|s3:)[^/\s]+:\S*@", r"\1...", text)
 
 
