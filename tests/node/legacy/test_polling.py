@@ -7,6 +7,7 @@ import pytest
 from eraft import limits
 from eraft._impl import frames
 from eraft.node.legacy import older_fronts, polling
+from tests.node.clients.steering import propose
 from tests.node.relay.fronts import OK, answer, deliver, intercept, release, replies
 from tests.node.tickets.workers import JOB, NULL, pass_time, worker
 from tests.sim.conditions import Conditions
@@ -96,6 +97,16 @@ def test_a_poller_that_has_hung_up_gets_nothing(world, ask):
     assert not world.nodes[front(world)].service.polling.lines
 
 
+@pytest.mark.ci
+@only_cluster
+def test_a_poller_sleeps_on_while_its_key_has_another_type(world, ask):
+    (client,) = waiters(world, "BLPOP q 0")
+    ask("SET q text")
+    world.tick(2)
+    ask("DEL q", "RPUSH q a")
+    assert answer(world, client) == JOB
+
+
 @only_standalone
 def test_a_pause_holds_the_pops_of_pollers(world, ask):
     (client,), operator = waiters(world, "BLPOP q 0"), world.connect(front(world))
@@ -182,6 +193,19 @@ def test_the_wait_of_an_older_front_ends_and_a_follower_names_its_leader(world):
     assert [body for _, body in told] == [encoded(b"DROPPED", b"1", b"%d" % leader)]
     pass_time(world, older_fronts.LEASE_S + 0.2)
     assert not world.nodes[leader].service.polling.older_fronts._lines
+
+
+@pytest.mark.ci
+@only_standalone
+def test_an_older_front_renews_its_wait(world, ask, monkeypatch):
+    monkeypatch.setattr(older_fronts, "LEASE_S", 1)
+    told = intercept(world, world.leader(1), frames.WAITS)
+    for _ in range(2):
+        send_waits(world, world.leader(1), b"1")
+        pass_time(world, 0.7)
+    ask("RPUSH q a")
+    world.tick(2)
+    assert told == [(front(world), encoded(b"WOKEN", b"1"))]
 
 
 # Pops under way
@@ -294,3 +318,15 @@ def test_a_poller_stays_if_unblock_says_that_it_is_being_executed(world, ask):
     world.until(lambda: world.nodes[front(world)].service.count_waits() == 1)
     assert world.connect(front(world)).ask(unblock) == replies(1)
     assert client.received == NULL
+
+
+@pytest.mark.ci
+@only_cluster
+def test_a_pop_behind_a_freeze_is_not_repeated_for_a_client_that_has_hung_up(world, ask):
+    ask("RPUSH q a")
+    propose(world, "_EXPORT 99 2 0 16383", "_FREEZE 99")
+    (client,) = waiters(world, "BLPOP q 0")
+    client.hang_up()
+    propose(world, "_RESUME 99 2 0 16383 1")
+    world.tick(2)
+    assert length(world) == replies(1)

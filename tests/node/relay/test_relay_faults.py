@@ -5,7 +5,14 @@ import pytest
 from eraft import databases, limits
 from eraft._impl import frames
 from eraft.node.disk.flushing import Flushing
-from eraft.node.relay.relay_frames import Answer, decode_answer, encode_answer
+from eraft.node.relay.relay_frames import (
+    WRITES,
+    Answer,
+    decode_answer,
+    encode_answer,
+    encode_request,
+)
+from tests.node.clients.steering import propose
 from tests.node.relay.fronts import (
     FRONT,
     OK,
@@ -19,6 +26,8 @@ from tests.node.relay.fronts import (
     replies,
     shard_of,
 )
+from tests.sim.conversation import encoded
+from tests.sim.opening import opened
 
 pytestmark = pytest.mark.slow
 
@@ -180,3 +189,13 @@ def test_each_client_hears_of_an_outage_though_others_fill_the_batch(world):
         client.ask(*["SET k v"] * (limits.RELAY_BATCH_BYTES // limits.RELAY_COMMAND_BYTES))
     world.tick(2 * OUTAGE_TICKS + 2)
     assert all(it.received.startswith((b"-TIMEOUT", b"-CLUSTERDOWN")) for it in clients)
+
+
+def test_a_batch_behind_a_freeze_goes_back_to_its_front_at_once():
+    world = opened(mode="standalone")
+    world.tick(4)
+    answers = intercept(world, leader_of(world), frames.RELAYED)
+    body = encode_request((WRITES, 0, 1, 1, 1), 0, encoded(b"INCR", b"{db0}n"), [])
+    propose(world, "_EXPORT 99 2 0 16383", "_FREEZE 99")
+    deliver(world, world.others(leader_of(world))[0], frames.RELAY, leader_of(world), body)
+    assert [decode_answer(it)[1] for _, it in answers] == [Answer.AGAIN]

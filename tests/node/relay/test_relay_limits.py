@@ -110,6 +110,7 @@ def test_malformed_and_foreign_writes_are_not_logged(world, ask):
         encoded(b"_AS", b"default", b"", b"9" * 20, good),
         encoded(b"_EXEC", b"{db0}", b"", FOREIGN),
         encoded(b"_EXEC", b"{db0}", b"junk", good),
+        encoded(b"_EXEC", b"{db0}", encoded(b"1", b"{db1}k", b"1"), good),
         encoded(b"_EXEC", b"{db1}", b"", good),
         encoded(b"_EXEC", b"{db0}", b"", good, b""),
         encoded(b"_EXEC", b"{db0}", b"", encoded(b"_PUBLISH", b"{db1}", b"c", b"m", b"0")),

@@ -97,6 +97,14 @@ def test_the_status_offers_no_moment_behind_a_missing_object(folder, monkeypatch
     assert value_at(store, to_ms) in (4, 5) if folder == "log" else to_ms is None
 
 
+def test_the_status_names_a_missing_object_just_before_the_newest(monkeypatch, capsys) -> None:
+    store = written(10**9)[0]
+    monkeypatch.setattr(opening, "open_store", lambda _: store)
+    store.delete(name := objects.log_name(Archive(store).newest.sequence - 1))
+    assert main(["archive", "status", "memory", "--json"]) == 1
+    assert [it["name"] for it in json.loads(capsys.readouterr().out)["missing"]] == [name]
+
+
 def test_objects_that_expire_during_a_verification_are_no_damage(monkeypatch, capsys) -> None:
     store, check = written(2000)[0], verification.check_objects
 

@@ -1,6 +1,7 @@
 """The URLs of stores, their listings, their faults and their keys."""
 
 import random
+import ssl
 
 import pytest
 
@@ -10,6 +11,7 @@ from eraft.tools.archive import objects, resuming
 from eraft.tools.archive.stores import open_store, patient, s3, urls
 from eraft.tools.archive.stores.listing import Listing
 from eraft.tools.archive.stores.store import StaleKeys, StoreFailed, StoreRefused
+from eraft.tools.certificates import ca
 from tests.sim.archiving import DictStore
 
 pytestmark = pytest.mark.slow
@@ -134,3 +136,22 @@ def test_keys_are_renewed_from_a_file_but_not_from_the_environment(bucket, monke
         store.read("log/1")
     file.write_text(text.format("second"))
     assert store.create("log/1", b"")
+
+
+def test_the_ca_of_a_store_is_renewed_from_the_config_file(bucket, monkeypatch, tmp_path):
+    for name in ("old", "new"):
+        (tmp_path / name).mkdir()
+        ca.make(tmp_path / name, name).issue("store", ["127.0.0.1"], 30)
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain("new/store.crt", "new/store.key")
+    bucket.get_request = lambda: (tls.wrap_socket(bucket.socket.accept()[0], True), None)
+    monkeypatch.setattr(patient, "_FIRST_PATIENCE_S", 0)
+    monkeypatch.setenv("AWS_ENDPOINT_URL", f"https://127.0.0.1:{bucket.server_port}")
+    monkeypatch.setenv("AWS_CONFIG_FILE", "config")
+    monkeypatch.delenv("AWS_CA_BUNDLE", raising=False)
+    (tmp_path / "config").write_text("[default]\nca_bundle=old/ca.crt")
+    store = open_store(URL)
+    (tmp_path / "config").write_text("[default]\nca_bundle=new/ca.crt")
+    with pytest.raises(StoreFailed, match="SSL validation"):
+        store.read("log/1")
+    assert store.read("log/1") is None

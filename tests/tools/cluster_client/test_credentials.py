@@ -1,0 +1,37 @@
+"""The renewal of a running command's login from its files."""
+
+import pytest
+
+from eraft.errors import ConfigError
+from eraft.tools.certificates import ca
+from eraft.tools.cluster_client.credentials import Credentials
+
+
+@pytest.fixture
+def login(tmp_path):
+    ca.make(tmp_path, "shop").issue("local", ["127.0.0.1"], 30)
+    (tmp_path / "password").touch(0o600)
+    (tmp_path / "password").write_text("the first")
+    login = Credentials()
+    login.read_tls(*(str(tmp_path / it) for it in ("ca.crt", "local.crt", "local.key")))
+    login.read(str(tmp_path / "password"))
+    login.renew()
+    return login
+
+
+def test_a_new_password_is_read(login, tmp_path):
+    (tmp_path / "password").write_text("the second")
+    login.renew()
+    assert login.password == b"the second"
+
+
+def test_a_new_certificate_of_the_same_ca_is_read_once_it_is_whole(login, tmp_path):
+    before = login.context
+    (tmp_path / "local.key").write_text("")
+    for _ in range(2):  # the archiver logs only a fault that lasts
+        with pytest.raises(ConfigError, match=r"local\.key"):
+            login.renew()
+    assert login.context is before
+    ca.read(tmp_path, "shop").issue("local", ["127.0.0.1"], 30)
+    login.renew()
+    assert login.context is not before
