@@ -176,6 +176,8 @@ class Trial:
             else:
                 time.sleep(step.length_s - before_s)
         self._servers.wait_recovered()
+        if step.fault == "refuse_pushes" and self._library.needs_restart:
+            self._app.add_worker()  # a refusal can end all of dramatiq's threads for delayed jobs
         self._settle(QUIET_S)
 
     def kill_busy_workers(self) -> None:
