@@ -11,8 +11,8 @@ from eraft import types
 types.PROTOCOL += 1
 
 from eraft.cli.main import main  # noqa: E402
-from eraft.node.shards import proposing, shard_replica  # noqa: E402
 from eraft.node.shards.shard_base import NoReply  # noqa: E402
+from eraft.node.ticking import Ticking  # noqa: E402
 from eraft.shardkv import entry_executor, handlers  # noqa: E402
 
 
@@ -21,18 +21,18 @@ def _note(data, args, row_key):
     return b"noted"
 
 
-class _Proposing(proposing.Proposing):
-    def maintain(self):
-        super().maintain()
-        shard, batch = self.replica, self.replica.batch
-        if shard.host.table.protocol >= types.PROTOCOL and not batch.full:
-            batch.add([b"_NOTE", b"next version", b"%d" % shard.applied])
-            batch.enqueue(NoReply(1, shard.turn.now_s))
+def _tick_and_note(ticking, tick=Ticking.tick):
+    tick(ticking)
+    for shard in ticking._replicas.values():
+        is_next = shard.host.table.protocol >= types.PROTOCOL
+        if is_next and shard.gid and shard.serving and not shard.batch.full:
+            shard.batch.add([b"_NOTE", b"next version", b"%d" % shard.applied])
+            shard.batch.enqueue(NoReply(1, shard.turn.now_s))
 
 
 handlers.WRITES[b"_NOTE"] = _note
 entry_executor._KEYED[b"_NOTE"] = (_note, 1)
-shard_replica.Proposing = _Proposing
+Ticking.tick = _tick_and_note  # the replicas are compiled, and cannot be patched
 
 if __name__ == "__main__":
     sys.exit(main())
