@@ -4,7 +4,6 @@ from itertools import islice
 
 import pytest
 
-from eraft.cli import demo_command
 from eraft.tools.demo import steps
 from eraft.tools.demo.demo_writer import Writer
 from eraft.tools.demo.steps import Demo
@@ -47,7 +46,7 @@ def test_the_output_of_a_command_is_shown_while_it_runs(tmp_path, monkeypatch):
             seen.touch()
 
     monkeypatch.setattr(Demo, "_say", say)
-    monkeypatch.setattr(demo_command.sys, "executable", str(command))
+    monkeypatch.setattr("sys.executable", str(command))
     Demo(tmp_path)._eraft("cluster", "start")
     assert said == ["$ eraft cluster start", "first", "second"]
 

@@ -53,7 +53,9 @@ class StandaloneSimulation(Simulation):
         ]
 
     def run(self) -> Outcome:
-        with patch.object(request, "stops_node", bool):  # a real leader logs errors, and goes on
+        with patch.object(
+            request, "log_exception", _raise
+        ):  # a real leader logs errors, and goes on
             return super().run()
 
     @property
@@ -132,3 +134,7 @@ class MovingTypesStandaloneSimulation(
     TypesStandaloneSimulation, MovingStandaloneSimulation, MovingTypesSimulation
 ):
     """Runs one seed with collections and queues whose databases move."""
+
+
+def _raise(error: Exception, effect: str) -> None:
+    raise error
