@@ -116,7 +116,7 @@ class Archiver:
         """By group with a base: when its last fetch began that has left nothing behind."""
         self._compared: set[int] = set()
         """The groups whose logs were compared with the archive."""
-        self._is_scrubbed = threading.Event()
+        self._is_scrubbed, self._is_uploading = threading.Event(), threading.Event()
         self._recorder: Recorder
         self._last_stored: Header
         self._last_sha256 = ""
@@ -159,6 +159,7 @@ class Archiver:
         asked_s = time.monotonic() + _RETRY_S  # a group's clock is rounded down
         while (late := self._fetched_before(asked_s)) and time.monotonic() < asked_s + _FINISH_S:
             time.sleep(_RETRY_S)
+        self._is_uploading.wait(0 if late else _FINISH_S)  # its start needs the lock
         self._lock.acquire()  # for good: the other threads record nothing more
         self._recorder.cut()
         is_stored = self._spool.wait_until_empty(_FINISH_S)
@@ -184,6 +185,7 @@ class Archiver:
         end = f"from {times.shown(self._stored[0])} on" if self._stored[0] else "from now on"
         logger.info("archiving to %s, %s", self._store.url, end)
         self._keep_running(self._upload)
+        self._is_uploading.set()
         self._repeat("read from the store", self._answer_knock, _TICK_S)
         if keep_ms := self._policy.keep_ms:
             pause_s = min(_EXPIRE_S, keep_ms / 1000 / 4)

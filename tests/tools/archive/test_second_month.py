@@ -3,6 +3,8 @@
 import json
 import random
 import shutil
+import subprocess
+import sys
 from contextlib import closing
 
 import pytest
@@ -87,6 +89,22 @@ def test_an_empty_mount_point_gets_no_second_archive(site, tmp_path):
     assert "archive OK" in ok("archive", "verify", url)
     assert "lacks the archive" in refused(2, "archive", "run", url, *where)
     archiving(site, tmp_path / "new").stop()
+
+
+@pytest.mark.system
+def test_an_archiver_that_is_stopped_right_after_its_start_stores_all(site, tmp_path):
+    archiving(site, url := tmp_path / "archive").stop()
+    ask(site, "SET", "k", "v")
+    program = (
+        "import sys; from eraft.cli.main import main; from eraft.tools.archive import archiver\n"
+        "archiver.Archiver.record = lambda _: None\n"
+        "learn = archiver.Archiver._on_table\n"
+        "archiver.Archiver._on_table = lambda *it: archiver.time.sleep(1) or learn(*it)\n"
+        "sys.exit(main())"
+    )
+    words = ["archive", "run", url, "--dir", site.directory]
+    subprocess.run([sys.executable, "-c", program, *words], check=True, timeout=WAIT_S)
+    assert "1 key" in ok("archive", "extract", url, tmp_path / "backup", "--latest")
 
 
 @pytest.mark.system
