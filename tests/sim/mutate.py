@@ -119,7 +119,8 @@ def run_broken(mutation: Mutation, *command: str) -> subprocess.CompletedProcess
             # Other processes may be writing bytecode, into files with a number at the end.
             ignored = shutil.ignore_patterns("*.c", "*.html", "*.pyc.*", "mutations")
             shutil.copytree(ROOT / part, tree / part, ignore=ignored)
-        shutil.copy(ROOT / "pyproject.toml", tree)
+        for file in ("pyproject.toml", "tests/live_limits.py"):
+            shutil.copy(ROOT / file, tree / file)
         for path, text in mutation.broken(ROOT).items():
             (tree / path).write_text(text)
         return subprocess.run(
