@@ -46,14 +46,16 @@ class EventSource:
     def tick(self) -> None:
         """Keep the rings within their limit, and tell nodes of entries without events.
 
-        Otherwise their indexes would fall behind the ring of a replica that has started since.
+        Otherwise their indexes would fall behind the ring of a replica that has started since. A
+        replica that joins may lead a moment after its snapshot, so its group tells at each tick.
         """
-        now_s = self._turn.now_s
+        now_s, groups = self._turn.now_s, self._router.table.groups
+        for gid in list(self._open):
+            if now_s >= self._progress_s or (gid in groups and groups[gid].joining):
+                self._answer_all(gid)
         if now_s < self._progress_s:
             return
         self._progress_s = now_s + limits.EVENTS_PROGRESS_S
-        for gid in list(self._open):
-            self._answer_all(gid)
         rings = [it.ring for it in self._router.groups.values() if it.ring.size_bytes]
         left_bytes = limits.EVENT_RINGS_BYTES
         for done, ring in enumerate(sorted(rings, key=lambda ring: ring.size_bytes)):

@@ -79,6 +79,21 @@ def test_a_follower_that_lacks_messages_closes_no_subscriber() -> None:
     assert not client.closed
 
 
+def test_a_replica_that_has_just_joined_can_lead_without_closing_subscribers(monkeypatch) -> None:
+    """Its ring begins at its snapshot, behind the entry that has added it."""
+    monkeypatch.setattr(limits, "EVENTS_PROGRESS_S", 1000)
+    world = cluster()
+    client, gid, leader = subscribed(world, FRONT), gid_of(world), leader_of(world)
+    new, other = (it for it in world.table.groups[gid].node_ids if it != leader)
+    publish(world, 1)
+    for change, node_id in (("REMOVE", new), ("ADD", new), ("REMOVE", other), ("REMOVE", leader)):
+        world.meta(1, "REPLICAS", str(gid), change, str(node_id))
+        world.until(lambda: not world.table.groups[gid].changing)
+    publish(world, 2)
+    world.until(lambda: client.closed or messages(client) == [b"1", b"2"])
+    assert not client.closed
+
+
 def test_an_answer_that_comes_twice_is_handed_out_once() -> None:
     world = cluster()
     client, leader = subscribed(world, FRONT), leader_of(world)
