@@ -11,7 +11,14 @@ from dataclasses import dataclass, field, replace
 from eraft import limits, schema
 from eraft.errors import ProtocolError
 from eraft.metaserver.bucket_ranges import covers, differences, expanded, gid_of, ranges_of, within
-from eraft.metaserver.parts import UNOWNED, BucketRange, Groups, Move, Nodes, TableFields
+from eraft.metaserver.parts import (
+    UNOWNED,
+    BucketRange,
+    Groups,
+    Move,
+    Nodes,
+    TableFields,
+)
 from eraft.types import BUCKETS, METASERVER_GID, ReplicaAddress
 
 

@@ -34,7 +34,15 @@ from eraft.raft.config import Config, Role
 from eraft.raft.lease import Leasing
 from eraft.raft.old_names import RaftGroup
 from eraft.raft.raft_replica import RaftReplica
-from eraft.raft.ready import Fetch, PeerStatus, Ready, Restored, RoleChange, SnapshotOffer, Status
+from eraft.raft.ready import (
+    Fetch,
+    PeerStatus,
+    Ready,
+    Restored,
+    RoleChange,
+    SnapshotOffer,
+    Status,
+)
 from eraft.raft.reasons import Cause, Reason, Refusal
 
 __all__ = [

@@ -1,7 +1,12 @@
 """One replica of one Raft group, as its host sees it."""
 
 from eraft._impl import entry_log as entries
-from eraft.errors import ConfChangeRefused, InvariantViolation, NotLeader, ProtocolError
+from eraft.errors import (
+    ConfChangeRefused,
+    InvariantViolation,
+    NotLeader,
+    ProtocolError,
+)
 from eraft.raft import confchange, fast_path
 from eraft.raft.config import Config
 from eraft.raft.kinds import APPEND_REPLY, INDEX_LIMIT, READ_INDEX

@@ -23,7 +23,10 @@ from eraft._impl import row_slices
 from eraft.shardkv import internal_errors
 from eraft.shardkv.command_table.arguments import scan_count, scan_cursor, scan_pattern
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandGroup, CommandSpec
-from eraft.shardkv.errors import REPLY_TOO_LARGE, error
+from eraft.shardkv.errors import (
+    REPLY_TOO_LARGE,
+    error,
+)
 from eraft.shardkv.glob_patterns import Pattern
 from eraft.shardkv.key_count import count_keys
 from eraft.shardkv.reply_encoder import Container, ReplyEncoder

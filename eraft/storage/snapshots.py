@@ -36,7 +36,12 @@ from typing import NamedTuple
 import orjson
 
 from eraft import limits, schema
-from eraft.errors import ChecksumMismatch, FrameTooLarge, InvariantViolation, ProtocolError
+from eraft.errors import (
+    ChecksumMismatch,
+    FrameTooLarge,
+    InvariantViolation,
+    ProtocolError,
+)
 from eraft.storage import rows as layout
 from eraft.storage.items import Item, decode_group_state, group_state_item
 from eraft.storage.replica_rows import ReplicaRows, StateStore

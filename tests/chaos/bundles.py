@@ -9,7 +9,15 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass
 
-from tests.chaos.clients import BACK_OFF_S, INTERVAL_S, REFUSED_S, UNKNOWN, Client, Words, group_of
+from tests.chaos.clients import (
+    BACK_OFF_S,
+    INTERVAL_S,
+    REFUSED_S,
+    UNKNOWN,
+    Client,
+    Words,
+    group_of,
+)
 from tests.linear.checker import Operation
 from tests.sim.commands import Refusal
 

@@ -20,7 +20,14 @@ from eraft.node.node import Node
 from eraft.node.replica.replica import Replica
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.raft import Role, confchange
-from eraft.raft.kinds import APPEND, APPEND_REPLY, CONF_CHANGE, HEARTBEAT_REPLY, VOTE, VOTE_REPLY
+from eraft.raft.kinds import (
+    APPEND,
+    APPEND_REPLY,
+    CONF_CHANGE,
+    HEARTBEAT_REPLY,
+    VOTE,
+    VOTE_REPLY,
+)
 from eraft.storage import rows as layout
 from eraft.storage.items import Item, decode_group_state, decode_hard_state
 from eraft.storage.write_ahead_log import WriteAheadLog

@@ -11,7 +11,13 @@ from typing import Any, Final
 from eraft import features
 from eraft._impl import resp
 from eraft.node.commands.context import Args, Later, ServerContext
-from eraft.node.scripts.script_broadcast import CACHE, FLUSH, KILL, LOAD, UNCACHE
+from eraft.node.scripts.script_broadcast import (
+    CACHE,
+    FLUSH,
+    KILL,
+    LOAD,
+    UNCACHE,
+)
 from eraft.node.scripts.script_cache import Scripts
 from eraft.node.session.session import Session
 from eraft.scripting import Script

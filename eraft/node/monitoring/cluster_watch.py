@@ -13,7 +13,14 @@ from eraft.diagnosis import advice, problems
 from eraft.diagnosis.advice import NodeState
 from eraft.diagnosis.faults import Code, Fault
 from eraft.diagnosis.job_records import Jobs, read_jobs
-from eraft.diagnosis.problems import BucketRange, GroupState, HangingMove, Level, Problem, State
+from eraft.diagnosis.problems import (
+    BucketRange,
+    GroupState,
+    HangingMove,
+    Level,
+    Problem,
+    State,
+)
 from eraft.diagnosis.usage_records import USAGE, Usage
 from eraft.errors import ProtocolError
 from eraft.metaserver.table import ConfigTable

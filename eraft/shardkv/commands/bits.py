@@ -6,7 +6,14 @@ from eraft import features, limits
 from eraft._impl import bulk_ops
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.specs import CommandGroup
-from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, limit_error, parse_int, to_int
+from eraft.shardkv.errors import (
+    SYNTAX_ERROR,
+    CommandError,
+    error,
+    limit_error,
+    parse_int,
+    to_int,
+)
 from eraft.shardkv.types.keyspace import Data, Head, Reply, View
 from eraft.shardkv.types.strings import Patch, is_paged, max_size_bytes, overwrite
 

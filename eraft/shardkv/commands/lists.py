@@ -18,7 +18,14 @@ from eraft.shardkv.command_table.arguments import (
     ranks_between,
 )
 from eraft.shardkv.command_table.specs import CollectionCommands
-from eraft.shardkv.errors import INT64_MAX, SYNTAX_ERROR, CommandError, error, to_int, wrong_arity
+from eraft.shardkv.errors import (
+    INT64_MAX,
+    SYNTAX_ERROR,
+    CommandError,
+    error,
+    to_int,
+    wrong_arity,
+)
 from eraft.shardkv.types.collection import for_reply, whole_reply
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.lists import List

@@ -7,7 +7,13 @@ from typing import Final, Self
 from eraft._impl import resp
 from eraft.shardkv.command_table.arguments import all_elements, in_range
 from eraft.shardkv.commands.stream_groups import open_group, shown
-from eraft.shardkv.commands.stream_ids import entry_reply, parse_id, to_end, to_id, to_start
+from eraft.shardkv.commands.stream_ids import (
+    entry_reply,
+    parse_id,
+    to_end,
+    to_id,
+    to_start,
+)
 from eraft.shardkv.commands.stream_reads import Room
 from eraft.shardkv.commands.streams import stream
 from eraft.shardkv.errors import (

@@ -23,9 +23,23 @@ from eraft.errors import ProtocolError
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.rdb.dump_blocks import listpack, read_listpack
 from eraft.shardkv.rdb.dump_format import Reader, encode, encode_length
-from eraft.shardkv.types.elements import CONSUMER, ENTRY, GROUP, IDS, PENDING, Element, read_id
+from eraft.shardkv.types.elements import (
+    CONSUMER,
+    ENTRY,
+    GROUP,
+    IDS,
+    PENDING,
+    Element,
+    read_id,
+)
 from eraft.shardkv.types.stream_groups import UNKNOWN
-from eraft.shardkv.types.streams import SEQUENCES, decode_id, encode_id, id_text, wrapped
+from eraft.shardkv.types.streams import (
+    SEQUENCES,
+    decode_id,
+    encode_id,
+    id_text,
+    wrapped,
+)
 
 _DELETED, _SAME_FIELDS = 1, 2
 """The flags of an entry."""

@@ -27,7 +27,13 @@ from eraft.raft import RaftReplica
 from eraft.raft.confchange import LEAVE_JOINT, Change, ChangeKind, ConfChange, Transition, encode
 from eraft.storage.items import Item
 from eraft.storage.write_ahead_log import WriteAheadLog
-from eraft.types import EntryKind, Message, MessageKind, NodeAddress, ReplicaAddress
+from eraft.types import (
+    EntryKind,
+    Message,
+    MessageKind,
+    NodeAddress,
+    ReplicaAddress,
+)
 from tests.hot.differential import outcome
 from tests.sim.conditions import Conditions
 from tests.sim.opening import ALL, disks_of_opened

@@ -7,7 +7,15 @@ import pytest
 from eraft import limits
 from eraft.node.clients.connection import PendingScript
 from tests.node.relay.fronts import answer, replies
-from tests.node.tickets.schedulers import ALL, FILL, READ, REST, A, script, set_redeliver
+from tests.node.tickets.schedulers import (
+    ALL,
+    FILL,
+    READ,
+    REST,
+    A,
+    script,
+    set_redeliver,
+)
 from tests.node.tickets.workers import counts, pass_time, until_returned
 from tests.sim import opening
 from tests.sim.conditions import Conditions

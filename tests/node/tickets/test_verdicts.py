@@ -8,7 +8,15 @@ from eraft import limits
 from eraft._impl import frames
 from eraft.node.relay.relay_frames import WRITES
 from eraft.node.tickets.ticket_frames import Notice
-from tests.node.relay.fronts import answer, gid_of, intercept, leader_of, move, replies, shard_of
+from tests.node.relay.fronts import (
+    answer,
+    gid_of,
+    intercept,
+    leader_of,
+    move,
+    replies,
+    shard_of,
+)
 from tests.node.tickets.schedulers import set_redeliver
 from tests.node.tickets.workers import (
     FRONT,

@@ -13,7 +13,13 @@ from tests.sim.portable_random import PortableRandom
 from tests.sim.swarm.cluster import Setup
 from tests.sim.swarm.crowds import Call, Crowd, Form
 from tests.sim.swarm.faults import FAULTS, Fault
-from tests.sim.swarm.operations import LARGE_SORTED_POP, REFERENCES, TYPES, KeyType, Operation
+from tests.sim.swarm.operations import (
+    LARGE_SORTED_POP,
+    REFERENCES,
+    TYPES,
+    KeyType,
+    Operation,
+)
 from tests.sim.swarm.small_limits import boundaries
 
 FORMS = (*Form, Form.BARE, Form.MULTI)
