@@ -1,9 +1,11 @@
 """`make bench-counts`: callgrind's dumps, the charging of costs, the check, and real runs."""
 
+import re
 import shutil
 import signal
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -12,7 +14,8 @@ from bench.counts import callgrind, record, report, saved
 from bench.counts.__main__ import main
 from bench.counts.callgrind import Context
 from bench.counts.charging import Account, charge
-from bench.counts.loads import LOADS
+from bench.counts.clusters import Cluster
+from bench.counts.loads import LOADS, Setup
 from bench.counts.meters import Calls, Instructions
 from bench.counts.record import Entry, Record
 from bench.counts.runs import Case, Run, possible_cases
@@ -210,6 +213,32 @@ def test_every_load_runs_on_three_nodes_and_meets_no_work_of_earlier_ones():
     late = [case for case in cases if case.load == "multi"]
     for case, profile in Run(sys.executable, Calls()).count(late).items():
         assert report.total(profile) == pytest.approx(report.total(counts[case]), abs=0.05), case
+
+
+SLOW_FLUSHES = """
+import hashlib, runpy
+from eraft.storage.rocks import RocksStore
+flush = RocksStore.flush
+RocksStore.flush = lambda store: hashlib.pbkdf2_hmac("sha1", b"", b"", 500_000) and flush(store)
+runpy.run_module("eraft", run_name="__main__")
+"""
+
+
+@pytest.mark.system
+@needs_valgrind
+@needs_build
+def test_slow_flushes_do_not_delay_the_election_of_a_counted_group(tmp_path):
+    def slowly(_, command):
+        return [command[0], "-c", SLOW_FLUSHES, *command[command.index("serve") :]]
+
+    elections = []
+    for name, wrap in {"fast": lambda _, command: command, "slow": slowly}.items():
+        with closing(Cluster(tmp_path / name, wrap)) as cluster:
+            cluster.start_eraft(sys.executable, 3, Setup())
+            log = (cluster.servers[0].directory / "log").read_text()
+        elections += re.findall(r"T(\S+) INFO group 1: .* won the election", log)
+    fast, slow = elections
+    assert fast == slow
 
 
 @pytest.mark.system

@@ -85,7 +85,11 @@ class Cluster(LockStep):
             commands[home] = self._wrap(index, command)
         self.start(commands)
         self._client_ports = [it["client-tls" if setup.tls else "client"] for it in ports]
+        # A node creates its replica once a thread has flushed the table. A slow flush would delay
+        # the election, and so decide which of Raft's timers fall into a count.
+        self.awaits_threads = True
         self._open(ports[0]["admin"], setup.mode)
+        self.awaits_threads = False
 
     def _open(self, admin_port: int, mode: str) -> None:
         self.run_until(RETRY_NS)

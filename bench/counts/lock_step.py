@@ -7,10 +7,12 @@ the timers of a run do not depend on the speed of the machine.
 
 from __future__ import annotations
 
+import re
 import socket
 import struct
 import subprocess
 import time
+from contextlib import suppress
 from enum import IntEnum
 from pathlib import Path
 
@@ -23,6 +25,7 @@ PATIENCE_S = 600.0
 """Of real time for one pass. The first one includes the start of a server under valgrind."""
 _DAY_S = 86_400
 _ORDER, _ANSWER = struct.Struct("qq"), struct.Struct("q")
+_ACTIVITY = re.compile(r"(?:State|ctxt_switches):\s+(\w+)")
 
 
 class Action(IntEnum):
@@ -73,6 +76,25 @@ class Server:
             tail = log_tail(str(self.directory / "log"))
             raise CommandFailed(f"a server has ended or hangs; its log ends:\n{tail}") from error
 
+    def await_threads(self) -> None:
+        """Wait until no thread runs or waits for the disk.
+
+        One thread may wake another while they are read, so two readings have to agree.
+        """
+        deadline_s = time.monotonic() + PATIENCE_S
+        while {"R", "D"} & {*(activity := self._activity())} or activity != self._activity():
+            if time.monotonic() > deadline_s:
+                raise CommandFailed(f"a thread of the server in {self.directory} never rests")
+            time.sleep(0.001)
+
+    def _activity(self) -> list[str]:
+        """Return the state of each thread, and its numbers of context switches."""
+        found = []
+        for thread in Path(f"/proc/{self.process.pid}/task").iterdir():
+            with suppress(FileNotFoundError, ProcessLookupError):  # it has just ended
+                found += _ACTIVITY.findall((thread / "status").read_text())
+        return found
+
     def stop(self) -> None:
         self.process.kill()
         self.process.wait()
@@ -85,6 +107,8 @@ class LockStep:
     def __init__(self) -> None:
         self.servers: list[Server] = []
         self.now_ns = 0
+        self.awaits_threads = False
+        """Whether the work of other threads takes none of this clock's time. That slows rounds."""
 
     def start(self, commands: dict[Path, list[str]]) -> None:
         """Start a server in each directory, and wait until all have reached their event loops."""
@@ -97,6 +121,8 @@ class LockStep:
 
     def run_round(self) -> int:
         """Give each server a pass, and return the time until which all of them are idle."""
+        for server in self.servers if self.awaits_threads else ():
+            server.await_threads()
         self.now_ns += ROUND_NS
         return min(server.order(Action.PASS, self.now_ns) for server in self.servers)
 
