@@ -46,8 +46,13 @@ class Cache:
         self.has_queue = False
         self.restored_index = _UNEXAMINED
         """The last entry that was applied during a restore, which may bring queues along."""
-        self.credit_bytes = 1.0
-        """How much may be written before the next round of evictions. A batch may overdraw it."""
+        self.credit_bytes = 1
+        """The bytes of commands that are admitted before the next round of evictions."""
+        self._ceiling_bytes: int | None = None
+        """The size that the last round has granted. A batch may overdraw its credit, and a short
+        command can add much, as COPY does. Writers then wait until that excess is evicted."""
+        self._unswept_bytes = 0
+        """The size of the victims whose pages may still count, as they await their sweep."""
         self._rows, self._bucket = rows, databases.BUCKET_OF[database]
         self.sizes = [
             RangeSize(rows.store, layout.bucket_range(rows.generation, it, *[self._bucket] * 2))
@@ -88,20 +93,34 @@ class Cache:
     def evict(self) -> list[Candidate]:
         """Return the victims of the next round, and renew the credit."""
         size_bytes, slack_bytes = self.size_bytes, int(self.allowed_bytes * _SLACK)
-        excess_bytes = size_bytes - self.allowed_bytes
-        headroom_bytes = slack_bytes - excess_bytes
-        if self._rows.size_of(self.sizes[-1]):  # pages of earlier victims count until their sweep
-            excess_bytes -= slack_bytes
         can_evict = self._examined_index > self.restored_index and not self._victims.is_in_vain
-        is_due = can_evict and excess_bytes > 0
-        victims = self._victims.take(excess_bytes, self._may_evict) if is_due else []
-        if headroom_bytes >= 0:
-            self.credit_bytes = headroom_bytes + 1
-        elif self.has_queue or not can_evict:  # no job waits for evictions
-            self.credit_bytes = slack_bytes + 1
-        else:  # writers go on at half the pace of evictions, so the cache shrinks
-            self.credit_bytes = min(self.credit_bytes, 0) + sum(it.size_bytes for it in victims) / 2
+        is_paced = can_evict and not self.has_queue  # no job waits for evictions
+        self._renew_credit(size_bytes, slack_bytes, is_paced)
+        has_garbage = self._rows.size_of(self.sizes[-1]) > 0
+        if not (has_garbage and is_paced):  # only pacing makes sure that the garbage ends
+            self._unswept_bytes = 0
+        garbage_bytes = max(self._unswept_bytes, slack_bytes) if has_garbage else 0
+        excess_bytes = size_bytes - garbage_bytes - self.allowed_bytes
+        if not can_evict or excess_bytes <= 0:
+            return []
+        victims = self._victims.take(excess_bytes, self._may_evict)
+        self._unswept_bytes += sum(it.size_bytes for it in victims if it.flags & layout.PAGED)
         return victims
+
+    def _renew_credit(self, size_bytes: int, slack_bytes: int, is_paced: bool) -> None:
+        if size_bytes <= self.allowed_bytes + slack_bytes:
+            ceiling_bytes = self.allowed_bytes + slack_bytes
+        elif is_paced:  # writers get half of what has been freed, so the cache shrinks
+            last_bytes = size_bytes if self._ceiling_bytes is None else self._ceiling_bytes
+            ceiling_bytes = min(last_bytes, (last_bytes + size_bytes) // 2)
+        else:
+            ceiling_bytes = size_bytes + slack_bytes
+        self.credit_bytes = ceiling_bytes - size_bytes + 1
+        self._ceiling_bytes = ceiling_bytes if all(it.is_loaded for it in self.sizes) else None
+
+    def stop_pacing(self) -> None:
+        """Forget the last round, so that no writer waits for growth that others have admitted."""
+        self.credit_bytes, self._ceiling_bytes = 1, None
 
 
 class Caches:
@@ -129,6 +148,8 @@ class Caches:
             cache.allowed_bytes = int(min(cache.declared_bytes, share_bytes))
             if shard.is_fenced(bucket) or shard.host.authenticator.only:
                 cache.restored_index = shard.applied
+            if not shard.serving:
+                cache.stop_pacing()
         if why := space.shortage_for_caches(shard):
             self.refusal = Refusal(Urgency.PUSH, f"{why}: the room is for jobs, not caches").reply
         if not (self._is_loading or all(it.is_loaded for it in self._rows.sizes)):
@@ -196,7 +217,7 @@ class Caches:
             if is_sure and shard.serves(bucket) and not shard.state_machine.is_replayed(bucket):
                 victims += cache.evict()
             else:
-                cache.credit_bytes = 1
+                cache.stop_pacing()
         self.due = bool(victims)
         if self._has_waiters:
             self._has_waiters = False

@@ -2,13 +2,15 @@
 
 import pytest
 
-from eraft import features
+from eraft import features, limits
 from eraft._impl import row_codec as codec
+from eraft.node.shards.caches import Cache
 from eraft.shardkv.replay import CHECKPOINTS
 from tests.node.clients.steering import transfer
 from tests.node.disk.cold_store import apply_everywhere, make_cold, waits
 from tests.node.monitoring.site import SAMPLE
-from tests.node.shards.cache_site import BUCKET, SIZE, CacheSite
+from tests.node.relay.fronts import shard_of
+from tests.node.shards.cache_site import BUCKET, SIZE, VALUE, CacheSite
 from tests.sim import world as simulated
 from tests.sim.conditions import Conditions
 from tests.sim.opening import opened
@@ -83,3 +85,51 @@ def test_evictions_are_announced_only_once_all_nodes_accept_them(monkeypatch, pr
     monkeypatch.setattr(world.nodes[1].gossip, "announce", told.append)
     world.until(lambda: bool(told))
     assert len(told[0].counts) == length
+
+
+def size_after_a_write(site: CacheSite) -> int:
+    site.do("SET k v")
+    return site.size_bytes()
+
+
+@pytest.mark.ci
+def test_slow_sweeps_neither_empty_a_shrinking_cache_nor_stop_its_writers(monkeypatch):
+    site = CacheSite(monkeypatch, size_bytes=4 * SIZE)
+    site.write(0.6, f"HSET hash:# {' '.join(f'f{n} {VALUE[:500]}' for n in range(10))}")
+    site.tick(3 * SAMPLE)
+    monkeypatch.setattr(limits, "SWEPT_ROWS", 4)
+    monkeypatch.setattr(limits, "SWEPT_PER_PAGE", 0)
+    site.set_caches(f"1={SIZE}")
+    site.tick(15)
+    assert size_after_a_write(site) > 2 * SIZE
+    site.world.until(lambda: not shard_of(site.world, 1).state_machine.garbage.pending)
+    assert 0.8 * SIZE <= site.size_bytes() <= 1.125 * SIZE
+
+
+@pytest.mark.ci
+def test_writers_do_not_wait_for_growth_that_another_leader_has_admitted(monkeypatch):
+    site = CacheSite(monkeypatch)
+    world, first = site.world, site.world.leader(1)
+    transfer(world, 1, site.node_id)
+    site.declare(f"1={4 * SIZE}")
+    site.write(3)
+    monkeypatch.setattr("eraft.node.shards.victims._ROUND_PAUSES", 0)  # rounds find nothing
+    site.declare(f"1={SIZE}")
+    transfer(world, 1, first)
+    site.tick(2)
+    assert size_after_a_write(site) > 3 * SIZE
+
+
+@pytest.mark.ci
+def test_writers_do_not_wait_for_the_old_keys_of_a_new_cache(monkeypatch):
+    site = CacheSite(monkeypatch, size_bytes=0)
+    site.write(3)
+    cache = Cache(shard_of(site.world, 1).rows, 1, SIZE)
+    cache.note_queues([], 0)
+    cache.evict()
+    for size in cache.sizes:
+        while not size.is_loaded:
+            size.load()
+    cache.evict()
+    assert cache.size_bytes > 3 * SIZE
+    assert cache.credit_bytes > 0

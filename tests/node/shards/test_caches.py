@@ -69,6 +69,25 @@ def test_a_writer_that_outruns_the_eviction_waits_for_it(site, monkeypatch):
     assert site.write(2, f"MSET a:# {VALUE} b:# {VALUE}") <= 1.35 * SIZE
 
 
+@pytest.mark.parametrize(
+    "command",
+    [
+        "COPY source page:#",
+        f"SETRANGE page:# {len(VALUE)} v",
+        f"EVAL redis.call('SET',KEYS[1],string.rep('v',{len(VALUE)})) 1 page:#",
+    ],
+    ids=["copy", "setrange", "script"],
+)
+def test_short_commands_that_add_much_wait_for_the_eviction_too(site, monkeypatch, command):
+    site.write(1)
+    monkeypatch.setattr("eraft.node.shards.victims._ROUND_ROWS", 16)
+    for first in range(1000, 1400, 20):
+        commands = (command.replace("#", str(first + n)) for n in range(20))
+        site.do(f"SET source {VALUE}", *commands)
+        site.world.tick()
+        assert site.size_bytes() <= 1.25 * SIZE
+
+
 @pytest.mark.parametrize("change", ["failover", "restart", "move", "flush"])
 def test_a_cache_keeps_its_size_after_a_change(monkeypatch, change):
     site = CacheSite(monkeypatch, groups=2)
