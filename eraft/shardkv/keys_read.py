@@ -26,9 +26,9 @@ def keys_read(
         return args[1:2]
     if name == messages.TICKETS:
         commands = (calls.split(call)[1] for call in args[messages.CALLS_AT :])
-        return [key for part in commands for key in keys_read(part, True)]
+        return [key for part in commands for key in keys_read(part, True, measured=measured)]
     if name == takes.TAKE:
-        return keys_read(args[takes.WRITE_AT :], True)
+        return keys_read(args[takes.WRITE_AT :], True, measured=measured)
     if name in INTERNAL:
         is_transaction = name in (transactions.EXEC, transactions.READ)
         keys = watching.watched_keys(args[2]) if is_transaction else []
@@ -41,8 +41,7 @@ def keys_read(
     if spec is None or spec.kind is Kind.ONCE or not spec.syntax.has_keys:
         return []
     if spec.kind is Kind.READ:
-        reads = answers
-    else:
-        reads = spec.copies is True or spec.uses_of_keys(args)[0][0] not in _WITHOUT_OLD_ROW
-    keys = spec.syntax.keys(args)
-    return keys if reads else [it for it in keys if it.startswith(measured)]
+        return spec.syntax.keys(args) if answers else []
+    if spec.copies is True or spec.uses_of_keys(args)[0][0] not in _WITHOUT_OLD_ROW:
+        return spec.syntax.keys(args)
+    return [it for it in spec.syntax.keys(args) if it.startswith(measured)] if measured else []
