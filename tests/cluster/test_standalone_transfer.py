@@ -166,26 +166,30 @@ def test_a_restore_turns_notifications_on_again(standalone, front, tmp_path) -> 
 
 
 @pytest.mark.ci
-def test_a_restore_declares_a_cache_again(standalone, front, tmp_path) -> None:
-    name, declared = "cache-databases", f"1={2**30}"
+@pytest.mark.parametrize(("declared", "own"), [(f"1={2**30}", ""), ("", f"1={2**24}")])
+def test_a_restore_declares_just_the_caches_of_its_backup(
+    standalone, front, tmp_path, capsys, declared, own
+) -> None:
+    name = "cache-databases"
     with Redis.from_url(f"redis://{front}/1") as client:
         client.config_set(name, declared)
         client.set("page", "v")
         assert run(standalone, "backup", "create", tmp_path / "b") == 0
-        client.config_set(name, "")
+        client.config_set(name, own)
         client.flushdb()
     assert run(standalone, "backup", "restore", tmp_path / "b") == 0
     with Redis.from_url(f"redis://{front}/1") as client:
         restored = client.config_get(name), client.get("page")
         client.config_set(name, "")
     assert restored == ({name: declared}, b"v")
+    assert (f'changes {name} from "{own}"' in capsys.readouterr().err) == bool(own)
 
 
 @pytest.mark.ci
 def test_a_load_into_a_cache_says_that_keys_may_not_stay(standalone, front, tmp_path, capsys):
     with Redis.from_url(f"redis://{front}/2") as client:
         client.set("session", "v")
-        assert run(standalone, "backup", "create", tmp_path / "b") == 0
+        assert run(standalone, "backup", "create", tmp_path / "b", "--without-users") == 0
         assert run(standalone, "export", tmp_path / "e") == 0
         client.config_set("cache-databases", "7=16mb")
         usage = partial(admin.ask, standalone.node("n2")["admin"], "STATUS", "USAGE")
@@ -198,6 +202,10 @@ def test_a_load_into_a_cache_says_that_keys_may_not_stay(standalone, front, tmp_
             for into in (6, 7):
                 assert run(standalone, *command, "--database", 2, "--into", into) == 0
                 warned.append("db7 is a cache, and keeps only 16 MiB" in capsys.readouterr().err)
+        client.flushall()
+    assert run(standalone, "backup", "restore", tmp_path / "b") == 0
+    with Redis.from_url(f"redis://{front}") as client:
         client.config_set("cache-databases", "")
         client.flushall()
+    assert "db7 is a cache" in capsys.readouterr().err
     assert warned == [False, True] * 2

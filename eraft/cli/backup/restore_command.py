@@ -23,7 +23,7 @@ from eraft.tools.backup import partial_restore, restoring, stream
 from eraft.tools.backup.command_reader import Command, Damaged
 from eraft.tools.backup.partial_restore import PartialRestore
 from eraft.tools.backup.selection import Needs, Selection, Tally
-from eraft.tools.cluster_client.nodes import Nodes, mode_of
+from eraft.tools.cluster_client.nodes import Nodes, mode_of, warn_of_caches
 from eraft.tools.failures import CommandFailed, interruptible, restated
 from eraft.tools.terminal import layout, progress_line
 
@@ -133,6 +133,9 @@ def _restore(
         scope, hint = restoring.whole(nodes), partial_restore.UNFINISHED.format("the cluster")
         with partial_restore.hinting(hint, lambda: True, Damaged):
             restoring.restore(nodes, scope, batches(selection), lambda: backup.accounts)
+        if backup.accounts is None:  # without settings, so the cluster keeps its caches
+            progress_line.clear()
+            warn_of_caches(nodes, None)
     for _ in batches(selection) if args.dry_run else ():
         pass
     progress_line.clear()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import re
 import secrets
+import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -27,6 +28,7 @@ from eraft.tools.cluster_client.credentials import Credentials, mine
 from eraft.tools.cluster_client.elections import is_permanent, through_elections
 from eraft.tools.cluster_client.nodes import Nodes, mode_of
 from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal import progress_line
 from eraft.types import METASERVER_GID
 
 _USER: Final = "eraft-restore-"
@@ -276,6 +278,7 @@ def restore(
         for commands in batches:
             sender.send(commands)
         if (accounts := users()) is not None:
+            _end_other_caches(group_copies.copy_accounts(nodes), accounts, sender)
             _restore_accounts(accounts, sender, operator)
 
 
@@ -289,6 +292,15 @@ def abandon_matching(nodes: Nodes, selection: Selection) -> bool:
         scope = scope._replace(user=_CHECK_USER + "end-", clear=lambda *_: None)
     with group_copies.moves_held(nodes), _reserved(nodes, scope):
         return not only.startswith(_CHECK_USER)
+
+
+def _end_other_caches(own: Accounts, restored: Accounts, sender: CommandSender) -> None:
+    """Drop the cluster's own declaration of caches, which would evict keys of the backup."""
+    if own.cache_databases not in ("", restored.cache_databases):
+        through_elections(partial(sender.call, "CONFIG", "SET", "cache-databases", ""))
+        change = f'"{own.cache_databases}" to "{restored.cache_databases}"'
+        progress_line.clear()
+        print(f"eraft: the backup changes cache-databases from {change}", file=sys.stderr)
 
 
 def _restore_accounts(
