@@ -21,22 +21,32 @@ SIZE_BYTES = 64 * limits.MIB
 PAGES = 6000
 """Their mean size is 110 KiB."""
 BUCKET = databases.BUCKET_OF[1]
-MEASURE = """local size = 0
-for _, key in ipairs(redis.call('KEYS', '*')) do size = size + #key + redis.call('STRLEN', key) end
-return size"""
+PAGES_AHEAD = 200
+"""More than Django writes while a measurement is on its way."""
+LENGTHS = """local lengths = {}
+for i, key in ipairs(KEYS) do lengths[i] = redis.call('STRLEN', key) end
+return lengths"""
 
 pytestmark = [pytest.mark.downloads, real]
 
 
 @contextmanager
-def measured(url: str) -> Iterator[list[int]]:
-    """Yield a list that gets the size of a database, as a client sees it, again and again."""
+def measured(url: str, django: Application) -> Iterator[list[int]]:
+    """Yield a list that gets the size of the cached pages, as a client sees it, again and again.
+
+    KEYS would read all values. In a script, that would hold back the writers.
+    """
     sizes_bytes, ended = [], Event()
 
     def measure() -> None:
+        evicted = set()
         with Redis.from_url(url) as client:
             while not ended.wait(0.2):
-                sizes_bytes.append(client.eval_ro(MEASURE, 0))
+                done = django.done
+                numbers = [*{*range(done + PAGES_AHEAD)} - evicted]
+                sizes = client.eval_ro(LENGTHS, len(numbers), *(f":1:page:{it}" for it in numbers))
+                evicted |= {n for n, it in zip(numbers, sizes, strict=True) if n < done and not it}
+                sizes_bytes.append(sum(sizes))
 
     with ThreadPoolExecutor(1) as pool:
         measuring = pool.submit(measure)
@@ -68,7 +78,7 @@ def test_a_cache_costs_no_job_through_a_failover_and_a_move(
             Application("pages", tmp_path / "pages", [front.client]) as django,
             busy(celery) as wait_for_jobs,
             busy(django) as wait_for_pages,
-            measured(f"redis://{front.client}/1") as sizes_bytes,
+            measured(f"redis://{front.client}/1", django) as sizes_bytes,
         ):
             wait_for_pages(PAGES // 3)
             cluster.wait_for_leader(owner()).kill()
