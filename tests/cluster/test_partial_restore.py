@@ -488,6 +488,13 @@ def test_keys_of_all_types_go_into_another_database(source: Source, tmp_path: Pa
         assert source.clients[9].execute_command(*read) == own.execute_command(*read), read
 
 
+def test_an_outdated_report_of_a_restore_refuses_no_whole_one(source: Source, monkeypatch) -> None:
+    outdated, ask = iter([{"restoring": [3]}]), status_report.ask_usage
+    monkeypatch.setattr(status_report, "ask_usage", lambda it: ask(it) | next(outdated, {}))
+    source.clients[3].flushall()
+    assert source.restore("--dry-run") == 0
+
+
 def test_a_dry_run_counts_and_changes_nothing(source: Source, capsys) -> None:
     own = source.clients[3]
     own.flushdb()

@@ -76,9 +76,13 @@ def client_addresses(nodes: Nodes) -> dict[str, str]:
 
 
 def whole(nodes: Nodes) -> Scope:
+    def unfinished() -> list[int]:
+        return [*status_report.ask_usage(status_report.gather(nodes.addresses))["restoring"]]
+
     def check_keys() -> None:
-        # In a reserved cluster, nobody could end the restore of that database.
-        for database in status_report.ask_usage(status_report.gather(nodes.addresses))["restoring"]:
+        # In a reserved cluster, nobody could end the restore of that database. The nodes' reports
+        # lag, so they may still have one that has just ended.
+        for database in through_elections(unfinished, lambda it: not it, _KNOWN_S):
             raise Unfit(f"database {database} has an unfinished restore: finish or abandon that")
         if keys := _count_keys(nodes):
             raise Unfit(
