@@ -53,6 +53,7 @@ class Cache:
         command can add much, as COPY does. Writers then wait until that excess is evicted."""
         self._unswept_bytes = 0
         """The size of the victims whose pages may still count, as they await their sweep."""
+        self._was_paced = False
         self._rows, self._bucket = rows, databases.BUCKET_OF[database]
         self.sizes = [
             RangeSize(rows.store, layout.bucket_range(rows.generation, it, *[self._bucket] * 2))
@@ -96,6 +97,9 @@ class Cache:
         can_evict = self._examined_index > self.restored_index and not self._victims.is_in_vain
         is_paced = can_evict and not self.has_queue  # no job waits for evictions
         self._renew_credit(size_bytes, slack_bytes, is_paced)
+        if not self._was_paced:  # all of the excess may be the victims of an earlier leader
+            self._unswept_bytes = max(size_bytes - self.allowed_bytes, 0)
+        self._was_paced = is_paced
         has_garbage = self._rows.size_of(self.sizes[-1]) > 0
         if not (has_garbage and is_paced):  # only pacing makes sure that the garbage ends
             self._unswept_bytes = 0
@@ -120,7 +124,7 @@ class Cache:
 
     def stop_pacing(self) -> None:
         """Forget the last round, so that no writer waits for growth that others have admitted."""
-        self.credit_bytes, self._ceiling_bytes = 1, None
+        self.credit_bytes, self._ceiling_bytes, self._was_paced = 1, None, False
 
 
 class Caches:

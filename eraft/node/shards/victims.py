@@ -12,7 +12,6 @@ from typing import Final, NamedTuple
 from eraft import limits
 from eraft._impl import row_codec as codec
 from eraft._impl import tree
-from eraft.shardkv.types.keyspace import View
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
@@ -23,6 +22,7 @@ _SAMPLE_BYTES: Final = 4 * limits.MIB
 _ROUND_ROWS: Final = 2048
 _ROUND_PAUSES: Final = 4
 """A round reads at most so many rows, or until its scan has paused so often: about 10 ms."""
+_MEASURED_LEAVES: Final = 8
 
 
 class Candidate(NamedTuple):
@@ -98,8 +98,22 @@ class Victims:
         return sum(it.size_bytes for it in oldest)
 
     def _with_pages(self, victim: Candidate) -> Candidate:
-        view = View(self._rows, 0, 0)
-        if victim.flags & layout.PAGED and view.head(victim.row_key):
+        head = self._rows.head(victim.row_key) if victim.flags & layout.PAGED else None
+        if head is not None and head[0][0] & layout.PAGED:  # the key may have changed since
+            pages = tree.Pages(self._rows, victim.row_key, self._rows.add_work)
             with suppress(tree.DamagedTree):
-                return victim._replace(size_bytes=view.memory_bytes(victim.row_key))
+                root = tree.decode_root(codec.decode_row(head[0])[2])[2]
+                below_bytes = _size_below(pages, root, _MEASURED_LEAVES)
+                return victim._replace(size_bytes=victim.size_bytes + below_bytes)
         return victim
+
+
+def _size_below(pages: tree.Pages, page: bytes, max_leaves: int) -> int:
+    """Return the size of the rows below a page, extrapolated from at most so many leaves."""
+    height, items = tree.decode_page(page)
+    if not height:
+        return sum(tree.LONG.unpack(it.value)[1] for it in items if it.is_long)
+    step = -(-len(items) // max_leaves)
+    sample = [pages.read(tree.CHILD.unpack(it.value)[0]) for it in items[::step]]
+    sizes = (len(it) + _size_below(pages, it, max_leaves // len(sample)) for it in sample)
+    return sum(sizes) * len(items) // len(sample)

@@ -5,6 +5,7 @@ import pytest
 from eraft import features, limits
 from eraft._impl import row_codec as codec
 from eraft.node.shards.caches import Cache
+from eraft.node.shards.victims import Victims
 from eraft.shardkv.replay import CHECKPOINTS
 from tests.node.clients.steering import transfer
 from tests.node.disk.cold_store import apply_everywhere, make_cold, waits
@@ -93,7 +94,17 @@ def size_after_a_write(site: CacheSite) -> int:
 
 
 @pytest.mark.ci
-def test_slow_sweeps_neither_empty_a_shrinking_cache_nor_stop_its_writers(monkeypatch):
+@pytest.mark.parametrize("lengths", [(5000, 1), (1, 5000)], ids=["large-first", "large-last"])
+def test_a_round_evicts_just_enough_hashes_with_uneven_fields(monkeypatch, lengths):
+    site = CacheSite(monkeypatch, size_bytes=0)
+    site.write(0.25, "HSET hash:#" + "".join(f" f{n} {'v' * it}" for n, it in enumerate(lengths)))
+    victims = Victims(shard_of(site.world, 1).rows, BUCKET)
+    assert len(victims.take(4 * 5000, lambda _: True)) == 4
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("transfers", [False, True], ids=["one-leader", "new-leader"])
+def test_slow_sweeps_neither_empty_a_shrinking_cache_nor_stop_its_writers(monkeypatch, transfers):
     site = CacheSite(monkeypatch, size_bytes=4 * SIZE)
     site.write(0.6, f"HSET hash:# {' '.join(f'f{n} {VALUE[:500]}' for n in range(10))}")
     site.tick(3 * SAMPLE)
@@ -101,6 +112,8 @@ def test_slow_sweeps_neither_empty_a_shrinking_cache_nor_stop_its_writers(monkey
     monkeypatch.setattr(limits, "SWEPT_PER_PAGE", 0)
     site.set_caches(f"1={SIZE}")
     site.tick(15)
+    if transfers:
+        transfer(site.world, 1, site.node_id)
     assert size_after_a_write(site) > 2 * SIZE
     site.world.until(lambda: not shard_of(site.world, 1).state_machine.garbage.pending)
     assert 0.8 * SIZE <= site.size_bytes() <= 1.125 * SIZE
