@@ -488,11 +488,22 @@ def test_keys_of_all_types_go_into_another_database(source: Source, tmp_path: Pa
         assert source.clients[9].execute_command(*read) == own.execute_command(*read), read
 
 
-def test_an_outdated_report_of_a_restore_refuses_no_whole_one(source: Source, monkeypatch) -> None:
-    outdated, ask = iter([{"restoring": [3]}]), status_report.ask_usage
-    monkeypatch.setattr(status_report, "ask_usage", lambda it: ask(it) | next(outdated, {}))
+def test_a_whole_restore_sees_at_once_that_a_partial_one_begins_or_ends(
+    source: Source, monkeypatch, capsys
+) -> None:
     source.clients[3].flushall()
-    assert source.restore("--dry-run") == 0
+    for _ in range(3):  # the nodes' reports of each second could be in time by chance
+        with monkeypatch.context() as patch:
+            interrupt_at(patch, 7, lambda: None)
+            assert source.restore("--database", 3) == 130
+        capsys.readouterr()
+        with monkeypatch.context() as patch:
+            patch.setattr("eraft.tools.cluster_client.elections.ELECTION_S", 2)
+            status, said = source.restore("--dry-run"), capsys.readouterr().err
+        wait_until(lambda: source.cluster.status()["restoring"] == [3], "the status tells it")
+        assert source.restore("--database", 3, "--abandon") == 0
+        assert status == 1 and "database 3 has an unfinished restore" in said
+        assert source.restore("--dry-run") == 0
 
 
 def test_a_dry_run_counts_and_changes_nothing(source: Source, capsys) -> None:

@@ -190,6 +190,7 @@ def test_a_load_into_a_cache_says_that_keys_may_not_stay(standalone, front, tmp_
     with Redis.from_url(f"redis://{front}/2") as client:
         client.set("session", "v")
         assert run(standalone, "backup", "create", tmp_path / "b", "--without-users") == 0
+        assert run(standalone, "backup", "create", tmp_path / "u") == 0
         assert run(standalone, "export", tmp_path / "e") == 0
         client.config_set("cache-databases", "7=16mb")
         usage = partial(admin.ask, standalone.node("n2")["admin"], "STATUS", "USAGE")
@@ -198,11 +199,14 @@ def test_a_load_into_a_cache_says_that_keys_may_not_stay(standalone, front, tmp_
             "a node reports it",
         )
         warned = []
-        for command in ("backup", "restore", tmp_path / "b"), ("import", tmp_path / "e"):
+        for command in ("backup", "restore", tmp_path / "u"), ("import", tmp_path / "e"):
             for into in (6, 7):
                 assert run(standalone, *command, "--database", 2, "--into", into) == 0
                 warned.append("db7 is a cache, and keeps only 16 MiB" in capsys.readouterr().err)
         client.flushall()
+    for name, said in ("u", 'cache-databases from "7=16777216" to ""'), ("b", "db7 is a cache"):
+        assert run(standalone, "backup", "restore", tmp_path / name, "--dry-run") == 0
+        assert said in capsys.readouterr().err
     assert run(standalone, "backup", "restore", tmp_path / "b") == 0
     with Redis.from_url(f"redis://{front}") as client:
         client.config_set("cache-databases", "")

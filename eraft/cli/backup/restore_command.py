@@ -133,12 +133,14 @@ def _restore(
         scope, hint = restoring.whole(nodes), partial_restore.UNFINISHED.format("the cluster")
         with partial_restore.hinting(hint, lambda: True, Damaged):
             restoring.restore(nodes, scope, batches(selection), lambda: backup.accounts)
-        if backup.accounts is None:  # without settings, so the cluster keeps its caches
-            progress_line.clear()
-            warn_of_caches(nodes, None)
     for _ in batches(selection) if args.dry_run else ():
         pass
     progress_line.clear()
+    if not is_partial:
+        if backup.accounts is None:  # without settings, so the cluster keeps its caches
+            warn_of_caches(nodes, None)
+        elif args.dry_run:
+            restoring.announce_caches(nodes, backup.accounts)
     verbs = ("key would be", "keys would be") if args.dry_run else ("key was", "keys were")
     rate = layout.size(tally.size_bytes) if is_partial else bar.rate()
     print(f"{counted(tally.keys, *verbs)} restored, {rate}")

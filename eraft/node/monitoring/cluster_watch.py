@@ -146,11 +146,14 @@ class Watch:
 
     def usage_for(self, reader: Permissions | None) -> dict[str, Any]:
         """Return the JSON of the queues, databases and disks, as a user or a member may see it."""
-        node, reports = self._node, self._present()[0].values()
+        node, by_node = self._node, self._present()[0]
+        reports = by_node.values()
+        # A restore relies on a leader's answer about its own databases, so that must not lag.
+        fenced = (it.restoring for node_id, it in by_node.items() if node_id != node.node_id)
         stopped = (it for report in reports for it in report.stopped_scripts)
         caches = [it for report in reports for it in report.caches]
         return view.of_cluster(self.usages(), self.jobs(), reader, node.turn.wall_ms, caches) | {
-            "restoring": sorted({it for report in reports for it in report.restoring}),
+            "restoring": sorted({*node_reports.restoring(node)}.union(*fenced)),
             "stopped_scripts": view.of_stopped(stopped, reader),
             "archive": node.catalog.archive.described(),
         }

@@ -13,6 +13,7 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
+from eraft import features
 from eraft.errors import EraftError
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.setting_values import shown
@@ -76,13 +77,10 @@ def client_addresses(nodes: Nodes) -> dict[str, str]:
 
 
 def whole(nodes: Nodes) -> Scope:
-    def unfinished() -> list[int]:
-        return [*status_report.ask_usage(status_report.gather(nodes.addresses))["restoring"]]
-
     def check_keys() -> None:
-        # In a reserved cluster, nobody could end the restore of that database. The nodes' reports
-        # lag, so they may still have one that has just ended.
-        for database in through_elections(unfinished, lambda it: not it, _KNOWN_S):
+        # In a reserved cluster, nobody could end the restore of that database. A leader may
+        # still name one that has just ended, if its predecessor has reported that.
+        for database in through_elections(lambda: [*_fenced_databases(nodes)], lambda it: not it):
             raise Unfit(f"database {database} has an unfinished restore: finish or abandon that")
         if keys := _count_keys(nodes):
             raise Unfit(
@@ -247,18 +245,29 @@ def logged_in(where: str, user: str, password: bytes) -> admin.Connection:
 
 def _count_keys(nodes: Nodes) -> int:
     """Return how many keys there are; CommandFailed if a group cannot tell, even after a while."""
+    gather = partial(status_report.gather, nodes.addresses, count_keys=True)
+    return sum(it["keys"] for it in through_elections(lambda: _served_groups(gather())))
 
-    def count() -> int:
-        report = status_report.gather(nodes.addresses, count_keys=True)
-        groups = [it for it in report["groups"] if it["gid"] != METASERVER_GID and not it["empty"]]
-        # A new leader may not have applied all writes before it serves.
-        if silent := [it["gid"] for it in groups if not it["serving"] or it["keys"] is None]:
-            raise CommandFailed(
-                f"cannot check that the cluster is empty: group {silent[0]} has no leader"
-            )
-        return sum(it["keys"] for it in groups)
 
-    return through_elections(count)
+def _fenced_databases(nodes: Nodes) -> Iterator[int]:
+    """Yield the databases that are being restored. Only their leaders know that without delay."""
+    if nodes.ask("STATUS", "TABLE").get("protocol", 1) < features.FENCES:
+        return
+    report = status_report.gather(nodes.addresses, count_keys=True)
+    addresses = {it["node_id"]: it.get("asked") for it in report["nodes"]}
+    for group in _served_groups(report):
+        usage = admin.ask(addresses[group["leader"]], "STATUS", "USAGE")
+        yield from (it for it in usage["restoring"] if it in group["databases"])
+
+
+def _served_groups(report: status_report.Status) -> list[status_report.Status]:
+    groups = [it for it in report["groups"] if it["gid"] != METASERVER_GID and not it["empty"]]
+    # A new leader may not have applied all writes before it serves.
+    if silent := [it["gid"] for it in groups if not it["serving"] or it["keys"] is None]:
+        raise CommandFailed(
+            f"cannot check that the cluster is empty: group {silent[0]} has no leader"
+        )
+    return groups
 
 
 def _delete_keys(nodes: Nodes, sender: CommandSender) -> None:
@@ -282,7 +291,8 @@ def restore(
         for commands in batches:
             sender.send(commands)
         if (accounts := users()) is not None:
-            _end_other_caches(group_copies.copy_accounts(nodes), accounts, sender)
+            if announce_caches(nodes, accounts):  # the old ones would evict keys of the backup
+                through_elections(partial(sender.call, "CONFIG", "SET", "cache-databases", ""))
             _restore_accounts(accounts, sender, operator)
 
 
@@ -298,13 +308,14 @@ def abandon_matching(nodes: Nodes, selection: Selection) -> bool:
         return not only.startswith(_CHECK_USER)
 
 
-def _end_other_caches(own: Accounts, restored: Accounts, sender: CommandSender) -> None:
-    """Drop the cluster's own declaration of caches, which would evict keys of the backup."""
-    if own.cache_databases not in ("", restored.cache_databases):
-        through_elections(partial(sender.call, "CONFIG", "SET", "cache-databases", ""))
-        change = f'"{own.cache_databases}" to "{restored.cache_databases}"'
+def announce_caches(nodes: Nodes, restored: Accounts) -> bool:
+    """Say and return whether a backup replaces the cluster's own declaration of caches."""
+    own = group_copies.copy_accounts(nodes).cache_databases
+    if is_replaced := own not in ("", restored.cache_databases):
+        change = f'"{own}" to "{restored.cache_databases}"'
         progress_line.clear()
         print(f"eraft: the backup changes cache-databases from {change}", file=sys.stderr)
+    return is_replaced
 
 
 def _restore_accounts(
