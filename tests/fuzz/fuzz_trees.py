@@ -14,6 +14,7 @@ from eraft import limits
 from eraft._core.kv import tree as compiled
 from eraft._pure.kv import tree as pure
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
+from tests import live_limits  # noqa: F401
 from tests.fuzz.inputs import Target, steps
 from tests.fuzz.oracle import same
 from tests.shardkv.types.trees import TINY
