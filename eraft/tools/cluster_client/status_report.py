@@ -260,7 +260,7 @@ def buckets_owned(groups: list[Status]) -> int:
     return sum(group["buckets"] or 0 for group in groups)
 
 
-def changes_of(group: Status, mode: str = CLUSTER) -> list[str]:
+def changes_of(group: Status, mode: str) -> list[str]:
     """Return the changes of a group's members that are under way, and whether it can be removed."""
     lines = []
     gid = group["gid"]

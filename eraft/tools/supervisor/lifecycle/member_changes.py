@@ -206,9 +206,10 @@ class Members:
         self.wait(under_way)
 
     def _progress(self, gid: int, group: Table) -> str:
-        for row in status_report.gather(self.nodes.addresses)["groups"]:
+        report = status_report.gather(self.nodes.addresses)
+        for row in report["groups"]:
             is_led = row["gid"] == gid and row["leader"] is not None
-            if is_led and (lines := status_report.changes_of(row)):
+            if is_led and (lines := status_report.changes_of(row, report["mode"])):
                 return lines[-1]
         joining = _list(set(group["joining"]))
         leaving = _list({it["replica_id"] for it in group["leaving"]})

@@ -1,9 +1,13 @@
-"""Changes of a group's members are refused before they begin, if they cannot succeed."""
+"""Changes of a group's members: refusals of those that cannot succeed, and advice meanwhile."""
+
+from collections import defaultdict
 
 import pytest
 
 from eraft.metaserver.operations import Replicas
+from eraft.tools.cluster_client import status_report
 from eraft.tools.failures import CommandFailed
+from eraft.tools.supervisor.lifecycle.member_changes import Members
 from tests.tools.supervisor.machines.fake_cluster import Cluster
 
 
@@ -45,3 +49,12 @@ def test_all_moves_are_planned_before_the_first_one(cluster: Cluster) -> None:
     groups = {gid: nodes for gid, nodes in cluster.placement().items() if 1 in nodes}
     assert cluster.plan_move(1, target) == [(gid, 5 if gid == 0 else None) for gid in groups]
     assert cluster.placement() | groups == cluster.placement()
+
+
+@pytest.mark.parametrize(("mode", "advice"), [("cluster", "rebalance"), ("standalone", "move 1")])
+def test_the_advice_on_an_empty_group_fits_the_mode(monkeypatch, mode, advice) -> None:
+    group = defaultdict(lambda: None, gid=1, leader=2, empty=True)
+    monkeypatch.setattr(status_report, "gather", lambda _: {"mode": mode, "groups": [group]})
+    monkeypatch.setattr(Members, "table", lambda _: {"groups": {"1": {"joining": [4]}}})
+    with pytest.raises(CommandFailed, match=f"to give it some: eraft meta {advice}"):
+        Members({1: "10.0.0.1:1"}, print, 0.0).wait_completed()
