@@ -70,6 +70,11 @@ class Cache:
         """The size of its keys and values."""
         return sum(map(self._rows.size_of, self.sizes))
 
+    @property
+    def _is_measured(self) -> bool:
+        """Whether the scans have ended. Until then, the pages of victims look like live ones."""
+        return all(it.is_loaded for it in self.sizes)
+
     def note_queues(self, queues: list[QueueId], examined_index: int) -> None:
         """Note the job queues in the database, which were looked for up to an entry."""
         tag = databases.TAGS[self.database]
@@ -94,7 +99,8 @@ class Cache:
     def evict(self) -> list[Candidate]:
         """Return the victims of the next round, and renew the credit."""
         size_bytes, slack_bytes = self.size_bytes, int(self.allowed_bytes * _SLACK)
-        can_evict = self._examined_index > self.restored_index and not self._victims.is_in_vain
+        is_known = self._is_measured and self._examined_index > self.restored_index
+        can_evict = is_known and not self._victims.is_in_vain
         is_paced = can_evict and not self.has_queue  # no job waits for evictions
         self._renew_credit(size_bytes, slack_bytes, is_paced)
         if not self._was_paced:  # all of the excess may be the victims of an earlier leader
@@ -120,7 +126,7 @@ class Cache:
         else:
             ceiling_bytes = size_bytes + slack_bytes
         self.credit_bytes = ceiling_bytes - size_bytes + 1
-        self._ceiling_bytes = ceiling_bytes if all(it.is_loaded for it in self.sizes) else None
+        self._ceiling_bytes = ceiling_bytes if self._is_measured else None
 
     def stop_pacing(self) -> None:
         """Forget the last round, so that no writer waits for growth that others have admitted."""

@@ -22,7 +22,12 @@ _SAMPLE_BYTES: Final = 4 * limits.MIB
 _ROUND_ROWS: Final = 2048
 _ROUND_PAUSES: Final = 4
 """A round reads at most so many rows, or until its scan has paused so often: about 10 ms."""
-_MEASURED_LEAVES: Final = 8
+_ROWS_PER_PAGE: Final = 4
+"""A page has to be decoded, so it counts as so many rows of a round."""
+_SAMPLED_LEAVES: Final = 8
+"""A few leaves tell the size of a victim that has no long values."""
+_SEARCHED_LEAVES: Final = 256
+"""Any leaf may have a long value that outweighs all the rest."""
 
 
 class Candidate(NamedTuple):
@@ -42,7 +47,10 @@ class Victims:
         self._start, self._end = layout.bucket_range(rows.generation, layout.DATA, bucket, bucket)
         self._cursor = self._start
         self._sample: list[Candidate] = []
+        self._unmeasured: deque[Candidate] = deque()
+        """The victims whose sizes still lack their pages."""
         self._chosen: deque[Candidate] = deque()
+        self._round_rows = 0
         self._spared = self._laps = 0
         """The keys that must stay, and the ends of the database, since the last other key."""
 
@@ -57,9 +65,10 @@ class Victims:
 
     def take(self, size_bytes: int, is_evictable: Callable[[Candidate], bool]) -> list[Candidate]:
         """Return keys that free about so much, or as many as one round finds."""
-        self._chosen = deque(filter(is_evictable, self._chosen))
         if (missing_bytes := size_bytes - sum(it.size_bytes for it in self._chosen)) > 0:
             self._walk(missing_bytes, is_evictable)
+        # A queue may have been found since the walk has met a key.
+        self._chosen = deque(filter(is_evictable, self._chosen))
         victims = []
         while self._chosen and size_bytes > 0:
             victims.append(self._chosen.popleft())
@@ -67,17 +76,19 @@ class Victims:
         return victims
 
     def _walk(self, missing_bytes: int, is_evictable: Callable[[Candidate], bool]) -> None:
-        pauses = met = 0
+        pauses = self._round_rows = 0
+        missing_bytes -= self._measure()
         sample_bytes = sum(it.size_bytes for it in self._sample)
         with closing(self._rows.sliced_scan(self._cursor, self._end, verify=False)) as scan:
             for key, row in scan:
                 pauses += row is None
-                if missing_bytes <= 0 or pauses == _ROUND_PAUSES or met == _ROUND_ROWS:
+                if missing_bytes <= 0 or pauses == _ROUND_PAUSES or self._round_rows >= _ROUND_ROWS:
                     self._cursor = key
                     break
                 if row is None:
                     continue
-                met, self._spared = met + 1, self._spared + 1
+                self._round_rows += 1
+                self._spared += 1
                 flags, version, _ = codec.decode_header(row)
                 if is_evictable(found := Candidate(version, key, flags, len(key) + len(row))):
                     self.try_again()
@@ -91,29 +102,49 @@ class Victims:
                 self._choose()
 
     def _choose(self) -> int:
-        """End the sample; return the size of its victims."""
+        """End the sample, and `_measure` its victims."""
         sample, self._sample = sorted(self._sample), []
-        oldest = [*map(self._with_pages, sample[: -(-len(sample) // _ROWS_PER_VICTIM)])]
-        self._chosen += oldest
-        return sum(it.size_bytes for it in oldest)
+        self._unmeasured += sample[: -(-len(sample) // _ROWS_PER_VICTIM)]
+        return self._measure()
+
+    def _measure(self) -> int:
+        """Add their pages to as many victims as the round allows; return the size of these."""
+        size_bytes = 0
+        while self._unmeasured and self._round_rows <= _ROUND_ROWS:
+            self._chosen.append(self._with_pages(self._unmeasured.popleft()))
+            size_bytes += self._chosen[-1].size_bytes
+        return size_bytes
 
     def _with_pages(self, victim: Candidate) -> Candidate:
         head = self._rows.head(victim.row_key) if victim.flags & layout.PAGED else None
         if head is not None and head[0][0] & layout.PAGED:  # the key may have changed since
             pages = tree.Pages(self._rows, victim.row_key, self._rows.add_work)
             with suppress(tree.DamagedTree):
-                root = tree.decode_root(codec.decode_row(head[0])[2])[2]
-                below_bytes = _size_below(pages, root, _MEASURED_LEAVES)
+                largest_bytes, _, root = tree.decode_root(codec.decode_row(head[0])[2])
+                max_leaves = _SEARCHED_LEAVES if largest_bytes else _SAMPLED_LEAVES
+                below_bytes = sum(self._sizes_below(pages, root, max_leaves, largest_bytes))
                 return victim._replace(size_bytes=victim.size_bytes + below_bytes)
         return victim
 
+    def _sizes_below(
+        self, pages: tree.Pages, page: bytes, max_leaves: int, largest_bytes: int
+    ) -> tuple[int, int]:
+        """Return the size of the pages and that of the long values below a page.
 
-def _size_below(pages: tree.Pages, page: bytes, max_leaves: int) -> int:
-    """Return the size of the rows below a page, extrapolated from at most so many leaves."""
-    height, items = tree.decode_page(page)
-    if not height:
-        return sum(tree.LONG.unpack(it.value)[1] for it in items if it.is_long)
-    step = -(-len(items) // max_leaves)
-    sample = [pages.read(tree.CHILD.unpack(it.value)[0]) for it in items[::step]]
-    sizes = (len(it) + _size_below(pages, it, max_leaves // len(sample)) for it in sample)
-    return sum(sizes) * len(items) // len(sample)
+        Unread pages count as the read ones, and each of their elements as the largest value. A size
+        that is too high only delays the next victims until the sweep; a low one empties the cache.
+        """
+        self._round_rows += _ROWS_PER_PAGE
+        height, items = tree.decode_page(page)
+        if not height:
+            return 0, sum(tree.LONG.unpack(it.value)[1] for it in items if it.is_long)
+        children = [tree.CHILD.unpack(it.value) for it in items]
+        sample = children[:: -(-len(children) // max_leaves)]
+        unread = sum(count for _, count in children) - sum(count for _, count in sample)
+        pages_bytes, values_bytes = 0, unread * largest_bytes
+        for number, _ in sample:
+            child = pages.read(number)
+            below = self._sizes_below(pages, child, max_leaves // len(sample), largest_bytes)
+            pages_bytes += len(child) + below[0]
+            values_bytes += below[1]
+        return pages_bytes * len(children) // len(sample), values_bytes

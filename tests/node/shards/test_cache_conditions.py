@@ -4,7 +4,7 @@ import pytest
 
 from eraft import features, limits
 from eraft._impl import row_codec as codec
-from eraft.node.shards.caches import Cache
+from eraft.node.shards.caches import Cache, Caches
 from eraft.node.shards.victims import Victims
 from eraft.shardkv.replay import CHECKPOINTS
 from tests.node.clients.steering import transfer
@@ -100,6 +100,72 @@ def test_a_round_evicts_just_enough_hashes_with_uneven_fields(monkeypatch, lengt
     site.write(0.25, "HSET hash:#" + "".join(f" f{n} {'v' * it}" for n, it in enumerate(lengths)))
     victims = Victims(shard_of(site.world, 1).rows, BUCKET)
     assert len(victims.take(4 * 5000, lambda _: True)) == 4
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize(("large", "leaves"), [("05", 256), ("05", 8), ("00 05 13 21 29 37", 8)])
+def test_large_fields_in_any_leaf_do_not_empty_a_cache(monkeypatch, large, leaves):
+    monkeypatch.setattr("eraft.node.shards.victims._SEARCHED_LEAVES", leaves)
+    site = CacheSite(monkeypatch, size_bytes=0)
+    small = " ".join(f"f{n:02} {VALUE[:500]}" for n in range(40))
+    for n in range(20):
+        site.do(f"HSET h{n} {small}", *(f"HSET h{n} f{it} {VALUE * 30}" for it in large.split()))
+    site.tick(3 * SAMPLE)
+    size_bytes = site.size_bytes() * 31 // 40
+    site.declare(f"1={size_bytes}")
+    site.world.until(lambda: site.size_bytes() <= size_bytes)
+    site.tick(SAMPLE)
+    assert site.do("DBSIZE") == b":15\r\n"
+
+
+@pytest.mark.ci
+def test_the_pages_of_victims_count_towards_the_work_of_a_round(monkeypatch):
+    site = CacheSite(monkeypatch, size_bytes=0)
+    site.write(1, f"HSET hash:# f {VALUE}")
+    monkeypatch.setattr("eraft.node.shards.victims._ROUND_ROWS", 64 + 10)
+    victims = Victims(shard_of(site.world, 1).rows, BUCKET)
+    assert [len(victims.take(SIZE, lambda _: True)) for _ in range(2)] == [3, 13]
+
+
+@pytest.mark.ci
+def test_one_large_field_among_many_does_not_make_a_victim_look_huge(monkeypatch):
+    site = CacheSite(monkeypatch, size_bytes=0)
+    site.do(f"HSET h large {VALUE * 20}" + "".join(f" f{n} {VALUE[:20]}" for n in range(2000)))
+    (victim,) = Victims(shard_of(site.world, 1).rows, BUCKET).take(1, lambda _: True)
+    assert victim.size_bytes == pytest.approx(site.size_bytes(), rel=0.05)
+
+
+def test_a_key_of_an_earlier_rounds_sample_stays_if_its_queue_is_found_since(monkeypatch):
+    site = CacheSite(monkeypatch, size_bytes=0)
+    site.write(0.1)
+    monkeypatch.setattr("eraft.node.shards.victims._ROUND_ROWS", 15)
+    victims = Victims(shard_of(site.world, 1).rows, BUCKET)
+    assert victims.take(SIZE, lambda _: True) == []
+    assert victims.take(SIZE, lambda _: False) == []
+
+
+def load_all_but_garbage(caches: Caches):
+    for size in caches.by_bucket[BUCKET].sizes[:-1]:
+        while not size.is_loaded:
+            size.load()
+    yield
+    caches._is_loading = False
+
+
+@pytest.mark.ci
+def test_a_cache_that_is_still_being_measured_is_not_emptied(monkeypatch):
+    site = CacheSite(monkeypatch, size_bytes=0)
+    site.write(0.6, f"HSET hash:# {' '.join(f'f{n} {VALUE[:500]}' for n in range(10))}")
+    site.tick(3 * SAMPLE)
+    with monkeypatch.context() as patch:
+        patch.setattr(Caches, "_load", load_all_but_garbage)
+        patch.setattr(limits, "SWEPT_ROWS", 4)
+        patch.setattr(limits, "SWEPT_PER_PAGE", 0)
+        site.declare(f"1={SIZE}")
+        site.tick(3 * SAMPLE)
+    site.world.until(lambda: site.size_bytes() <= SIZE)
+    site.tick(SAMPLE)
+    assert site.size_bytes() >= 0.8 * SIZE
 
 
 @pytest.mark.ci
