@@ -506,6 +506,19 @@ def test_a_whole_restore_sees_at_once_that_a_partial_one_begins_or_ends(
         assert source.restore("--dry-run") == 0
 
 
+def test_an_outdated_report_of_a_restore_refuses_no_whole_one(source: Source, monkeypatch) -> None:
+    outdated, ask = iter([{"restoring": [*range(16)]}]), admin.ask
+
+    def ask_new_leader(address: str, *words, **options):
+        answer = ask(address, *words, **options)
+        return answer | next(outdated, {}) if words == ("STATUS", "USAGE") else answer
+
+    monkeypatch.setattr(admin, "ask", ask_new_leader)
+    source.clients[3].flushall()
+    assert source.restore("--dry-run") == 0
+    assert next(outdated, None) is None
+
+
 def test_a_dry_run_counts_and_changes_nothing(source: Source, capsys) -> None:
     own = source.clients[3]
     own.flushdb()
