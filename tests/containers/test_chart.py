@@ -156,6 +156,7 @@ def wait_until_served_by(kubelet: Kubelet, *names: str) -> None:
 def wait_until_sound(kubelet: Kubelet) -> None:
     def is_sound() -> bool:
         done = kubelet.pods["eraft-0"].run("eraft", "status")
+        print((done.stdout + done.stderr).decode())  # so that a failure shows the problem
         return done.returncode == 0 and b"!!" not in done.stdout
 
     wait_until(is_sound, "the cluster has no problem")
