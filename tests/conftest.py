@@ -10,6 +10,7 @@ from importlib import import_module
 from pathlib import Path
 
 import pytest
+from hypothesis import HealthCheck, settings
 
 import eraft
 from eraft._sources import PACKAGE
@@ -40,6 +41,10 @@ GROWTH_BYTES = 200 * 1024 * 1024
 """A collection takes a tenth of a second, so it has to be much rarer than tests."""
 
 _collected_at_bytes = 0
+
+# Hypothesis would fail a test for the time that a busy machine takes to draw or run an example.
+settings.register_profile("untimed", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.load_profile("untimed")
 
 
 def pytest_configure() -> None:

@@ -5,7 +5,7 @@ from typing import Any
 
 from hypothesis import settings
 
-thorough = settings(max_examples=300, deadline=None)
+thorough = settings(max_examples=300)
 
 
 def outcome(function: Callable[..., Any], *args: Any) -> Any:

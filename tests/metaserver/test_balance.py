@@ -7,7 +7,7 @@ from itertools import groupby
 from random import Random
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from eraft import limits
@@ -19,7 +19,6 @@ weights = st.dictionaries(st.integers(1, 2**32 - 1), st.integers(1, 10**6), min_
 
 
 @pytest.mark.slow
-@settings(deadline=None)
 @given(weights)
 def test_every_share_is_within_one_bucket_of_the_ideal(weights: dict[int, int]) -> None:
     found = shares(weights)
@@ -31,7 +30,6 @@ def test_every_share_is_within_one_bucket_of_the_ideal(weights: dict[int, int]) 
 
 
 @pytest.mark.slow
-@settings(deadline=None)
 @given(weights, st.randoms(use_true_random=False))
 def test_the_order_of_the_groups_does_not_matter(weights: dict[int, int], random: Random) -> None:
     items = list(weights.items())
@@ -40,7 +38,6 @@ def test_the_order_of_the_groups_does_not_matter(weights: dict[int, int], random
 
 
 @pytest.mark.slow
-@settings(deadline=None)
 @given(weights)
 def test_each_group_gets_one_range_of_buckets(weights: dict[int, int]) -> None:
     owners = first_assignment(weights)
@@ -50,7 +47,6 @@ def test_each_group_gets_one_range_of_buckets(weights: dict[int, int]) -> None:
 
 
 @pytest.mark.slow
-@settings(deadline=None)
 @given(weights)
 def test_a_heavier_group_never_gets_less(weights: dict[int, int]) -> None:
     found = shares(weights)
@@ -93,7 +89,6 @@ def count_runs(owners: list[int]) -> int:
 
 
 @pytest.mark.system
-@settings(deadline=None)
 @given(assignments(), _few_weights)
 def test_rebalancing_reaches_the_shares_with_the_fewest_changes(
     owners: list[int], weights: dict[int, int]
@@ -113,7 +108,6 @@ def test_rebalancing_reaches_the_shares_with_the_fewest_changes(
 
 
 @pytest.mark.ci
-@settings(deadline=None)
 @given(assignments(), _few_weights)
 def test_a_group_that_leaves_fills_the_emptiest_ones(
     owners: list[int], weights: dict[int, int]
@@ -132,7 +126,6 @@ def test_a_group_that_leaves_fills_the_emptiest_ones(
 
 
 @pytest.mark.system
-@settings(deadline=None)
 @given(
     assignments(),
     _few_weights,

@@ -279,7 +279,7 @@ _some = st.sampled_from([((0, 99),), ((50, 300), (8000, 8300)), ((0, 16383),)])
 
 
 @pytest.mark.ci
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=40)
 @given(
     st.lists(
         st.builds(Give, _gids, _some)

@@ -1,7 +1,7 @@
 """Ranges of buckets: every function agrees with lists that have the gid of each bucket."""
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from eraft.metaserver.bucket_ranges import (
@@ -48,7 +48,6 @@ def made(changes: list[BucketRange]) -> list[int]:
 
 
 @pytest.mark.ci
-@settings(deadline=None)
 @given(_ranges, _ranges)
 def test_changes_give_buckets_to_other_groups(before: list, changes: list) -> None:
     owners = made(before)
@@ -65,7 +64,6 @@ def test_changes_give_buckets_to_other_groups(before: list, changes: list) -> No
     assert found == [bucket for bucket in range(BUCKETS) if known[bucket] != owners[bucket]]
 
 
-@settings(deadline=None)
 @given(_ranges, _range)
 def test_parts_and_single_buckets_are_found(before: list, part: BucketRange) -> None:
     owners = made(before)

@@ -185,7 +185,7 @@ def test_a_count_of_requests_that_cannot_be_is_refused() -> None:
 
 
 @pytest.mark.ci
-@settings(max_examples=60, deadline=None)
+@settings(max_examples=60)
 @given(requests(), st.data())
 def test_replay_and_retries_give_identical_rows(
     run: list[tuple[str, Operation]], data: st.DataObject

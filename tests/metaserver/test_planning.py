@@ -107,7 +107,7 @@ _asked = st.one_of(
 
 
 @pytest.mark.system
-@settings(max_examples=30, deadline=None)
+@settings(max_examples=30)
 @given(st.lists(_asked, min_size=1, max_size=6), st.randoms(use_true_random=False))
 def test_all_that_is_wanted_is_reached(asked: list, random) -> None:
     table = halves(5)

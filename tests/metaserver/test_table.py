@@ -97,14 +97,12 @@ def tables(draw: st.DrawFn, version: int = 0) -> ConfigTable:
 
 
 @pytest.mark.ci
-@settings(deadline=None)
 @given(tables())
 def test_json_gives_the_same_table(table: ConfigTable) -> None:
     assert ConfigTable.from_json(table.to_json()) == table
 
 
 @pytest.mark.ci
-@settings(deadline=None)
 @given(tables())
 def test_owner_agrees_with_the_ranges(table: ConfigTable) -> None:
     owners = table.owners()
@@ -120,7 +118,6 @@ def test_owner_agrees_with_the_ranges(table: ConfigTable) -> None:
 
 
 @pytest.mark.system
-@settings(deadline=None)
 @given(tables(4), tables(5))
 def test_a_difference_makes_the_next_version(old: ConfigTable, new: ConfigTable) -> None:
     nodes = tuple(sorted({*old.removed_nodes, *new.removed_nodes}))
@@ -372,7 +369,7 @@ _json = st.recursive(
 
 
 @pytest.mark.system
-@settings(max_examples=300, deadline=None)
+@settings(max_examples=300)
 @given(st.data())
 def test_random_damage_is_refused_or_harmless(data: st.DataObject) -> None:
     form: Any = _opened().to_dict()

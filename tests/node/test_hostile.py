@@ -352,7 +352,7 @@ def made(world: World, form: dict[str, Any]) -> Message | None:
 
 
 @pytest.mark.system
-@settings(max_examples=30, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=30, suppress_health_check=list(HealthCheck))
 @given(st.lists(messages(), min_size=1, max_size=25))
 def test_whatever_a_member_says_nobody_stops_and_nothing_is_lost(forms: list[Any]) -> None:
     with cluster() as world:
@@ -412,7 +412,7 @@ SAFE_KINDS = (frames.RAFT, frames.LEADS, frames.DIGEST, frames.META_REQUEST, fra
 
 
 @pytest.mark.system
-@settings(max_examples=15, deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=15, suppress_health_check=list(HealthCheck))
 @given(st.data())
 def test_changed_frames_stop_nobody(data: st.DataObject) -> None:
     with cluster() as world:

@@ -65,7 +65,7 @@ REAL: Any = LuaRuntime(encoding=None).eval("function(...) return loadstring(...)
 )
 
 
-@settings(max_examples=500, deadline=None)
+@settings(max_examples=500)
 @given(subject=SUBJECTS, pattern=PATTERNS)
 def test_a_pattern_finds_the_same_as_in_lua(own: Lua, subject: str, pattern: str) -> None:
     script = Script.of(

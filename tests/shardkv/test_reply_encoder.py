@@ -31,7 +31,7 @@ def run(steps):
 
 
 @pytest.mark.ci
-@settings(derandomize=True, max_examples=150, deadline=None)
+@settings(derandomize=True, max_examples=150)
 @given(containers(st.recursive(SCALARS | st.binary(max_size=80), containers, max_leaves=8)))
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_pieces_make_the_same_bytes(protocol, reply):

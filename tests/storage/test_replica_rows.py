@@ -145,7 +145,7 @@ operations = st.lists(
 
 
 @pytest.mark.system
-@settings(max_examples=50, deadline=None)
+@settings(max_examples=50)
 @given(st.lists(operations, min_size=1, max_size=3))
 def test_the_double_does_what_rocksdb_does(lives: list[list[tuple]]) -> None:
     memory = MemoryStore()

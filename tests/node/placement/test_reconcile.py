@@ -147,7 +147,7 @@ def test_what_the_leader_reports(
 
 
 @pytest.mark.ci
-@settings(max_examples=400, deadline=None)
+@settings(max_examples=400)
 @given(st.data())
 def test_any_change_gets_there_by_steps_that_keep_a_quorum(data: st.DataObject) -> None:
     """Without faults each step is legal, keeps a majority in reach, and the last one arrives."""

@@ -368,6 +368,5 @@ TestMoving = Moving.TestCase
 TestMoving.settings = settings(
     max_examples=200,
     stateful_step_count=60,
-    deadline=None,
     suppress_health_check=list(HealthCheck),
 )

@@ -3,7 +3,7 @@
 from collections import Counter
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from eraft.diagnosis.advice import vital
@@ -32,7 +32,6 @@ def check(groups: dict[int, list[int]], machine_of: dict[int, str]) -> None:
 
 
 @pytest.mark.slow
-@settings(deadline=None)
 @given(machines)
 def test_new_clusters_have_a_group_for_each_node(counts: list[int]) -> None:
     machine_of = machines_of(counts)
@@ -46,7 +45,6 @@ def test_new_clusters_have_a_group_for_each_node(counts: list[int]) -> None:
 
 
 @pytest.mark.slow
-@settings(deadline=None)
 @given(machines)
 def test_new_clusters_can_have_a_group_for_each_machine(counts: list[int]) -> None:
     machine_of = machines_of(counts)
@@ -60,7 +58,6 @@ def test_new_clusters_can_have_a_group_for_each_machine(counts: list[int]) -> No
 
 
 @pytest.mark.ci
-@settings(deadline=None)
 @given(machines, machines)
 def test_more_machines_take_their_share(counts: list[int], more: list[int]) -> None:
     machine_of = machines_of(counts)
@@ -89,7 +86,6 @@ def test_replicas_leave_for_another_machine_if_there_is_one() -> None:
 
 
 @pytest.mark.ci
-@settings(deadline=None)
 @given(machines, machines)
 def test_small_clusters_that_grow_get_all_their_replicas(
     counts: list[int], more: list[int]
@@ -126,7 +122,6 @@ def check_zones(groups: dict[int, list[int]], zone_of: dict[int, str]) -> None:
 
 
 @pytest.mark.ci
-@settings(deadline=None)
 @given(zones, st.booleans())
 def test_a_new_cluster_survives_the_loss_of_any_zone(zones, per_node: bool) -> None:
     machine_of, zone_of = zoned(zones)
@@ -138,7 +133,6 @@ def test_a_new_cluster_survives_the_loss_of_any_zone(zones, per_node: bool) -> N
 
 
 @pytest.mark.system
-@settings(deadline=None)
 @given(zones)
 def test_balancing_repairs_a_cluster_that_was_placed_without_zones(zones) -> None:
     machine_of, zone_of = zoned(zones)
