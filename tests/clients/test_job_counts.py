@@ -79,7 +79,8 @@ def test_a_queue_is_shown_as_its_library_counts_it(cluster: Cluster, tmp_path: P
         def agrees() -> bool:
             own, shown = library.counts(), figures_of(rows_of(cluster, database))
             print(own, shown)
-            return own.items() <= shown.items() and shown.get("active", 1) > 0
+            held = 2 if name == "dramatiq" else 1  # its busy worker soon prefetches another job
+            return own.items() <= shown.items() and shown.get("active", 1) >= held
 
         wait_until(agrees, "the counts agree")
         rows = rows_of(cluster, database)
