@@ -371,6 +371,7 @@ MOVE_HANGS_S = 60.0  # without any progress, until somebody should look at a mov
 # Cache databases
 MIN_CACHE_DATABASE_BYTES = 16 * MIB  # so the writes in flight are a small part of one
 CACHE_EXCESS = 1.25  # times its size, from which a cache is reported
+CACHE_QUEUES = 1024  # in one cache, from which it spares all strings
 
 # Job queues
 QUEUES_WATCHED = 128  # in each group; a node with more in all stretches USAGE_SAMPLE_S

@@ -24,8 +24,13 @@ class MatchedKeys:
         """Take rows of any kind, None for a deleted one."""
         row_slices.note_matches(rows, self._prefix, self._patterns, limits.KEYS_MATCHED)
 
-    def take(self, count: int) -> Iterator[bytes]:
-        """Yield and forget up to so many of the oldest matches, of all patterns in turn."""
+    @property
+    def is_full(self) -> bool:
+        """Whether a pattern has no room, so that matches may have been dropped."""
+        return any(len(it[-1]) >= limits.KEYS_MATCHED for it in self._patterns)
+
+    def take(self, count: int | None = None) -> Iterator[bytes]:
+        """Yield and forget all matches, or so many of the oldest, of all patterns in turn."""
         turns = zip_longest(*([*islice(it[-1], count)] for it in self._patterns))
         for row_key in dict.fromkeys(islice(filter(None, chain.from_iterable(turns)), count)):
             for pattern in self._patterns:

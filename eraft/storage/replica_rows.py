@@ -127,6 +127,8 @@ class ReplicaRows(Overlay):
         """None unless the DATA rows are keys of clients."""
         self.matched: MatchedKeys | None = None
         """None unless the host looks for job queues."""
+        self.matched_in_caches: list[MatchedKeys] = []
+        """The same for each cache database, whose keys those of no other one can crowd out."""
         self.sizes: list[RangeSize] = []
         """The ranges whose sizes each write keeps up to date."""
         self.draws = SimpleNamespace(count=0)
@@ -376,6 +378,8 @@ class ReplicaRows(Overlay):
             self.longest.note(rows)
         if self.matched:
             self.matched.note(rows)
+        for matched in self.matched_in_caches:
+            matched.note(rows)
 
     def write_step(self) -> None:
         """Write the next batch of a staged write, or the first; not while the rows are `partial`.

@@ -82,7 +82,11 @@ class Bull(BullMQ):
     """The predecessor of BullMQ. It has no stream of events, and its workers block on the list."""
 
     name, relative = "bull", "bullmq"
-    patterns = (KeyPattern("list", b":active"), KeyPattern("zset", b":delayed"))
+    patterns = (
+        KeyPattern("list", b":active"),
+        KeyPattern("list", b":paused"),
+        KeyPattern("zset", b":delayed"),
+    )
 
     def _owns(self, read: Reader, base: bytes, last: bytes) -> bool:
         return _is_used(read, base, last)

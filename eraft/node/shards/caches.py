@@ -10,17 +10,17 @@ victims, and `Proposing` logs them as `_DISCARD`. Three rules keep a cache from 
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from functools import partial
 from typing import Final
 
 from eraft import databases, features
 from eraft._impl import hashing, resp
-from eraft.jobs import libraries
 from eraft.jobs.declaration import QueueId
 from eraft.metaserver import cache_databases
 from eraft.node.admission.full_disks import growing_keys, urgency_and_role
 from eraft.node.replica.disk_space import Refusal, Role
+from eraft.node.shards.cache_queues import CacheQueues
 from eraft.node.shards.shard_base import KEYS_LOADED_WORK_BYTES, ShardBase
 from eraft.node.shards.victims import Candidate, Victims
 from eraft.node.turn import Job
@@ -29,23 +29,20 @@ from eraft.shardkv.types.value_types import QUEUE_TYPES, is_string, type_of
 from eraft.shardkv.urgency import Urgency
 from eraft.storage import rows as layout
 from eraft.storage.range_size import RangeSize
-from eraft.storage.replica_rows import ReplicaRows
 
 _SLACK: Final = 1 / 8
 """The share by which a cache may exceed its size before its writes wait for evictions."""
-_UNEXAMINED: Final = -1
 
 
 class Cache:
     """One database that is declared as a cache."""
 
-    def __init__(self, rows: ReplicaRows, database: int, size_bytes: int) -> None:
+    def __init__(self, shard: ShardBase, database: int, size_bytes: int) -> None:
+        rows = shard.rows
         self.database = database
         self.declared_bytes = self.allowed_bytes = size_bytes
         """The size by the setting, and as far as the disks allow it."""
-        self.has_queue = False
-        self.restored_index = _UNEXAMINED
-        """The last entry that was applied during a restore, which may bring queues along."""
+        self.queues = CacheQueues(shard, database)
         self.credit_bytes = 1
         """The bytes of commands that are admitted before the next round of evictions."""
         self._ceiling_bytes: int | None = None
@@ -60,10 +57,6 @@ class Cache:
             for it in (layout.DATA, layout.PAGE, layout.GARBAGE)
         ]
         self._victims = Victims(rows, self._bucket)
-        self._spared_strings: tuple[bytes, ...] = ()
-        """The starts of the strings that must stay."""
-        self._examined_index = _UNEXAMINED
-        """A collection that was written after this entry may be a queue that is not found yet."""
 
     @property
     def size_bytes(self) -> int:
@@ -75,33 +68,24 @@ class Cache:
         """Whether the scans have ended. Until then, the pages of victims look like live ones."""
         return all(it.is_loaded for it in self.sizes)
 
-    def note_queues(self, queues: list[QueueId], examined_index: int) -> None:
-        """Note the job queues in the database, which were looked for up to an entry."""
-        tag = databases.TAGS[self.database]
-        self._spared_strings = tuple(tag + it for it in libraries.string_starts(queues))
-        self.has_queue, self._examined_index = bool(queues), examined_index
+    def on_searched(self, _: None) -> None:
+        """Called after a search for queues, which may have cleared further keys for eviction."""
         self._victims.try_again()
-
-    def is_of_queue(self, key: bytes, is_string: bool) -> bool:
-        """Return whether a key may belong to a known queue. Any collection can hold a job."""
-        if is_string:
-            return key.startswith(self._spared_strings)
-        return self.has_queue or self._examined_index == _UNEXAMINED
 
     def _may_evict(self, it: Candidate) -> bool:
         key = it.row_key[layout.NAME_OFFSET :]
         if is_string(it.flags):
-            return not self.is_of_queue(key, True)
+            return not self.queues.may_own(key, True)
         # Only its workers reveal a home-made queue, so the types of queues stay in any case.
-        is_known = it.version <= self._examined_index and not self.is_of_queue(key, False)
+        is_known = it.version <= self.queues.examined_index and not self.queues.may_own(key, False)
         return is_known and type_of(it.flags).number not in QUEUE_TYPES
 
     def evict(self) -> list[Candidate]:
         """Return the victims of the next round, and renew the credit."""
         size_bytes, slack_bytes = self.size_bytes, int(self.allowed_bytes * _SLACK)
-        is_known = self._is_measured and self._examined_index > self.restored_index
+        is_known = self._is_measured and self.queues.are_known
         can_evict = is_known and not self._victims.is_in_vain
-        is_paced = can_evict and not self.has_queue  # no job waits for evictions
+        is_paced = can_evict and not self.queues.has_any  # no job waits for evictions
         self._renew_credit(size_bytes, slack_bytes, is_paced)
         if not self._was_paced:  # all of the excess may be the victims of an earlier leader
             self._unswept_bytes = max(size_bytes - self.allowed_bytes, 0)
@@ -154,10 +138,10 @@ class Caches:
         if not caches:
             return
         share_bytes = space.room_for_caches(shard) / len(caches)
-        for bucket, cache in caches.items():
+        for cache in caches.values():
             cache.allowed_bytes = int(min(cache.declared_bytes, share_bytes))
-            if shard.is_fenced(bucket) or shard.host.authenticator.only:
-                cache.restored_index = shard.applied
+            if not shard.rows.partial:
+                cache.queues.check_whole()
             if not shard.serving:
                 cache.stop_pacing()
         if why := space.shortage_for_caches(shard):
@@ -178,9 +162,10 @@ class Caches:
         before, self.by_bucket = self.by_bucket, {}
         for database, size_bytes in cache_databases.parse(setting.encode()).items():
             bucket = databases.BUCKET_OF[database]
-            cache = self.by_bucket[bucket] = before.get(bucket) or Cache(rows, database, size_bytes)
-            cache.declared_bytes = size_bytes
+            cache = before.get(bucket) or Cache(self._shard, database, size_bytes)
+            self.by_bucket[bucket], cache.declared_bytes = cache, size_bytes
         rows.sizes = [it for cache in self.by_bucket.values() for it in cache.sizes]
+        rows.matched_in_caches = [it.queues.matched for it in self.by_bucket.values()]
 
     def _load(self) -> Generator[None, None, None]:
         budget = self._shard.turn.answer_budget
@@ -191,10 +176,25 @@ class Caches:
             yield
         self._is_loading = False
 
-    def note_queues(self, queues: list[tuple[int, QueueId]], examined_index: int) -> None:
-        """Note the known job queues, each with its database: see `Cache.note_queues`."""
+    def search(
+        self,
+        sampled: list[tuple[int, QueueId]],
+        queues_of: Callable[[int, bytes], list[QueueId]],
+        index: int,
+    ) -> None:
+        """Note the sampled queues, each with its database, and begin a search of each cache.
+
+        `queues_of` returns the queues that a key of a database reveals. `index` is the last entry
+        whose rows the sample has seen.
+        """
+        shard = self._shard
+        self._follow_setting()
+        gone = partial(shard.has_given_up, self._rows)
         for cache in self.by_bucket.values():
-            cache.note_queues([it for at, it in queues if at == cache.database], examined_index)
+            cache.queues.note_sampled(it for at, it in sampled if at == cache.database)
+            if not cache.queues.is_searching:
+                steps = cache.queues.search(partial(queues_of, cache.database), index)
+                shard.turn.start_now(Job(steps, cache.on_searched, gone))
 
     def admit(self, bucket: int, size_bytes: int) -> bool:
         """Book a batch of writes; return False if it has to wait for the next round."""
@@ -210,7 +210,7 @@ class Caches:
         """Return the error if the disks are too full for a write that only adds to a cache."""
         keys = growing_keys(args) if self.refusal else []
         cache = self.by_bucket.get(hashing.bucket_of(keys[0][0])) if keys else None
-        if cache is None or any(cache.is_of_queue(*it) for it in keys):
+        if cache is None or any(cache.queues.may_own(*it) for it in keys):
             return None
         return None if urgency_and_role(args)[1] is Role.WORKER else self.refusal
 
@@ -221,10 +221,9 @@ class Caches:
             return []
         self._follow_setting()
         # A leader whose settings are outdated could evict from a database that is no cache now.
-        settings = shard.host.authenticator
-        is_sure = not (settings.behind or settings.only) and shard.rows.protocol >= features.CACHES
-        for bucket, cache in self.by_bucket.items():
-            if is_sure and shard.serves(bucket) and not shard.state_machine.is_replayed(bucket):
+        is_sure = not shard.host.authenticator.behind and shard.rows.protocol >= features.CACHES
+        for cache in self.by_bucket.values():
+            if cache.queues.check_whole() and is_sure:
                 victims += cache.evict()
             else:
                 cache.stop_pacing()

@@ -9,6 +9,7 @@ from typing import Any, Protocol
 
 from eraft import limits
 from eraft._impl import resp
+from eraft.jobs.declaration import KeyPattern
 from eraft.jobs.libraries import PATTERNS
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.disk.prefetching import Prefetching
@@ -285,9 +286,15 @@ class NoReply:
         self.waiting = False
 
 
+def matched_keys(prefix: bytes, patterns: tuple[KeyPattern, ...]) -> MatchedKeys:
+    """Return a collector of the row keys with a prefix that may reveal job queues."""
+    numbers = {it.name.decode(): number for number, it in TYPES.items()}
+    return MatchedKeys(
+        prefix, ((numbers[it.type], it.text, it.anywhere, it.transient) for it in patterns)
+    )
+
+
 def _state_machine_of(rows: ReplicaRows) -> ShardStateMachine:
     """Return the state machine of some rows, in which job queues are found as they load."""
-    numbers = {it.name.decode(): number for number, it in TYPES.items()}
-    patterns = ((numbers[it.type], it.text, it.anywhere, it.transient) for it in PATTERNS)
-    rows.matched = MatchedKeys(rows.data_prefix, patterns)
+    rows.matched = matched_keys(rows.data_prefix, PATTERNS)
     return ShardStateMachine(rows)

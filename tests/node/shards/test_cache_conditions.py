@@ -203,8 +203,8 @@ def test_writers_do_not_wait_for_growth_that_another_leader_has_admitted(monkeyp
 def test_writers_do_not_wait_for_the_old_keys_of_a_new_cache(monkeypatch):
     site = CacheSite(monkeypatch, size_bytes=0)
     site.write(3)
-    cache = Cache(shard_of(site.world, 1).rows, 1, SIZE)
-    cache.note_queues([], 0)
+    cache = Cache(shard_of(site.world, 1), 1, SIZE)
+    cache.queues.examined_index = 0
     cache.evict()
     for size in cache.sizes:
         while not size.is_loaded:

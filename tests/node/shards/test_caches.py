@@ -131,7 +131,7 @@ def test_a_cache_has_its_size_before_its_first_tick(site):
     for size in shard_of(site.world, 1).rows.sizes:
         while not size.is_loaded:
             size.load()
-    caches.note_queues([], shard_of(site.world, 1).applied)
+    caches.by_bucket[BUCKET].queues.examined_index = shard_of(site.world, 1).applied
     assert caches.take() == []
 
 

@@ -18,7 +18,7 @@ def test_an_archive_with_evictions_replays_to_the_same_keys(monkeypatch) -> None
     site.ask("CONFIG SET cache-databases 0=20kb")
     shard = shard_of(site.world)
     site.world.until(lambda: bool(shard.caches.by_bucket))
-    shard.caches.note_queues([], shard.applied)  # these nodes do not search for queues
+    shard.caches.search([], lambda *_: [], shard.applied)  # these nodes do not sample queues
     site.world.until(lambda: site.ask("DBSIZE")[0] <= 20)
     site.mark()
     (kept,) = site.ask("KEYS *")

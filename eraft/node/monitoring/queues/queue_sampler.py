@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator, Mapping
-from functools import cache
+from functools import cache, partial
 from math import inf
 from typing import Final
 
 from eraft import limits
 from eraft.diagnosis.job_records import JobQueue, Jobs
 from eraft.diagnosis.usage_records import Queue
+from eraft.jobs import libraries
 from eraft.jobs.declaration import QueueId
 from eraft.metaserver import watched_queues
 from eraft.node.monitoring.queues import view
@@ -76,16 +77,15 @@ class QueueSampler:
             readers = self._readers(group)
             others = [it for it in reported if (it.node_id, it.record.gid) != (node.node_id, gid)]
             steps = self._read(gid, group, readers, others)
-            rows = group.shard.rows  # the search meets a key once its row is stored or loaded
-            examined_index = rows.stored_index() if rows.key_index.cursor is None else None
+            index = self._note_rows(group)
             while (replica := self._replica(gid, group)) is not None:
                 if not group.shard.rows.partial and next(steps, self) is self:
                     break
                 yield
             if replica is None:
                 continue
-            if replica.caches.by_bucket and examined_index is not None:
-                replica.caches.note_queues(self._known(), examined_index)
+            if replica.caches.by_bucket and index is not None:
+                replica.caches.search(self._known(), partial(self._queues_of, group), index)
             if not (replica.serving or replica.following):
                 for watched in group.queues.watched.values():
                     watched.on_cut_off()
@@ -104,6 +104,19 @@ class QueueSampler:
                 )
         self._publish(queues, omitted, keys, has_more)
         return began_s
+
+    def _note_rows(self, group: GroupQueues) -> int | None:
+        """Return the last entry whose rows a sample sees, None while the keys load."""
+        rows = group.shard.rows
+        if rows.key_index.cursor is not None:
+            return None
+        if rows.partial or not rows.matched_in_caches:
+            return rows.stored_index()
+        rows.note_unwritten()  # a busy queue keeps them unwritten for longer than a cache can wait
+        return rows.applied()[0]
+
+    def _queues_of(self, group: GroupQueues, database: int, key: bytes) -> list[QueueId]:
+        return libraries.queues_of(self._readers(group)(database), key)
 
     def _follow_replicas(self) -> None:
         before, self._groups = self._groups, {}

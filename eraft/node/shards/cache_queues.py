@@ -1,0 +1,144 @@
+"""The job queues in a cache, whose keys must stay.
+
+The samples behind `eraft queues` have bounded work and room, so they can miss a queue among many.
+An eviction must not rest on that. So a cache examines every key of its own that has a library's
+pattern: the stored ones by a scan, and later ones as they are written.
+"""
+
+from collections.abc import Callable, Generator, Iterable
+from contextlib import closing
+from math import inf
+from typing import Final
+
+from eraft import databases, limits
+from eraft._impl import row_slices
+from eraft.jobs import libraries
+from eraft.jobs.declaration import QueueId
+from eraft.node.shards.shard_base import KEYS_LOADED_WORK_BYTES, ShardBase, matched_keys
+from eraft.storage import rows as layout
+
+_UNEXAMINED: Final = -1
+_PATTERNS: Final = tuple(it for it in libraries.PATTERNS if it.text)
+"""The others match each list, sorted set or stream. These stay anyway, and may be millions."""
+
+
+class CacheQueues:
+    """The search for the queues of one cache, and its results."""
+
+    def __init__(self, shard: ShardBase, database: int) -> None:
+        self._shard, self._rows, self._tag = shard, shard.rows, databases.TAGS[database]
+        self._bucket = bucket = databases.BUCKET_OF[database]
+        self._start, self._end = layout.bucket_range(
+            shard.rows.generation, layout.DATA, bucket, bucket
+        )
+        self.matched = matched_keys(self._start, _PATTERNS)
+        self.has_any = self.is_searching = False
+        self.examined_index = _UNEXAMINED
+        """A collection that was written after this entry may belong to a queue not found yet."""
+        self._required_index = 0
+        """The entry that has ended a move or a restore, if that may have brought a queue along."""
+        self._is_whole = False
+        self._needs_scan = True
+        self._cursor = self._end
+        self._unexamined: list[bytes] = []
+        self._sampled: set[QueueId] = set()
+        self._found: set[QueueId] = set()
+        self._found_before: set[QueueId] = set()
+        """The queues of the last period. Those that this one does not find are forgotten."""
+        self._period_s = -inf
+        self._spared_strings: tuple[bytes, ...] = ()
+        """The starts of the strings that must stay."""
+
+    @property
+    def are_known(self) -> bool:
+        """Whether the search has met the queues that came with a start, a move or a restore."""
+        return self.examined_index >= self._required_index
+
+    def may_own(self, key: bytes, is_string: bool) -> bool:
+        """Return whether a key may belong to a queue. Any collection can hold a job."""
+        if is_string:
+            return key.startswith(self._spared_strings)
+        return self.has_any or not self.are_known
+
+    def check_whole(self) -> bool:
+        """Return whether all keys are here. Before that, no library may recognise its queue."""
+        shard, was_whole = self._shard, self._is_whole
+        self._is_whole = shard.serves(self._bucket) and not (
+            shard.host.authenticator.only or shard.state_machine.is_replayed(self._bucket)
+        )
+        if self._is_whole and not was_whole:
+            self._take_matches()
+            if self._unexamined:
+                self._required_index = shard.applied
+        return self._is_whole
+
+    def note_sampled(self, queues: Iterable[QueueId]) -> None:
+        """Spare the queues of the samples too, which also go by workers and by names."""
+        self._sampled = set(queues)
+        self._spare()
+
+    def _spare(self) -> None:
+        queues = [*self._sampled | self._found | self._found_before]
+        starts = libraries.string_starts(queues) if len(queues) < limits.CACHE_QUEUES else {b""}
+        self.has_any, self._spared_strings = bool(queues), tuple(self._tag + it for it in starts)
+
+    def search(
+        self, queues_of: Callable[[bytes], list[QueueId]], index: int
+    ) -> Generator[None, None, None]:
+        """Examine the keys up to an entry.
+
+        A search that meets a match of an incomplete database ends, and the next one resumes it.
+        """
+        self.is_searching = True
+        self._begin()
+        budget = self._shard.turn.answer_budget
+        while self._has_work and (self._is_whole or not self._unexamined):
+            if not (self._rows.partial or budget.spent):
+                if not self._unexamined:
+                    self._scan()
+                    budget.left_bytes -= KEYS_LOADED_WORK_BYTES
+                elif self.check_whole():
+                    key = self._unexamined.pop()[layout.NAME_OFFSET + len(self._tag) :]
+                    self._found.update(queues_of(key))
+            yield
+        if not self._has_work:
+            self.examined_index = max(self.examined_index, index)
+        self._spare()
+        self.is_searching = False
+
+    @property
+    def _has_work(self) -> bool:
+        has_keys = bool(self._unexamined) or self._cursor != self._end
+        return has_keys and len(self._found) < limits.CACHE_QUEUES
+
+    def _begin(self) -> None:
+        now_s = self._shard.turn.now_s
+        if not self._has_work and now_s - self._period_s >= limits.QUEUE_KEPT_S / 2:
+            self._period_s, self._found_before, self._found = now_s, self._found, set()
+            self._needs_scan |= bool(self._found_before)
+        self._take_matches()
+        if self._needs_scan:
+            self._cursor, self._needs_scan = self._start, False
+
+    def _take_matches(self) -> None:
+        """Queue the new matches. If there are too many, a scan has to find them again."""
+        self.matched.note(self._rows.rows)
+        self._needs_scan |= self.matched.is_full
+        matches = [*self.matched.take()]
+        if len(self._unexamined) < limits.KEYS_MATCHED:
+            self._unexamined.extend(matches)
+        else:
+            self._needs_scan |= bool(matches)
+
+    def _scan(self) -> None:
+        """Match the next rows."""
+        with closing(self._rows.sliced_scan(self._cursor, self._end, verify=False)) as scan:
+            keys, rows, _, pause = row_slices.take(
+                scan, limits.KEYS_MATCHED, limits.ROWS_FETCHED_BYTES
+            )
+        self._cursor = pause or (keys[-1] + b"\0" if keys else self._end)
+        scanned = matched_keys(self._start, _PATTERNS)
+        scanned.note(dict(zip(keys, rows, strict=True)))
+        if self._cursor == self._end:  # jobs may have moved to a key that the scan had passed
+            self._take_matches()
+        self._unexamined.extend(scanned.take())
