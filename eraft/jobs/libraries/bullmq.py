@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from eraft import limits
 from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs
@@ -18,6 +18,8 @@ _REVEALING: Final = (
     b"prioritized",
     b"active",
     b"delayed",
+    b"failed",
+    b"completed",
 )
 
 
@@ -25,7 +27,7 @@ class BullMQ(Library):
     """The prefix ends with a colon. It may have more of them, but the name has none."""
 
     name, relative = "bullmq", "bull"
-    patterns = (KeyPattern("stream", b":events"), KeyPattern("list", b":wait"))
+    patterns: ClassVar[tuple[KeyPattern, ...]] = (KeyPattern("stream", b":events"), KeyPattern("list", b":wait"))
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
         base, _, last = key.rpartition(b":")
@@ -83,9 +85,8 @@ class Bull(BullMQ):
 
     name, relative = "bull", "bullmq"
     patterns = (
-        KeyPattern("list", b":active"),
-        KeyPattern("list", b":paused"),
-        KeyPattern("zset", b":delayed"),
+        *(KeyPattern("list", it) for it in (b":active", b":paused")),
+        *(KeyPattern("zset", it) for it in (b":delayed", b":failed", b":completed")),
     )
 
     def _owns(self, read: Reader, base: bytes, last: bytes) -> bool:
@@ -96,11 +97,14 @@ class Bull(BullMQ):
 
 
 def _is_used(read: Reader, base: bytes, last: bytes) -> bool:
-    """Return whether a key belongs to a queue with a worker, or has the id of a job."""
-    job = base + read.once(first_element, base + last)
-    return bool(
-        read.call(b"EXISTS", base + b"stalled-check") or read.call(b"HEXISTS", job, b"opts")
-    )
+    """Return whether a key belongs to a queue with a worker or a job.
+
+    Its jobs may have moved on since it was matched, so all keys of a queue with a counter are read.
+    """
+    keys = _REVEALING if read.call(b"EXISTS", base + b"id") else (last,)
+    jobs = (base + read.once(first_element, base + it) for it in keys)
+    has_worker = read.call(b"EXISTS", base + b"stalled-check")
+    return bool(has_worker) or any(read.call(b"HEXISTS", it, b"opts") for it in jobs)
 
 
 def _base(queue: QueueId) -> bytes:

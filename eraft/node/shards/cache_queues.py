@@ -11,6 +11,7 @@ from math import inf
 from typing import Final
 
 from eraft import databases, limits
+from eraft._impl import row_codec as codec
 from eraft._impl import row_slices
 from eraft.jobs import libraries
 from eraft.jobs.declaration import QueueId
@@ -38,7 +39,10 @@ class CacheQueues:
         self._required_index = 0
         """The entry that has ended a move or a restore, if that may have brought a queue along."""
         self._is_whole = False
-        self._needs_scan = True
+        self._missed_index: float = _UNEXAMINED
+        """The next scan examines the keys written after this entry. `inf` if none is needed."""
+        self._scan_index = inf
+        """The same for the scan that is under way."""
         self._cursor = self._end
         self._unexamined: list[bytes] = []
         self._sampled: set[QueueId] = set()
@@ -62,15 +66,16 @@ class CacheQueues:
 
     def check_whole(self) -> bool:
         """Return whether all keys are here. Before that, no library may recognise its queue."""
-        shard, was_whole = self._shard, self._is_whole
-        self._is_whole = shard.serves(self._bucket) and not (
+        shard = self._shard
+        is_whole = shard.serves(self._bucket) and not (
             shard.host.authenticator.only or shard.state_machine.is_replayed(self._bucket)
         )
-        if self._is_whole and not was_whole:
+        if is_whole and not self._is_whole:
             self._take_matches()
             if self._unexamined:
                 self._required_index = shard.applied
-        return self._is_whole
+        self._is_whole = is_whole
+        return is_whole
 
     def note_sampled(self, queues: Iterable[QueueId]) -> None:
         """Spare the queues of the samples too, which also go by workers and by names."""
@@ -98,12 +103,10 @@ class CacheQueues:
                     self._scan()
                     budget.left_bytes -= KEYS_LOADED_WORK_BYTES
                 elif self.check_whole():
-                    key = self._unexamined.pop()[layout.NAME_OFFSET + len(self._tag) :]
-                    self._found.update(queues_of(key))
+                    self._examine(queues_of)
             yield
         if not self._has_work:
             self.examined_index = max(self.examined_index, index)
-        self._spare()
         self.is_searching = False
 
     @property
@@ -115,20 +118,28 @@ class CacheQueues:
         now_s = self._shard.turn.now_s
         if not self._has_work and now_s - self._period_s >= limits.QUEUE_KEPT_S / 2:
             self._period_s, self._found_before, self._found = now_s, self._found, set()
-            self._needs_scan |= bool(self._found_before)
+            if self._found_before:
+                self._missed_index = _UNEXAMINED
         self._take_matches()
-        if self._needs_scan:
-            self._cursor, self._needs_scan = self._start, False
+        if self._missed_index < inf:
+            self._scan_index = min(self._scan_index, self._missed_index)
+            self._cursor, self._missed_index = self._start, inf
 
     def _take_matches(self) -> None:
         """Queue the new matches. If there are too many, a scan has to find them again."""
         self.matched.note(self._rows.rows)
-        self._needs_scan |= self.matched.is_full
-        matches = [*self.matched.take()]
-        if len(self._unexamined) < limits.KEYS_MATCHED:
-            self._unexamined.extend(matches)
-        else:
-            self._needs_scan |= bool(matches)
+        has_room = len(self._unexamined) < limits.KEYS_MATCHED
+        if self.matched.is_full or not has_room:
+            index = self.examined_index if self._is_whole else _UNEXAMINED  # old rows may arrive
+            self._missed_index = min(self._missed_index, index)
+        if has_room:
+            self._unexamined += self.matched.take()
+
+    def _examine(self, queues_of: Callable[[bytes], list[QueueId]]) -> None:
+        queues = queues_of(self._unexamined.pop()[layout.NAME_OFFSET + len(self._tag) :])
+        if not self._found.issuperset(queues):
+            self._found.update(queues)
+            self._spare()
 
     def _scan(self) -> None:
         """Match the next rows."""
@@ -138,7 +149,10 @@ class CacheQueues:
             )
         self._cursor = pause or (keys[-1] + b"\0" if keys else self._end)
         scanned = matched_keys(self._start, _PATTERNS)
-        scanned.note(dict(zip(keys, rows, strict=True)))
-        if self._cursor == self._end:  # jobs may have moved to a key that the scan had passed
-            self._take_matches()
-        self._unexamined.extend(scanned.take())
+        by_key = dict(zip(keys, rows, strict=True))
+        scanned.note({**by_key})
+        new = [it for it in scanned.take() if codec.decode_header(by_key[it])[1] > self._scan_index]
+        if self._cursor == self._end:
+            self._scan_index = inf
+            self._take_matches()  # jobs may have moved to a key that the scan had passed
+        self._unexamined += new

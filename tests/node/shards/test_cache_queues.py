@@ -3,12 +3,16 @@
 import pytest
 
 from eraft import limits
+from eraft.jobs import libraries
+from eraft.jobs.declaration import QueueId
+from eraft.node.shards.cache_queues import CacheQueues
 from tests.node.monitoring.site import SAMPLE
 from tests.node.relay.fronts import move, shard_of
 from tests.node.shards.cache_site import SIZE, VALUE, CacheSite
 
 pytestmark = pytest.mark.ci
 JOB = "bull:mail:1", "bull:mail:id"
+MAIL = QueueId("bullmq", b"bull:", b"mail")
 
 
 def bullmq(name: str = "mail") -> list[str]:
@@ -121,3 +125,96 @@ def test_hashes_are_evicted_while_a_busy_queue_keeps_them_unwritten(monkeypatch)
         site.tick(5)
         assert site.size_bytes() <= 1.25 * SIZE
     assert shard_of(site.world, 1).rows.shadows.room_bytes
+
+
+def test_an_import_that_overfills_the_cache_is_searched_before_any_eviction(site):
+    site.do("SET __eraft_replay__ 1", *bullmq())
+    site.write(2, f"SET page:# {VALUE}")
+    site.do("DEL __eraft_replay__")
+    turn_over(site)
+    assert site.count(*JOB) == 2
+
+
+def test_false_matches_that_pile_up_during_an_import_hide_no_job(site, monkeypatch):
+    monkeypatch.setattr(limits, "KEYS_MATCHED", 2)
+    site.do("SET __eraft_replay__ 1", "LPUSH other:wait 1", "LPUSH other:active 1")
+    site.tick(2 * SAMPLE)
+    site.do(*bullmq())
+    site.tick(2 * SAMPLE)
+    site.do("DEL __eraft_replay__")
+    turn_over(site)
+    assert site.count(*JOB) == 2
+
+
+def search(site: CacheSite, queues: CacheQueues, *found: QueueId) -> None:
+    """Run a search in which each match reveals the same queues."""
+    queues.check_whole()
+    for _ in queues.search(lambda _: [*found], shard_of(site.world, 1).applied):
+        site.tick(1)
+
+
+def test_a_search_that_an_import_interrupts_clears_no_key(site):
+    site.do("SET __eraft_replay__ 1", *bullmq())
+    queues = CacheQueues(shard_of(site.world, 1), 1)
+    search(site, queues, MAIL)
+    assert not queues.are_known
+
+
+def test_a_queue_stays_through_the_first_period_that_misses_it(site, monkeypatch):
+    monkeypatch.setattr(limits, "QUEUE_KEPT_S", 0)
+    site.do(*bullmq())
+    queues = CacheQueues(shard_of(site.world, 1), 1)
+    search(site, queues, MAIL)
+    search(site, queues)
+    queues.note_sampled([])
+    assert queues.has_any
+
+
+def test_a_job_that_moves_behind_the_scan_is_found(site):
+    site.write(0.5)
+    queues = CacheQueues(shard_of(site.world, 1), 1)
+    queues.check_whole()
+    shard_of(site.world, 1).rows.matched_in_caches.append(queues.matched)
+    steps = queues.search(lambda _: [MAIL], 0)
+    next(steps)
+    site.do("LPUSH bull:mail:active 1")
+    for _ in steps:
+        site.tick(1)
+    assert queues.has_any
+
+
+def test_a_sampled_queue_is_forgotten_once_the_samples_drop_it(site):
+    queues = CacheQueues(shard_of(site.world, 1), 1)
+    queues.note_sampled([MAIL])
+    assert queues.has_any
+    queues.note_sampled([])
+    assert not queues.has_any
+
+
+def test_a_job_that_has_moved_on_since_its_match_still_reveals_its_queue(site, monkeypatch):
+    queues_of = libraries.queues_of
+    monkeypatch.setattr(libraries, "queues_of", lambda read, _: queues_of(read, b"bull:mail:wait"))
+    site.do("SET bull:mail:id 1", "LPUSH bull:mail:paused 1", "HSET bull:mail:1 opts 1")
+    site.tick(2 * SAMPLE)
+    turn_over(site)
+    assert site.count(*JOB) == 2
+
+
+@pytest.mark.parametrize("state", ["delayed", "failed", "completed"])
+def test_an_idle_queue_of_bull_keeps_its_jobs_after_a_restart(site, state):
+    site.do("SET bull:mail:id 1", f"ZADD bull:mail:{state} 1 1", "HSET bull:mail:1 opts 1")
+    site.tick(2 * SAMPLE)
+    restart(site)
+    turn_over(site)
+    assert site.count(*JOB) == 2
+
+
+def test_a_scan_for_dropped_matches_examines_only_new_keys(site, monkeypatch):
+    monkeypatch.setattr(limits, "KEYS_MATCHED", 4)
+    site.do(*(f"LPUSH old{n}:active 1" for n in range(20)))
+    site.tick(4 * SAMPLE)
+    examined, new = set(), {f"new{n}:active" for n in range(20)}
+    monkeypatch.setattr(libraries, "queues_of", lambda _, key: examined.add(key.decode()) or [])
+    site.do(*(f"LPUSH {it} 1" for it in sorted(new)))
+    site.tick(2 * SAMPLE)
+    assert examined == new
