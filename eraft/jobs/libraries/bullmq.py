@@ -27,7 +27,10 @@ class BullMQ(Library):
     """The prefix ends with a colon. It may have more of them, but the name has none."""
 
     name, relative = "bullmq", "bull"
-    patterns: ClassVar[tuple[KeyPattern, ...]] = (KeyPattern("stream", b":events"), KeyPattern("list", b":wait"))
+    patterns: ClassVar[tuple[KeyPattern, ...]] = (
+        KeyPattern("stream", b":events"),
+        KeyPattern("list", b":wait"),
+    )
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
         base, _, last = key.rpartition(b":")
