@@ -5,7 +5,7 @@ import random
 import signal
 import subprocess
 from collections.abc import Iterator
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 
 import pytest
@@ -363,6 +363,27 @@ def test_the_cut_over_waits_for_a_replica_that_has_lost_its_master(moving, redis
                 status = moving.directory / "spool" / "status"
                 wait_until(lambda: "without a link" in status.read_text(), "it waits")
                 call(replica, "CONFIG", "SET", "masterauth", "")
+                assert second.process.wait(WAIT_S) == 0
+    assert call(moving.front, "GET", "a") == b"2"
+
+
+@pytest.mark.parametrize("flags", [(), ("--ignore-clients",)])
+def test_the_cut_over_waits_for_a_replica_that_lags(moving, redis, flags) -> None:
+    with source(moving.directory / "replica", "--replicaof", *redis.split(":")) as replica:
+        wait_until(lambda: call(replica, "DBSIZE"), "the replica has the keys")
+        with moving.follow(replica) as first:
+            first.wait_for("caught up")
+            call(replica, "CLIENT", "PAUSE", 1000 * int(WAIT_S), "WRITE")
+            call(redis, "INCR", "a")
+            with moving.follow(replica, "--cut-over", *flags) as second:
+
+                def has_decided() -> bool:
+                    with suppress(FileNotFoundError):
+                        return "is a replica" in (moving.directory / "spool/status").read_text()
+                    return second.process.poll() is not None
+
+                wait_until(has_decided, "it waits or ends")
+                call(replica, "CLIENT", "UNPAUSE")
                 assert second.process.wait(WAIT_S) == 0
     assert call(moving.front, "GET", "a") == b"2"
 

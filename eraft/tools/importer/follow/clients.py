@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack
 from typing import Any, Final
 
-from eraft.net.ports.advertised import format_address
 from eraft.quoting import counted, escaped
 from eraft.tools.cluster_client import admin
-from eraft.tools.importer.source import Info, Server
+from eraft.tools.importer.follow import upstream
+from eraft.tools.importer.source import Server
 
 OWN_NAME: Final = "eraft-import"
 _LISTED: Final = 10
@@ -30,19 +29,12 @@ def describe(server: Server, connection: admin.Connection, only: int | None, own
     `only` is the one database that moves, if any. The importer has `own` further connections.
     The writers of a source that is a replica are connected to its master.
     """
-    info, asked = Info.read(connection.call("INFO")), {connection.where}
-    with ExitStack() as stack:
-        while "master_host" in info:
-            where = format_address(info["master_host"], info.number("master_port"))
-            if where in asked:
-                return [f"the source is a replica, and {where} does not lead to its master"]
-            asked.add(where)
-            try:
-                connection = stack.enter_context(server.connect_to(where))
-                info, own = Info.read(connection.call("INFO")), 0
-            except (admin.Unreachable, admin.Refused) as error:
-                return [f"the source's master {where} does not tell its clients: {error}"]
-        return _of_master(connection, only, info.number("connected_clients") - own - 1)
+    try:
+        with upstream.master_of(server, connection) as (master, info):
+            others = info.number("connected_clients") - 1 - (own if master is connection else 0)
+            return _of_master(master, only, others)
+    except upstream.UnknownMaster as error:
+        return [str(error)]
 
 
 def _of_master(connection: admin.Connection, only: int | None, others: int) -> list[str]:

@@ -11,7 +11,7 @@ from eraft.quoting import counted, escaped, shown
 from eraft.tools.cluster_client import admin
 from eraft.tools.failures import CommandFailed
 from eraft.tools.importer import source
-from eraft.tools.importer.follow import clients, fetching
+from eraft.tools.importer.follow import clients, fetching, upstream
 from eraft.tools.importer.follow.replica_link import ReplicaLink
 from eraft.tools.importer.redis_collections import as_dict
 from eraft.tools.importer.replay.replayer import Key, Replayer
@@ -65,6 +65,12 @@ class CutOver:
         with self._server.connect() as connection:
             # The clients come first: the offset then covers the writes of those that have left.
             found = clients.describe(self._server, connection, replayer.only, self._link.clients)
+            lags = False
+            try:
+                if ignores_clients or not found:
+                    lags = not upstream.catches_up(self._server, connection)
+            except upstream.UnknownMaster as error:
+                found = found or [str(error)]
             positions = dict(_positions(connection, replayer.claimed))
             info = Info.read(connection.call("INFO"))  # the offset and the counts of one moment
         self.clients, self._clients_s = found, time.monotonic()
@@ -72,6 +78,8 @@ class CutOver:
             return f"the source {why}"
         if found and not ignores_clients:
             return found[0]
+        if lags:
+            return "the source is a replica that lags behind its master"
         if not self._reach(info):
             return "the last writes are still being copied"
         if not self.is_quiet():
