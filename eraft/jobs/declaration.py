@@ -108,6 +108,8 @@ class Library:
 
     name: ClassVar[str]
     patterns: ClassVar[tuple[KeyPattern, ...]] = ()
+    anchors: ClassVar[tuple[KeyPattern, ...]] = ()
+    """Keys that stay while its jobs move, if `patterns` has none. Many others may look alike."""
     internal: ClassVar[tuple[bytes, ...]] = ()
     """Parts of the keys on which its clients block, and which are no job queues."""
     relative: ClassVar[str] = ""

@@ -24,6 +24,7 @@ _KINDS: Final = (*_DECLARED, Streams, Unknown)
 LIBRARIES: Final[dict[str, Library]] = {it.name: it() for it in _KINDS}
 """By name. The first one that knows a key or a request decides."""
 PATTERNS: Final[tuple[KeyPattern, ...]] = tuple(it for kind in _KINDS for it in kind.patterns)
+ANCHORS: Final = tuple(it for kind in _KINDS for it in kind.anchors)
 SCHEDULE_STARTS: Final = tuple(it for kind in _KINDS for it in kind.schedule_starts)
 SCHEDULE_ENDS: Final = tuple(it for kind in _KINDS for it in kind.schedule_ends)
 _INTERNAL: Final = tuple(it for kind in _KINDS for it in kind.internal)

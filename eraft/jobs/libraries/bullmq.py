@@ -20,6 +20,7 @@ _REVEALING: Final = (
     b"delayed",
     b"failed",
     b"completed",
+    b"id",
 )
 
 
@@ -91,6 +92,7 @@ class Bull(BullMQ):
         *(KeyPattern("list", it) for it in (b":active", b":paused")),
         *(KeyPattern("zset", it) for it in (b":delayed", b":failed", b":completed")),
     )
+    anchors = (KeyPattern("string", b":id"),)
 
     def _owns(self, read: Reader, base: bytes, last: bytes) -> bool:
         return _is_used(read, base, last)
@@ -104,10 +106,18 @@ def _is_used(read: Reader, base: bytes, last: bytes) -> bool:
 
     Its jobs may have moved on since it was matched, so all keys of a queue with a counter are read.
     """
-    keys = _REVEALING if read.call(b"EXISTS", base + b"id") else (last,)
-    jobs = (base + read.once(first_element, base + it) for it in keys)
-    has_worker = read.call(b"EXISTS", base + b"stalled-check")
-    return bool(has_worker) or any(read.call(b"HEXISTS", it, b"opts") for it in jobs)
+    if read.call(b"EXISTS", base + b"stalled-check"):
+        return True
+    if read.call(b"TYPE", base + b"id") != b"string":
+        return bool(read.call(b"HEXISTS", base + read.once(first_element, base + last), b"opts"))
+    job_ids = (read.once(first_element, base + it) for it in _REVEALING)
+    return any(_may_be_job(read, base + it) for it in job_ids if it)
+
+
+def _may_be_job(read: Reader, key: bytes) -> bool:
+    """An id can outlast the hash of its job. A worker that takes it stores only the time."""
+    is_job = any(read.call(b"HEXISTS", key, it) for it in (b"opts", b"processedOn"))
+    return is_job or not read.call(b"EXISTS", key)
 
 
 def _base(queue: QueueId) -> bytes:

@@ -43,7 +43,7 @@ class CacheQueues:
         """The next scan examines the keys written after this entry. `inf` if none is needed."""
         self._scan_index = inf
         """The same for the scan that is under way."""
-        self._cursor = self._end
+        self._cursor, self._scan_patterns = self._end, _PATTERNS
         self._unexamined: list[bytes] = []
         self._sampled: set[QueueId] = set()
         self._found: set[QueueId] = set()
@@ -123,7 +123,7 @@ class CacheQueues:
         self._take_matches()
         if self._missed_index < inf:
             self._scan_index = min(self._scan_index, self._missed_index)
-            self._cursor, self._missed_index = self._start, inf
+            self._cursor, self._scan_patterns, self._missed_index = self._start, _PATTERNS, inf
 
     def _take_matches(self) -> None:
         """Queue the new matches. If there are too many, a scan has to find them again."""
@@ -148,11 +148,21 @@ class CacheQueues:
                 scan, limits.KEYS_MATCHED, limits.ROWS_FETCHED_BYTES
             )
         self._cursor = pause or (keys[-1] + b"\0" if keys else self._end)
-        scanned = matched_keys(self._start, _PATTERNS)
+        scanned = matched_keys(self._start, self._scan_patterns)
         by_key = dict(zip(keys, rows, strict=True))
         scanned.note({**by_key})
         new = [it for it in scanned.take() if codec.decode_header(by_key[it])[1] > self._scan_index]
         if self._cursor == self._end:
-            self._scan_index = inf
-            self._take_matches()  # jobs may have moved to a key that the scan had passed
+            self._end_scan()
         self._unexamined += new
+
+    def _end_scan(self) -> None:
+        """Follow the jobs that have moved to a key that the scan had passed.
+
+        If such matches were dropped, one more scan finds their queues by keys that do not move.
+        """
+        self._take_matches()
+        if self._missed_index < inf and self._scan_patterns is _PATTERNS:
+            self._cursor, self._scan_patterns = self._start, libraries.ANCHORS
+        else:
+            self._scan_index = inf

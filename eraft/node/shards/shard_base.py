@@ -288,7 +288,8 @@ class NoReply:
 
 def matched_keys(prefix: bytes, patterns: tuple[KeyPattern, ...]) -> MatchedKeys:
     """Return a collector of the row keys with a prefix that may reveal job queues."""
-    numbers = {it.name.decode(): number for number, it in TYPES.items()}
+    # Paged strings have the same name as plain ones, which come first and are meant.
+    numbers = {it.name.decode(): number for number, it in reversed(TYPES.items())}
     return MatchedKeys(
         prefix, ((numbers[it.type], it.text, it.anywhere, it.transient) for it in patterns)
     )

@@ -170,11 +170,19 @@ def test_a_queue_stays_through_the_first_period_that_misses_it(site, monkeypatch
     assert queues.has_any
 
 
+def unsearched(site: CacheSite) -> CacheQueues:
+    """Make the cache forget its searches, and return the new state."""
+    shard = shard_of(site.world, 1)
+    (cache,) = shard.caches.by_bucket.values()
+    cache.queues = CacheQueues(shard, 1)
+    cache.queues.check_whole()
+    shard.rows.matched_in_caches = [cache.queues.matched]
+    return cache.queues
+
+
 def test_a_job_that_moves_behind_the_scan_is_found(site):
     site.write(0.5)
-    queues = CacheQueues(shard_of(site.world, 1), 1)
-    queues.check_whole()
-    shard_of(site.world, 1).rows.matched_in_caches.append(queues.matched)
+    queues = unsearched(site)
     steps = queues.search(lambda _: [MAIL], 0)
     next(steps)
     site.do("LPUSH bull:mail:active 1")
@@ -191,9 +199,10 @@ def test_a_sampled_queue_is_forgotten_once_the_samples_drop_it(site):
     assert not queues.has_any
 
 
-def test_a_job_that_has_moved_on_since_its_match_still_reveals_its_queue(site, monkeypatch):
+@pytest.mark.parametrize("key", [b"bull:mail:wait", b"bull:mail:id"])
+def test_a_job_that_has_moved_on_since_its_match_still_reveals_its_queue(site, monkeypatch, key):
     queues_of = libraries.queues_of
-    monkeypatch.setattr(libraries, "queues_of", lambda read, _: queues_of(read, b"bull:mail:wait"))
+    monkeypatch.setattr(libraries, "queues_of", lambda read, _: queues_of(read, key))
     site.do("SET bull:mail:id 1", "LPUSH bull:mail:paused 1", "HSET bull:mail:1 opts 1")
     site.tick(2 * SAMPLE)
     turn_over(site)
@@ -218,3 +227,33 @@ def test_a_scan_for_dropped_matches_examines_only_new_keys(site, monkeypatch):
     site.do(*(f"LPUSH {it} 1" for it in sorted(new)))
     site.tick(2 * SAMPLE)
     assert examined == new
+
+
+@pytest.mark.parametrize("remnant", ["DEL bull:mail:0", "HSET bull:mail:0 processedOn 1"])
+def test_the_id_of_a_deleted_job_hides_no_job_behind_it(site, remnant):
+    site.do("SET bull:mail:id 1", "RPUSH bull:mail:active 0 1", "HSET bull:mail:1 opts 1", remnant)
+    site.tick(2 * SAMPLE)
+    turn_over(site)
+    assert site.count(*JOB) == 2
+
+
+def test_records_with_a_counter_are_no_queue(site):
+    site.do("SET app:user:id 1", "RPUSH app:user:active 1", "HSET app:user:1 name Ada")
+    site.tick(2 * SAMPLE)
+    turn_over(site)
+    assert not site.count("app:user:1")
+
+
+@pytest.mark.parametrize("false_matches", [3, 4])
+def test_a_scan_that_drops_matches_finds_bull_by_its_counter(site, monkeypatch, false_matches):
+    site.do("SET bull:mail:id 1")
+    site.write(0.5)
+    monkeypatch.setattr(limits, "KEYS_MATCHED", 4)
+    queues = unsearched(site)
+    steps = queues.search(lambda key: [MAIL] if key == b"bull:mail:id" else [], 0)
+    next(steps)
+    site.do(*(f"LPUSH other{n}:paused 1" for n in range(false_matches)))
+    for _ in steps:
+        site.tick(1)
+    assert queues.examined_index == 0
+    assert queues.has_any == (false_matches == 4)
