@@ -11,6 +11,7 @@ from random import randrange
 from typing import Any
 
 import pytest
+from redis import Redis
 from redis.cluster import RedisCluster
 
 from eraft.tools.certificates import ca
@@ -108,9 +109,10 @@ def test_a_cluster_changes_to_tls_node_by_node_and_renews_its_ca(
         node.copy(certs)
         node.start()
     nodes[0].open(*NODES)
-    client = RedisCluster(
-        host="127.0.0.1", port=int(nodes[1].client.rpartition(":")[2]), decode_responses=True
-    )
+    port = int(nodes[1].client.rpartition(":")[2])
+    with Redis(host="127.0.0.1", port=port) as seed:
+        wait_until(lambda: seed.execute_command("CLUSTER", "SLOTS"), "node 2 knows the slots")
+    client = RedisCluster(host="127.0.0.1", port=port, decode_responses=True)
     keys = []
     for flags in ((), ("--tls-only",)):
         for node in nodes:
