@@ -174,6 +174,11 @@ class Authenticator:
         )
 
     @property
+    def why_behind(self) -> resp.ReplyError:
+        """The error for a command that has waited for the newest users in vain."""
+        return BEHIND if self.revision < self._newest else NOT_READY
+
+    @property
     def waives_login(self) -> bool:
         """Whether the sentinel port tells addresses to strangers: clients without a login."""
         return not (self.copy.sentinel_login or self.stale)

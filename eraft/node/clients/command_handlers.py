@@ -16,7 +16,6 @@ from typing import Any, Final, Literal, TypeAlias
 
 from eraft import limits
 from eraft._impl import connection_input, resp
-from eraft.node.auth.authenticator import BEHIND
 from eraft.node.clients import (
     input_parsing,
     local_commands,
@@ -66,6 +65,7 @@ _NEED_NEWEST_USERS = frozenset(
     (b"ACL", b"AUTH", b"FCALL", b"FCALL_RO", b"FUNCTION", b"HELLO", b"RESET")
 )
 """The commands, with their subcommands, that wait while this node's copy of the users is old."""
+_HANDSHAKE: Final = (b"AUTH", b"CLIENT", b"HELLO", b"INFO", b"PING", b"SELECT")
 _AFTER_RELAYED: Final = (b"CLIENT|PAUSE", b"ERAFT.STORED", b"RESET", b"SELECT")
 _ABORTED_BY = b"EXECABORT Transaction discarded because of: "
 
@@ -112,11 +112,31 @@ def _hold_before_lookup(connection: Connection, args: list[bytes], since_s: floa
     ):
         connection.hold_for_replies(None, args)
     elif connection.provisional:
-        connection.hold_for_route(None, args, since_s, router.Hold(BEHIND))
-        if connection.held is None:  # or the commands behind a MULTI could be executed without it
+        if not _hold_for_users(connection, None, args, since_s):
+            connection.reply(connection.service.authenticator.why_behind)
+            # Otherwise the commands behind a MULTI could be executed without it.
             connection.close("the newest users are not known")
     else:
         return False
+    return True
+
+
+def _hold_for_users(
+    connection: Connection, spec: CommandSpec | None, args: list[bytes], since_s: float
+) -> bool:
+    """Hold a command until this node has the newest users; return False if it is too late.
+
+    A node that starts listens for some ticks, which are slow on a busy machine. So a handshake
+    waits as long as it can. Other commands need the rest of their client's timeout for a leader.
+    """
+    service, now_s = connection.service, connection.turn.now_s
+    may_wait_longer = args[0].upper() in _HANDSHAKE and not service.authenticator.stale
+    if connection.is_late(since_s) and (
+        not may_wait_longer or connection.session.has_held_longest(since_s, now_s)
+    ):
+        return False
+    connection.hold(spec, args, min(since_s, now_s))
+    service.waiting.hold(connection)
     return True
 
 
@@ -213,9 +233,9 @@ def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since
     elif connection.service.authenticator.behind and _needs_newest_users(
         connection.session, spec, args
     ):
-        if connection.is_late(since_s):  # as an error of admission, it also ends a transaction
-            raise validation.CommandError(BEHIND)
-        connection.hold_for_route(spec, args, since_s, router.Hold(BEHIND))
+        if not _hold_for_users(connection, spec, args, since_s):
+            # As an error of admission, it also ends a transaction.
+            raise validation.CommandError(connection.service.authenticator.why_behind)
     elif connection.turn.scripts_wait and _runs_scripts_at_once(connection, spec, args):
         connection.hold(spec, args, since_s if since_s < connection.turn.now_s else NEVER)
         connection.resume_next_turn()

@@ -135,7 +135,7 @@ class Session(base_classes.SessionBase):
         return max(time_s, min(time_s, self.active_s + limits.HOLD_LONGEST_S) + self.patience_s)
 
     def has_held_longest(self, since_s: float, now_s: float) -> bool:
-        """Return whether a command of standalone mode, held since then, may wait no longer."""
+        """Return whether a command, held since then, has waited as long as any may."""
         return now_s - self.postponed(since_s) >= limits.HOLD_LONGEST_S
 
     @property

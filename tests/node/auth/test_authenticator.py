@@ -1,5 +1,7 @@
 """Who gets into a cluster, in a simulated one with real nodes."""
 
+from itertools import cycle
+
 import pytest
 
 from eraft import limits
@@ -274,6 +276,47 @@ def test_a_node_that_starts_listens_for_changes_before_it_lets_anybody_in(
         world.heal()
     world.until(lambda: client.received != b"")
     assert client.received.startswith(b"+OK" if alone else b"-WRONGPASS")
+
+
+def start_starved(world: World, node_id: int, slowdown: int) -> None:
+    """Start a node that is cut off, and whose authenticator gets only one of so many ticks."""
+    world.isolate(node_id)
+    world.start(node_id)
+    authenticator = world.nodes[node_id].authenticator
+    tick, skips = authenticator.tick, cycle(range(slowdown))
+    authenticator.tick = lambda: next(skips) or tick()
+
+
+@pytest.mark.parametrize(
+    ("sent", "slowdown", "expected", "held_s"),
+    [
+        ("ping", 3, b"+PONG", 3),
+        ("PING", 5, b"-LOADING this node does not know", limits.HOLD_LONGEST_S),
+        ("INCR a", 3, b"-LOADING this node does not know", limits.HOLD_NO_LEADER_S),
+    ],
+)
+def test_a_starved_node_holds_only_handshakes_longer(world, sent, slowdown, expected, held_s):
+    world.stop(1)
+    start_starved(world, 1, slowdown)
+    began_s = world.now_s
+    assert ask(world, world.connect(1), sent)[0].startswith(expected)
+    assert world.now_s - began_s == pytest.approx(held_s, abs=0.2)
+
+
+@pytest.mark.parametrize(("password", "expected"), [("new", b"+OK"), ("old", b"-WRONGPASS")])
+def test_a_login_waits_for_the_users_that_a_starved_node_hears_of_late(world, password, expected):
+    node_id, admin = world.others(world.leader(0))[0], world.connect(world.leader(0))
+    ask(world, admin, "ACL SETUSER default >old")
+    world.until(lambda: world.nodes[node_id].authenticator.revision == 1)
+    world.stop(node_id)
+    ask(world, admin, "ACL SETUSER default resetpass >new")
+    start_starved(world, node_id, 5)
+    client = world.connect(node_id)
+    client.send(f"AUTH {password}")
+    world.tick(round(2 / limits.TICK_S))
+    world.heal()
+    world.until(lambda: client.received != b"")
+    assert client.received.startswith(expected)
 
 
 def make_behind(world: World, node_id: int) -> None:
