@@ -9,7 +9,8 @@ from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.local_cluster.free_ports import PORTS_BELOW, choose_base_port, is_free
 
 
-def test_ports_are_free_in_a_row_and_not_ephemeral():
+def test_ports_are_free_in_a_row_and_not_ephemeral(monkeypatch):
+    monkeypatch.delenv("ERAFT_PORTS", raising=False)
     base = choose_base_port(7)
     assert base >= 10000
     assert base + 21 <= PORTS_BELOW
