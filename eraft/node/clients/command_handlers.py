@@ -127,10 +127,12 @@ def _hold_for_users(
     """Hold a command until this node has the newest users; return False if it is too late.
 
     A node that starts listens for some ticks, which are slow on a busy machine. So a handshake
-    waits as long as it can. Other commands need the rest of their client's timeout for a leader.
+    waits as long as it can. Other commands, also those pipelined behind it, need the rest of their
+    client's timeout for a leader.
     """
     service, now_s = connection.service, connection.turn.now_s
-    may_wait_longer = args[0].upper() in _HANDSHAKE and not service.authenticator.stale
+    is_lone_handshake = args[0].upper() in _HANDSHAKE and not connection.input_bytes
+    may_wait_longer = is_lone_handshake and not service.authenticator.stale
     if connection.is_late(since_s) and (
         not may_wait_longer or connection.session.has_held_longest(since_s, now_s)
     ):

@@ -293,13 +293,17 @@ def start_starved(world: World, node_id: int, slowdown: int) -> None:
         ("ping", 3, b"+PONG", 3),
         ("PING", 5, b"-LOADING this node does not know", limits.HOLD_LONGEST_S),
         ("INCR a", 3, b"-LOADING this node does not know", limits.HOLD_NO_LEADER_S),
+        ("PING | INCR a", 3, b"-LOADING this node does not know", limits.HOLD_NO_LEADER_S),
     ],
 )
 def test_a_starved_node_holds_only_handshakes_longer(world, sent, slowdown, expected, held_s):
     world.stop(1)
     start_starved(world, 1, slowdown)
     began_s = world.now_s
-    assert ask(world, world.connect(1), sent)[0].startswith(expected)
+    client = world.connect(1)
+    client.send(*sent.split(" | "))
+    world.until(lambda: client.received != b"")
+    assert client.received.startswith(expected)
     assert world.now_s - began_s == pytest.approx(held_s, abs=0.2)
 
 
