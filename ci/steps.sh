@@ -1,10 +1,12 @@
 # Steps that go on after a failure, and whose results outlast the run. ci/release_check.sh sources this
 # file. The step NAME is the function check_NAME, and the directory $results has its log and its result.
 
+current_commit() { git describe --always --dirty 2>/dev/null || echo unknown; }
+
 # Run a step, and record its result, its seconds, and the commit that it has checked.
 record_step() {
     local began=$SECONDS result=passed commit
-    commit=$(git describe --always --dirty 2>/dev/null) || commit=unknown
+    commit=$(current_commit)
     printf '\n== %s\n' "$1"
     echo "interrupted 0 $commit" >"$results/$1"
     set +e # not `||`, behind which a failed command would not end the step
@@ -14,7 +16,8 @@ record_step() {
     echo "$result $((SECONDS - began)) $commit" >"$results/$1"
 }
 
-has_passed() { grep -qs '^passed ' "$results/$1"; }
+# A result of another commit says nothing about this one.
+has_passed() { [ "$(cut -d ' ' -f 1,3 "$results/$1" 2>/dev/null)" = "passed $(current_commit)" ]; }
 
 # Print the table of these steps.
 print_results() {
@@ -28,7 +31,7 @@ print_results() {
 }
 
 # Run steps, print their table, and fail unless all have passed.
-# Usage: run_steps [--resume] NAME...    With --resume, the steps that have passed do not run again.
+# Usage: run_steps [--resume] NAME...    With --resume, the steps that this commit has passed do not run again.
 run_steps() {
     local name
     mkdir -p "$results"
@@ -38,6 +41,8 @@ run_steps() {
     for name; do has_passed "$name" || record_step "$name"; done
     print_results "$@"
     for name; do
-        has_passed "$name" || { echo "The logs are in $results. RESUME=1 repeats the failed steps." && return 1; }
+        has_passed "$name" && continue
+        echo "The logs are in $results. RESUME=1 repeats the steps that $(current_commit) has not passed."
+        return 1
     done
 }

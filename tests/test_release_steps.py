@@ -1,5 +1,6 @@
 """`make release-check` goes on after a failed step, ends with a table, and resumes."""
 
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -46,3 +47,16 @@ def test_an_interrupted_run_resumes_where_it_stopped(tmp_path: Path) -> None:
     assert run(tmp_path) == (130, ["first", "second"], ["passed", "interrupted", "not run"])
     (tmp_path / "stop").unlink()
     assert run(tmp_path, "--resume") == (0, ["second", "rest", "third"], ["passed"] * 3)
+
+
+@pytest.mark.skipif(not shutil.which("git"), reason="needs git")
+def test_the_results_of_another_commit_are_not_resumed(tmp_path: Path) -> None:
+    (tmp_path / "mended").touch()
+    git = ["git", "-C", tmp_path, "-c", "user.name=Tester", "-c", "user.email=tester@example.com"]
+    subprocess.run([*git, "init"], check=True)
+    for message in ("old", "new"):
+        subprocess.run(
+            [*git, "commit", "--allow-empty", "--no-gpg-sign", "-m", message], check=True
+        )
+        assert run(tmp_path, "--resume")[:2] == (0, ["first", "second", "rest", "third"])
+        assert run(tmp_path, "--resume")[:2] == (0, [])
