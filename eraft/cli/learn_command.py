@@ -105,4 +105,5 @@ def _serve(lesson: Lesson, port: int, opens: bool) -> None:
         print(f"{address}\nPress Ctrl-C to stop", flush=True)
         if opens:
             webbrowser.open(address)
-        server.serve_forever(poll_interval=3600)  # only a signal stops the server
+        # A signal that comes just before a poll waits for its end, so polls have to be short.
+        server.serve_forever()

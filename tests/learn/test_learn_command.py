@@ -7,6 +7,9 @@ import subprocess
 import sys
 import urllib.error
 import urllib.request
+from contextlib import contextmanager
+from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -14,7 +17,7 @@ from eraft import limits
 from eraft.errors import ConfigError
 from eraft.learn import LESSONS, find
 from eraft.tools.learn.terminal import tell
-from tests.cli.local import ERAFT, WAIT_S, eraft
+from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.learn.pages import served
 
 pytestmark = pytest.mark.slow
@@ -216,15 +219,49 @@ def test_a_connection_that_stays_does_not_keep_the_port():
         assert again == address
 
 
+@contextmanager
+def ending_quietly(*words):
+    """Yield a server's process and address. Afterwards, it has to end without an error."""
+    command = [*ERAFT, "learn", "--no-browser", *words]
+    command = ["env", "--default-signal=INT", *command]  # a job in the background ignores it
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with subprocess.Popen(command, text=True, **pipes) as process:
+        try:
+            yield process, process.stdout.readline().strip()
+            assert (process.wait(WAIT_S), process.stderr.read()) == (0, "")
+        finally:
+            process.kill()
+
+
 @pytest.mark.ci
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_a_signal_ends_it(number):
-    command = [*ERAFT, "learn", "--no-browser"]
-    command = ["env", "--default-signal=INT", *command]  # a job in the background ignores it
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
-        assert process.stdout.readline().startswith(b"http://127.0.0.1:")
+    with ending_quietly() as (process, address):
+        assert address.startswith("http://127.0.0.1:")
         process.send_signal(number)
-        assert (process.wait(WAIT_S), process.stderr.read()) == (0, b"")
+
+
+@pytest.mark.ci
+def test_a_signal_that_does_not_interrupt_the_poll_ends_it(tmp_path):
+    """A signal to another thread has the same effect as one that comes just before the poll."""
+    (lesson := tmp_path / "own.py").write_text(f"""{OWN}
+import signal, threading
+threading.Thread(target=lambda: signal.raise_signal(int(input()))).start()
+""")
+    with ending_quietly(lesson) as (process, _):
+        status = Path(f"/proc/{process.pid}/status")
+        wait_until(lambda: "(sleeping)" in status.read_text(), "the server polls")
+        print(signal.SIGTERM, file=process.stdin, flush=True)
+
+
+@pytest.mark.ci
+def test_a_signal_during_a_fork_ends_it(tmp_path):
+    (lesson := tmp_path / "own.py").write_text(f"""{OWN}
+import os, signal
+os.register_at_fork(after_in_parent=lambda: signal.raise_signal(signal.SIGTERM))
+""")
+    with ending_quietly(lesson) as (_, address):
+        socket.create_connection(("127.0.0.1", urlsplit(address).port)).close()
 
 
 def test_a_run_has_its_lesson_and_the_code_that_decides_it(address):

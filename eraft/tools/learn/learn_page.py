@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import signal
 import sys
 from http.server import BaseHTTPRequestHandler
 from socketserver import ForkingTCPServer
@@ -105,9 +106,19 @@ class PageServer(ForkingTCPServer):
         super().__init__(("127.0.0.1", port), _Request)
         self.address = f"http://127.0.0.1:{self.server_address[1]}/"
         self.page = page_of()
+        self._signal_mask = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+
+    def process_request(self, request: Any, client_address: Any) -> None:
+        """Fork with signals blocked, because Python discards a KeyboardInterrupt in fork hooks."""
+        try:
+            signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+            super().process_request(request, client_address)
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, self._signal_mask)
 
     def finish_request(self, request: Any, client_address: Any) -> None:
         """Answer, in the process of this request: only the first process keeps the port."""
+        signal.pthread_sigmask(signal.SIG_SETMASK, self._signal_mask)
         self.socket.close()
         super().finish_request(request, client_address)
 
