@@ -37,6 +37,7 @@ def show(cluster: Cluster, name: str, *words: str) -> tuple[int, str]:
 
 
 def test_an_internal_error_stops_nothing_and_an_operator_skips_what_does(cluster: Cluster) -> None:
+    cluster.wait_equal()  # a replica that lags would lack the entry, and could not skip it
     leader = cluster.wait_for_leader(1)
     with cluster.wire(leader) as wire:
         assert wire.ask("PFADD", "n", 1) == b"-ERR internal error\r\n"
