@@ -13,11 +13,20 @@ pytestmark = pytest.mark.system
 
 
 SCRIPT = "EVAL return(redis.call('INCR',KEYS[1])) 1 key"
+TOOL = ("-m", "tests.trace_command")
+REPORT_AT_EACH_TICK = """
+import math, os
+os.environ["ERAFT_IMPL"] = "python"
+from eraft.node.monitoring.cluster_watch import Watch
+from tests import trace_command
+Watch._measured_s = property(lambda _: math.nan, lambda *_: None)
+trace_command.main()
+"""
 
 
-def traced(words: str, *flags: str) -> list[str]:
+def traced(words: str, *flags: str, program: tuple[str, str] = TOOL) -> list[str]:
     """Return the calls as `role file function`, the remarks, and the line with the reply."""
-    tool = [sys.executable, "-m", "tests.trace_command", *flags, *words.split()]
+    tool = [sys.executable, *program, *flags, *words.split()]
     output = subprocess.run(tool, capture_output=True, text=True, check=True).stdout
     *lines, reply = output.splitlines()
     calls, role = [], ""
@@ -51,6 +60,12 @@ def test_a_write_reads_from_top_to_bottom() -> None:
     ]
     assert sorted(path, key=calls.index) == path
     assert len(calls) < 100
+
+
+def test_a_report_of_the_last_tick_does_not_travel_with_the_command() -> None:
+    calls = traced("SET key value", program=("-c", REPORT_AT_EACH_TICK))
+    assert [call for call in calls if "monitoring/" in call] == []
+    assert "follower _pure/log/wal_writer.py Wire.answer" in calls
 
 
 def test_all_calls_of_a_server_command_are_on_one_node() -> None:

@@ -167,6 +167,7 @@ async def until_idle(shells: list[Shell]) -> None:
     while True:
         for shell in shells:
             shell.poll_log_writer()  # it wakes nobody for a record that is only acknowledged
+            shell.schedule_if_needed()  # the last tick's report would leave with the command
         recorder = Recorder()
         recorder.is_on = True
         sys.setprofile(recorder.profile)
