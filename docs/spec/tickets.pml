@@ -23,7 +23,7 @@
      the command when a message that it began later is answered. Without GRACES, a worker keeps what was sent.
    - With GRACES, a worker may also pop again before it has the reply. It keeps such a job once its machine has it.
    - With GRACES as NOTES, the worker's command is the note of its job. The worker may stall before that, for less
-     than 60 s, and may be killed meanwhile.
+     than 15 minutes, and may be killed meanwhile.
    - Left out: which scripts take tickets, the order of elements, equal elements, expiry, flushes, recoveries,
      and other fronts.
      Nothing but BLMOVE adds to its destination, and nothing puts an element from there back: a ticket knows

@@ -22,7 +22,7 @@ logger = logging.getLogger("eraft.node")
 
 FOR_CLIENTS = frozenset(
     (frames.RELAY, frames.RELAYED, frames.WAITS, frames.FOLLOW, frames.EVENTS, frames.CHANNELS)
-) | {frames.TICKETS, frames.TICKETED, frames.TRACK, frames.CHANGES, frames.MONITOR}
+) | {frames.TICKETS, frames.TICKETED, frames.TRACK, frames.CHANGES, frames.MONITOR, frames.NOTED}
 """Frame kinds that come with the commands of clients, and need no turn either."""
 _FREQUENT = FOR_CLIENTS | {frames.RAFT, frames.LEADS}
 """Frame kinds whose handlers wake the node only if there is work. All other kinds always do."""

@@ -92,6 +92,8 @@ FORWARD: Final = 29
 """A proposal of a program, for the leader of its group: `eraft.node.shards.forwarding`."""
 FORWARDED: Final = 30
 """The leader's answer: see `forwarding`."""
+NOTED: Final = 31
+"""Jobs that Celery has noted through the sender, but not popped: `eraft.node.tickets.notes`."""
 
 FRAME_HEADER_BYTES: Final = 8
 """Length and checksum; the kind is the first byte after this header."""

@@ -34,8 +34,8 @@ _CONTROL: Final = (b"celery.pidbox", b"celeryev")
 _NOTES: Final = (b"unacked", b"unacked_index", b"unacked_mutex")
 MESSAGE_START: Final = b'{"body": "'
 _TAG_START: Final = b'"delivery_tag": "'
-_TAG_BYTES: Final = 36  # of a UUID
-_NOTE_START: Final = b"\r\n[" + MESSAGE_START
+TAG_BYTES: Final = 36  # of a UUID
+NOTE_START: Final = b"\r\n[" + MESSAGE_START
 """In RESP, of the value that `unacked` has for a tag: a list that begins with the message."""
 
 
@@ -86,7 +86,7 @@ class Celery(Library):
 
     def canonical(self, request: bytes) -> bytes:
         before, found, rest = request.rpartition(_TAG_START)  # kombu renews the delivery tag
-        return before + found + rest[_TAG_BYTES:] if found and MESSAGE_START in before else request
+        return before + found + rest[TAG_BYTES:] if found and MESSAGE_START in before else request
 
     def urgency(self, writes: list[Command]) -> Urgency | None:
         if all(it[1].endswith(_NOTES) or b"_kombu." in it[1] for it in writes):
@@ -106,15 +106,15 @@ def delivery_tag(key: bytes, message: bytes) -> bytes:
     """Return the tag by which a worker notes a popped message in `unacked`; empty without one."""
     start = message.rfind(_TAG_START) + len(_TAG_START)
     is_noted = start >= len(_TAG_START) and not key.endswith(_CONTROL)
-    return message[start : start + _TAG_BYTES] if is_noted else b""
+    return message[start : start + TAG_BYTES] if is_noted else b""
 
 
 def noted_tags(commands: bytes) -> list[bytes]:
     """Return the tags that commands in RESP note. Parsing all commands would cost far more."""
     tags, value = [], 0
-    while (value := commands.find(_NOTE_START, value + 1)) >= 0:
+    while (value := commands.find(NOTE_START, value + 1)) >= 0:
         end = commands.rfind(b"\r\n$", 0, value)
-        tags.append(commands[end - _TAG_BYTES : end])
+        tags.append(commands[end - TAG_BYTES : end])
     return tags
 
 

@@ -32,6 +32,7 @@ from eraft.node.session.session import Session
 from eraft.node.shards.shard_base import ShardHost
 from eraft.node.tickets.front import Front
 from eraft.node.tickets.graces import Graces
+from eraft.node.tickets.notes import Notes
 from eraft.node.tickets.ticket_server import TicketServer
 from eraft.node.tickets.verdicts import OUTAGE_ERRORS, Verdicts
 from eraft.shardkv import pubsub, scan
@@ -128,14 +129,14 @@ class Service:
         turn, router, relays, context = self.turn, self.router, self.relays, self.context
         has_starved = self.waiting.has_starved
         self._verdicts = Verdicts(turn, router, relays, availability, context.pause, has_starved)
-        self.tickets = Front(
-            router,
-            relays,
-            Graces(turn, self.clients, self._verdicts.give),
-            lambda: context.redeliver is _NEVER,
-        )
-        notes = self.tickets.graces.notes
-        relays.awaited_notes, relays.on_written = notes.awaited, notes.on_written
+
+        def confirms_first() -> bool:
+            return context.redeliver is _NEVER
+
+        notes = Notes(router, relays.channel, self.clients, confirms_first)
+        relays.on_written = notes.on_written
+        graces = Graces(turn, self.clients, notes, self._verdicts.give)
+        self.tickets = Front(router, relays, graces, confirms_first)
         self.ticket_server = TicketServer(
             turn,
             router,

@@ -20,7 +20,7 @@ ticks.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sized
+from collections.abc import Callable
 from functools import partial
 from math import inf
 from typing import Any, Final, Protocol
@@ -54,7 +54,6 @@ class Front(Protocol):
     channel: Channel
     is_stalled: Callable[[ReplyQueue], bool]
     on_batch_drained: Callable[[], None]
-    awaited_notes: Sized
     on_written: Callable[[int, bytes, int, list[Any]], None]
 
     def send(
@@ -467,7 +466,7 @@ class RelayQueue(Lingering):
             self._note_delay(self._turn.now_s - flight.alive_s)
         if replies:
             self._note_slow(flight, len(replies))
-        if self._kind == WRITES and self._front.awaited_notes:
+        if self._kind == WRITES:
             self._front.on_written(self._database, flight.commands, flight.count, replies)
         counts = self._turn.counts
         ridden = counts.ridden

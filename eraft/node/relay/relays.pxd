@@ -9,7 +9,7 @@ from eraft.node.relay.relay_queue cimport RelayQueue
 cdef class Relays:
     cdef dict __dict__
     cdef readonly Channel channel
-    cdef public object is_stalled, on_batch_drained, awaited_notes, on_written, serve
+    cdef public object is_stalled, on_batch_drained, on_written, serve
     cdef object _authenticator
     cdef list _by_database
 

@@ -7,7 +7,7 @@ its answers through here, so that a front which is the leader itself makes a cal
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sized
+from collections.abc import Callable
 from itertools import islice
 from math import inf
 from random import Random
@@ -37,9 +37,8 @@ class Relays:
     is_stalled: Callable[[ReplyQueue], bool]
     """Returns whether the connection of these pending replies has no room for further ones."""
     on_batch_drained: Callable[[], None]
-    awaited_notes: Sized
     on_written: Callable[[int, bytes, int, list[Any]], None]
-    """Called with each answered batch of writes while there are `awaited_notes`; see `Notes`."""
+    """Called with each answered batch of writes; see `Notes`."""
     serve: Callable[[int, AttemptId, int, bytes, list[bytes]], None]
     """Gives this node a batch as its leader: the front's id, then the fields of a RELAY frame."""
 

@@ -116,13 +116,17 @@ class Graces:
     """The replies that are not confirmed yet. `judge` gives the verdict on one of them."""
 
     def __init__(
-        self, turn: Turn, clients: Mapping[int, ConnectedClient], judge: Callable[[Grace], Verdict]
+        self,
+        turn: Turn,
+        clients: Mapping[int, ConnectedClient],
+        notes: Notes,
+        judge: Callable[[Grace], Verdict],
     ) -> None:
         self.turn = turn
         self.clients = clients
         self.refused_s = -inf
         """When this node last turned any client away. A grace from before then needs a verdict."""
-        self.notes = Notes()
+        self.notes = notes
         self._judge = judge
         self._open: dict[int, Grace] = {}
         """By the id of the client: its newest grace."""

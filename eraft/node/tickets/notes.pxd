@@ -11,6 +11,8 @@ cdef class Note:
 @cython.final
 cdef class Notes:
     cdef readonly dict awaited
+    cdef dict _unseen
+    cdef object _router, _channel, _clients, _confirms_first
 
     @cython.locals(note=Note)
     cpdef expect(self, client, key, job)
@@ -18,7 +20,7 @@ cdef class Notes:
     cpdef forget(self, Note note, bint is_done)
 
     @cython.locals(notes=list, note=Note)
-    cdef _on_stored(self, tuple name)
+    cdef bint _on_stored(self, tuple name) except -1
 
     @cython.locals(notes=list)
     cdef _remove(self, Note note)

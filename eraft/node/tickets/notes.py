@@ -4,21 +4,33 @@ Until its note is stored, a job exists only in its ticket and in the worker's me
 waits for the note. That comes on another connection, and is matched by the tag of the job.
 
 A verdict waits only if the connection's previous job got a note. Any other connection may belong to
-a program that writes no notes, or that sends them to another node.
+a program that writes no notes.
+
+After a failover, a worker's connections can be at different nodes. So a node tells all others of
+the notes that it did not expect. A NOTED frame has a u8 database, and then the tags. If one is
+lost, its job may run twice.
 
 `Graces` calls `expect` for each such job, and the relay shows its answered writes to `on_written`.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from eraft._impl import resp
+from eraft import features
+from eraft._impl import frames, resp
+from eraft.errors import ProtocolError
 from eraft.jobs.libraries import celery
+from eraft.node.peers.channel import Channel
+from eraft.node.routing.router import Router
+from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.session import Session
 from eraft.shardkv.transactions import split
 
 JOB_START: Final = celery.MESSAGE_START
+UNSEEN_NOTES: Final = 4096  # max confirmed jobs whose late note is still recognised
+_NOTE_START: Final = celery.NOTE_START
 
 
 class Note:
@@ -34,11 +46,26 @@ class Note:
 
 
 class Notes:
-    """The notes for the unconfirmed jobs of this node's clients."""
+    """The notes for the unconfirmed jobs of this node's clients.
 
-    def __init__(self) -> None:
+    `confirms_first` returns whether `redeliver` is `never`: then no node waits for a note.
+    """
+
+    def __init__(
+        self,
+        router: Router,
+        channel: Channel,
+        clients: Mapping[int, ConnectedClient],
+        confirms_first: Callable[[], bool],
+    ) -> None:
         self.awaited: dict[tuple[int, bytes], list[Note]] = {}
         """By database and tag. An exchange puts the same tag into each of its queues."""
+        self._unseen: dict[tuple[int, bytes], int] = {}
+        """The ids of the clients whose jobs were confirmed without a note, oldest first. A worker's
+        next pop can overtake the frame that tells of its note."""
+        self._router, self._channel, self._clients = router, channel, clients
+        self._confirms_first = confirms_first
+        channel.handlers[frames.NOTED] = self._on_frame
 
     def expect(self, client: Session, key: bytes, job: bytes) -> Note | None:
         """Return the note for an element that begins with `JOB_START`, None if it gets none."""
@@ -54,22 +81,49 @@ class Notes:
             self._remove(note)
         if is_done:
             note.client.notes_jobs = note.is_stored
+        if is_done and not note.is_stored:
+            self._unseen[note.name] = note.client.id
+            if len(self._unseen) > UNSEEN_NOTES:
+                del self._unseen[next(iter(self._unseen))]
 
     def on_written(self, database: int, commands: bytes, count: int, replies: list[Any]) -> None:
         """Called with a batch of `count` writes, and the replies to those that were executed."""
+        if _NOTE_START not in commands:
+            return
         if len(replies) < count or resp.ReplyError in map(type, replies):
             executed = zip(split(commands), replies, strict=False)
             stored = (args for args, reply in executed if type(reply) is not resp.ReplyError)
             commands = b"".join(map(resp.encode_command, stored))
+        unexpected = b""
         for tag in celery.noted_tags(commands):
-            self._on_stored((database, tag))
+            if not self._on_stored((database, tag)) and len(tag) == celery.TAG_BYTES:
+                unexpected += tag
+        if unexpected:
+            self._share(bytes([database]) + unexpected)
 
-    def _on_stored(self, name: tuple[int, bytes]) -> None:
+    def _share(self, body: bytes) -> None:
+        router = self._router
+        if router.protocol >= features.SHARED_NOTES and not self._confirms_first():
+            for node_id in router.table.nodes:
+                if node_id != router.node_id:
+                    self._channel.send(node_id, frames.NOTED, body)
+
+    def _on_frame(self, _node_id: int, body: bytes) -> None:
+        if len(body) <= 1 or (len(body) - 1) % celery.TAG_BYTES:
+            raise ProtocolError(f"a frame of notes cannot have {len(body)} bytes")
+        for start in range(1, len(body), celery.TAG_BYTES):
+            self._on_stored((body[0], body[start : start + celery.TAG_BYTES]))
+
+    def _on_stored(self, name: tuple[int, bytes]) -> bool:
+        """Take a note that is stored; return whether an unconfirmed job here has waited for it."""
         notes = self.awaited.get(name)
         if notes is not None:
             note = notes[0]
             note.is_stored = note.client.notes_jobs = True
             self._remove(note)
+        elif (client := self._clients.get(self._unseen.pop(name, 0))) is not None:
+            client.session.notes_jobs = True
+        return notes is not None
 
     def _remove(self, note: Note) -> None:
         notes = self.awaited[note.name]

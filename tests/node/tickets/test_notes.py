@@ -2,11 +2,12 @@
 
 import pytest
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import frames, resp
+from eraft.errors import ProtocolError
 from tests.jobs.payloads import tag, tagged_celery
 from tests.node.relay.fronts import answer, intercept, leader_of, replies
-from tests.node.tickets.workers import FRONT, counts, pass_time, until_returned
+from tests.node.tickets.workers import FRONT, PRODUCER, counts, pass_time, until_returned
 from tests.sim.conversation import encoded
 
 pytestmark = pytest.mark.slow
@@ -21,8 +22,8 @@ def note(number):
 class Worker:
     """It pops on one connection and writes on another, as kombu does."""
 
-    def __init__(self, world):
-        self.world, self.pops, self.writes = world, world.connect(FRONT), world.connect(FRONT)
+    def __init__(self, world, writes_at=FRONT):
+        self.world, self.pops, self.writes = world, world.connect(FRONT), world.connect(writes_at)
 
     def take(self, number, key=b"q"):
         answer(self.world, self.writes, encoded(b"LPUSH", key, tagged_celery(number)))
@@ -128,3 +129,59 @@ def test_priorities_are_awaited_but_not_remote_control(world, worker, key, held)
     worker.note(2), worker.take(3, key)
     pass_time(world, 1)
     assert counts(world) == (0, held)
+
+
+@pytest.fixture
+def split(world):
+    """Its connections are at two nodes, as after a change of Sentinel's master."""
+    worker = Worker(world, writes_at=PRODUCER)
+    worker.take(1), worker.note(1), worker.take(2)
+    return worker
+
+
+@pytest.mark.parametrize("wait_s", [0, 71], ids=["at once", "after the timeout of the guide"])
+def test_a_job_returns_if_its_note_fails_at_another_node(world, split, wait_s):
+    world.crash(PRODUCER)
+    pass_time(world, wait_s)
+    split.pops.hang_up()
+    until_returned(world)
+    assert answer(world, world.connect(FRONT), "LRANGE q 0 -1") == replies([tagged_celery(2)])
+
+
+@pytest.mark.parametrize("is_leader", [False, True])
+@pytest.mark.parametrize("database", [0, 1])
+def test_a_note_at_another_node_confirms_a_job_of_its_database(world, worker, is_leader, database):
+    worker.writes = world.connect(leader_of(world) if is_leader else PRODUCER)
+    answer(world, worker.writes, f"SELECT {database}", note(2))
+    pass_time(world, 1)
+    assert counts(world) == (0, database)
+
+
+def test_news_of_a_note_counts_also_after_the_next_pop(world, ask, split):
+    held = intercept(world, PRODUCER, frames.NOTED)
+    split.note(2), split.take(3)
+    ((_, body),) = [it for it in held if it[0] == FRONT]
+    with world.acting(FRONT):
+        world.inbounds[FRONT].take(PRODUCER, frames.NOTED, body)
+    split.pops.hang_up()
+    until_returned(world)
+    assert ask("LRANGE q 0 -1") == replies([tagged_celery(3)])
+
+
+@pytest.mark.parametrize("why", ["it is awaited here", "no job waits", "older nodes"])
+def test_no_node_is_told_of_a_note_in_vain(monkeypatch, world, ask, worker, why):
+    if why == "no job waits":
+        ask("CONFIG SET redeliver never")
+        pass_time(world, 1)
+    elif why == "older nodes":
+        monkeypatch.setattr(features, "SHARED_NOTES", features.SHARED_NOTES + 1)
+    told = intercept(world, FRONT, frames.NOTED)
+    worker.note(2 if why == "it is awaited here" else 3)
+    pass_time(world, 1)
+    assert not told
+
+
+@pytest.mark.parametrize("body", [b"", b"\0", b"\0" + tag(2)[1:], b"\0" + tag(2) + b"x"])
+def test_a_malformed_frame_of_notes_is_refused(world, body):
+    with pytest.raises(ProtocolError, match="notes"):
+        world.inbounds[FRONT].take(PRODUCER, frames.NOTED, body)
