@@ -37,6 +37,9 @@ _TAG_START: Final = b'"delivery_tag": "'
 TAG_BYTES: Final = 36  # of a UUID
 NOTE_START: Final = b"\r\n[" + MESSAGE_START
 """In RESP, of the value that `unacked` has for a tag: a list that begins with the message."""
+_NOTED_TAG: Final = re.compile(
+    rb"\$%d\r\n(.{%d})\r\n\$\d+%b" % (TAG_BYTES, TAG_BYTES, re.escape(NOTE_START))
+)
 
 
 class Celery(Library):
@@ -111,11 +114,7 @@ def delivery_tag(key: bytes, message: bytes) -> bytes:
 
 def noted_tags(commands: bytes) -> list[bytes]:
     """Return the tags that commands in RESP note. Parsing all commands would cost far more."""
-    tags, value = [], 0
-    while (value := commands.find(NOTE_START, value + 1)) >= 0:
-        end = commands.rfind(b"\r\n$", 0, value)
-        tags.append(commands[end - TAG_BYTES : end])
-    return tags
+    return _NOTED_TAG.findall(commands)
 
 
 def _split(message: bytes) -> tuple[Any, bytes]:

@@ -107,7 +107,7 @@ class Grace:
         """End the grace: confirm the pop if `is_done`, or else have its element returned."""
         self._is_closed = True
         if self.note is not None:
-            self._graces.notes.forget(self.note, is_done)
+            self._graces.notes.forget(self.note)
         self._graces.forget(self)
         self.session.report(self.serial, is_done)
 

@@ -11,13 +11,12 @@ cdef class Note:
 @cython.final
 cdef class Notes:
     cdef readonly dict awaited
-    cdef dict _unseen
-    cdef object _router, _channel, _clients, _confirms_first
+    cdef object _router, _channel, _confirms_first
 
     @cython.locals(note=Note)
     cpdef expect(self, client, key, job)
 
-    cpdef forget(self, Note note, bint is_done)
+    cpdef forget(self, Note note)
 
     @cython.locals(notes=list, note=Note)
     cdef bint _on_stored(self, tuple name) except -1

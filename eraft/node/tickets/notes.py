@@ -3,8 +3,8 @@
 Until its note is stored, a job exists only in its ticket and in the worker's memory, so `Verdicts`
 waits for the note. That comes on another connection, and is matched by the tag of the job.
 
-A verdict waits only if the connection's previous job got a note. Any other connection may belong to
-a program that writes no notes.
+A verdict waits only if an earlier job of the connection got a note. Any other connection may belong
+to a program that writes no notes.
 
 After a failover, a worker's connections can be at different nodes. So a node tells all others of
 the notes that it did not expect. A NOTED frame has a u8 database, and then the tags. If one is
@@ -15,7 +15,7 @@ lost, its job may run twice.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any, Final
 
 from eraft import features
@@ -24,12 +24,10 @@ from eraft.errors import ProtocolError
 from eraft.jobs.libraries import celery
 from eraft.node.peers.channel import Channel
 from eraft.node.routing.router import Router
-from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.session import Session
 from eraft.shardkv.transactions import split
 
 JOB_START: Final = celery.MESSAGE_START
-UNSEEN_NOTES: Final = 4096  # max confirmed jobs whose late note is still recognised
 _NOTE_START: Final = celery.NOTE_START
 
 
@@ -52,19 +50,11 @@ class Notes:
     """
 
     def __init__(
-        self,
-        router: Router,
-        channel: Channel,
-        clients: Mapping[int, ConnectedClient],
-        confirms_first: Callable[[], bool],
+        self, router: Router, channel: Channel, confirms_first: Callable[[], bool]
     ) -> None:
         self.awaited: dict[tuple[int, bytes], list[Note]] = {}
         """By database and tag. An exchange puts the same tag into each of its queues."""
-        self._unseen: dict[tuple[int, bytes], int] = {}
-        """The ids of the clients whose jobs were confirmed without a note, oldest first. A worker's
-        next pop can overtake the frame that tells of its note."""
-        self._router, self._channel, self._clients = router, channel, clients
-        self._confirms_first = confirms_first
+        self._router, self._channel, self._confirms_first = router, channel, confirms_first
         channel.handlers[frames.NOTED] = self._on_frame
 
     def expect(self, client: Session, key: bytes, job: bytes) -> Note | None:
@@ -75,16 +65,10 @@ class Notes:
         self.awaited.setdefault(note.name, []).append(note)
         return note
 
-    def forget(self, note: Note, is_done: bool) -> None:
-        """Called when a job's ticket ends. A confirmed job shows if its worker writes notes."""
+    def forget(self, note: Note) -> None:
+        """Called when a job's ticket ends."""
         if not note.is_stored:
             self._remove(note)
-        if is_done:
-            note.client.notes_jobs = note.is_stored
-        if is_done and not note.is_stored:
-            self._unseen[note.name] = note.client.id
-            if len(self._unseen) > UNSEEN_NOTES:
-                del self._unseen[next(iter(self._unseen))]
 
     def on_written(self, database: int, commands: bytes, count: int, replies: list[Any]) -> None:
         """Called with a batch of `count` writes, and the replies to those that were executed."""
@@ -94,12 +78,9 @@ class Notes:
             executed = zip(split(commands), replies, strict=False)
             stored = (args for args, reply in executed if type(reply) is not resp.ReplyError)
             commands = b"".join(map(resp.encode_command, stored))
-        unexpected = b""
-        for tag in celery.noted_tags(commands):
-            if not self._on_stored((database, tag)) and len(tag) == celery.TAG_BYTES:
-                unexpected += tag
-        if unexpected:
-            self._share(bytes([database]) + unexpected)
+        tags = celery.noted_tags(commands)
+        if unexpected := [it for it in tags if not self._on_stored((database, it))]:
+            self._share(bytes([database]) + b"".join(unexpected))
 
     def _share(self, body: bytes) -> None:
         router = self._router
@@ -121,8 +102,6 @@ class Notes:
             note = notes[0]
             note.is_stored = note.client.notes_jobs = True
             self._remove(note)
-        elif (client := self._clients.get(self._unseen.pop(name, 0))) is not None:
-            client.session.notes_jobs = True
         return notes is not None
 
     def _remove(self, note: Note) -> None:

@@ -95,14 +95,8 @@ def test_a_note_behind_the_end_of_its_batch_does_not_count(world, worker):
     assert not notes.awaited
 
 
-@pytest.mark.parametrize("end", ["pop", "time"])
-def test_a_worker_that_no_longer_notes_is_no_longer_awaited(monkeypatch, world, ask, worker, end):
+def test_the_wait_for_a_note_ends_at_last(monkeypatch, world, ask, worker):
     monkeypatch.setattr(limits, "TICKET_NOTE_S", 2)
-    pass_time(world, 1)
-    if end == "time":
-        until_returned(world)
-    worker.take(3)
-    worker.pops.hang_up()
     until_returned(world)
     assert ask("LLEN q") == replies(0)
 
@@ -157,15 +151,21 @@ def test_a_note_at_another_node_confirms_a_job_of_its_database(world, worker, is
     assert counts(world) == (0, database)
 
 
-def test_news_of_a_note_counts_also_after_the_next_pop(world, ask, split):
-    held = intercept(world, PRODUCER, frames.NOTED)
+def test_a_lost_frame_costs_neither_its_job_nor_the_next_one(world, ask, split):
+    lost = intercept(world, PRODUCER, frames.NOTED)
     split.note(2), split.take(3)
-    ((_, body),) = [it for it in held if it[0] == FRONT]
-    with world.acting(FRONT):
-        world.inbounds[FRONT].take(PRODUCER, frames.NOTED, body)
     split.pops.hang_up()
     until_returned(world)
+    assert lost
     assert ask("LRANGE q 0 -1") == replies([tagged_celery(3)])
+
+
+def test_lines_of_a_value_that_begin_like_notes_are_none(world, worker):
+    told = intercept(world, FRONT, frames.NOTED)
+    lines = b'%b\r\n$1\r\n[{"body": "text"}]\r\n' % tag(2) * 100
+    answer(world, worker.writes, encoded(b"SET", b"comments", lines))
+    pass_time(world, 1)
+    assert (told, counts(world)) == ([], (0, 1))
 
 
 @pytest.mark.parametrize("why", ["it is awaited here", "no job waits", "older nodes"])
