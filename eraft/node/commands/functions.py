@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Generator
 from typing import Any, Final
 
-from eraft import features
+from eraft import features, limits
 from eraft._impl import resp
 from eraft.metaserver.libraries import LibraryRecord
 from eraft.metaserver.operations import DeleteLibrary, LoadLibraries
@@ -75,6 +75,8 @@ def _load(context: ServerContext, _session: Session, args: Args) -> Any:
     for option in options:
         if option.upper() != b"REPLACE":
             return error(b"Unknown option given: %b", option)
+    if len(source) > limits.LIBRARIES_SIZE_BYTES:  # its compilation could time out first
+        return function_dumps.TOO_LARGE
     library = context.scripts.load(source)
     name = library.name.encode("latin-1")
     return change(context, LoadLibraries((library,), replaces=bool(options)), lambda _: name)

@@ -18,7 +18,7 @@ _LIBRARY: Final = b"\xf5"
 _NOT_INTACT: Final = resp.ReplyError(b"ERR DUMP payload version or checksum are wrong")
 _NO_LIBRARY: Final = resp.ReplyError(b"ERR given type is not a function")
 _DAMAGED: Final = resp.ReplyError(b"ERR Failed loading library data")
-_TOO_LARGE: Final = resp.ReplyError(
+TOO_LARGE: Final = resp.ReplyError(
     b"ERR all libraries have %d bytes at most" % limits.LIBRARIES_SIZE_BYTES
 )
 
@@ -41,7 +41,7 @@ def load(payload: bytes) -> list[bytes]:
             string = dump_format.string_at(payload, offset + 1)
             left_bytes -= string.size_bytes
             if left_bytes < 0:
-                raise CommandError(_TOO_LARGE)
+                raise CommandError(TOO_LARGE)
             sources.append(string.read(payload))
         except ProtocolError:
             raise CommandError(_DAMAGED) from None

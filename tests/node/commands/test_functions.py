@@ -195,14 +195,23 @@ def test_all_nodes_have_a_library_whatever_happens() -> None:
 
 
 @pytest.mark.slow
-def test_libraries_are_refused_that_are_too_large() -> None:
+def test_a_library_that_cannot_fit_is_refused_before_it_is_compiled(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "SCRIPT_COMPILE_S", 1e-6)
+    world = opened()
+    source = library("a", "f") + "\n--" + "x" * limits.LIBRARIES_SIZE_BYTES
+    reply = ask(world, world.connect(world.leader(0)), "FUNCTION", "LOAD", source)
+    assert reply == b"-ERR all libraries have %d bytes at most\r\n" % limits.LIBRARIES_SIZE_BYTES
+
+
+@pytest.mark.slow
+def test_libraries_are_refused_that_are_too_large(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "SCRIPT_COMPILE_S", 60)  # it reads a real clock
     world = opened()
     large = "\n--" + "x" * (limits.LIBRARIES_SIZE_BYTES - 1000)
     client = world.connect(world.others(world.leader(0))[0])
     assert ask(world, client, "FUNCTION", "LOAD", library("a", "f") + large) == b"$1\r\na\r\n"
-    for more in (large, 2 * large):
-        reply = ask(world, client, "FUNCTION", "LOAD", library("b", "g") + more)
-        assert b" bytes" in reply and b"at most" in reply
+    reply = ask(world, client, "FUNCTION", "LOAD", library("b", "g") + large)
+    assert b" bytes at most" in reply
     world.until(
         lambda: all(len(it.authenticator.copy.libraries) == 1 for it in world.nodes.values())
     )
