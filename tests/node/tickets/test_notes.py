@@ -87,6 +87,13 @@ def test_other_writes_are_no_note(world, worker, commands):
     assert counts(world) == (0, 1)
 
 
+def test_the_note_of_a_large_job_counts(world, worker):
+    value = b'[%b, "", "q"]' % tagged_celery(2, argsrepr="x" * 100_000)
+    answer(world, worker.writes, encoded(b"HSET", b"unacked", tag(2), value))
+    pass_time(world, 1)
+    assert counts(world) == (0, 0)
+
+
 def test_a_note_behind_the_end_of_its_batch_does_not_count(world, worker):
     notes = world.nodes[FRONT].service.tickets.graces.notes
     notes.on_written(0, note(3) + note(2), 2, [1])
@@ -101,6 +108,11 @@ def test_the_wait_for_a_note_ends_at_last(monkeypatch, world, ask, worker):
     assert ask("LLEN q") == replies(0)
 
 
+def test_the_wait_for_a_note_outlasts_a_workers_retries_at_a_frozen_node():
+    retries, timeout_s = 12, 70
+    assert retries * timeout_s < limits.TICKET_NOTE_S
+
+
 def test_two_queues_can_have_the_same_tag(world, ask, worker):
     other = Worker(world)
     other.take(3), other.note(3), other.take(2, b"other")
@@ -108,6 +120,14 @@ def test_two_queues_can_have_the_same_tag(world, ask, worker):
     worker.pops.hang_up(), other.pops.hang_up()
     until_returned(world)
     assert ask("EXISTS q other") == replies(0)
+
+
+def test_a_note_confirms_only_one_of_the_jobs_with_its_tag(world, worker):
+    other = Worker(world)
+    other.take(3), other.note(3), other.take(2, b"other")
+    worker.note(2)
+    pass_time(world, 1)
+    assert counts(world) == (0, 1)
 
 
 def test_a_program_that_has_never_noted_a_job_keeps_it(world, ask):
@@ -151,6 +171,12 @@ def test_a_note_at_another_node_confirms_a_job_of_its_database(world, worker, is
     assert counts(world) == (0, database)
 
 
+def test_all_notes_of_a_batch_at_another_node_count(world, split):
+    answer(world, split.writes, note(3), note(2), note(4))
+    pass_time(world, 1)
+    assert counts(world) == (0, 0)
+
+
 def test_a_lost_frame_costs_neither_its_job_nor_the_next_one(world, ask, split):
     lost = intercept(world, PRODUCER, frames.NOTED)
     split.note(2), split.take(3)
@@ -179,6 +205,12 @@ def test_no_node_is_told_of_a_note_in_vain(monkeypatch, world, ask, worker, why)
     worker.note(2 if why == "it is awaited here" else 3)
     pass_time(world, 1)
     assert not told
+
+
+def test_a_note_that_is_awaited_here_is_not_told_with_the_rest_of_its_batch(world, worker):
+    told = intercept(world, FRONT, frames.NOTED)
+    world.nodes[FRONT].relays.on_written(0, note(2) + note(3), 2, [1, 1])
+    assert {body for _, body in told} == {b"\0" + tag(3)}
 
 
 @pytest.mark.parametrize("body", [b"", b"\0", b"\0" + tag(2)[1:], b"\0" + tag(2) + b"x"])
