@@ -212,6 +212,9 @@ def test_libraries_are_refused_that_are_too_large(monkeypatch) -> None:
     assert ask(world, client, "FUNCTION", "LOAD", library("a", "f") + large) == b"$1\r\na\r\n"
     reply = ask(world, client, "FUNCTION", "LOAD", library("b", "g") + large)
     assert b" bytes at most" in reply
+    escaped = "\n--" + '"' * (limits.LIBRARIES_SIZE_BYTES - 1000)  # too large only as a request
+    reply = ask(world, client, "FUNCTION", "LOAD", library("b", "g") + escaped)
+    assert b"at most %d" % (limits.LIBRARIES_SIZE_BYTES + limits.META_REQUEST_BYTES) in reply
     world.until(
         lambda: all(len(it.authenticator.copy.libraries) == 1 for it in world.nodes.values())
     )
