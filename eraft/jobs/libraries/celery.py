@@ -37,9 +37,13 @@ _TAG_START: Final = b'"delivery_tag": "'
 TAG_BYTES: Final = 36  # of a UUID
 NOTE_START: Final = b"\r\n[" + MESSAGE_START
 """In RESP, of the value that `unacked` has for a tag: a list that begins with the message."""
-_NOTED_TAG: Final = re.compile(
-    rb"\$%d\r\n(.{%d})\r\n\$\d+%b" % (TAG_BYTES, TAG_BYTES, re.escape(NOTE_START))
+NOTE_KEY_BYTES: Final = 4096  # at most, for `unacked` with its prefix
+_NOTE: Final = re.compile(
+    rb"HSET\r\n\$\d+\r\n(.{0,%d})\r\n\$%d\r\n(.{%d})\r\n\$\d+%b"
+    % (NOTE_KEY_BYTES, TAG_BYTES, TAG_BYTES, re.escape(NOTE_START))
 )
+REQUEUED: Final = b'"redelivered": true'
+"""In each message that kombu has moved from `unacked` back to its queue. The tag stays the same."""
 
 
 class Celery(Library):
@@ -112,9 +116,9 @@ def delivery_tag(key: bytes, message: bytes) -> bytes:
     return message[start : start + TAG_BYTES] if is_noted else b""
 
 
-def noted_tags(commands: bytes) -> list[bytes]:
-    """Return the tags that commands in RESP note. Parsing all commands would cost far more."""
-    return _NOTED_TAG.findall(commands)
+def notes_in(commands: bytes) -> list[tuple[bytes, bytes]]:
+    """Return the key and tag of each note in RESP. Parsing all commands would cost far more."""
+    return _NOTE.findall(commands)
 
 
 def _split(message: bytes) -> tuple[Any, bytes]:

@@ -133,8 +133,7 @@ class Service:
         def confirms_first() -> bool:
             return context.redeliver is _NEVER
 
-        notes = Notes(router, relays.channel, confirms_first)
-        relays.on_written = notes.on_written
+        notes = Notes(router, relays, confirms_first)
         graces = Graces(turn, self.clients, notes, self._verdicts.give)
         self.tickets = Front(router, relays, graces, confirms_first)
         self.ticket_server = TicketServer(

@@ -54,7 +54,7 @@ class Front(Protocol):
     channel: Channel
     is_stalled: Callable[[ReplyQueue], bool]
     on_batch_drained: Callable[[], None]
-    on_written: Callable[[int, bytes, int, list[Any]], None]
+    on_written: Callable[[int, bytes, int, list[Any], float], None]
 
     def send(
         self, leader: int, attempt: AttemptId, commands: bytes, scripts: list[bytes]
@@ -467,7 +467,9 @@ class RelayQueue(Lingering):
         if replies:
             self._note_slow(flight, len(replies))
         if self._kind == WRITES:
-            self._front.on_written(self._database, flight.commands, flight.count, replies)
+            self._front.on_written(
+                self._database, flight.commands, flight.count, replies, flight.began_s
+            )
         counts = self._turn.counts
         ridden = counts.ridden
         if len(replies) == flight.count:

@@ -149,7 +149,7 @@ class Graces:
         is_pair = type(reply) is list and len(reply) == _KEY_AND_ELEMENT
         element = reply[1] if is_pair and type(reply[1]) is bytes else b""
         if element.startswith(JOB_START) and grace.has_elements:
-            grace.note = self.notes.expect(grace.client, reply[0], element)
+            grace.note = self.notes.expect(self.clients[client_id], reply[0], element)
         return grace
 
     def forget(self, grace: Grace) -> None:

@@ -4,22 +4,26 @@ cimport cython
 @cython.final
 cdef class Note:
     cdef readonly object client
-    cdef tuple name
+    cdef readonly tuple name
+    cdef double earliest_s
     cdef bint is_stored
+    cdef Py_ssize_t reads
 
 
 @cython.final
 cdef class Notes:
     cdef readonly dict awaited
-    cdef object _router, _channel, _confirms_first
+    cdef object _router, _relays, _confirms_first
 
     @cython.locals(note=Note)
     cpdef expect(self, client, key, job)
 
     cpdef forget(self, Note note)
 
-    @cython.locals(notes=list, note=Note)
-    cdef bint _on_stored(self, tuple name) except -1
+    cdef _read(self, Note note, key)
+
+    @cython.locals(note=Note)
+    cpdef bint on_stored(self, tuple name, double since_s) except -1
 
     @cython.locals(notes=list)
     cdef _remove(self, Note note)

@@ -7,8 +7,11 @@ A verdict waits only if an earlier job of the connection got a note. Any other c
 to a program that writes no notes.
 
 After a failover, a worker's connections can be at different nodes. So a node tells all others of
-the notes that it did not expect. A NOTED frame has a u8 database, and then the tags. If one is
-lost, its job may run twice.
+the notes that it did not expect. A NOTED frame has a u8 database, and then a line for each note:
+its tag and its key. If a frame is lost, its jobs may run twice.
+
+A requeued job keeps its tag, so late news of its earlier note must not confirm it. Only a command
+that began after its delivery counts. A frame cannot prove that, so the front reads the note itself.
 
 `Graces` calls `expect` for each such job, and the relay shows its answered writes to `on_written`.
 """
@@ -16,31 +19,56 @@ lost, its job may run twice.
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import inf
 from typing import Any, Final
 
-from eraft import features
+from eraft import databases, features
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
 from eraft.jobs.libraries import celery
-from eraft.node.peers.channel import Channel
+from eraft.node.relay.relay_frames import READS
+from eraft.node.relay.relays import Relays
 from eraft.node.routing.router import Router
-from eraft.node.session.session import Session
+from eraft.node.session.connected_client import ConnectedClient
+from eraft.node.turn import Turn
 from eraft.shardkv.transactions import split
 
+NOTE_READS = 16  # for one delivery, however many frames name its tag
 JOB_START: Final = celery.MESSAGE_START
 _NOTE_START: Final = celery.NOTE_START
+_REQUEUED: Final = celery.REQUEUED
 
 
 class Note:
     """The note that may follow the delivery of a job."""
 
-    def __init__(self, client: Session, tag: bytes) -> None:
-        self.client, self.name, self.is_stored = client, (client.database, tag), False
+    def __init__(self, client: ConnectedClient, tag: bytes, earliest_s: float) -> None:
+        self.client, self.name = client, (client.session.database, tag)
+        self.earliest_s = earliest_s
+        """A command from before this time may have met the note of an earlier delivery."""
+        self.is_stored, self.reads = False, 0
 
     @property
     def is_missing(self) -> bool:
         """Whether the worker is known to write notes, and has not stored this one yet."""
-        return self.client.notes_jobs and not self.is_stored
+        return self.client.session.notes_jobs and not self.is_stored
+
+
+class _Read:
+    """The waiter for the HEXISTS by which a front looks for a note."""
+
+    count = 1
+
+    def __init__(self, notes: Notes, note: Note, turn: Turn) -> None:
+        self.queue, self.deadline_s = note.client.replies, turn.now_s + turn.answer_s
+        self._notes, self._name, self._began_s = notes, note.name, turn.now_s
+
+    def resolve(self, replies: list[Any], start: int) -> None:
+        if replies[start] == 1:
+            self._notes.on_stored(self._name, self._began_s)
+
+    def fail(self, _error: resp.ReplyError) -> None:
+        """Leave the note missing, as after a lost frame."""
 
 
 class Notes:
@@ -49,19 +77,18 @@ class Notes:
     `confirms_first` returns whether `redeliver` is `never`: then no node waits for a note.
     """
 
-    def __init__(
-        self, router: Router, channel: Channel, confirms_first: Callable[[], bool]
-    ) -> None:
+    def __init__(self, router: Router, relays: Relays, confirms_first: Callable[[], bool]) -> None:
         self.awaited: dict[tuple[int, bytes], list[Note]] = {}
         """By database and tag. An exchange puts the same tag into each of its queues."""
-        self._router, self._channel, self._confirms_first = router, channel, confirms_first
-        channel.handlers[frames.NOTED] = self._on_frame
+        self._router, self._relays, self._confirms_first = router, relays, confirms_first
+        relays.on_written = self.on_written
+        relays.channel.handlers[frames.NOTED] = self._on_frame
 
-    def expect(self, client: Session, key: bytes, job: bytes) -> Note | None:
+    def expect(self, client: ConnectedClient, key: bytes, job: bytes) -> Note | None:
         """Return the note for an element that begins with `JOB_START`, None if it gets none."""
-        if not (client.standalone and (tag := celery.delivery_tag(key, job))):
+        if not (client.session.standalone and (tag := celery.delivery_tag(key, job))):
             return None
-        note = Note(client, tag)
+        note = Note(client, tag, self._relays.turn.now_s if _REQUEUED in job else -inf)
         self.awaited.setdefault(note.name, []).append(note)
         return note
 
@@ -70,7 +97,9 @@ class Notes:
         if not note.is_stored:
             self._remove(note)
 
-    def on_written(self, database: int, commands: bytes, count: int, replies: list[Any]) -> None:
+    def on_written(
+        self, database: int, commands: bytes, count: int, replies: list[Any], began_s: float
+    ) -> None:
         """Called with a batch of `count` writes, and the replies to those that were executed."""
         if _NOTE_START not in commands:
             return
@@ -78,31 +107,46 @@ class Notes:
             executed = zip(split(commands), replies, strict=False)
             stored = (args for args, reply in executed if type(reply) is not resp.ReplyError)
             commands = b"".join(map(resp.encode_command, stored))
-        tags = celery.noted_tags(commands)
-        if unexpected := [it for it in tags if not self._on_stored((database, it))]:
-            self._share(bytes([database]) + b"".join(unexpected))
+        unexpected = [
+            tag + key
+            for key, tag in celery.notes_in(commands)
+            if not self.on_stored((database, tag), began_s)
+        ]
+        if unexpected:
+            self._share(bytes([database]) + b"\n".join(unexpected))
 
     def _share(self, body: bytes) -> None:
         router = self._router
         if router.protocol >= features.SHARED_NOTES and not self._confirms_first():
             for node_id in router.table.nodes:
                 if node_id != router.node_id:
-                    self._channel.send(node_id, frames.NOTED, body)
+                    self._relays.channel.send(node_id, frames.NOTED, body)
 
     def _on_frame(self, _node_id: int, body: bytes) -> None:
-        if len(body) <= 1 or (len(body) - 1) % celery.TAG_BYTES:
-            raise ProtocolError(f"a frame of notes cannot have {len(body)} bytes")
-        for start in range(1, len(body), celery.TAG_BYTES):
-            self._on_stored((body[0], body[start : start + celery.TAG_BYTES]))
+        for line in body[1:].split(b"\n"):
+            if not 0 <= len(line) - celery.TAG_BYTES <= celery.NOTE_KEY_BYTES:
+                raise ProtocolError(f"a line in a frame of notes cannot have {len(line)} bytes")
+            name = body[0], line[: celery.TAG_BYTES]
+            if name in self.awaited and not self.on_stored(name, -inf):
+                self._read(self.awaited[name][0], line[celery.TAG_BYTES :])
 
-    def _on_stored(self, name: tuple[int, bytes]) -> bool:
-        """Take a note that is stored; return whether an unconfirmed job here has waited for it."""
-        notes = self.awaited.get(name)
-        if notes is not None:
-            note = notes[0]
-            note.is_stored = note.client.notes_jobs = True
-            self._remove(note)
-        return notes is not None
+    def _read(self, note: Note, key: bytes) -> None:
+        note.client.session.notes_jobs = True  # its next pop may come before the answer
+        note.reads += 1
+        if note.reads <= NOTE_READS:
+            database, tag = note.name
+            prefix = databases.TAGS[database]  # text in a value can look like a note of any key
+            command = [b"HEXISTS", prefix + key.removeprefix(prefix), tag]
+            self._relays.queue(database, READS).add(command, _Read(self, note, self._relays.turn))
+
+    def on_stored(self, name: tuple[int, bytes], since_s: float) -> bool:
+        """Take a note that existed at `since_s` or later; return whether a job here awaited it."""
+        for note in self.awaited.get(name, ()):
+            if note.earliest_s <= since_s:
+                note.is_stored = note.client.session.notes_jobs = True
+                self._remove(note)
+                return True
+        return False
 
     def _remove(self, note: Note) -> None:
         notes = self.awaited[note.name]

@@ -1,12 +1,16 @@
 """A job of Celery stays in its ticket until its worker has noted it in `unacked`."""
 
+from math import inf
+
 import pytest
 
 from eraft import features, limits
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
+from eraft.jobs.libraries.celery import NOTE_KEY_BYTES
+from eraft.node.tickets.notes import NOTE_READS
 from tests.jobs.payloads import tag, tagged_celery
-from tests.node.relay.fronts import answer, intercept, leader_of, replies
+from tests.node.relay.fronts import answer, intercept, leader_of, release, replies
 from tests.node.tickets.workers import FRONT, PRODUCER, counts, pass_time, until_returned
 from tests.sim.conversation import encoded
 
@@ -15,8 +19,8 @@ pytestmark = pytest.mark.slow
 STALL_S = limits.TICKET_STALL_S + 1
 
 
-def note(number):
-    return encoded(b"HSET", b"unacked", tag(number), b'[%b, "", "q"]' % tagged_celery(number))
+def note(number, key=b"unacked"):
+    return encoded(b"HSET", key, tag(number), b'[%b, "", "q"]' % tagged_celery(number))
 
 
 class Worker:
@@ -25,8 +29,8 @@ class Worker:
     def __init__(self, world, writes_at=FRONT):
         self.world, self.pops, self.writes = world, world.connect(FRONT), world.connect(writes_at)
 
-    def take(self, number, key=b"q"):
-        answer(self.world, self.writes, encoded(b"LPUSH", key, tagged_celery(number)))
+    def take(self, number, key=b"q", **headers):
+        answer(self.world, self.writes, encoded(b"LPUSH", key, tagged_celery(number, **headers)))
         self.pops.ask(encoded(b"BRPOP", key, b"1"))
         self.world.until(lambda: not self.pops.client.blocked)
 
@@ -96,9 +100,9 @@ def test_the_note_of_a_large_job_counts(world, worker):
 
 def test_a_note_behind_the_end_of_its_batch_does_not_count(world, worker):
     notes = world.nodes[FRONT].service.tickets.graces.notes
-    notes.on_written(0, note(3) + note(2), 2, [1])
+    notes.on_written(0, note(3) + note(2), 2, [1], inf)
     assert notes.awaited
-    notes.on_written(0, note(3) + note(2), 2, [resp.ReplyError(b"OOM"), 1])
+    notes.on_written(0, note(3) + note(2), 2, [resp.ReplyError(b"OOM"), 1], inf)
     assert not notes.awaited
 
 
@@ -186,6 +190,79 @@ def test_a_lost_frame_costs_neither_its_job_nor_the_next_one(world, ask, split):
     assert ask("LRANGE q 0 -1") == replies([tagged_celery(3)])
 
 
+def requeue(world, number):
+    job = tagged_celery(number, redelivered=True)
+    commands = encoded(b"HDEL", b"unacked", tag(number)), encoded(b"RPUSH", b"q", job)
+    answer(world, world.connect(leader_of(world)), "MULTI", *commands, "EXEC")
+    return job
+
+
+@pytest.mark.parametrize("is_noted_again", [False, True])
+@pytest.mark.parametrize("writes_at", [FRONT, PRODUCER])
+def test_late_news_of_a_note_does_not_confirm_its_requeued_job(
+    world, ask, writes_at, is_noted_again
+):
+    worker = Worker(world, writes_at)
+    worker.take(1), worker.note(1)
+    is_here = writes_at == FRONT
+    sender, kind = (leader_of(world), frames.RELAYED) if is_here else (PRODUCER, frames.NOTED)
+    late = intercept(world, sender, kind)
+    world.connect(writes_at).ask(note(2))
+    world.until(lambda: late)
+    release(world, sender)
+    job = requeue(world, 2)
+    world.tick()
+    worker.pops.ask("BRPOP q 1")
+    world.until(lambda: not worker.pops.client.blocked)
+    with world.acting(FRONT):
+        world.inbounds[FRONT].take(sender, kind, dict(late)[FRONT])
+    if is_noted_again:
+        worker.note(2)
+    pass_time(world, 1)
+    worker.pops.hang_up()
+    until_returned(world)
+    assert ask("LRANGE q 0 -1") == replies([] if is_noted_again else [job])
+
+
+@pytest.mark.parametrize("key", [b"unacked", b"{app}:taken", b"{db0}unacked"])
+@pytest.mark.parametrize("database", [0, 13])
+def test_the_note_of_a_requeued_job_is_read_where_it_was_written(world, database, key):
+    worker = Worker(world, PRODUCER)
+    for it in (worker.pops, worker.writes):
+        answer(world, it, f"SELECT {database}")
+    worker.take(1), worker.note(1), worker.take(2, redelivered=True)
+    answer(world, worker.writes, "MULTI", note(2, key), "EXEC")
+    pass_time(world, 1)
+    assert not world.nodes[FRONT].service.tickets.graces
+
+
+def test_a_note_within_a_value_does_not_confirm_a_requeued_job(world, split):
+    split.take(3, redelivered=True)
+    answer(world, split.writes, "SELECT 1", note(3), "SELECT 0")
+    answer(world, split.writes, encoded(b"SET", b"comment", note(3, b"{db1}unacked")))
+    pass_time(world, 1)
+    assert counts(world) == (0, 1)
+
+
+@pytest.mark.parametrize(("redelivered", "reads"), [(False, 0), (True, NOTE_READS)])
+def test_only_requeued_jobs_cost_reads_and_only_so_many(world, split, redelivered, reads):
+    split.take(3, redelivered=redelivered)
+    sent = intercept(world, FRONT, frames.RELAY)
+    answer(world, split.writes, encoded(b"SET", b"comment", note(3) * 2 * NOTE_READS))
+    world.settle()
+    assert sum(body.count(b"HEXISTS") for _, body in sent) == reads
+
+
+def test_the_next_job_is_awaited_before_the_first_note_is_read(world):
+    worker = Worker(world, PRODUCER)
+    worker.take(1, redelivered=True)
+    intercept(world, FRONT, frames.RELAY)
+    worker.note(1), worker.take(2)
+    release(world, FRONT)
+    pass_time(world, STALL_S)
+    assert counts(world) == (0, 1)
+
+
 def test_lines_of_a_value_that_begin_like_notes_are_none(world, worker):
     told = intercept(world, FRONT, frames.NOTED)
     lines = b'%b\r\n$1\r\n[{"body": "text"}]\r\n' % tag(2) * 100
@@ -209,11 +286,21 @@ def test_no_node_is_told_of_a_note_in_vain(monkeypatch, world, ask, worker, why)
 
 def test_a_note_that_is_awaited_here_is_not_told_with_the_rest_of_its_batch(world, worker):
     told = intercept(world, FRONT, frames.NOTED)
-    world.nodes[FRONT].relays.on_written(0, note(2) + note(3), 2, [1, 1])
-    assert {body for _, body in told} == {b"\0" + tag(3)}
+    world.nodes[FRONT].relays.on_written(0, note(2) + note(3), 2, [1, 1], inf)
+    assert {body for _, body in told} == {b"\0" + tag(3) + b"unacked"}
 
 
-@pytest.mark.parametrize("body", [b"", b"\0", b"\0" + tag(2)[1:], b"\0" + tag(2) + b"x"])
+@pytest.mark.parametrize(
+    "body",
+    [
+        b"",
+        b"\0",
+        b"\0" + tag(2)[1:],
+        b"\0%b\n" % tag(2),
+        b"\0" + tag(2) + b"x" * (NOTE_KEY_BYTES + 1),
+    ],
+    ids=len,
+)
 def test_a_malformed_frame_of_notes_is_refused(world, body):
     with pytest.raises(ProtocolError, match="notes"):
         world.inbounds[FRONT].take(PRODUCER, frames.NOTED, body)
