@@ -43,7 +43,8 @@ _NOTE: Final = re.compile(
     % (NOTE_KEY_BYTES, TAG_BYTES, TAG_BYTES, re.escape(NOTE_START))
 )
 REQUEUED: Final = b'"redelivered": true'
-"""In each message that kombu has moved from `unacked` back to its queue. The tag stays the same."""
+"""In the properties of a message that kombu has moved from `unacked` back to its queue."""
+PROPERTIES_BYTES: Final = 4096  # at the end of a message; kombu writes about 120 behind that flag
 
 
 class Celery(Library):
@@ -111,9 +112,8 @@ class Celery(Library):
 
 def delivery_tag(key: bytes, message: bytes) -> bytes:
     """Return the tag by which a worker notes a popped message in `unacked`; empty without one."""
-    start = message.rfind(_TAG_START) + len(_TAG_START)
-    is_noted = start >= len(_TAG_START) and not key.endswith(_CONTROL)
-    return message[start : start + TAG_BYTES] if is_noted else b""
+    _, found, rest = message[-PROPERTIES_BYTES:].rpartition(_TAG_START)
+    return rest[:TAG_BYTES] if found and not key.endswith(_CONTROL) else b""
 
 
 def notes_in(commands: bytes) -> list[tuple[bytes, bytes]]:

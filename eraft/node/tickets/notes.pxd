@@ -1,11 +1,14 @@
 cimport cython
 
+from eraft.node.turn cimport Turn
+
 
 @cython.final
 cdef class Note:
     cdef readonly object client
     cdef readonly tuple name
-    cdef double earliest_s
+    cdef double delivered_s
+    cdef object properties
     cdef bint is_stored
     cdef Py_ssize_t reads
 
@@ -14,6 +17,7 @@ cdef class Note:
 cdef class Notes:
     cdef readonly dict awaited
     cdef object _router, _relays, _confirms_first
+    cdef Turn _turn
 
     @cython.locals(note=Note)
     cpdef expect(self, client, key, job)

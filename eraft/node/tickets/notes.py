@@ -36,16 +36,15 @@ from eraft.shardkv.transactions import split
 NOTE_READS = 16  # for one delivery, however many frames name its tag
 JOB_START: Final = celery.MESSAGE_START
 _NOTE_START: Final = celery.NOTE_START
-_REQUEUED: Final = celery.REQUEUED
+_PROPERTIES_BYTES: Final = celery.PROPERTIES_BYTES
 
 
 class Note:
     """The note that may follow the delivery of a job."""
 
-    def __init__(self, client: ConnectedClient, tag: bytes, earliest_s: float) -> None:
+    def __init__(self, client: ConnectedClient, tag: bytes, job: bytes, now_s: float) -> None:
         self.client, self.name = client, (client.session.database, tag)
-        self.earliest_s = earliest_s
-        """A command from before this time may have met the note of an earlier delivery."""
+        self.delivered_s, self.properties = now_s, job[-_PROPERTIES_BYTES:]
         self.is_stored, self.reads = False, 0
 
     @property
@@ -81,6 +80,7 @@ class Notes:
         self.awaited: dict[tuple[int, bytes], list[Note]] = {}
         """By database and tag. An exchange puts the same tag into each of its queues."""
         self._router, self._relays, self._confirms_first = router, relays, confirms_first
+        self._turn = relays.turn
         relays.on_written = self.on_written
         relays.channel.handlers[frames.NOTED] = self._on_frame
 
@@ -88,7 +88,7 @@ class Notes:
         """Return the note for an element that begins with `JOB_START`, None if it gets none."""
         if not (client.session.standalone and (tag := celery.delivery_tag(key, job))):
             return None
-        note = Note(client, tag, self._relays.turn.now_s if _REQUEUED in job else -inf)
+        note = Note(client, tag, job, self._turn.now_s)
         self.awaited.setdefault(note.name, []).append(note)
         return note
 
@@ -103,7 +103,7 @@ class Notes:
         """Called with a batch of `count` writes, and the replies to those that were executed."""
         if _NOTE_START not in commands:
             return
-        if len(replies) < count or resp.ReplyError in map(type, replies):
+        if len(replies) < count or resp.ReplyError in [type(it) for it in replies]:
             executed = zip(split(commands), replies, strict=False)
             stored = (args for args, reply in executed if type(reply) is not resp.ReplyError)
             commands = b"".join(map(resp.encode_command, stored))
@@ -137,12 +137,12 @@ class Notes:
             database, tag = note.name
             prefix = databases.TAGS[database]  # text in a value can look like a note of any key
             command = [b"HEXISTS", prefix + key.removeprefix(prefix), tag]
-            self._relays.queue(database, READS).add(command, _Read(self, note, self._relays.turn))
+            self._relays.queue(database, READS).add(command, _Read(self, note, self._turn))
 
     def on_stored(self, name: tuple[int, bytes], since_s: float) -> bool:
         """Take a note that existed at `since_s` or later; return whether a job here awaited it."""
         for note in self.awaited.get(name, ()):
-            if note.earliest_s <= since_s:
+            if note.delivered_s <= since_s or celery.REQUEUED not in note.properties:
                 note.is_stored = note.client.session.notes_jobs = True
                 self._remove(note)
                 return True

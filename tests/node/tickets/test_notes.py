@@ -10,7 +10,7 @@ from eraft.errors import ProtocolError
 from eraft.jobs.libraries.celery import NOTE_KEY_BYTES
 from eraft.node.tickets.notes import NOTE_READS
 from tests.jobs.payloads import tag, tagged_celery
-from tests.node.relay.fronts import answer, intercept, leader_of, release, replies
+from tests.node.relay.fronts import answer, deliver, intercept, leader_of, release, replies
 from tests.node.tickets.workers import FRONT, PRODUCER, counts, pass_time, until_returned
 from tests.sim.conversation import encoded
 
@@ -304,3 +304,50 @@ def test_a_note_that_is_awaited_here_is_not_told_with_the_rest_of_its_batch(worl
 def test_a_malformed_frame_of_notes_is_refused(world, body):
     with pytest.raises(ProtocolError, match="notes"):
         world.inbounds[FRONT].take(PRODUCER, frames.NOTED, body)
+
+
+def test_a_late_read_does_not_confirm_the_next_delivery(world, split):
+    split.note(3), split.take(3, redelivered=True)
+    late = intercept(world, leader_of(world), frames.RELAYED)
+    deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + tag(3) + b"unacked")
+    world.until(lambda: FRONT in dict(late))
+    release(world, leader_of(world))
+    world.tick()
+    split.take(3, redelivered=True)
+    deliver(world, leader_of(world), frames.RELAYED, FRONT, dict(late)[FRONT])
+    pass_time(world, 1)
+    assert counts(world) == (0, 1)
+
+
+@pytest.mark.parametrize(("keys", "held"), [([b"text"], 1), ([b"none", b"unacked"], 0)])
+def test_each_read_goes_by_its_own_reply(world, split, keys, held):
+    answer(world, split.writes, "SET text a", note(3))
+    split.take(3, redelivered=True)
+    deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + b"\n".join(tag(3) + it for it in keys))
+    pass_time(world, 1)
+    assert counts(world) == (0, held)
+
+
+def test_a_failed_read_confirms_no_job(world, ask, split):
+    split.take(3, redelivered=True)
+    pass_time(world, 1)  # from now on, a stall alone does not return the job
+    intercept(world, FRONT, frames.RELAY)
+    deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + tag(3) + b"unacked")
+    pass_time(world, world.nodes[FRONT].relays.turn.answer_s + 2)
+    release(world, FRONT)
+    split.pops.hang_up()
+    until_returned(world)
+    assert ask("LLEN q") == replies(1)
+
+
+def test_a_note_with_the_longest_key_is_shared(world, split):
+    answer(world, split.writes, note(2, b"x" * (NOTE_KEY_BYTES - len(b"{db0}"))))
+    pass_time(world, 1)
+    assert counts(world) == (0, 0)
+
+
+def test_a_large_job_is_known_as_requeued_by_its_end(world, split):
+    split.take(3, argsrepr="x" * 100_000, redelivered=True)
+    deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + tag(3) + b"unacked")
+    pass_time(world, 1)
+    assert counts(world) == (0, 1)
