@@ -101,7 +101,7 @@ class Notes:
         self, database: int, commands: bytes, count: int, replies: list[Any], began_s: float
     ) -> None:
         """Called with a batch of `count` writes, and the replies to those that were executed."""
-        if _NOTE_START not in commands:
+        if commands.find(_NOTE_START) < 0:  # `in` first tries it as a number, and drops an error
             return
         if len(replies) < count or resp.ReplyError in [type(it) for it in replies]:
             executed = zip(split(commands), replies, strict=False)
