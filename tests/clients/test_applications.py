@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from redis import Redis
 
 from eraft.tools.cluster_client import admin
 from tests.cli.local import WAIT_S, wait_until
@@ -112,6 +113,11 @@ def pause_until_asked(cluster: Cluster, name: str) -> None:
     wait_until(is_asked, "a command is under way")
 
 
+def wait_until_blocked(cluster: Cluster, name: str) -> None:
+    with Redis.from_url(cluster.url(name)) as client:
+        wait_until(lambda: client.info("clients")["blocked_clients"], "the worker waits")
+
+
 @pytest.mark.parametrize(
     "name",
     [
@@ -172,6 +178,8 @@ def test_sentinels_lead_to_a_living_node(cluster: Cluster, tmp_path: Path, name:
             victim = busiest(cluster)
             if name == "arq":  # its idle worker polls
                 pause_until_asked(cluster, victim)
+            elif name == "rq":  # its worker exits if the commands after a job's result fail
+                wait_until_blocked(cluster, victim)
             cluster.do("kill", victim)
             app.run(BATCH)
         while app.done < JOBS:
