@@ -113,9 +113,12 @@ def pause_until_asked(cluster: Cluster, name: str) -> None:
     wait_until(is_asked, "a command is under way")
 
 
-def wait_until_blocked(cluster: Cluster, name: str) -> None:
-    with Redis.from_url(cluster.url(name)) as client:
-        wait_until(lambda: client.info("clients")["blocked_clients"], "the worker waits")
+def node_of_blocked_client(cluster: Cluster) -> str | None:
+    for name in cluster.names():
+        with Redis.from_url(cluster.url(name)) as client:
+            if client.info("clients")["blocked_clients"]:
+                return name
+    return None
 
 
 @pytest.mark.parametrize(
@@ -179,7 +182,7 @@ def test_sentinels_lead_to_a_living_node(cluster: Cluster, tmp_path: Path, name:
             if name == "arq":  # its idle worker polls
                 pause_until_asked(cluster, victim)
             elif name == "rq":  # its worker exits if the commands after a job's result fail
-                wait_until_blocked(cluster, victim)
+                victim = wait_until(lambda: node_of_blocked_client(cluster), "the worker waits")
             cluster.do("kill", victim)
             app.run(BATCH)
         while app.done < JOBS:
