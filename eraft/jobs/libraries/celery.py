@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from base64 import b64decode
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import cache
 from typing import Any, Final
@@ -38,10 +38,11 @@ TAG_BYTES: Final = 36  # of a UUID
 NOTE_START: Final = b"\r\n[" + MESSAGE_START
 """In RESP, of the value that `unacked` has for a tag: a list that begins with the message."""
 NOTE_KEY_BYTES: Final = 4096  # at most, for `unacked` with its prefix
-_NOTE: Final = re.compile(
+NOTE: Final = re.compile(
     rb"HSET\r\n\$\d+\r\n(.{0,%d})\r\n\$%d\r\n(.{%d})\r\n\$\d+%b"
     % (NOTE_KEY_BYTES, TAG_BYTES, TAG_BYTES, re.escape(NOTE_START))
 )
+"""Finds the key and tag of each note in RESP. Parsing all commands would cost far more."""
 REQUEUED: Final = b'"redelivered": true'
 """In the properties of a message that kombu has moved from `unacked` back to its queue."""
 PROPERTIES_BYTES: Final = 4096  # at the end of a message; kombu writes about 120 behind that flag
@@ -116,9 +117,12 @@ def delivery_tag(key: bytes, message: bytes) -> bytes:
     return rest[:TAG_BYTES] if found and not key.endswith(_CONTROL) else b""
 
 
-def notes_in(commands: bytes) -> list[tuple[bytes, bytes]]:
-    """Return the key and tag of each note in RESP. Parsing all commands would cost far more."""
-    return _NOTE.findall(commands)
+def is_workers_pop(command: Sequence[bytes], message: bytes) -> bool:
+    """Return whether kombu has popped a task. It also names each queue's keys for priorities."""
+    if not command or command[0].upper() != b"BRPOP" or b'"task": "' not in message:
+        return False
+    queue, *others = command[1:-1]
+    return any(it[:-2].startswith(queue) and it[-1:].isdigit() for it in others)
 
 
 def _split(message: bytes) -> tuple[Any, bytes]:

@@ -125,7 +125,7 @@ class _Claimant:
     `on_undone` is called if an eviction has returned the element before the reply could be sent.
     """
 
-    keys = 0
+    keys, stored = 0, ()
     takes_elements = follows_leader = True
     is_move = is_prompt = False
 

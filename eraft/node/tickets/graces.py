@@ -12,7 +12,7 @@ a hang-up, `verdicts.py` decides.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from enum import Enum, auto
 from math import inf
 from typing import Any, Final, Protocol
@@ -53,6 +53,10 @@ class Recipient(Protocol):
     client_id: int
     takes_elements: bool
     """Whether the command pops elements that `back` can return to their key."""
+
+    @property
+    def stored(self) -> Sequence[bytes]:
+        """The command, with the stored names of its keys; empty for a script."""
 
 
 class Grace:
@@ -149,7 +153,9 @@ class Graces:
         is_pair = type(reply) is list and len(reply) == _KEY_AND_ELEMENT
         element = reply[1] if is_pair and type(reply[1]) is bytes else b""
         if element.startswith(JOB_START) and grace.has_elements:
-            grace.note = self.notes.expect(self.clients[client_id], reply[0], element)
+            grace.note = self.notes.expect(
+                self.clients[client_id], claimant.stored, reply[0], element
+            )
         return grace
 
     def forget(self, grace: Grace) -> None:

@@ -9,18 +9,19 @@ cdef class Note:
     cdef readonly tuple name
     cdef double delivered_s
     cdef object properties
-    cdef bint is_stored
+    cdef bint is_stored, is_presumed
     cdef Py_ssize_t reads
 
 
 @cython.final
 cdef class Notes:
     cdef readonly dict awaited
+    cdef dict _first_deliveries
     cdef object _router, _relays, _confirms_first
     cdef Turn _turn
 
     @cython.locals(note=Note)
-    cpdef expect(self, client, key, job)
+    cpdef expect(self, client, command, key, job)
 
     cpdef forget(self, Note note)
 

@@ -3,8 +3,9 @@
 Until its note is stored, a job exists only in its ticket and in the worker's memory, so `Verdicts`
 waits for the note. That comes on another connection, and is matched by the tag of the job.
 
-A verdict waits only if an earlier job of the connection got a note. Any other connection may belong
-to a program that writes no notes.
+Some programs write no notes. So a verdict waits only if an earlier job of the connection got one,
+or if its first job was popped as a worker does it. That job is at risk after a failover: kombu
+replaces the connection that pops, and may still send the note to the failed node.
 
 After a failover, a worker's connections can be at different nodes. So a node tells all others of
 the notes that it did not expect. A NOTED frame has a u8 database, and then a line for each note:
@@ -18,7 +19,7 @@ that began after its delivery counts. A frame cannot prove that, so the front re
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from math import inf
 from typing import Any, Final
 
@@ -34,8 +35,11 @@ from eraft.node.turn import Turn
 from eraft.shardkv.transactions import split
 
 NOTE_READS = 16  # for one delivery, however many frames name its tag
+FIRST_DELIVERIES = 10  # of a job without a note, which may be one that kills each worker
+FIRST_JOBS = 4096  # for which these are counted
 JOB_START: Final = celery.MESSAGE_START
 _NOTE_START: Final = celery.NOTE_START
+_find_notes: Final = celery.NOTE.findall
 _PROPERTIES_BYTES: Final = celery.PROPERTIES_BYTES
 
 
@@ -46,11 +50,13 @@ class Note:
         self.client, self.name = client, (client.session.database, tag)
         self.delivered_s, self.properties = now_s, job[-_PROPERTIES_BYTES:]
         self.is_stored, self.reads = False, 0
+        self.is_presumed = False
+        """Whether it is awaited although its connection has had no note yet."""
 
     @property
     def is_missing(self) -> bool:
-        """Whether the worker is known to write notes, and has not stored this one yet."""
-        return self.client.session.notes_jobs and not self.is_stored
+        """Whether the worker is taken to write notes, and has not stored this one yet."""
+        return bool(self.is_presumed or self.client.session.notes_jobs) and not self.is_stored
 
 
 class _Read:
@@ -79,18 +85,34 @@ class Notes:
     def __init__(self, router: Router, relays: Relays, confirms_first: Callable[[], bool]) -> None:
         self.awaited: dict[tuple[int, bytes], list[Note]] = {}
         """By database and tag. An exchange puts the same tag into each of its queues."""
+        self._first_deliveries: dict[tuple[int, bytes], int] = {}
+        """How often a job was the first of a connection, since its last note."""
         self._router, self._relays, self._confirms_first = router, relays, confirms_first
         self._turn = relays.turn
         relays.on_written = self.on_written
         relays.channel.handlers[frames.NOTED] = self._on_frame
 
-    def expect(self, client: ConnectedClient, key: bytes, job: bytes) -> Note | None:
+    def expect(
+        self, client: ConnectedClient, command: Sequence[bytes], key: bytes, job: bytes
+    ) -> Note | None:
         """Return the note for an element that begins with `JOB_START`, None if it gets none."""
-        if not (client.session.standalone and (tag := celery.delivery_tag(key, job))):
+        session = client.session
+        if not (session.standalone and (tag := celery.delivery_tag(key, job))):
             return None
         note = Note(client, tag, job, self._turn.now_s)
         self.awaited.setdefault(note.name, []).append(note)
+        if session.notes_jobs is None:
+            session.notes_jobs = False
+            if celery.is_workers_pop(command, job):
+                note.is_presumed = self._count_first(note.name) <= FIRST_DELIVERIES
         return note
+
+    def _count_first(self, name: tuple[int, bytes]) -> int:
+        counts = self._first_deliveries
+        counts[name] = counts.pop(name, 0) + 1
+        if len(counts) > FIRST_JOBS:
+            del counts[next(iter(counts))]
+        return counts[name]
 
     def forget(self, note: Note) -> None:
         """Called when a job's ticket ends."""
@@ -109,7 +131,7 @@ class Notes:
             commands = b"".join(map(resp.encode_command, stored))
         unexpected = [
             tag + key
-            for key, tag in celery.notes_in(commands)
+            for key, tag in _find_notes(commands)
             if not self.on_stored((database, tag), began_s)
         ]
         if unexpected:
@@ -144,6 +166,7 @@ class Notes:
         for note in self.awaited.get(name, ()):
             if note.delivered_s <= since_s or celery.REQUEUED not in note.properties:
                 note.is_stored = note.client.session.notes_jobs = True
+                self._first_deliveries.pop(name, None)
                 self._remove(note)
                 return True
         return False

@@ -8,7 +8,7 @@ from eraft import features, limits
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
 from eraft.jobs.libraries.celery import NOTE_KEY_BYTES
-from eraft.node.tickets.notes import NOTE_READS
+from eraft.node.tickets.notes import FIRST_DELIVERIES, NOTE_READS
 from tests.jobs.payloads import tag, tagged_celery
 from tests.node.relay.fronts import answer, deliver, intercept, leader_of, release, replies
 from tests.node.tickets.workers import FRONT, PRODUCER, counts, pass_time, until_returned
@@ -140,6 +140,66 @@ def test_a_program_that_has_never_noted_a_job_keeps_it(world, ask):
     worker.pops.hang_up()
     until_returned(world)
     assert ask("LLEN q") == replies(0)
+
+
+KOMBU_KEYS = b"q", b"q\x06\x163", b"q\x06\x166", b"q\x06\x169"
+
+
+def pop_first(world, keys=KOMBU_KEYS, name=b"BRPOP"):
+    """Return a new connection that has popped."""
+    pops = world.connect(FRONT)
+    pops.ask(encoded(name, *keys, b"1"))
+    world.until(lambda: not pops.client.blocked)
+    return pops
+
+
+def returns(world, ask, pops):
+    """Hang up, and return whether the queue has a job then."""
+    pops.hang_up()
+    until_returned(world)
+    return ask("LLEN q") == replies(1)
+
+
+@pytest.mark.parametrize("keys", [KOMBU_KEYS, (b"p", b"q", b"p:1", b"q:1")], ids=["default", "sep"])
+@pytest.mark.parametrize("noted_at", [None, FRONT, PRODUCER])
+def test_the_first_job_of_a_worker_returns_unless_it_is_noted(world, ask, keys, noted_at):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    pops = pop_first(world, keys)
+    pass_time(world, STALL_S)
+    if noted_at:
+        answer(world, world.connect(noted_at), note(1))
+        world.settle()
+    assert returns(world, ask, pops) == (noted_at is None)
+
+
+@pytest.mark.parametrize(
+    ("name", "keys", "task"),
+    [
+        (b"BLPOP", KOMBU_KEYS, "send"),
+        (b"BRPOP", KOMBU_KEYS, None),
+        (b"BRPOP", (b"q", b"q2", b"q:low", b"p:1"), "send"),
+    ],
+    ids=["another command", "no task", "no priorities"],
+)
+def test_other_programs_keep_their_first_message(world, ask, name, keys, task):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1, task=task)))
+    assert not returns(world, ask, pop_first(world, keys, name))
+
+
+def test_a_worker_without_notes_keeps_its_jobs_once_it_pops_again(world, ask):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1), tagged_celery(2)))
+    pops = pop_first(world)
+    pops.ask(encoded(b"BRPOP", *KOMBU_KEYS, b"1"))
+    world.until(lambda: not pops.client.blocked)
+    assert not returns(world, ask, pops)
+
+
+def test_a_job_that_kills_each_worker_returns_only_so_often_since_its_last_note(world, ask):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    pop_first(world), answer(world, world.connect(FRONT), note(1)), requeue(world, 1)
+    for _ in range(FIRST_DELIVERIES):
+        assert returns(world, ask, pop_first(world))
+    assert not returns(world, ask, pop_first(world))
 
 
 @pytest.mark.parametrize(("key", "held"), [(b"q\x06\x163", 1), (b"x.reply.celery.pidbox", 0)])
