@@ -114,7 +114,8 @@ class Celery(Library):
 def delivery_tag(key: bytes, message: bytes) -> bytes:
     """Return the tag by which a worker notes a popped message in `unacked`; empty without one."""
     _, found, rest = message[-PROPERTIES_BYTES:].rpartition(_TAG_START)
-    return rest[:TAG_BYTES] if found and not key.endswith(_CONTROL) else b""
+    tag, _, _ = rest.partition(b'"')
+    return tag if found and len(tag) == TAG_BYTES and not key.endswith(_CONTROL) else b""
 
 
 def is_workers_pop(command: Sequence[bytes], message: bytes) -> bool:

@@ -106,8 +106,8 @@ class Session(base_classes.SessionBase):
     socket: ClientSocket = NO_SOCKET
     has_popped: bool = False
     """Whether it has been sent an element that had a ticket."""
-    notes_jobs: bool | None = None
-    """Whether one of its jobs was noted, None before the first; see `eraft.node.tickets.notes`."""
+    notes_jobs: bool = False
+    """Whether one of its jobs was noted; see `eraft.node.tickets.notes`."""
     sends_tokens: bool = False
     is_stale: bool = False
     """Whether it is older than a freeze of this node; see `eraft.node.thawing`."""

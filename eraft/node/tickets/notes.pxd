@@ -16,7 +16,7 @@ cdef class Note:
 @cython.final
 cdef class Notes:
     cdef readonly dict awaited
-    cdef dict _first_deliveries
+    cdef dict _presumed
     cdef object _router, _relays, _confirms_first
     cdef Turn _turn
 

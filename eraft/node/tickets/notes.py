@@ -4,7 +4,7 @@ Until its note is stored, a job exists only in its ticket and in the worker's me
 waits for the note. That comes on another connection, and is matched by the tag of the job.
 
 Some programs write no notes. So a verdict waits only if an earlier job of the connection got one,
-or if its first job was popped as a worker does it. That job is at risk after a failover: kombu
+or if it pops as a worker does. A connection's first job is at risk after a failover: kombu
 replaces the connection that pops, and may still send the note to the failed node.
 
 After a failover, a worker's connections can be at different nodes. So a node tells all others of
@@ -19,6 +19,7 @@ that began after its delivery counts. A frame cannot prove that, so the front re
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Sequence
 from math import inf
 from typing import Any, Final
@@ -34,9 +35,11 @@ from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.turn import Turn
 from eraft.shardkv.transactions import split
 
+logger = logging.getLogger("eraft.node")
+
 NOTE_READS = 16  # for one delivery, however many frames name its tag
-FIRST_DELIVERIES = 10  # of a job without a note, which may be one that kills each worker
-FIRST_JOBS = 4096  # for which these are counted
+PRESUMED_DELIVERIES = 10  # of a job without a note, which may be one that kills each worker
+PRESUMED_JOBS = 4096  # for which these are counted
 JOB_START: Final = celery.MESSAGE_START
 _NOTE_START: Final = celery.NOTE_START
 _find_notes: Final = celery.NOTE.findall
@@ -56,7 +59,7 @@ class Note:
     @property
     def is_missing(self) -> bool:
         """Whether the worker is taken to write notes, and has not stored this one yet."""
-        return bool(self.is_presumed or self.client.session.notes_jobs) and not self.is_stored
+        return (self.is_presumed or self.client.session.notes_jobs) and not self.is_stored
 
 
 class _Read:
@@ -85,8 +88,8 @@ class Notes:
     def __init__(self, router: Router, relays: Relays, confirms_first: Callable[[], bool]) -> None:
         self.awaited: dict[tuple[int, bytes], list[Note]] = {}
         """By database and tag. An exchange puts the same tag into each of its queues."""
-        self._first_deliveries: dict[tuple[int, bytes], int] = {}
-        """How often a job was the first of a connection, since its last note."""
+        self._presumed: dict[tuple[int, bytes], int] = {}
+        """How often the note of a job was presumed, since its last real one."""
         self._router, self._relays, self._confirms_first = router, relays, confirms_first
         self._turn = relays.turn
         relays.on_written = self.on_written
@@ -101,18 +104,21 @@ class Notes:
             return None
         note = Note(client, tag, job, self._turn.now_s)
         self.awaited.setdefault(note.name, []).append(note)
-        if session.notes_jobs is None:
-            session.notes_jobs = False
-            if celery.is_workers_pop(command, job):
-                note.is_presumed = self._count_first(note.name) <= FIRST_DELIVERIES
+        if not session.notes_jobs and celery.is_workers_pop(command, job):
+            note.is_presumed = self._may_presume(note.name)
         return note
 
-    def _count_first(self, name: tuple[int, bytes]) -> int:
-        counts = self._first_deliveries
-        counts[name] = counts.pop(name, 0) + 1
-        if len(counts) > FIRST_JOBS:
+    def _may_presume(self, name: tuple[int, bytes]) -> bool:
+        """Count a delivery of a job, and return whether that is within the limit."""
+        counts = self._presumed
+        count = counts[name] = counts.pop(name, 0) + 1
+        if len(counts) > PRESUMED_JOBS:
             del counts[next(iter(counts))]
-        return counts[name]
+        if count == PRESUMED_DELIVERIES + 1:
+            logger.warning(
+                "database %d: no worker notes Celery's job %r; this is its last try", *name
+            )
+        return count <= PRESUMED_DELIVERIES
 
     def forget(self, note: Note) -> None:
         """Called when a job's ticket ends."""
@@ -166,7 +172,7 @@ class Notes:
         for note in self.awaited.get(name, ()):
             if note.delivered_s <= since_s or celery.REQUEUED not in note.properties:
                 note.is_stored = note.client.session.notes_jobs = True
-                self._first_deliveries.pop(name, None)
+                self._presumed.pop(name, None)
                 self._remove(note)
                 return True
         return False

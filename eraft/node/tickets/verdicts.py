@@ -82,7 +82,7 @@ class Verdicts:
         if is_followed and self._has_arrived(grace, evidence):
             return Verdict.DONE
         if evidence.awaits_note:
-            return self._by_note(grace)
+            return self._by_note(grace, evidence)
         if now_s < grace.began_s + limits.TICKET_GRACE_S and not has_hung_up:
             return Verdict.WAIT
         has_arrived = self._has_arrived(grace, evidence)
@@ -94,17 +94,21 @@ class Verdicts:
             return Verdict.WAIT
         if has_hung_up or not evidence.is_late:
             evidence.awaits_note = True
-            return self._by_note(grace)
+            return self._by_note(grace, evidence)
         # The worker has had no whole grace in which to begin its job.
         grace.began_s, evidence.is_late, evidence.probe = now_s, not has_arrived, None
         return Verdict.WAIT
 
-    def _by_note(self, grace: Grace) -> Verdict:
+    def _by_note(self, grace: Grace, evidence: Evidence) -> Verdict:
         """Return the verdict on a job that has arrived, and whose worker was not turned away."""
         if grace.note is None or not grace.note.is_missing:
             return Verdict.DONE
+        # A program that takes one job without a note must not get it again from a sound cluster.
+        is_known = grace.client.notes_jobs
+        if not is_known and not all(map(self._availability.is_up, self._router.table.nodes)):
+            evidence.saw_node_down = True
         if grace.hung_up_s > -inf or self._availability.stopping:
-            return Verdict.BACK
+            return Verdict.BACK if is_known or evidence.saw_node_down else Verdict.DONE
         is_over = self._turn.now_s >= grace.began_s + limits.TICKET_NOTE_S
         return Verdict.DONE if is_over else Verdict.WAIT
 

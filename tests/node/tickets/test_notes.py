@@ -8,9 +8,10 @@ from eraft import features, limits
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
 from eraft.jobs.libraries.celery import NOTE_KEY_BYTES
-from eraft.node.tickets.notes import FIRST_DELIVERIES, NOTE_READS
+from eraft.node.tickets.notes import NOTE_READS, PRESUMED_DELIVERIES
 from tests.jobs.payloads import tag, tagged_celery
 from tests.node.relay.fronts import answer, deliver, intercept, leader_of, release, replies
+from tests.node.tickets.schedulers import set_redeliver
 from tests.node.tickets.workers import FRONT, PRODUCER, counts, pass_time, until_returned
 from tests.sim.conversation import encoded
 
@@ -145,6 +146,16 @@ def test_a_program_that_has_never_noted_a_job_keeps_it(world, ask):
 KOMBU_KEYS = b"q", b"q\x06\x163", b"q\x06\x166", b"q\x06\x169"
 
 
+def bystander(world):
+    return min({*world.nodes} - {leader_of(world), world.leader(0), world.leader(2)})
+
+
+@pytest.fixture
+def outage(world):
+    world.crash(bystander(world))
+    pass_time(world, limits.LEAD_STALE_S + 1)
+
+
 def pop_first(world, keys=KOMBU_KEYS, name=b"BRPOP"):
     """Return a new connection that has popped."""
     pops = world.connect(FRONT)
@@ -160,8 +171,22 @@ def returns(world, ask, pops):
     return ask("LLEN q") == replies(1)
 
 
+@pytest.mark.parametrize("has_outage", [False, True])
+def test_a_first_job_returns_only_if_a_node_was_down_meanwhile(world, ask, has_outage):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    pops = pop_first(world)
+    pass_time(world, 1)
+    if has_outage:
+        world.crash(node_id := bystander(world))
+        pass_time(world, STALL_S)
+        world.start(node_id)
+    pass_time(world, STALL_S)
+    assert returns(world, ask, pops) == has_outage
+
+
 @pytest.mark.parametrize("keys", [KOMBU_KEYS, (b"p", b"q", b"p:1", b"q:1")], ids=["default", "sep"])
 @pytest.mark.parametrize("noted_at", [None, FRONT, PRODUCER])
+@pytest.mark.usefixtures("outage")
 def test_the_first_job_of_a_worker_returns_unless_it_is_noted(world, ask, keys, noted_at):
     ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
     pops = pop_first(world, keys)
@@ -181,25 +206,37 @@ def test_the_first_job_of_a_worker_returns_unless_it_is_noted(world, ask, keys, 
     ],
     ids=["another command", "no task", "no priorities"],
 )
+@pytest.mark.usefixtures("outage")
 def test_other_programs_keep_their_first_message(world, ask, name, keys, task):
     ask(encoded(b"LPUSH", b"q", tagged_celery(1, task=task)))
     assert not returns(world, ask, pop_first(world, keys, name))
 
 
-def test_a_worker_without_notes_keeps_its_jobs_once_it_pops_again(world, ask):
+@pytest.mark.usefixtures("outage")
+def test_the_second_job_is_awaited_without_news_of_the_first_note(world, ask):
     ask(encoded(b"LPUSH", b"q", tagged_celery(1), tagged_celery(2)))
     pops = pop_first(world)
     pops.ask(encoded(b"BRPOP", *KOMBU_KEYS, b"1"))
     world.until(lambda: not pops.client.blocked)
-    assert not returns(world, ask, pops)
+    assert returns(world, ask, pops)
+    assert ask("LINDEX q 0") == replies(tagged_celery(2))
 
 
-def test_a_job_that_kills_each_worker_returns_only_so_often_since_its_last_note(world, ask):
+def test_a_tag_that_no_note_could_match_is_not_awaited(world, ask):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1).replace(tag(1), b"a" * 32)))
+    pop_first(world)
+    pass_time(world, 1)
+    assert counts(world) == (0, 0)
+
+
+@pytest.mark.usefixtures("outage")
+def test_a_job_that_kills_each_worker_returns_only_so_often_since_its_last_note(world, ask, caplog):
     ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
     pop_first(world), answer(world, world.connect(FRONT), note(1)), requeue(world, 1)
-    for _ in range(FIRST_DELIVERIES):
+    for _ in range(PRESUMED_DELIVERIES):
         assert returns(world, ask, pop_first(world))
     assert not returns(world, ask, pop_first(world))
+    assert caplog.text.count("its last try") == 1
 
 
 @pytest.mark.parametrize(("key", "held"), [(b"q\x06\x163", 1), (b"x.reply.celery.pidbox", 0)])
@@ -411,3 +448,22 @@ def test_a_large_job_is_known_as_requeued_by_its_end(world, split):
     deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + tag(3) + b"unacked")
     pass_time(world, 1)
     assert counts(world) == (0, 1)
+
+
+@pytest.mark.usefixtures("outage")
+def test_only_the_latest_first_jobs_are_counted(monkeypatch, world, ask):
+    monkeypatch.setattr("eraft.node.tickets.notes.PRESUMED_DELIVERIES", 1)
+    monkeypatch.setattr("eraft.node.tickets.notes.PRESUMED_JOBS", 2)
+    for number, is_new in (1, True), (2, True), (1, False), (3, True), (1, False), (2, True):
+        ask("DEL q"), ask(encoded(b"LPUSH", b"q", tagged_celery(number)))
+        assert returns(world, ask, pop_first(world)) == is_new
+
+
+def test_a_script_keeps_its_first_jobs(world, ask):
+    set_redeliver(world, ask, "all")
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1), tagged_celery(2)))
+    pops = world.connect(FRONT)
+    answer(world, pops, encoded(b"EVAL", b"return redis.call('RPOP', KEYS[1], 2)", b"1", b"q"))
+    pops.hang_up()
+    until_returned(world)
+    assert ask("LLEN q") == replies(0)
