@@ -29,11 +29,11 @@ _BINDING_FORMS: Final = (
 """A routing key, a pattern and the queue, with any separator; the most certain form comes first.
 Only a topic exchange has the pattern, and the routing key is often the queue's name."""
 _ROUTING_KEY: Final = re.compile(rb'"routing_key": ?("(?:[^"\\]|\\.)+")')
-CONTROL: Final = (b"celery.pidbox", b"celeryev")
+_CONTROL: Final = (b"celery.pidbox", b"celeryev")
 """The exchanges of remote control, of its replies and of events."""
 _NOTES: Final = (b"unacked", b"unacked_index", b"unacked_mutex")
 MESSAGE_START: Final = b'{"body": "'
-TAG_START: Final = b'"delivery_tag": "'
+_TAG_START: Final = b'"delivery_tag": "'
 TAG_BYTES: Final = 36  # of a UUID
 NOTE_START: Final = b"\r\n[" + MESSAGE_START
 """In RESP, of the value that `unacked` has for a tag: a list that begins with the message."""
@@ -53,7 +53,7 @@ class Celery(Library):
 
     name = "celery"
     patterns = (KeyPattern("set", _BINDINGS, anywhere=True),)
-    internal = (_SEPARATOR, *CONTROL)
+    internal = (_SEPARATOR, *_CONTROL)
     strings = (b"unacked", b"celery-task", b"chord-unlock")
     shares_keys = True
 
@@ -61,7 +61,7 @@ class Celery(Library):
         prefix, found, exchange = key.partition(_BINDINGS)
         if not found:
             yield from _unbound(read, key)
-        elif not exchange.endswith(CONTROL):
+        elif not exchange.endswith(_CONTROL):
             for _, separator, name in read.once(_bindings, key):
                 yield QueueId(self.name, prefix, name, separator)
 
@@ -94,14 +94,14 @@ class Celery(Library):
         return element.startswith(MESSAGE_START) and bool(_split(element)[0]["id"])
 
     def canonical(self, request: bytes) -> bytes:
-        before, found, rest = request.rpartition(TAG_START)  # kombu renews the delivery tag
+        before, found, rest = request.rpartition(_TAG_START)  # kombu renews the delivery tag
         return before + found + rest[TAG_BYTES:] if found and MESSAGE_START in before else request
 
     def urgency(self, writes: list[Command]) -> Urgency | None:
         if all(it[1].endswith(_NOTES) or b"_kombu." in it[1] for it in writes):
             return Urgency.EXCHANGE  # a worker notes a popped job, or declares the queue of a retry
         name, key, message, *_ = writes[0]
-        if CONTROL[0] in key:
+        if _CONTROL[0] in key:
             return Urgency.EXCHANGE  # a worker that does not answer a ping may be restarted
         if name != b"LPUSH" or not message.startswith(MESSAGE_START):
             return None
@@ -109,6 +109,13 @@ class Celery(Library):
         if headers.get("retries"):
             return Urgency.EXCHANGE
         return Urgency.COMMAND if headers.get("parent_id") else None
+
+
+def delivery_tag(key: bytes, message: bytes) -> bytes:
+    """Return the tag by which a worker notes a popped message in `unacked`; empty without one."""
+    _, found, rest = message[-PROPERTIES_BYTES:].rpartition(_TAG_START)
+    tag, _, _ = rest.partition(b'"')
+    return tag if found and len(tag) == TAG_BYTES and not key.endswith(_CONTROL) else b""
 
 
 def is_workers_pop(command: Sequence[bytes], message: bytes) -> bool:
@@ -145,7 +152,7 @@ def _bindings(read: Reader, key: bytes) -> list[tuple[bytes, bytes, bytes]]:
 def _unbound(read: Reader, key: bytes) -> Iterator[QueueId]:
     """Yield the queue of a list whose message is addressed to it. No binding may be known."""
     message = read.once(first_element, key)
-    if b'"body_encoding"' in message and not any(it in key for it in CONTROL):
+    if b'"body_encoding"' in message and not any(it in key for it in _CONTROL):
         prefix, name, priority = key.rpartition(text(parsed(_ROUTING_KEY.findall(message)[-1])))
         if name and re.fullmatch(rb"|[\W_]{1,16}\d", priority):
             yield QueueId(Celery.name, prefix, name, priority[:-1] or _SEPARATOR)
@@ -180,8 +187,8 @@ def _workers(read: Reader, prefix: bytes) -> Signs:
     remote control, unless that is switched off.
     """
     databases = (b"%d" % read.database, b"{db}")  # with Sentinel, kombu leaves the template in
-    count = sum(read.subscribers(b"%b/%b.%b" % (prefix, it, CONTROL[0])) for it in databases)
-    has_control = count or read.call(b"EXISTS", prefix + _BINDINGS + CONTROL[0])
+    count = sum(read.subscribers(b"%b/%b.%b" % (prefix, it, _CONTROL[0])) for it in databases)
+    has_control = count or read.call(b"EXISTS", prefix + _BINDINGS + _CONTROL[0])
     workers = count if has_control else None
     is_busy = workers != 0 and bool(read.call(b"EXISTS", prefix + b"unacked"))
     return Signs(workers, is_busy, are_all_idle=0 < count <= read.blocked_in(Celery.name, prefix))

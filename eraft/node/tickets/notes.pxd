@@ -32,7 +32,3 @@ cdef class Notes:
 
     @cython.locals(notes=list)
     cdef _remove(self, Note note)
-
-
-@cython.locals(found=Py_ssize_t, start=Py_ssize_t, end=Py_ssize_t)
-cdef bytes _delivery_tag(key, bytes job)

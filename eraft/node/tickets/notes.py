@@ -100,7 +100,7 @@ class Notes:
     ) -> Note | None:
         """Return the note for an element that begins with `JOB_START`, None if it gets none."""
         session = client.session
-        if not (session.standalone and (tag := _delivery_tag(key, job))):
+        if not (session.standalone and (tag := celery.delivery_tag(key, job))):
             return None
         note = Note(client, tag, job, self._turn.now_s)
         self.awaited.setdefault(note.name, []).append(note)
@@ -182,12 +182,3 @@ class Notes:
         notes.remove(note)
         if not notes:
             del self.awaited[note.name]
-
-
-def _delivery_tag(key: bytes, job: bytes) -> bytes:
-    """Return the tag by which a worker notes a popped job in `unacked`; empty without one."""
-    found = job.rfind(celery.TAG_START, -_PROPERTIES_BYTES)
-    start = found + len(celery.TAG_START)
-    end = start + celery.TAG_BYTES
-    is_noted = found >= 0 and job[end : end + 1] == b'"' and not key.endswith(celery.CONTROL)
-    return job[start:end] if is_noted else b""
