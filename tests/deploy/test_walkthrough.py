@@ -142,8 +142,7 @@ def test_the_page_on_machines_adds_drains_replaces_and_removes_them(machines: Ma
     machines.do("1", LOGIN + replace)
     assert replicas()["m2"] > 0
     machines.do("1", LOGIN + drain)
-    # A node deletes its last replica when it gets the table in which the drain has ended.
-    wait_until(lambda: replicas()["m2"] == 0, "m2 has no replicas")
+    assert replicas()["m2"] == 0
     machines.do("1", LOGIN + remove)
     assert set(replicas()) == {"m1", "m3", "m4"}
     password, _, read = CLIENTS.splitlines()

@@ -165,7 +165,8 @@ def run_balance(args: argparse.Namespace) -> int:
 
 def run_drain(args: argparse.Namespace) -> int:
     with _resumable(f"drain {args.machine}", args):
-        operations.drain(access(args), args.machine)
+        members = access(args)
+        members.wait_deleted(operations.drain(members, args.machine))
     print(f"{args.machine} has no replicas")
     return 0
 

@@ -30,6 +30,9 @@ The arguments are the nodes of all groups, as they will be after the moves so fa
 LEADER_S = 10.0
 """How long to wait for a leader before a change is refused."""
 
+DELETION_S = 10.0
+"""How long to wait for a drained node to delete a replica that has left its group."""
+
 NEW_NODE = 0
 """The id that stands for a node that does not exist yet."""
 
@@ -204,6 +207,17 @@ class Members:
             return ""
 
         self.wait(under_way)
+
+    def wait_deleted(self, node_ids: list[int]) -> None:
+        """Wait until drained nodes have deleted their replicas. One that is cut off cannot."""
+        addresses = {it: where for it, where in self.nodes.addresses.items() if it in node_ids}
+
+        def kept() -> str:
+            answers = status_report.ask_all(addresses)
+            late = {node_id for node_id, it in answers.items() if it.get("groups")}
+            return f"node {_list(late)} is deleting its last replica" if late else ""
+
+        self._wait(kept, min(time.monotonic() + DELETION_S, self._deadline_s), self.say)
 
     def _progress(self, gid: int, group: Table) -> str:
         report = status_report.gather(self.nodes.addresses)
