@@ -33,3 +33,9 @@ def test_an_error_is_never_excused(error):
 def test_a_pattern_leaves_out_only_whole_names():
     assert verdict_of({TEST: "ReplyError"}, patterns=["test_one"]) == ["left_out"]
     assert verdict_of({TEST: "ReplyError"}, patterns=["test_on", "one"]) == ["failed"]
+
+
+def test_a_pattern_can_leave_out_only_one_failure():
+    patterns = ["test_one => is late"]
+    assert verdict_of({TEST: "ReplyError: it is late"}, patterns=patterns) == ["left_out"]
+    assert verdict_of({TEST: "ReplyError: out of order"}, patterns=patterns) == ["failed"]

@@ -28,13 +28,16 @@ class Verdict(NamedTuple):
 
 
 def left_out_of(suite: str) -> list[str]:
-    """Return the patterns for the names of the tests that may fail."""
+    """Return the patterns of the tests that may fail: a name, or `name => text of the failure`."""
     reasons = tomllib.loads((HERE / "left_out" / f"{suite}.toml").read_text())
     return [pattern for patterns in reasons.values() for pattern in patterns]
 
 
-def matches(test: str, patterns: Iterable[str]) -> bool:
-    return any(fnmatchcase(test.partition("[")[0], f"*::{it}") for it in patterns)
+def matches(test: str, why: str, patterns: Iterable[str]) -> bool:
+    return any(
+        fnmatchcase(test.partition("[")[0], f"*::{name}") and text in why
+        for name, _, text in (it.partition(" => ") for it in patterns)
+    )
 
 
 def judge(
@@ -43,7 +46,7 @@ def judge(
     """Run the tests, and repeat those that may have failed by a delay."""
     outcomes = run(tests)
     passed = [it for it, why in outcomes.items() if not why]
-    left_out = [it for it, why in outcomes.items() if why and matches(it, patterns)]
+    left_out = [it for it, why in outcomes.items() if why and matches(it, why, patterns)]
     failed = first = {it: why for it, why in outcomes.items() if why and it not in left_out}
     for _ in range(REPEATS):
         if delayed := [it for it, why in failed.items() if not ERROR_OF_CLIENT.search(why)]:
