@@ -35,5 +35,3 @@ class Evidence:
     probe: Probe | None = None
     awaits_note: bool = False
     """Whether only Celery's note may be missing. A delay is then the worker's, and no stall."""
-    saw_node_down: bool = False
-    """Whether any node was down while a presumed note was missing."""

@@ -24,7 +24,7 @@ from collections.abc import Callable, Sequence
 from math import inf
 from typing import Any, Final
 
-from eraft import databases, features
+from eraft import databases, features, limits
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
 from eraft.jobs.libraries import celery
@@ -38,11 +38,9 @@ from eraft.shardkv.transactions import split
 logger = logging.getLogger("eraft.node")
 
 NOTE_READS = 16  # for one delivery, however many frames name its tag
-PRESUMED_DELIVERIES = 10  # of a job without a note, which may be one that kills each worker
-PRESUMED_JOBS = 4096  # for which these are counted
+PRESUMED_JOBS = 4096  # whose deliveries without a note are counted
 JOB_START: Final = celery.MESSAGE_START
 _NOTE_START: Final = celery.NOTE_START
-_find_notes: Final = celery.NOTE.findall
 _PROPERTIES_BYTES: Final = celery.PROPERTIES_BYTES
 
 
@@ -114,11 +112,11 @@ class Notes:
         count = counts[name] = counts.pop(name, 0) + 1
         if len(counts) > PRESUMED_JOBS:
             del counts[next(iter(counts))]
-        if count == PRESUMED_DELIVERIES + 1:
+        if count == limits.PRESUMED_DELIVERIES + 1:
             logger.warning(
                 "database %d: no worker notes Celery's job %r; this is its last try", *name
             )
-        return count <= PRESUMED_DELIVERIES
+        return count <= limits.PRESUMED_DELIVERIES
 
     def forget(self, note: Note) -> None:
         """Called when a job's ticket ends."""
@@ -137,7 +135,7 @@ class Notes:
             commands = b"".join(map(resp.encode_command, stored))
         unexpected = [
             tag + key
-            for key, tag in _find_notes(commands)
+            for key, tag in celery.find_notes(commands)
             if not self.on_stored((database, tag), began_s)
         ]
         if unexpected:

@@ -82,7 +82,7 @@ class Verdicts:
         if is_followed and self._has_arrived(grace, evidence):
             return Verdict.DONE
         if evidence.awaits_note:
-            return self._by_note(grace, evidence)
+            return self._by_note(grace)
         if now_s < grace.began_s + limits.TICKET_GRACE_S and not has_hung_up:
             return Verdict.WAIT
         has_arrived = self._has_arrived(grace, evidence)
@@ -94,23 +94,35 @@ class Verdicts:
             return Verdict.WAIT
         if has_hung_up or not evidence.is_late:
             evidence.awaits_note = True
-            return self._by_note(grace, evidence)
+            return self._by_note(grace)
         # The worker has had no whole grace in which to begin its job.
         grace.began_s, evidence.is_late, evidence.probe = now_s, not has_arrived, None
         return Verdict.WAIT
 
-    def _by_note(self, grace: Grace, evidence: Evidence) -> Verdict:
+    def _by_note(self, grace: Grace) -> Verdict:
         """Return the verdict on a job that has arrived, and whose worker was not turned away."""
         if grace.note is None or not grace.note.is_missing:
             return Verdict.DONE
-        # A program that takes one job without a note must not get it again from a sound cluster.
-        is_known = grace.client.notes_jobs
-        if not is_known and not all(map(self._availability.is_up, self._router.table.nodes)):
-            evidence.saw_node_down = True
-        if grace.hung_up_s > -inf or self._availability.stopping:
-            return Verdict.BACK if is_known or evidence.saw_node_down else Verdict.DONE
-        is_over = self._turn.now_s >= grace.began_s + limits.TICKET_NOTE_S
-        return Verdict.DONE if is_over else Verdict.WAIT
+        if self._availability.stopping:
+            return Verdict.BACK
+        if grace.hung_up_s == -inf:
+            until_s = grace.began_s + limits.TICKET_NOTE_S
+        elif grace.client.notes_jobs or self._may_have_failed_elsewhere(grace):
+            return Verdict.BACK
+        else:
+            until_s = grace.hung_up_s + limits.TICKET_STALL_S  # news of a failure can be late
+        return Verdict.WAIT if self._turn.now_s < until_s else Verdict.DONE
+
+    def _may_have_failed_elsewhere(self, grace: Grace) -> bool:
+        """Return whether another node may have failed the note of a worker that has hung up.
+
+        A node breaks connections when it goes down or comes up. In between, a note can only time
+        out there. So a program that writes no notes, and leaves sooner, keeps its job.
+        """
+        availability = self._availability
+        may_have_timed_out = grace.hung_up_s - grace.began_s >= limits.TICKET_STALL_S
+        has_changed = availability.changed_s >= grace.began_s
+        return has_changed or (may_have_timed_out and bool(availability.down))
 
     def _may_have_turned_away(self, grace: Grace, evidence: Evidence) -> bool:
         """Return whether a command that followed the reply may have failed.

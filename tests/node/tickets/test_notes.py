@@ -8,7 +8,7 @@ from eraft import features, limits
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
 from eraft.jobs.libraries.celery import NOTE_KEY_BYTES
-from eraft.node.tickets.notes import NOTE_READS, PRESUMED_DELIVERIES
+from eraft.node.tickets.notes import NOTE_READS
 from tests.jobs.payloads import tag, tagged_celery
 from tests.node.relay.fronts import answer, deliver, intercept, leader_of, release, replies
 from tests.node.tickets.schedulers import set_redeliver
@@ -164,8 +164,9 @@ def pop_first(world, keys=KOMBU_KEYS, name=b"BRPOP"):
     return pops
 
 
-def returns(world, ask, pops):
-    """Hang up, and return whether the queue has a job then."""
+def returns(world, ask, pops, after_s=STALL_S):
+    """Hang up after a while, and return whether the queue has a job then."""
+    pass_time(world, after_s)
     pops.hang_up()
     until_returned(world)
     return ask("LLEN q") == replies(1)
@@ -180,8 +181,28 @@ def test_a_first_job_returns_only_if_a_node_was_down_meanwhile(world, ask, has_o
         world.crash(node_id := bystander(world))
         pass_time(world, STALL_S)
         world.start(node_id)
-    pass_time(world, STALL_S)
     assert returns(world, ask, pops) == has_outage
+
+
+@pytest.mark.parametrize("after_s", [0, limits.TICKET_STALL_S - 0.25])
+@pytest.mark.usefixtures("outage")
+def test_a_program_without_notes_keeps_its_job_if_it_leaves_before_any_timeout(world, ask, after_s):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    assert not returns(world, ask, pop_first(world), after_s)
+
+
+@pytest.mark.parametrize("change", ["crash", "silence", "start"])
+def test_a_first_job_returns_once_if_a_node_changes_as_its_worker_leaves(world, ask, change):
+    node_id = bystander(world)
+    if change == "start":
+        world.crash(node_id)
+        pass_time(world, STALL_S)
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    pops = pop_first(world)
+    {"crash": world.crash, "silence": world.isolate, "start": world.start}[change](node_id)
+    assert returns(world, ask, pops, after_s=0)
+    pass_time(world, 1)
+    assert not returns(world, ask, pop_first(world), after_s=0)
 
 
 @pytest.mark.parametrize("keys", [KOMBU_KEYS, (b"p", b"q", b"p:1", b"q:1")], ids=["default", "sep"])
@@ -194,7 +215,7 @@ def test_the_first_job_of_a_worker_returns_unless_it_is_noted(world, ask, keys, 
     if noted_at:
         answer(world, world.connect(noted_at), note(1))
         world.settle()
-    assert returns(world, ask, pops) == (noted_at is None)
+    assert returns(world, ask, pops, after_s=0) == (noted_at is None)
 
 
 @pytest.mark.parametrize(
@@ -233,7 +254,7 @@ def test_a_tag_that_no_note_could_match_is_not_awaited(world, ask):
 def test_a_job_that_kills_each_worker_returns_only_so_often_since_its_last_note(world, ask, caplog):
     ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
     pop_first(world), answer(world, world.connect(FRONT), note(1)), requeue(world, 1)
-    for _ in range(PRESUMED_DELIVERIES):
+    for _ in range(limits.PRESUMED_DELIVERIES):
         assert returns(world, ask, pop_first(world))
     assert not returns(world, ask, pop_first(world))
     assert caplog.text.count("its last try") == 1
@@ -311,8 +332,7 @@ def test_late_news_of_a_note_does_not_confirm_its_requeued_job(
     world.tick()
     worker.pops.ask("BRPOP q 1")
     world.until(lambda: not worker.pops.client.blocked)
-    with world.acting(FRONT):
-        world.inbounds[FRONT].take(sender, kind, dict(late)[FRONT])
+    deliver(world, sender, kind, FRONT, dict(late)[FRONT])
     if is_noted_again:
         worker.note(2)
     pass_time(world, 1)
@@ -452,7 +472,7 @@ def test_a_large_job_is_known_as_requeued_by_its_end(world, split):
 
 @pytest.mark.usefixtures("outage")
 def test_only_the_latest_first_jobs_are_counted(monkeypatch, world, ask):
-    monkeypatch.setattr("eraft.node.tickets.notes.PRESUMED_DELIVERIES", 1)
+    monkeypatch.setattr(limits, "PRESUMED_DELIVERIES", 1)
     monkeypatch.setattr("eraft.node.tickets.notes.PRESUMED_JOBS", 2)
     for number, is_new in (1, True), (2, True), (1, False), (3, True), (1, False), (2, True):
         ask("DEL q"), ask(encoded(b"LPUSH", b"q", tagged_celery(number)))
