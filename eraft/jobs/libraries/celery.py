@@ -38,11 +38,11 @@ TAG_BYTES: Final = 36  # of a UUID
 NOTE_START: Final = b"\r\n[" + MESSAGE_START
 """In RESP, of the value that `unacked` has for a tag: a list that begins with the message."""
 NOTE_KEY_BYTES: Final = 4096  # at most, for `unacked` with its prefix
-_HSET: Final = b"\r\nHSET\r\n"
-_NOTE_HEAD: Final = re.compile(
-    _HSET
-    + rb"\$\d+\r\n(.{0,%d})\r\n\$%d\r\n(.{%d})\r\n\$\d+" % (NOTE_KEY_BYTES, TAG_BYTES, TAG_BYTES)
+NOTE: Final = re.compile(
+    rb"HSET\r\n\$\d+\r\n(.{0,%d})\r\n\$%d\r\n(.{%d})\r\n\$\d+%b"
+    % (NOTE_KEY_BYTES, TAG_BYTES, TAG_BYTES, re.escape(NOTE_START))
 )
+"""Finds the key and tag of each note in RESP. Parsing all commands would cost far more."""
 REQUEUED: Final = b'"redelivered": true'
 """In the properties of a message that kombu has moved from `unacked` back to its queue."""
 PROPERTIES_BYTES: Final = 4096  # at the end of a message; kombu writes about 120 behind that flag
@@ -116,17 +116,6 @@ def delivery_tag(key: bytes, message: bytes) -> bytes:
     _, found, rest = message[-PROPERTIES_BYTES:].rpartition(_TAG_START)
     tag, _, _ = rest.partition(b'"')
     return tag if found and len(tag) == TAG_BYTES and not key.endswith(_CONTROL) else b""
-
-
-def find_notes(commands: bytes) -> list[tuple[bytes, ...]]:
-    """Return the key and tag of each note in RESP. Parsing all commands would cost far more."""
-    notes, start = [], 0
-    while (value := commands.find(NOTE_START, start)) >= 0:
-        name = commands.rfind(_HSET, start, value)
-        if name >= 0 and (head := _NOTE_HEAD.fullmatch(commands, name, value)):
-            notes.append(head.groups())
-        start = value + 1
-    return notes
 
 
 def is_workers_pop(command: Sequence[bytes], message: bytes) -> bool:

@@ -41,6 +41,7 @@ NOTE_READS = 16  # for one delivery, however many frames name its tag
 PRESUMED_JOBS = 4096  # whose deliveries without a note are counted
 JOB_START: Final = celery.MESSAGE_START
 _NOTE_START: Final = celery.NOTE_START
+_find_notes: Final = celery.NOTE.findall
 _PROPERTIES_BYTES: Final = celery.PROPERTIES_BYTES
 
 
@@ -135,7 +136,7 @@ class Notes:
             commands = b"".join(map(resp.encode_command, stored))
         unexpected = [
             tag + key
-            for key, tag in celery.find_notes(commands)
+            for key, tag in _find_notes(commands)
             if not self.on_stored((database, tag), began_s)
         ]
         if unexpected:
