@@ -46,6 +46,7 @@ Artisan::command('produce', function () {
                 $left--;
             } catch (Exception $error) {
                 printf("%.3f %s was not acknowledged: %s\n", microtime(true), $work->name, $error->getMessage());
+                report($error);
                 usleep(200000);
             }
         }
