@@ -162,7 +162,8 @@ def test_a_job_whose_next_step_fails_is_lost_with_redis_too(tmp_path, name, kind
         return [it for it in trial.dropped() if last_event(trial.report, it) in BEFORE_A_PUSH]
 
     with skipping(), started(tmp_path, Scenario(name, "redis", False, kinds=(kind,)), 1) as trial:
-        harms = repeat(lambda: trial.harm(Step(fault, True, SHORT_S), 50), 30)
+        step = Step(fault, True, SHORT_S, is_early=fault == "break_connections")
+        harms = repeat(lambda: trial.harm(step, 50), 30)
         # Until the first fault, some jobs are just running.
         checked(trial.run(takewhile(lambda _: not (trial.report.rounds and dropped()), harms)))
         assert dropped()

@@ -50,6 +50,9 @@ class Step(NamedTuple):
     is_own: bool
     length_s: float
     kills_worker: bool = False
+    is_early: bool = False
+    """Whether it begins while the jobs are enqueued. Quick workers send all their retries before
+    a tenth is done."""
 
 
 class Stuck(Exception):
@@ -150,6 +153,8 @@ class Trial:
         kind = self._rng.randrange(len(kinds))
 
         def is_under_way() -> bool:
+            if step.is_early:
+                return len(self._journal.acknowledged) - first >= jobs // 2
             numbers = [int(it.removeprefix("job-")) for it in self._done_since(first)]
             done = sum(it % len(kinds) == kind for it in numbers)
             return done > jobs // len(kinds) // 10 or len(numbers) == jobs
