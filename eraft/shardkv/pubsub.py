@@ -119,8 +119,9 @@ _TOO_LONG: Final = {
 
 def check_names(scope: Scope, names: list[bytes]) -> None:
     """Raise CommandError if a channel or a pattern is too long."""
-    if max(map(len, names)) > max_name_bytes(scope):
-        raise CommandError(_TOO_LONG[scope])
+    for name in names:
+        if len(name) > max_name_bytes(scope):
+            raise CommandError(_TOO_LONG[scope])
 
 
 def check_message(spec: CommandSpec, args: list[bytes]) -> Scope:
