@@ -9,7 +9,8 @@ cdef class Note:
     cdef readonly tuple name
     cdef double delivered_s
     cdef object properties
-    cdef bint is_stored, is_presumed
+    cdef bint is_stored
+    cdef readonly Py_ssize_t deliveries
     cdef Py_ssize_t reads
 
 

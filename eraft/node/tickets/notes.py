@@ -52,13 +52,14 @@ class Note:
         self.client, self.name = client, (client.session.database, tag)
         self.delivered_s, self.properties = now_s, job[-_PROPERTIES_BYTES:]
         self.is_stored, self.reads = False, 0
-        self.is_presumed = False
-        """Whether it is awaited although its connection has had no note yet."""
+        self.deliveries = 0
+        """Of its job without a note, if it is only presumed: its connection has had none yet."""
 
     @property
     def is_missing(self) -> bool:
         """Whether the worker is taken to write notes, and has not stored this one yet."""
-        return (self.is_presumed or self.client.session.notes_jobs) and not self.is_stored
+        is_presumed = 0 < self.deliveries <= limits.PRESUMED_DELIVERIES
+        return (is_presumed or self.client.session.notes_jobs) and not self.is_stored
 
 
 class _Read:
@@ -104,11 +105,11 @@ class Notes:
         note = Note(client, tag, job, self._turn.now_s)
         self.awaited.setdefault(note.name, []).append(note)
         if not session.notes_jobs and celery.is_workers_pop(command, job):
-            note.is_presumed = self._may_presume(note.name)
+            note.deliveries = self._count_delivery(note.name)
         return note
 
-    def _may_presume(self, name: tuple[int, bytes]) -> bool:
-        """Count a delivery of a job, and return whether that is within the limit."""
+    def _count_delivery(self, name: tuple[int, bytes]) -> int:
+        """Return how often a job was delivered since its last note, this time included."""
         counts = self._presumed
         count = counts[name] = counts.pop(name, 0) + 1
         if len(counts) > PRESUMED_JOBS:
@@ -117,7 +118,7 @@ class Notes:
             logger.warning(
                 "database %d: no worker notes Celery's job %r; this is its last try", *name
             )
-        return count <= limits.PRESUMED_DELIVERIES
+        return count
 
     def forget(self, note: Note) -> None:
         """Called when a job's ticket ends."""

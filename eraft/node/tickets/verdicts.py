@@ -25,6 +25,7 @@ from eraft.node.session.pause import Pause
 from eraft.node.session.session import Session
 from eraft.node.tickets.evidence import Evidence, Probe
 from eraft.node.tickets.graces import Grace, Verdict
+from eraft.node.tickets.notes import Note
 from eraft.node.turn import Turn
 
 OUTAGE_ERRORS: Final = (b"-CLUSTERDOWN ", b"-TIMEOUT ", b"-TRYAGAIN ")
@@ -107,22 +108,23 @@ class Verdicts:
             return Verdict.BACK
         if grace.hung_up_s == -inf:
             until_s = grace.began_s + limits.TICKET_NOTE_S
-        elif grace.client.notes_jobs or self._may_have_failed_elsewhere(grace):
+        elif grace.client.notes_jobs or self._may_have_failed_elsewhere(grace, grace.note):
             return Verdict.BACK
         else:
             until_s = grace.hung_up_s + limits.TICKET_STALL_S  # news of a failure can be late
         return Verdict.WAIT if self._turn.now_s < until_s else Verdict.DONE
 
-    def _may_have_failed_elsewhere(self, grace: Grace) -> bool:
+    def _may_have_failed_elsewhere(self, grace: Grace, note: Note) -> bool:
         """Return whether another node may have failed the note of a worker that has hung up.
 
-        A node breaks connections when it goes down or comes up. In between, a note can only time
-        out there. So a program that writes no notes, and leaves sooner, keeps its job.
+        A node breaks connections when it goes down or comes up. In between, notes mostly time out
+        there. A worker that leaves sooner may write no notes at all, so its job returns only once.
         """
         availability = self._availability
+        if availability.changed_s >= grace.began_s:
+            return True
         may_have_timed_out = grace.hung_up_s - grace.began_s >= limits.TICKET_STALL_S
-        has_changed = availability.changed_s >= grace.began_s
-        return has_changed or (may_have_timed_out and bool(availability.down))
+        return bool(availability.down) and (may_have_timed_out or note.deliveries == 1)
 
     def _may_have_turned_away(self, grace: Grace, evidence: Evidence) -> bool:
         """Return whether a command that followed the reply may have failed.

@@ -186,8 +186,9 @@ def test_a_first_job_returns_only_if_a_node_was_down_meanwhile(world, ask, has_o
 
 @pytest.mark.parametrize("after_s", [0, limits.TICKET_STALL_S - 0.25])
 @pytest.mark.usefixtures("outage")
-def test_a_program_without_notes_keeps_its_job_if_it_leaves_before_any_timeout(world, ask, after_s):
+def test_a_job_returns_only_once_if_its_workers_leave_before_any_timeout(world, ask, after_s):
     ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    assert returns(world, ask, pop_first(world), after_s)
     assert not returns(world, ask, pop_first(world), after_s)
 
 
@@ -487,3 +488,58 @@ def test_a_script_keeps_its_first_jobs(world, ask):
     pops.hang_up()
     until_returned(world)
     assert ask("LLEN q") == replies(0)
+
+
+def test_a_first_job_returns_if_its_front_stops(world, ask):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    pop_first(world)
+    pass_time(world, 1)
+    with world.acting(FRONT) as node:
+        node.leave()
+    until_returned(world)
+    assert ask("LLEN q") == replies(1)
+
+
+def test_news_of_a_failure_is_awaited_from_the_hang_up_on(world, ask):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    pops = pop_first(world)
+    pass_time(world, STALL_S)
+    pops.hang_up()
+    world.isolate(bystander(world))
+    until_returned(world)
+    assert ask("LLEN q") == replies(1)
+
+
+def test_a_first_job_returns_if_one_node_comes_up_as_another_goes_down(world, ask):
+    world.crash(node_id := bystander(world))
+    pass_time(world, 1)
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    assert returns(world, ask, pop_first(world), after_s=0)
+    pops = pop_first(world)
+    world.start(node_id)
+    world.run_for(1000)  # it is up, but no tick has seen that yet
+    world.crash(PRODUCER)
+    pops.hang_up()
+    until_returned(world)
+    assert answer(world, world.connect(FRONT), "LLEN q") == replies(1)
+
+
+def test_a_first_job_returns_if_another_node_begins_to_stop(world, ask):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    pops = pop_first(world)
+    with world.acting(bystander(world)) as node:
+        node.leave()
+    assert returns(world, ask, pops, after_s=0)
+
+
+def test_a_note_counts_behind_a_write_to_another_hash(world, worker):
+    answer(world, worker.writes, "MULTI", "HSET other a b", note(2), "EXEC")
+    pass_time(world, 1)
+    assert counts(world) == (0, 0)
+
+
+def test_a_field_with_the_tag_is_no_note_by_the_value_of_a_later_write(world, worker):
+    field, later = encoded(b"HSET", b"seen", tag(2), b"1"), encoded(b"SET", b"a", b'[{"body": "')
+    answer(world, worker.writes, "MULTI", field, later, "EXEC")
+    pass_time(world, 1)
+    assert counts(world) == (0, 1)
