@@ -201,8 +201,10 @@ def test_a_first_job_returns_once_if_a_node_changes_as_its_worker_leaves(world, 
     ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
     pops = pop_first(world)
     {"crash": world.crash, "silence": world.isolate, "start": world.start}[change](node_id)
-    assert returns(world, ask, pops, after_s=0)
-    pass_time(world, 1)
+    pops.hang_up()
+    until_returned(world)
+    pass_time(world, 1)  # a node that has started catches up
+    assert ask("LLEN q") == replies(1)
     assert not returns(world, ask, pop_first(world), after_s=0)
 
 
