@@ -166,8 +166,12 @@ def run_balance(args: argparse.Namespace) -> int:
 def run_drain(args: argparse.Namespace) -> int:
     with _resumable(f"drain {args.machine}", args):
         members = access(args)
-        members.wait_deleted(operations.drain(members, args.machine))
-    print(f"{args.machine} has no replicas")
+        undone = members.wait_deleted(operations.drain(members, args.machine))
+    if undone:
+        # This is no failure, as a drain is the cure for a machine that is cut off from the others.
+        print(f"no group needs {args.machine} any more, but {undone}: see `eraft status`")
+    else:
+        print(f"{args.machine} has no replicas")
     return 0
 
 

@@ -208,16 +208,21 @@ class Members:
 
         self.wait(under_way)
 
-    def wait_deleted(self, node_ids: list[int]) -> None:
-        """Wait until drained nodes have deleted their replicas. One that is cut off cannot."""
-        addresses = {it: where for it, where in self.nodes.addresses.items() if it in node_ids}
+    def wait_deleted(self, node_ids: list[int]) -> str:
+        """Wait until drained nodes have deleted their replicas, and return what is still undone."""
 
         def kept() -> str:
-            answers = status_report.ask_all(addresses)
-            late = {node_id for node_id, it in answers.items() if it.get("groups")}
-            return f"node {_list(late)} is deleting its last replica" if late else ""
+            late = self.having_replicas(node_ids)
+            return f"node {_list(late)} has not deleted its old replicas yet" if late else ""
 
-        self._wait(kept, min(time.monotonic() + DELETION_S, self._deadline_s), self.say)
+        return self._wait(kept, min(time.monotonic() + DELETION_S, self._deadline_s), self.say)
+
+    def having_replicas(self, node_ids: list[int]) -> set[int]:
+        """Return those of these nodes that answer, and list a replica."""
+        addresses = {it: where for it, where in self.nodes.addresses.items() if it in node_ids}
+        return {
+            it for it, answer in status_report.ask_all(addresses).items() if answer.get("groups")
+        }
 
     def _progress(self, gid: int, group: Table) -> str:
         report = status_report.gather(self.nodes.addresses)

@@ -25,6 +25,8 @@ class Cluster(Members):
         super().__init__({1: "10.0.0.1:1"}, lambda line: None, LARGE)
         self.meta = Metaserver()
         self.down: set[int] = set()
+        self.cut_off: set[int] = set()
+        """The nodes that answer, but do not learn that their replicas have left."""
         self.leaving = ""
         """The machine that is to have no replicas."""
         self._last = 0
@@ -79,6 +81,9 @@ class Cluster(Members):
 
     def serving(self) -> set[int]:
         return {*self.now.nodes} - self.down
+
+    def having_replicas(self, node_ids: list[int]) -> set[int]:
+        return self.cut_off & {*node_ids}
 
     def wait_led(self, gid: int) -> Any:
         alive = [it for it in self.now.groups[gid].node_ids if it not in self.down]

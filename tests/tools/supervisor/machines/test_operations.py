@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from eraft.cli.machines import machine_command
-from eraft.tools.supervisor.lifecycle import move_progress, replica_placement
+from eraft.tools.supervisor.lifecycle import member_changes, move_progress, replica_placement
 from eraft.tools.supervisor.machines import operations
 from tests.tools.supervisor.machines.fake_cluster import Cluster
 
@@ -103,3 +103,23 @@ def test_balance_includes_a_registered_node_that_serves_late(run: Run, monkeypat
     monkeypatch.setattr(machine_command, "_REGISTRATION_S", 0.3)
     run(cluster, machine_command.run_balance)
     assert 4 in cluster.now.groups
+
+
+def test_a_drain_waits_until_its_nodes_have_deleted_their_replicas(run: Run, capsys) -> None:
+    cluster = Cluster({"m1": 1, "m2": 1, "m3": 1, "m4": 1})
+    cluster.leaving, cluster.cut_off = "m2", {2}
+    cluster.say = lambda line: "has not deleted" in line and cluster.cut_off.clear()
+    run(cluster, machine_command.run_drain, "m2")
+    assert not cluster.cut_off
+    assert capsys.readouterr().out == "m2 has no replicas\n"
+
+
+def test_a_drain_names_a_node_that_keeps_its_replicas(run: Run, monkeypatch, capsys) -> None:
+    cluster = Cluster({"m1": 1, "m2": 1, "m3": 1, "m4": 1})
+    cluster.leaving, cluster.cut_off = "m2", {2}
+    monkeypatch.setattr(member_changes, "DELETION_S", 0)
+    run(cluster, machine_command.run_drain, "m2")
+    assert capsys.readouterr().out == (
+        "no group needs m2 any more, but node 2 has not deleted its old replicas yet:"
+        " see `eraft status`\n"
+    )
