@@ -8,16 +8,17 @@ cdef class Note:
     cdef readonly object client
     cdef readonly tuple name
     cdef double delivered_s
-    cdef object properties
-    cdef bint is_stored
-    cdef readonly Py_ssize_t deliveries
+    cdef object key, properties
+    cdef bint is_stored, is_presumed
+    cdef public bint may_have_failed
+    cdef readonly Py_ssize_t returns
     cdef Py_ssize_t reads
 
 
 @cython.final
 cdef class Notes:
     cdef readonly dict awaited
-    cdef dict _presumed
+    cdef dict _returns
     cdef object _router, _relays, _confirms_first
     cdef Turn _turn
 

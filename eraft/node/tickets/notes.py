@@ -38,7 +38,7 @@ from eraft.shardkv.transactions import split
 logger = logging.getLogger("eraft.node")
 
 NOTE_READS = 16  # for one delivery, however many frames name its tag
-PRESUMED_JOBS = 4096  # whose deliveries without a note are counted
+RETURNED_JOBS = 4096  # whose returns for a presumed note are counted
 JOB_START: Final = celery.MESSAGE_START
 _NOTE_START: Final = celery.NOTE_START
 _find_notes: Final = celery.NOTE.findall
@@ -48,18 +48,23 @@ _PROPERTIES_BYTES: Final = celery.PROPERTIES_BYTES
 class Note:
     """The note that may follow the delivery of a job."""
 
-    def __init__(self, client: ConnectedClient, tag: bytes, job: bytes, now_s: float) -> None:
-        self.client, self.name = client, (client.session.database, tag)
+    def __init__(
+        self, client: ConnectedClient, tag: bytes, key: bytes, job: bytes, now_s: float
+    ) -> None:
+        self.client, self.name, self.key = client, (client.session.database, tag), key
         self.delivered_s, self.properties = now_s, job[-_PROPERTIES_BYTES:]
         self.is_stored, self.reads = False, 0
-        self.deliveries = 0
-        """Of its job without a note, if it is only presumed: its connection has had none yet."""
+        self.is_presumed = False
+        """Whether it is awaited though its connection has had none yet."""
+        self.returns = 0
+        """How often its job has returned because a presumed note may have failed."""
+        self.may_have_failed = False
+        """Whether its job returns for that reason now."""
 
     @property
     def is_missing(self) -> bool:
         """Whether the worker is taken to write notes, and has not stored this one yet."""
-        is_presumed = 0 < self.deliveries <= limits.PRESUMED_DELIVERIES
-        return (is_presumed or self.client.session.notes_jobs) and not self.is_stored
+        return (self.is_presumed or self.client.session.notes_jobs) and not self.is_stored
 
 
 class _Read:
@@ -88,8 +93,8 @@ class Notes:
     def __init__(self, router: Router, relays: Relays, confirms_first: Callable[[], bool]) -> None:
         self.awaited: dict[tuple[int, bytes], list[Note]] = {}
         """By database and tag. An exchange puts the same tag into each of its queues."""
-        self._presumed: dict[tuple[int, bytes], int] = {}
-        """How often the note of a job was presumed, since its last real one."""
+        self._returns: dict[tuple[tuple[int, bytes], bytes], int] = {}
+        """`Note.returns` since a job's last note, by its name and key; the newest comes last."""
         self._router, self._relays, self._confirms_first = router, relays, confirms_first
         self._turn = relays.turn
         relays.on_written = self.on_written
@@ -102,28 +107,26 @@ class Notes:
         session = client.session
         if not (session.standalone and (tag := celery.delivery_tag(key, job))):
             return None
-        note = Note(client, tag, job, self._turn.now_s)
+        note = Note(client, tag, key, job, self._turn.now_s)
         self.awaited.setdefault(note.name, []).append(note)
         if not session.notes_jobs and celery.is_workers_pop(command, job):
-            note.deliveries = self._count_delivery(note.name)
+            note.returns = self._returns.get((note.name, key), 0)
+            note.is_presumed = note.returns < limits.PRESUMED_RETURNS
+            if not note.is_presumed:
+                logger.warning(
+                    "database %d: no worker notes Celery's job %r; this is its last try", *note.name
+                )
         return note
-
-    def _count_delivery(self, name: tuple[int, bytes]) -> int:
-        """Return how often a job was delivered since its last note, this time included."""
-        counts = self._presumed
-        count = counts[name] = counts.pop(name, 0) + 1
-        if len(counts) > PRESUMED_JOBS:
-            del counts[next(iter(counts))]
-        if count == limits.PRESUMED_DELIVERIES + 1:
-            logger.warning(
-                "database %d: no worker notes Celery's job %r; this is its last try", *name
-            )
-        return count
 
     def forget(self, note: Note) -> None:
         """Called when a job's ticket ends."""
         if not note.is_stored:
             self._remove(note)
+        if note.may_have_failed:
+            self._returns.pop((note.name, note.key), None)
+            self._returns[note.name, note.key] = note.returns + 1
+            if len(self._returns) > RETURNED_JOBS:
+                del self._returns[next(iter(self._returns))]
 
     def on_written(
         self, database: int, commands: bytes, count: int, replies: list[Any], began_s: float
@@ -172,7 +175,7 @@ class Notes:
         for note in self.awaited.get(name, ()):
             if note.delivered_s <= since_s or celery.REQUEUED not in note.properties:
                 note.is_stored = note.client.session.notes_jobs = True
-                self._presumed.pop(name, None)
+                self._returns.pop((name, note.key), None)
                 self._remove(note)
                 return True
         return False

@@ -108,7 +108,10 @@ class Verdicts:
             return Verdict.BACK
         if grace.hung_up_s == -inf:
             until_s = grace.began_s + limits.TICKET_NOTE_S
-        elif grace.client.notes_jobs or self._may_have_failed_elsewhere(grace, grace.note):
+        elif grace.client.notes_jobs:
+            return Verdict.BACK
+        elif self._may_have_failed_elsewhere(grace, grace.note):
+            grace.note.may_have_failed = True
             return Verdict.BACK
         else:
             until_s = grace.hung_up_s + limits.TICKET_STALL_S  # news of a failure can be late
@@ -124,7 +127,7 @@ class Verdicts:
         if availability.changed_s >= grace.began_s:
             return True
         may_have_timed_out = grace.hung_up_s - grace.began_s >= limits.TICKET_STALL_S
-        return bool(availability.down) and (may_have_timed_out or note.deliveries == 1)
+        return bool(availability.down) and (may_have_timed_out or note.returns == 0)
 
     def _may_have_turned_away(self, grace: Grace, evidence: Evidence) -> bool:
         """Return whether a command that followed the reply may have failed.

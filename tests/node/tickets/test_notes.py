@@ -12,7 +12,7 @@ from eraft.node.tickets.notes import NOTE_READS
 from tests.jobs.payloads import tag, tagged_celery
 from tests.node.relay.fronts import answer, deliver, intercept, leader_of, release, replies
 from tests.node.tickets.schedulers import set_redeliver
-from tests.node.tickets.workers import FRONT, PRODUCER, counts, pass_time, until_returned
+from tests.node.tickets.workers import FRONT, PRODUCER, Socket, counts, pass_time, until_returned
 from tests.sim.conversation import encoded
 
 pytestmark = pytest.mark.slow
@@ -257,7 +257,7 @@ def test_a_tag_that_no_note_could_match_is_not_awaited(world, ask):
 def test_a_job_that_kills_each_worker_returns_only_so_often_since_its_last_note(world, ask, caplog):
     ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
     pop_first(world), answer(world, world.connect(FRONT), note(1)), requeue(world, 1)
-    for _ in range(limits.PRESUMED_DELIVERIES):
+    for _ in range(limits.PRESUMED_RETURNS):
         assert returns(world, ask, pop_first(world))
     assert not returns(world, ask, pop_first(world))
     assert caplog.text.count("its last try") == 1
@@ -475,11 +475,44 @@ def test_a_large_job_is_known_as_requeued_by_its_end(world, split):
 
 @pytest.mark.usefixtures("outage")
 def test_only_the_latest_first_jobs_are_counted(monkeypatch, world, ask):
-    monkeypatch.setattr(limits, "PRESUMED_DELIVERIES", 1)
-    monkeypatch.setattr("eraft.node.tickets.notes.PRESUMED_JOBS", 2)
-    for number, is_new in (1, True), (2, True), (1, False), (3, True), (1, False), (2, True):
+    monkeypatch.setattr(limits, "PRESUMED_RETURNS", 2)
+    monkeypatch.setattr("eraft.node.tickets.notes.RETURNED_JOBS", 2)
+    returned = []
+    for number in 1, 2, 1, 3, 1, 2, 2, 2:
         ask("DEL q"), ask(encoded(b"LPUSH", b"q", tagged_celery(number)))
-        assert returns(world, ask, pop_first(world)) == is_new
+        returned.append(returns(world, ask, pop_first(world)))
+    assert returned == [True, True, True, True, False, True, True, False]
+
+
+@pytest.mark.usefixtures("outage")
+def test_confirmed_jobs_do_not_displace_the_count_of_a_returned_one(monkeypatch, world, ask):
+    monkeypatch.setattr("eraft.node.tickets.notes.RETURNED_JOBS", 1)
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    assert returns(world, ask, pop_first(world), after_s=0)
+    ask(encoded(b"LPUSH", b"p", tagged_celery(2)))
+    answer(world, pop_first(world, (b"p", b"p:3")), "BRPOP none 0.01")
+    assert not returns(world, ask, pop_first(world), after_s=0)
+
+
+@pytest.mark.usefixtures("outage")
+def test_a_return_for_another_cause_leaves_a_job_its_return_for_a_note(world, ask):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    pops = world.connect(FRONT)
+    pops.client.session.socket = Socket()  # its machine is dead
+    pops.ask(encoded(b"BRPOP", *KOMBU_KEYS, b"1"))
+    world.until(lambda: not pops.client.blocked)
+    assert returns(world, ask, pops, after_s=0)
+    assert returns(world, ask, pop_first(world), after_s=0)
+
+
+@pytest.mark.usefixtures("outage")
+def test_each_queue_with_the_same_tag_has_its_own_return(world, ask):
+    ask(encoded(b"LPUSH", b"p", tagged_celery(1)))
+    pop_first(world, (b"p", b"p:3")).hang_up()
+    until_returned(world)
+    assert ask("LLEN p") == replies(1)
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    assert returns(world, ask, pop_first(world), after_s=0)
 
 
 def test_a_script_keeps_its_first_jobs(world, ask):

@@ -1,6 +1,6 @@
 """A job is confirmed only if its worker has got it, and could go on."""
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 import pytest
 
@@ -22,6 +22,7 @@ from tests.node.tickets.workers import (
     FRONT,
     JOB,
     PRODUCER,
+    Socket,
     counts,
     pass_time,
     until_returned,
@@ -253,24 +254,6 @@ def test_a_verdict_costs_one_entry_and_only_for_an_element(world, ask, command, 
     before = shard_of(world).entries.last_index
     until_returned(world)
     assert shard_of(world).entries.last_index == before + entries
-
-
-@dataclass
-class Socket:
-    """The socket of a worker whose machine acknowledges only what the test says."""
-
-    written_bytes: int = 100
-    acknowledged_bytes: int = 0
-    is_reset: bool = False
-
-    def count_acknowledged(self):
-        return self.acknowledged_bytes
-
-    def prompt_acknowledgement(self):
-        pass
-
-    def reset(self):
-        self.is_reset = True
 
 
 def silent_worker(world, ask):

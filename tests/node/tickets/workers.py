@@ -1,5 +1,7 @@
 """A simulated cluster with two nodes that have no data, and workers that wait there."""
 
+from dataclasses import dataclass
+
 from eraft import limits
 from eraft._impl import frames
 from eraft.node.shards.proposing import UNHURRIED_S
@@ -50,3 +52,21 @@ def until_returned(world: World) -> None:
 def mute(world: World, node_id: int = FRONT) -> list[tuple[int, bytes]]:
     """Lose the messages of a front from now on."""
     return intercept(world, node_id, frames.TICKETS)
+
+
+@dataclass
+class Socket:
+    """The socket of a worker whose machine acknowledges only what the test says."""
+
+    written_bytes: int = 100
+    acknowledged_bytes: int = 0
+    is_reset: bool = False
+
+    def count_acknowledged(self):
+        return self.acknowledged_bytes
+
+    def prompt_acknowledgement(self):
+        pass
+
+    def reset(self):
+        self.is_reset = True
