@@ -11,17 +11,15 @@ from eraft.jobs.libraries.celery import NOTE_KEY_BYTES
 from eraft.node.tickets.notes import NOTE_READS
 from tests.jobs.payloads import tag, tagged_celery
 from tests.node.relay.fronts import answer, deliver, intercept, leader_of, release, replies
-from tests.node.tickets.schedulers import set_redeliver
-from tests.node.tickets.workers import FRONT, PRODUCER, Socket, counts, pass_time, until_returned
+from tests.node.tickets.celery_workers import (
+    STALL_S,
+    note,
+    requeue,
+)
+from tests.node.tickets.workers import FRONT, PRODUCER, counts, pass_time, until_returned
 from tests.sim.conversation import encoded
 
 pytestmark = pytest.mark.slow
-
-STALL_S = limits.TICKET_STALL_S + 1
-
-
-def note(number, key=b"unacked"):
-    return encoded(b"HSET", key, tag(number), b'[%b, "", "q"]' % tagged_celery(number))
 
 
 class Worker:
@@ -143,126 +141,6 @@ def test_a_program_that_has_never_noted_a_job_keeps_it(world, ask):
     assert ask("LLEN q") == replies(0)
 
 
-KOMBU_KEYS = b"q", b"q\x06\x163", b"q\x06\x166", b"q\x06\x169"
-
-
-def bystander(world):
-    return min({*world.nodes} - {leader_of(world), world.leader(0), world.leader(2)})
-
-
-@pytest.fixture
-def outage(world):
-    world.crash(bystander(world))
-    pass_time(world, limits.LEAD_STALE_S + 1)
-
-
-def pop_first(world, keys=KOMBU_KEYS, name=b"BRPOP"):
-    """Return a new connection that has popped."""
-    pops = world.connect(FRONT)
-    pops.ask(encoded(name, *keys, b"1"))
-    world.until(lambda: not pops.client.blocked)
-    return pops
-
-
-def returns(world, ask, pops, after_s=STALL_S):
-    """Hang up after a while, and return whether the queue has a job then."""
-    pass_time(world, after_s)
-    pops.hang_up()
-    until_returned(world)
-    return ask("LLEN q") == replies(1)
-
-
-@pytest.mark.parametrize("has_outage", [False, True])
-def test_a_first_job_returns_only_if_a_node_was_down_meanwhile(world, ask, has_outage):
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    pops = pop_first(world)
-    pass_time(world, 1)
-    if has_outage:
-        world.crash(node_id := bystander(world))
-        pass_time(world, STALL_S)
-        world.start(node_id)
-    assert returns(world, ask, pops) == has_outage
-
-
-@pytest.mark.parametrize("after_s", [0, limits.TICKET_STALL_S - 0.25])
-@pytest.mark.usefixtures("outage")
-def test_a_job_returns_only_once_if_its_workers_leave_before_any_timeout(world, ask, after_s):
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    assert returns(world, ask, pop_first(world), after_s)
-    assert not returns(world, ask, pop_first(world), after_s)
-
-
-@pytest.mark.parametrize("change", ["crash", "silence", "start"])
-def test_a_first_job_returns_once_if_a_node_changes_as_its_worker_leaves(world, ask, change):
-    node_id = bystander(world)
-    if change == "start":
-        world.crash(node_id)
-        pass_time(world, STALL_S)
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    pops = pop_first(world)
-    {"crash": world.crash, "silence": world.isolate, "start": world.start}[change](node_id)
-    pops.hang_up()
-    until_returned(world)
-    pass_time(world, 1)  # a node that has started catches up
-    assert ask("LLEN q") == replies(1)
-    assert not returns(world, ask, pop_first(world), after_s=0)
-
-
-@pytest.mark.parametrize("keys", [KOMBU_KEYS, (b"p", b"q", b"p:1", b"q:1")], ids=["default", "sep"])
-@pytest.mark.parametrize("noted_at", [None, FRONT, PRODUCER])
-@pytest.mark.usefixtures("outage")
-def test_the_first_job_of_a_worker_returns_unless_it_is_noted(world, ask, keys, noted_at):
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    pops = pop_first(world, keys)
-    pass_time(world, STALL_S)
-    if noted_at:
-        answer(world, world.connect(noted_at), note(1))
-        world.settle()
-    assert returns(world, ask, pops, after_s=0) == (noted_at is None)
-
-
-@pytest.mark.parametrize(
-    ("name", "keys", "task"),
-    [
-        (b"BLPOP", KOMBU_KEYS, "send"),
-        (b"BRPOP", KOMBU_KEYS, None),
-        (b"BRPOP", (b"q", b"q2", b"q:low", b"p:1"), "send"),
-    ],
-    ids=["another command", "no task", "no priorities"],
-)
-@pytest.mark.usefixtures("outage")
-def test_other_programs_keep_their_first_message(world, ask, name, keys, task):
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1, task=task)))
-    assert not returns(world, ask, pop_first(world, keys, name))
-
-
-@pytest.mark.usefixtures("outage")
-def test_the_second_job_is_awaited_without_news_of_the_first_note(world, ask):
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1), tagged_celery(2)))
-    pops = pop_first(world)
-    pops.ask(encoded(b"BRPOP", *KOMBU_KEYS, b"1"))
-    world.until(lambda: not pops.client.blocked)
-    assert returns(world, ask, pops)
-    assert ask("LINDEX q 0") == replies(tagged_celery(2))
-
-
-def test_a_tag_that_no_note_could_match_is_not_awaited(world, ask):
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1).replace(tag(1), b"a" * 32)))
-    pop_first(world)
-    pass_time(world, 1)
-    assert counts(world) == (0, 0)
-
-
-@pytest.mark.usefixtures("outage")
-def test_a_job_that_kills_each_worker_returns_only_so_often_since_its_last_note(world, ask, caplog):
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    pop_first(world), answer(world, world.connect(FRONT), note(1)), requeue(world, 1)
-    for _ in range(limits.PRESUMED_RETURNS):
-        assert returns(world, ask, pop_first(world))
-    assert not returns(world, ask, pop_first(world))
-    assert caplog.text.count("its last try") == 1
-
-
 @pytest.mark.parametrize(("key", "held"), [(b"q\x06\x163", 1), (b"x.reply.celery.pidbox", 0)])
 def test_priorities_are_awaited_but_not_remote_control(world, worker, key, held):
     worker.note(2), worker.take(3, key)
@@ -309,13 +187,6 @@ def test_a_lost_frame_costs_neither_its_job_nor_the_next_one(world, ask, split):
     until_returned(world)
     assert lost
     assert ask("LRANGE q 0 -1") == replies([tagged_celery(3)])
-
-
-def requeue(world, number):
-    job = tagged_celery(number, redelivered=True)
-    commands = encoded(b"HDEL", b"unacked", tag(number)), encoded(b"RPUSH", b"q", job)
-    answer(world, world.connect(leader_of(world)), "MULTI", *commands, "EXEC")
-    return job
 
 
 @pytest.mark.parametrize("is_noted_again", [False, True])
@@ -471,100 +342,6 @@ def test_a_large_job_is_known_as_requeued_by_its_end(world, split):
     deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + tag(3) + b"unacked")
     pass_time(world, 1)
     assert counts(world) == (0, 1)
-
-
-@pytest.mark.usefixtures("outage")
-def test_only_the_latest_first_jobs_are_counted(monkeypatch, world, ask):
-    monkeypatch.setattr(limits, "PRESUMED_RETURNS", 2)
-    monkeypatch.setattr("eraft.node.tickets.notes.RETURNED_JOBS", 2)
-    returned = []
-    for number in 1, 2, 1, 3, 1, 2, 2, 2:
-        ask("DEL q"), ask(encoded(b"LPUSH", b"q", tagged_celery(number)))
-        returned.append(returns(world, ask, pop_first(world)))
-    assert returned == [True, True, True, True, False, True, True, False]
-
-
-@pytest.mark.usefixtures("outage")
-def test_confirmed_jobs_do_not_displace_the_count_of_a_returned_one(monkeypatch, world, ask):
-    monkeypatch.setattr("eraft.node.tickets.notes.RETURNED_JOBS", 1)
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    assert returns(world, ask, pop_first(world), after_s=0)
-    ask(encoded(b"LPUSH", b"p", tagged_celery(2)))
-    answer(world, pop_first(world, (b"p", b"p:3")), "BRPOP none 0.01")
-    assert not returns(world, ask, pop_first(world), after_s=0)
-
-
-@pytest.mark.usefixtures("outage")
-def test_a_return_for_another_cause_leaves_a_job_its_return_for_a_note(world, ask):
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    pops = world.connect(FRONT)
-    pops.client.session.socket = Socket()  # its machine is dead
-    pops.ask(encoded(b"BRPOP", *KOMBU_KEYS, b"1"))
-    world.until(lambda: not pops.client.blocked)
-    assert returns(world, ask, pops, after_s=0)
-    assert returns(world, ask, pop_first(world), after_s=0)
-
-
-@pytest.mark.usefixtures("outage")
-def test_each_queue_with_the_same_tag_has_its_own_return(world, ask):
-    ask(encoded(b"LPUSH", b"p", tagged_celery(1)))
-    pop_first(world, (b"p", b"p:3")).hang_up()
-    until_returned(world)
-    assert ask("LLEN p") == replies(1)
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    assert returns(world, ask, pop_first(world), after_s=0)
-
-
-def test_a_script_keeps_its_first_jobs(world, ask):
-    set_redeliver(world, ask, "all")
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1), tagged_celery(2)))
-    pops = world.connect(FRONT)
-    answer(world, pops, encoded(b"EVAL", b"return redis.call('RPOP', KEYS[1], 2)", b"1", b"q"))
-    pops.hang_up()
-    until_returned(world)
-    assert ask("LLEN q") == replies(0)
-
-
-def test_a_first_job_returns_if_its_front_stops(world, ask):
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    pop_first(world)
-    pass_time(world, 1)
-    with world.acting(FRONT) as node:
-        node.leave()
-    until_returned(world)
-    assert ask("LLEN q") == replies(1)
-
-
-def test_news_of_a_failure_is_awaited_from_the_hang_up_on(world, ask):
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    pops = pop_first(world)
-    pass_time(world, STALL_S)
-    pops.hang_up()
-    world.isolate(bystander(world))
-    until_returned(world)
-    assert ask("LLEN q") == replies(1)
-
-
-def test_a_first_job_returns_if_one_node_comes_up_as_another_goes_down(world, ask):
-    world.crash(node_id := bystander(world))
-    pass_time(world, 1)
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    assert returns(world, ask, pop_first(world), after_s=0)
-    pops = pop_first(world)
-    world.start(node_id)
-    world.run_for(1000)  # it is up, but no tick has seen that yet
-    world.crash(PRODUCER)
-    pops.hang_up()
-    until_returned(world)
-    assert answer(world, world.connect(FRONT), "LLEN q") == replies(1)
-
-
-def test_a_first_job_returns_if_another_node_begins_to_stop(world, ask):
-    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
-    pops = pop_first(world)
-    with world.acting(bystander(world)) as node:
-        node.leave()
-    assert returns(world, ask, pops, after_s=0)
 
 
 def test_a_note_counts_behind_a_write_to_another_hash(world, worker):

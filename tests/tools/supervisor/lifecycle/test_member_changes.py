@@ -1,12 +1,14 @@
 """Changes of a group's members: refusals of those that cannot succeed, and advice meanwhile."""
 
 from collections import defaultdict
+from math import inf
 
 import pytest
 
 from eraft.metaserver.operations import Replicas
 from eraft.tools.cluster_client import status_report
 from eraft.tools.failures import CommandFailed
+from eraft.tools.supervisor.lifecycle import member_changes
 from eraft.tools.supervisor.lifecycle.member_changes import Members
 from tests.tools.supervisor.machines.fake_cluster import Cluster
 
@@ -58,3 +60,20 @@ def test_the_advice_on_an_empty_group_fits_the_mode(monkeypatch, mode, advice) -
     monkeypatch.setattr(Members, "table", lambda _: {"groups": {"1": {"joining": [4]}}})
     with pytest.raises(CommandFailed, match=f"to give it some: eraft meta {advice}"):
         Members({1: "10.0.0.1:1"}, print, 0.0).wait_completed()
+
+
+@pytest.fixture
+def members(monkeypatch) -> Members:
+    """Nodes 1 and 4 have a replica, node 2 has none, and node 3 is silent. Its time is up."""
+    answers = {1: {"groups": [1]}, 2: {"groups": []}, 3: {"error": "silent"}, 4: {"groups": [1]}}
+    monkeypatch.setattr(status_report, "ask_all", lambda asked: {it: answers[it] for it in asked})
+    return Members({it: f"10.0.0.{it}:1" for it in answers}, print, 0.0)
+
+
+def test_only_drained_nodes_that_list_a_group_have_replicas(members: Members) -> None:
+    assert members.having_replicas([1, 2, 3]) == {1}
+
+
+def test_the_wait_for_deleted_replicas_ends_with_the_commands_timeout(monkeypatch, members) -> None:
+    monkeypatch.setattr(member_changes, "DELETION_S", inf)
+    assert members.wait_deleted([1]) == "node 1 has not deleted its old replicas yet"

@@ -32,7 +32,7 @@ def run(monkeypatch: pytest.MonkeyPatch) -> Run:
         monkeypatch.setattr(machine_command, "access", lambda args: cluster)
         monkeypatch.setattr(operations, "_begin_anew", begin_anew)
         monkeypatch.setattr(move_progress, "rebalance", lambda *_: cluster.ask("REBALANCE"))
-        operation(Namespace(machine=name, node=None, wait_for=None, timeout_s=60))
+        assert operation(Namespace(machine=name, node=None, wait_for=None, timeout_s=60)) == 0
 
     return run
 
