@@ -66,6 +66,11 @@ class Note:
         """Whether the worker is taken to write notes, and has not stored this one yet."""
         return (self.is_presumed or self.client.session.notes_jobs) and not self.is_stored
 
+    @property
+    def is_requeued(self) -> bool:
+        """Whether Celery has put its job back, which it does from an earlier note."""
+        return celery.REQUEUED in self.properties
+
 
 class _Read:
     """The waiter for the HEXISTS by which a front looks for a note."""
@@ -94,7 +99,7 @@ class Notes:
         self.awaited: dict[tuple[int, bytes], list[Note]] = {}
         """By database and tag. An exchange puts the same tag into each of its queues."""
         self._returns: dict[tuple[tuple[int, bytes], bytes], int] = {}
-        """`Note.returns` since a job's last note, by its name and key; the newest comes last."""
+        """`Note.returns` since a job's last note here, by name and key; the newest comes last."""
         self._router, self._relays, self._confirms_first = router, relays, confirms_first
         self._turn = relays.turn
         relays.on_written = self.on_written
@@ -123,8 +128,8 @@ class Notes:
         if not note.is_stored:
             self._remove(note)
         if note.may_have_failed:
-            self._returns.pop((note.name, note.key), None)
-            self._returns[note.name, note.key] = note.returns + 1
+            job = note.name, note.key
+            self._returns[job] = self._returns.pop(job, 0) + 1
             if len(self._returns) > RETURNED_JOBS:
                 del self._returns[next(iter(self._returns))]
 
@@ -173,7 +178,7 @@ class Notes:
     def on_stored(self, name: tuple[int, bytes], since_s: float) -> bool:
         """Take a note that existed at `since_s` or later; return whether a job here awaited it."""
         for note in self.awaited.get(name, ()):
-            if note.delivered_s <= since_s or celery.REQUEUED not in note.properties:
+            if note.delivered_s <= since_s or not note.is_requeued:
                 note.is_stored = note.client.session.notes_jobs = True
                 self._returns.pop((name, note.key), None)
                 self._remove(note)

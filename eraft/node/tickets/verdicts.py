@@ -122,12 +122,14 @@ class Verdicts:
 
         A node breaks connections when it goes down or comes up. In between, notes mostly time out
         there. A worker that leaves sooner may write no notes at all, so its job returns only once.
+        A requeued job shows that its workers do, and may have had a note since that one return.
         """
         availability = self._availability
         if availability.changed_s >= grace.began_s:
             return True
         may_have_timed_out = grace.hung_up_s - grace.began_s >= limits.TICKET_STALL_S
-        return bool(availability.down) and (may_have_timed_out or note.returns == 0)
+        may_return = may_have_timed_out or note.returns == 0 or note.is_requeued
+        return bool(availability.down) and may_return
 
     def _may_have_turned_away(self, grace: Grace, evidence: Evidence) -> bool:
         """Return whether a command that followed the reply may have failed.

@@ -255,3 +255,24 @@ def test_a_return_is_counted_though_all_nodes_are_up_again(monkeypatch, world, a
         world.start(node_id)
         returned.append(returns(world, ask, pops))
     assert returned == [True, False]
+
+
+@pytest.mark.usefixtures("outage")
+def test_a_job_returns_again_if_another_front_has_had_its_note_meanwhile(world, ask):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    assert returns(world, ask, pop_first(world), after_s=0)
+    ask(encoded(b"BRPOP", *KOMBU_KEYS, b"1"))
+    ask(note(1)), until_returned(world), requeue(world, 1)
+    assert returns(world, ask, pop_first(world), after_s=0)
+
+
+@pytest.mark.usefixtures("outage")
+def test_the_returns_of_two_copies_of_a_job_add_up(monkeypatch, world, ask):
+    monkeypatch.setattr(limits, "PRESUMED_RETURNS", 2)
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1), tagged_celery(1)))
+    first, second = pop_first(world), pop_first(world)
+    first.hang_up(), second.hang_up()
+    until_returned(world)
+    assert ask("LLEN q") == replies(2)
+    ask("LTRIM q 0 0")
+    assert not returns(world, ask, pop_first(world))
