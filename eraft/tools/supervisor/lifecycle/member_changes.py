@@ -152,8 +152,8 @@ class Members:
             raise CommandFailed(f"node {remove} has the only replica of group {gid}")
         if 2 * len(alive) <= len(after):
             raise CommandFailed(
-                f"group {gid} would lose its quorum: it would be on the nodes {_list(after)}, of"
-                f" which only {_list(alive) or 'none'} would serve"
+                f"group {gid} would lose its quorum: it would be on the nodes {_list(after)}, and"
+                f" node {_list(after - alive)} does not serve: see `eraft status`"
             )
 
     # Changes

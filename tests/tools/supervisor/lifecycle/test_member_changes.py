@@ -31,7 +31,7 @@ def test_only_a_new_replica_can_leave_a_group_that_is_changing(cluster: Cluster)
 
 def test_a_group_keeps_its_quorum(cluster: Cluster) -> None:
     cluster.down = {3}
-    with pytest.raises(CommandFailed, match=r"the nodes 2 3, of which only 2 would serve"):
+    with pytest.raises(CommandFailed, match=r"the nodes 2 3, and node 3 does not serve"):
         cluster.check(1, None, 1)
     cluster.check(1, 4, 1)
     cluster.check(1, 4, 3)
