@@ -68,7 +68,7 @@ class Note:
 
     @property
     def is_requeued(self) -> bool:
-        """Whether Celery has put its job back, which it does from an earlier note."""
+        """Whether Celery has put its job back, which by default it does from an earlier note."""
         return celery.REQUEUED in self.properties
 
 

@@ -122,7 +122,7 @@ class Verdicts:
 
         A node breaks connections when it goes down or comes up. In between, notes mostly time out
         there. A worker that leaves sooner may write no notes at all, so its job returns only once.
-        A requeued job shows that its workers do, and may have had a note since that one return.
+        A requeued job is exempt, as another front may have had its note since that one return.
         """
         availability = self._availability
         if availability.changed_s >= grace.began_s:
