@@ -87,6 +87,18 @@ class Availability:
         """
         return self.refuses_clients and (self.stopping or self.fault_s >= self._patience_s)
 
+    @property
+    def may_be_cut_off(self) -> bool:
+        """Whether it is or will be `cut_off`, unless its silent links recover."""
+        router, now_s = self._router, self._turn.now_s
+        heard = {router.node_id, *filter(self._links.hears, self._peers)}
+        return router.table.opened and not any(
+            router.leader(gid, now_s) in heard
+            or 2 * len(heard.intersection(group.node_ids)) > len(group.node_ids)
+            for gid, group in router.table.groups.items()
+            if gid != METASERVER_GID
+        )
+
     def is_up(self, node_id: int) -> bool:
         """Return whether a node runs, can be reached, and takes clients."""
         if node_id == self._router.node_id:

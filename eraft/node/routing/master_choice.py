@@ -9,6 +9,7 @@ commands under way, which then take effect twice.
   master that returns causes no switch.
 - Without a claim, each node chooses by itself. A node that chooses itself makes the next claim,
   unless the others reach a node that it does not: that one may be the master.
+- A node that may be cut off follows only claims: the master may be silent only to it.
 - A node gives up its claim if it refuses clients, or has more broken links than another one.
 - Nodes in `leader-zones` are chosen first. A master outside gives up its claim once one of them has
   been fit for limits.SENTINEL_YIELD_S, so a node that keeps failing causes no switches.
@@ -84,8 +85,11 @@ class MasterChoice:
         return (peer and peer.standing) or _UNTOLD
 
     def name(self) -> int:
-        """Return the master for a client, 0 if no node is up."""
+        """Return the master for a client, 0 if this node knows none."""
         master = self._choose(self.up)
+        is_guess = master not in (0, self._named) and not self.standing(master).claim
+        if is_guess and self._named and self._availability.may_be_cut_off:
+            return 0 if self._availability.cut_off else self._named
         self._named = master or self._named
         return master
 

@@ -57,7 +57,7 @@ class SentinelMaster:
             del self.names[next(iter(self.names))]
 
     def find(self) -> NodeAddress | None:
-        """Return the master, None if no node is up."""
+        """Return the master, None if this node knows none."""
         old, new = self._chosen, self._router.table.nodes.get(self._choice.name())
         self._chosen = new or old
         if old is not None and new is not None and old.node_id != new.node_id:

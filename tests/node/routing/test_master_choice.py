@@ -1,6 +1,8 @@
 """All nodes name the same master within 5 s, and switch no more often than they have to."""
 
 from collections.abc import Callable
+from dataclasses import replace
+from itertools import product
 
 import pytest
 
@@ -48,10 +50,14 @@ def test_a_rolling_restart_moves_the_master_only_when_it_stops() -> None:
         assert named(world) == {after}
 
 
-FAULTS: dict[str, Callable[[World, int], object]] = {
-    "reset": lambda world, it: [world.cut_link(it, other) for other in world.others(it)],
-    "silent": lambda world, it: world.isolate(it),
-}
+def silence(world: World, *node_ids: int) -> None:
+    """Drop all that passes between these nodes and the others; no connection breaks at once."""
+    for one, other in product(node_ids, world.others(*node_ids)):
+        world.network.block(one, other)
+        world.network.block(other, one)
+
+
+FAULTS: dict[str, Callable[[World, int], None]] = {"reset": World.isolate, "silent": silence}
 
 
 @pytest.mark.parametrize("fault", FAULTS)
@@ -67,6 +73,52 @@ def test_a_node_that_was_cut_off_causes_no_switch(fault: str, is_master: bool) -
     world.heal()
     stays(world, new, away)
     assert agreed(world) == new
+
+
+@pytest.mark.parametrize("nodes", [3, 5])
+@pytest.mark.parametrize("ticks", [0, 3, 7])
+def test_a_minority_that_is_being_cut_off_names_no_other_master(nodes: int, ticks: int) -> None:
+    world = opened(nodes=nodes, replicas=nodes, mode="standalone")
+    old = agreed(world)
+    minority = world.others(old)[: nodes // 2]
+    client, subscriber = (world.connect(minority[0]) for _ in range(2))
+    subscriber.ask("SUBSCRIBE +switch-master")
+    assert master(client) == old
+    world.tick(ticks)
+    silence(world, *minority)
+    availability = world.nodes[minority[0]].availability
+    world.until(lambda: availability.cut_off or master(client) != old, FIVE_S)
+    assert availability.cut_off
+    world.tick(20)
+    assert b"jobs" not in subscriber.received
+
+
+def test_a_node_that_is_cut_off_still_follows_a_claim() -> None:
+    world = opened(nodes=5, replicas=3, mode="standalone")
+    away, heard = world.others(*world.table.groups[1].node_ids)
+    old, choice = agreed(world), world.nodes[away].master_choice
+    assert choice.name() == old != heard
+    for other in world.others(away, heard):
+        world.network.block(other, away)
+        world.network.block(away, other)
+    world.until(lambda: world.nodes[away].availability.cut_off and claims(world) == [heard])
+    world.tick(2)
+    assert choice.name() == heard
+
+
+@pytest.mark.parametrize("is_changing", [False, True])
+def test_a_node_that_serves_a_group_alone_replaces_a_silent_master(is_changing: bool) -> None:
+    world = opened(groups=3, replicas=1, mode="standalone")
+    old = agreed(world)
+    client = world.connect(away := world.others(old)[0])
+    assert master(client) == old
+    silence(world, away)
+    if is_changing:
+        groups = world.nodes[away].service.context.router.table.groups
+        masters = next(it for it in groups.values() if it.node_ids == (old,)).replicas
+        for gid in [gid for gid, it in groups.items() if it.node_ids == (away,)]:
+            groups[gid] = replace(groups[gid], leaving=masters)
+    world.until(lambda: master(client) == away, FIVE_S)
 
 
 def test_the_node_that_reaches_both_ends_of_a_broken_link_becomes_the_master() -> None:
