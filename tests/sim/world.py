@@ -459,6 +459,11 @@ class World(Timeline):
         """Cut both directions between two nodes; the connections break."""
         self.network.cut(a, b)
 
+    def silence_link(self, a: int, b: int) -> None:
+        """Drop all that passes between two nodes; no connection breaks at once."""
+        self.network.block(a, b)
+        self.network.block(b, a)
+
     def heal(self) -> None:
         """Mend all links."""
         self.network.heal()

@@ -93,9 +93,8 @@ class Availability:
         router, now_s = self._router, self._turn.now_s
         heard = {router.node_id, *filter(self._links.hears, self._peers)}
         return router.table.opened and not any(
-            router.leader(gid, now_s) in heard
-            or 2 * len(heard.intersection(group.node_ids)) > len(group.node_ids)
-            for gid, group in router.table.groups.items()
+            router.leader(gid, now_s) in heard or self._is_majority(gid, heard)
+            for gid in router.table.groups
             if gid != METASERVER_GID
         )
 
@@ -144,7 +143,8 @@ class Availability:
         if not is_silent:
             self._led_s = now_s
         elif now_s - self._led_s < limits.CUT_OFF_LEADER_S:
-            is_silent = not any(map(self._hears_majority, leaders))
+            heard = set(filter(self._hears, (self._router.node_id, *self._peers)))
+            is_silent = not any(self._is_majority(gid, heard) for gid in leaders)
         self._silent_ticks = self._silent_ticks + 1 if is_silent else 0
         self.cut_off = self._silent_ticks >= limits.CUT_OFF_TICKS
 
@@ -161,9 +161,9 @@ class Availability:
         self._lost_ticks = self._lost_ticks + 1 if is_late else 0
         self.lost = missing if self._lost_ticks > limits.CUT_OFF_TICKS else []
 
-    def _hears_majority(self, gid: int) -> bool:
+    def _is_majority(self, gid: int, heard: set[int]) -> bool:
         node_ids = self._router.table.groups[gid].node_ids
-        return 2 * sum(map(self._hears, node_ids)) > len(node_ids)
+        return 2 * len(heard.intersection(node_ids)) > len(node_ids)
 
     def _hears(self, node_id: int) -> bool:
         if node_id == self._router.node_id:

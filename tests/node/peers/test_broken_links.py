@@ -22,7 +22,7 @@ def drop(world: World, sender: int, to: int) -> None:
 
 CUTS: dict[str, Callable[[World, int, int], object]] = {
     "reset": lambda world, leader, front: world.cut_link(leader, front),
-    "silent": lambda world, *ends: (world.network.block(*ends), world.network.block(*ends[::-1])),
+    "silent": World.silence_link,
     "to the leader": lambda world, leader, front: world.network.block(front, leader),
     "from the leader": lambda world, leader, front: world.network.block(leader, front),
     "frames to the leader": lambda world, leader, front: drop(world, front, leader),

@@ -7,6 +7,7 @@ from itertools import product
 import pytest
 
 from eraft import features
+from eraft.node.session.session import Port
 from tests.node.commands.sentinels import master
 from tests.sim.opening import opened
 from tests.sim.world import World
@@ -51,10 +52,8 @@ def test_a_rolling_restart_moves_the_master_only_when_it_stops() -> None:
 
 
 def silence(world: World, *node_ids: int) -> None:
-    """Drop all that passes between these nodes and the others; no connection breaks at once."""
     for one, other in product(node_ids, world.others(*node_ids)):
-        world.network.block(one, other)
-        world.network.block(other, one)
+        world.silence_link(one, other)
 
 
 FAULTS: dict[str, Callable[[World, int], None]] = {"reset": World.isolate, "silent": silence}
@@ -81,7 +80,7 @@ def test_a_minority_that_is_being_cut_off_names_no_other_master(nodes: int, tick
     world = opened(nodes=nodes, replicas=nodes, mode="standalone")
     old = agreed(world)
     minority = world.others(old)[: nodes // 2]
-    client, subscriber = (world.connect(minority[0]) for _ in range(2))
+    client, subscriber = world.connect(minority[0]), world.connect(minority[0], Port.SENTINEL)
     subscriber.ask("SUBSCRIBE +switch-master")
     assert master(client) == old
     world.tick(ticks)
@@ -99,8 +98,9 @@ def test_a_node_that_is_cut_off_still_follows_a_claim() -> None:
     old, choice = agreed(world), world.nodes[away].master_choice
     assert choice.name() == old != heard
     for other in world.others(away, heard):
-        world.network.block(other, away)
-        world.network.block(away, other)
+        world.silence_link(away, other)
+    world.until(lambda: choice.name() != old, FIVE_S)
+    assert choice.name() == heard
     world.until(lambda: world.nodes[away].availability.cut_off and claims(world) == [heard])
     world.tick(2)
     assert choice.name() == heard
