@@ -25,6 +25,14 @@ def retried(command: Callable[..., object], *arguments: object) -> object:
             time.sleep(10 * PAUSE_S)
 
 
+def read(client: Redis | RedisCluster, count: int) -> list[bytes]:
+    """Use a pipeline, as thousands of round trips take minutes on a busy machine."""
+    with client.pipeline(transaction=False) as pipeline:
+        for it in range(count):
+            pipeline.get(f"key{it}")
+        return pipeline.execute()
+
+
 def main(mode: str, url: str, given: str = "") -> None:
     stopping = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
@@ -35,7 +43,7 @@ def main(mode: str, url: str, given: str = "") -> None:
         retried(client.set, f"key{count}", count)
         count += 1
         print(".", end="", flush=True)
-    values = [retried(client.get, f"key{it}") for it in range(count)]
+    values = retried(read, client, count)
     assert values == [b"%d" % it for it in range(count)], values
     print(f"\n{count}")
 
