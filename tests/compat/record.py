@@ -169,6 +169,10 @@ def standalone_mode(table: Callable[[], ConfigTable]) -> Iterator[Operation]:
     yield from map(SETTERS[b"redeliver"], Redeliver)
     yield from map(SETTERS[b"lease-reads"], (True, False))
     yield from map(SETTERS[b"watched-queues"], ("0:nightly=7200 3:a%20b=off", ""))
+    yield from map(SETTERS[b"leader-zones"], ("east west", ""))
+    yield from map(SETTERS[b"sentinel-names"], ("jobs cache", ""))
+    yield from map(SETTERS[b"sentinel-login"], (False, True))
+    yield from map(SETTERS[b"cache-databases"], ("1=2gb 3=64mb", ""))
 
 
 def metaservers() -> list[Entry]:

@@ -68,6 +68,13 @@ POPPED, AWAITED = "tickets:popped", "tickets:awaited"
 SCHEDULED = "tickets:scheduled"
 """A sorted set whose only member is in the ticket of a script when the nodes end."""
 WATCHED_QUEUES = "0:nightly=7200"
+CACHE_DATABASE = 1
+STANDALONE_SETTINGS = {
+    "cache-databases": f"{CACHE_DATABASE}={16 * 1024 * 1024}",
+    "leader-zones": "east",
+    "sentinel-names": "jobs",
+    "sentinel-login": "no",
+}
 READS = {
     "string": "GET #",
     "hash": "HGETALL #",
@@ -211,6 +218,10 @@ def store(eraft: str, home: Path, mode: str) -> dict[str, Any]:
     redis = client(home, mode)
     redis.config_set("notify-keyspace-events", NOTIFICATIONS)
     redis.config_set("watched-queues", WATCHED_QUEUES)
+    if mode == databases.STANDALONE:
+        for name, value in STANDALONE_SETTINGS.items():
+            redis.config_set(name, value)
+        client(home, mode, CACHE_DATABASE).set("cached", "page")
     write(redis, "early")
     write_collections(client(home, mode, COLLECTIONS_DATABASE))
     for node in range(3):  # each is a front, and has its last batch in a row

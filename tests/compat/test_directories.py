@@ -17,17 +17,22 @@ from .store import (
     POPPED,
     READS,
     SCHEDULED,
+    STANDALONE_SETTINGS,
     WATCHED_QUEUES,
 )
 
 pytestmark = pytest.mark.slow
 
 
+WITH_CACHES = ["b3035a2c standalone-killed", "b3035a2c standalone-stopped"]
 WITH_SCRIPT_TICKETS = [
     "83fff8b4 killed",
     "83fff8b4 stopped",
     "83fff8b4 standalone-killed",
     "83fff8b4 standalone-stopped",
+    "b3035a2c killed",
+    "b3035a2c stopped",
+    *WITH_CACHES,
 ]
 WITH_TICKETS = [
     "a67341e8 killed",
@@ -44,7 +49,7 @@ WITH_COLLECTIONS = [
     *WITH_TICKETS,
 ]
 WITH_FUNCTIONS = ["fe358ae killed", "fe358ae stopped", *WITH_COLLECTIONS]
-SWEPT = ["a67341e8 standalone-stopped", "83fff8b4 stopped"]
+SWEPT = ["a67341e8 standalone-stopped", "83fff8b4 stopped", "b3035a2c stopped"]
 """The clusters that swept all their garbage while they stopped."""
 ALL = [
     "b6acc8a killed",
@@ -78,8 +83,9 @@ def test_everything_is_there_and_can_be_changed(cluster: StoredCluster) -> None:
     cluster.settle()
     for key, (value, expiry_ms, *kind) in cluster.expected.items():
         found = cluster.on_key(READS[kind[0] if kind else "string"], key)
-        if kind == ["zset"] and found:  # the releases have printed scores with 17 digits
-            found[1::2] = [f"{float(it):.17g}" for it in found[1::2]]
+        if kind == ["zset"] and found:  # early releases have printed scores with 17 digits
+            found[1::2] = map(float, found[1::2])
+            value[1::2] = map(float, value[1::2])
         assert found == value, key
         assert cluster.on_key("PEXPIRETIME #", key) == expiry_ms
         assert cluster.on_key("SET # new", key) == "OK"
@@ -138,6 +144,14 @@ def test_the_job_of_a_script_returns_and_queues_keep_their_names(
     assert cluster.on_key("CONFIG GET watched-queues", key)[1] == WATCHED_QUEUES
     if "killed" in request.node.callspec.id:
         cluster.world.until(lambda: cluster.on_key("ZSCORE # job", key) == "7")
+
+
+@pytest.mark.parametrize("cluster", WITH_CACHES, indirect=True)
+def test_caches_zones_and_sentinels_keep_their_settings(cluster: StoredCluster) -> None:
+    cluster.settle()
+    key = databases.TAGS[0].decode() + SCHEDULED
+    for name, value in STANDALONE_SETTINGS.items():
+        assert cluster.on_key(f"CONFIG GET {name}", key) == [name, value]
 
 
 @pytest.mark.parametrize("cluster", ["040397c killed", "040397c stopped"], indirect=True)

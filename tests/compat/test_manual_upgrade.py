@@ -38,6 +38,7 @@ RELEASES = (
     Release("35ac6e2f", "0.7.0", "never"),
     Release("a67341e8", "0.12.0", "blocking"),
     Release("83fff8b4", "0.18.0", "blocking"),
+    Release("b3035a2c", "0.24.0", "blocking"),
 )
 ROOT = Path(__file__).parents[2]
 SOURCES = ("eraft", "pyproject.toml", "setup.py", "README.md", "LICENSE")
