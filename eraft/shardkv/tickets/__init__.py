@@ -7,6 +7,7 @@ the reply. If the client hangs up or the front falls silent, the element is *ret
 ticket_table.py  the tickets of a group, and the execution of their log commands
 lines.py         the order in which waiting tickets are served
 returns.py       the commands that undo a pop
+dead_lists.py    the keys of the jobs that were set aside
 messages.py      the log commands
 takes.py         the log command for the pop of a script
 records.py       the rows
