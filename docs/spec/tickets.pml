@@ -22,8 +22,11 @@
      only after an error, a dismissal or a stall of 3.75 s, all of which its front notices. The front has read
      the command when a message that it began later is answered. Without GRACES, a worker keeps what was sent.
    - With GRACES, a worker may also pop again before it has the reply. It keeps such a job once its machine has it.
-   - With GRACES as NOTES, the worker's command is the note of its job. The worker may stall before that, for less
-     than 15 minutes, and may be killed meanwhile.
+   - With GRACES as NOTES, the elements are tasks of Celery, and the worker's command is the note of its task. The
+     group sees the note in its log; the front never does. The worker may stall before the note for any time, and
+     may be killed. The note may fail at another node, and a note that has failed may still be applied later.
+   - With GRACES as NO_NOTES, the elements are tasks too, but the worker writes no notes. It may leave at any time.
+   - The queue has no mark at first. Left out: the returns of jobs that are too large to read, which share the count.
    - Left out: which scripts take tickets, the order of elements, equal elements, expiry, flushes, recoveries,
      and other fronts.
      Nothing but BLMOVE adds to its destination, and nothing puts an element from there back: a ticket knows
@@ -31,7 +34,10 @@
 
    What is checked
    - Every element is stored once, or a worker keeps it (`Truth`). With `redeliver` as `never` it may be lost after
-     `done`.
+     `done`, and so may a task that was not held, because its queue was marked as one without notes.
+   - A task does not return after its note (`take_back`).
+   - A task returns at most MAX_RETURNS times for a missing note, and once on a queue that has never had a note. No
+     other return is counted. Only then does it go to the dead list (`count_return`, `Truth`).
    - An element is sent only while its ticket has it, and again only if an eviction, a restart or a verdict has
      returned it (`send`). With `never` it is not sent again, nor is an entry of a consumer group.
    - A read from `$` gets the first entry after those that it has found (`send`).
@@ -45,7 +51,8 @@
 #define XREAD      2    /* from `$` */
 #define XREADGROUP 3
 
-#define NOTES 2         /* a value of GRACES */
+#define NOTES    2      /* values of GRACES */
+#define NO_NOTES 3
 
 #ifndef COMMAND
 #define COMMAND   BLPOP
@@ -65,6 +72,8 @@
 #endif
 
 #define SERIALS 6
+#define MAX_RETURNS 2
+#define TASKS (GRACES == NOTES || GRACES == NO_NOTES)
 
 /* Sets of elements have a bit for each, and sets of tickets one for each serial number; the oldest is lowest. */
 #define one(n)      (1 << (n))
@@ -79,6 +88,7 @@
 typedef Message {
     byte number;
     byte new, done, back, leave;
+    byte unnoted;               /* the part of `back` that counts */
     byte call[SERIALS]          /* of the new tickets */
 };
 #define is_empty(it) (!(it.new | it.done | it.back | it.leave))
@@ -99,7 +109,7 @@ byte grace, job;                /* the set of its ticket, and its element */
 mtype worker;                   /* the reply is UNACKNOWLEDGED, or else the state of the worker's next command */
 mtype probe;                    /* 0 while the grace lasts */
 bit failed;                     /* whether the front has refused clients, or has stalled, since the reply */
-bit noted;                      /* whether the front has seen the answer to the worker's command */
+bit held;                       /* whether the leader has said that time does not confirm it */
 
 /* An earlier reply, which a pipelined pop has followed. */
 byte followed, followed_job;
@@ -113,6 +123,8 @@ byte answer_count, answer_kept;
 #define COUNTS (RETURN * EVICTIONS + 1)
 byte delivered[COUNTS];         /* by count of evictions: the tickets whose replies were sent with it */
 byte reply[SERIALS];
+byte unheld;                    /* the tickets whose replies were sent while the mark was WITHOUT */
+byte late_notes;                /* the elements whose failed notes may yet be applied */
 byte evict_start, evict_number; /* an _EVICT that is proposed */
 bit evict_all;
 byte take_start, take_serial;   /* a _TAKE that is proposed */
@@ -121,6 +133,7 @@ byte unadopted;                 /* the tickets of scripts, until the front hears
 /* The bucket. */
 typedef Tickets {
     byte waiting, filled;
+    byte noted;                 /* a part of `filled` */
     byte value[SERIALS]         /* the call while it waits; then an element, or the call to ask for next */
 };
 Tickets rows, copy;             /* copy: at the target of a move */
@@ -130,6 +143,9 @@ byte session_start, session_number, evictions;
 byte source, target;            /* target: the destination of BLMOVE, or the pending entries of the group */
 byte awaited;                   /* the index of waiting tickets, in memory */
 byte room = BUDGET;             /* in the entry that is applied */
+mtype = { WITH, WITHOUT };
+mtype mark;                     /* whether the queue has notes; 0 while that is unknown */
+byte returns[ELEMENTS], dead;   /* the counts, and the dead list */
 
 /* An entry from a write set: each push is a request. A script pops behind them, or within the last one. */
 byte executed, popped;
@@ -138,19 +154,25 @@ bit joined;
 /* For the checks. */
 byte pushed, sent, kept, taken; /* kept: by a worker. taken: by a script, or out of the destination */
 byte in_tickets, returned, risked;      /* returned: after it was sent. risked: confirmed, and not yet sent */
+byte recorded;                  /* the elements whose note was applied since they last left the queue */
+byte abandoned[ELEMENTS];       /* how often a worker has left or stalled for good, while the front was sound */
+bit has_had_note;
 byte since[SERIALS];            /* XREAD: the call that the front has first learnt for this client */
 byte calls = CALLS, restarts = RESTARTS, evicts = EVICTIONS, terms = LEADS, moves = MOVES, scripts = SCRIPTS;
 byte takes = TAKES;
-byte i, j, k, e, gone;             /* 0 between steps */
+byte i, j, k, e, gone, counted; /* 0 between steps */
 
 /* ---- The state machine ---- */
 
 #define supply(c)     (COMMAND == XREAD -> source & ~(c) : source)
 #define element_of(s) (has(rows.filled, s) && rows.value[s] < CALL -> rows.value[s] : 0)
+#define unnoted_of(s) (has(rows.noted, s) -> 0 : element_of(s))
+#define index_of(element) ((element) >> 1)      /* of at most two elements */
 
 inline put(s, waits, fills, what) {
     rows.waiting = rows.waiting & ~one(s) | waits << s;
     rows.filled = rows.filled & ~one(s) | fills << s;
+    rows.noted = rows.noted & ~one(s);
     rows.value[s] = what;
     awaited = awaited & ~one(s) | waits << s;
     dirty = dirty | copying << s
@@ -168,6 +190,7 @@ inline fill(s) {
         e = oldest(supply(rows.value[s]));
         printf("group: fills ticket %d with element %d\n", s, e);
         put(s, 0, 1, e);
+        recorded = recorded & ~e;
         when(COMMAND != XREAD, source = source & ~e);
         when(COMMAND == BLMOVE || COMMAND == XREADGROUP, target = target | e)
     fi
@@ -185,18 +208,50 @@ inline issue(s, its_call) {
     fi
 }
 
+/* The HSET of a task's tag. Its ticket stays, because its reply may be unsent. */
+inline note(element) {
+    printf("group: applies the note of element %d\n", element);
+    kept = kept | element; recorded = recorded | element; returns[index_of(element)] = 0;
+    each(j) {
+        if
+        :: unnoted_of(j) == element ->
+            rows.noted = rows.noted | one(j); dirty = dirty | copying << j;
+            mark = WITH; has_had_note = 1
+        :: else
+        fi
+    }
+    j = 0
+}
+
+/* Count the return of the task `e`. If that is one too many, set it aside, and clear `e`. */
+inline count_return() {
+    returns[index_of(e)]++;
+    assert(returns[index_of(e)] <= abandoned[index_of(e)]);
+    if
+    :: returns[index_of(e)] > (mark == WITH -> MAX_RETURNS : 1) ->
+        printf("group: sets element %d aside\n", e);
+        assert(abandoned[index_of(e)] > (has_had_note -> MAX_RETURNS : 1));
+        dead = dead | e; e = 0;
+        when(!mark, mark = WITHOUT)
+    :: else
+    fi
+}
+
 inline take_back(is_eviction) {
     each(j) {
-        e = (has(gone, j) -> element_of(j) : 0);
+        e = (has(gone, j) -> unnoted_of(j) : 0);
+        when(e && has(counted, j), count_return());
         if
         :: e && (COMMAND == BLPOP || COMMAND == BLMOVE && target & e) ->
             printf("group: returns element %d of ticket %d\n", e, j);
+            assert(!(recorded & e));
             source = source | e; target = target & ~e;
             when(is_eviction, returned = returned | sent & e)
         :: else
         fi;
         when(has(gone & (rows.waiting | rows.filled), j), delete(j))
     }
+    counted = 0;
     gone = 0;
     serve()
 }
@@ -205,11 +260,12 @@ inline take_back(is_eviction) {
 inline end_entry() {
     in_tickets = 0;
     each(i) {
-        assert(COMMAND != BLPOP || !(in_tickets & element_of(i)));
-        in_tickets = in_tickets | element_of(i);
+        assert(COMMAND != BLPOP || !(in_tickets & unnoted_of(i)));
+        in_tickets = in_tickets | unnoted_of(i);
         if
         :: session_start == start && has(rows.filled & (blocked | unadopted), i) ->
-            delivered[evictions] = delivered[evictions] | one(i); reply[i] = rows.value[i]
+            delivered[evictions] = delivered[evictions] | one(i); reply[i] = rows.value[i];
+            when(mark == WITHOUT, unheld = unheld | one(i))
         :: else
         fi
     }
@@ -228,8 +284,9 @@ inline apply(its_start, n) {
         when(its_start != session_start, gone = 255; take_back(true); evictions = 0);
         session_start = its_start; session_number = m.number;
         each(i) { when(has(m.new & ~(rows.waiting | rows.filled), i), issue(i, m.call[i])) }
+        when(TASKS && !mark && m.done & rows.filled & ~rows.noted, mark = WITHOUT);
         each(i) { when(has(m.done & rows.filled | m.leave & rows.waiting, i), delete(i)) }
-        gone = m.back; take_back(false);
+        gone = m.back; counted = m.unnoted; take_back(false);
         end_entry()
     :: else
     fi
@@ -298,6 +355,10 @@ end:
        }
     :: d_step { log_is_free && evict_start -> evict() }
     :: d_step { log_is_free && take_start -> take() }
+    :: d_step { log_is_free && late_notes ->
+        k = oldest(late_notes); late_notes = late_notes & ~k;
+        note(k); k = 0; end_entry()
+       }
     :: d_step { log_is_free && unpushed -> e = oldest(unpushed); push(e); serve(); end_entry() }
     :: d_step { log_is_free && COMMAND == BLMOVE && target ->
         printf("group: removes element %d from the destination\n", oldest(target));
@@ -377,7 +438,7 @@ inline ask(c, its_since) {
 
 inline forget(s) {
     blocked = blocked & ~one(s); expired = expired & ~one(s); confirming = confirming & ~one(s);
-    call[s] = 0; since[s] = 0; count[s] = 0; reply[s] = 0;
+    call[s] = 0; since[s] = 0; count[s] = 0; reply[s] = 0; unheld = unheld & ~one(s);
     for (j : 0 .. COUNTS - 1) { delivered[j] = delivered[j] & ~one(s) }
     j = 0
 }
@@ -409,7 +470,7 @@ inline send(s) {
 }
 
 inline forget_grace() {
-    grace = 0; job = 0; worker = 0; probe = 0; failed = 0; noted = 0
+    grace = 0; job = 0; worker = 0; probe = 0; failed = 0; held = 0
 }
 
 inline forget_followed() {
@@ -425,6 +486,12 @@ inline report(is_done) {
     forget_grace()
 }
 
+inline report_unnoted() {
+    abandoned[index_of(job)]++;
+    next.unnoted = next.unnoted | grace;
+    report(false)
+}
+
 inline adopt(s) {
     printf("front: adopts ticket %d\n", s);
     unadopted = unadopted & ~one(s);
@@ -433,7 +500,7 @@ inline adopt(s) {
 }
 
 inline clear(it) {
-    it.new = 0; it.done = 0; it.back = 0; it.leave = 0;
+    it.new = 0; it.done = 0; it.back = 0; it.leave = 0; it.unnoted = 0;
     each(i) { it.call[i] = 0 }
     i = 0
 }
@@ -479,6 +546,7 @@ end:
     :: d_step { !in_flight && message_is_due ->
         flight.number++;
         flight.new = next.new; flight.done = next.done; flight.back = next.back; flight.leave = next.leave;
+        flight.unnoted = next.unnoted;
         each(i) { flight.call[i] = next.call[i] }
         clear(next);
         when(probe == PROBE_DUE, probe = PROBE_SENT);
@@ -527,7 +595,10 @@ inline take_reply(c) {
         blocked = blocked & ~one(s); confirming = confirming | one(s)
     :: reply[s] < CALL && !NEVER && lease ->
         if
-        :: GRACES -> grace = one(s); job = reply[s]; worker = UNACKNOWLEDGED
+        :: GRACES ->
+            grace = one(s); job = reply[s]; worker = UNACKNOWLEDGED;
+            held = TASKS && !has(unheld, s);
+            when(TASKS && mark == WITHOUT && !held, kept = kept | job)      /* it is no longer protected */
         :: else -> next.done = next.done | one(s)
         fi;
         send(s)
@@ -573,8 +644,17 @@ end:
     :: d_step { worker == STALLED -> printf("worker: is killed\n"); worker = KILLED }
     :: d_step { followed && !arrived -> arrived = 1; kept = kept | followed_job }
     :: d_step { worker == UNREAD -> worker = RELAYED }
-    :: d_step { worker == RELAYED -> printf("worker: is answered\n"); worker = ENDED; noted = 1; kept = kept | job }
+    :: d_step { worker == RELAYED && log_is_free ->
+        printf("worker: is answered\n");
+        worker = ENDED; kept = kept | job;
+        when(GRACES == NOTES, note(job); end_entry())
+       }
     :: d_step { is_asking && failed -> printf("worker: drops element %d\n", job); worker = ENDED }
+    :: d_step { GRACES == NOTES && is_asking ->
+        printf("worker: its note fails at another node, so it hangs up\n");
+        worker = KILLED; late_notes = late_notes | job
+       }
+    :: d_step { TASKS && worker == ENDED -> printf("worker: leaves\n"); worker = KILLED }
     od
 }
 
@@ -585,9 +665,11 @@ end:
     :: d_step { grace && !probe -> printf("front: the grace ends by time or hang-up\n"); probe = PROBE_DUE }
     :: d_step { failed -> report(false) }
     :: d_step { probe && worker == UNACKNOWLEDGED -> report(false) }    /* after 10 s, or the connection's end */
-    :: d_step { !failed && worker != UNACKNOWLEDGED && probe == PROBE_ANSWERED && worker != RELAYED &&
-                (GRACES != NOTES || noted) -> report(true) }
-    :: d_step { worker == KILLED -> report(false) }
+    :: d_step { !failed && worker != UNACKNOWLEDGED && probe == PROBE_ANSWERED && worker != RELAYED && !held ->
+        report(true)
+       }
+    :: d_step { held && !failed && worker == KILLED -> report_unnoted() }
+    :: d_step { held && !failed && worker == STALLED -> report_unnoted() }      /* after 15 minutes */
     :: d_step { followed && arrived -> next.done = next.done | followed; forget_followed() }
     :: d_step { followed && !arrived ->     /* after 10 s, or the connection's end */
         next.back = next.back | followed; returned = returned | followed_job; forget_followed()
@@ -600,6 +682,7 @@ end:
 inline copy_rows(from, to, set) {
     to.waiting = to.waiting & ~set | from.waiting & set;
     to.filled = to.filled & ~set | from.filled & set;
+    to.noted = to.noted & ~set | from.noted & set;
     each(i) { when(has(set, i), to.value[i] = from.value[i]) }
     i = 0
 }
@@ -618,7 +701,7 @@ end:
         awaited = rows.waiting;
         end_entry();
         each(i) { copy.value[i] = 0 }
-        i = 0; copy.waiting = 0; copy.filled = 0; copying = 0; dirty = 0; leads = 0
+        i = 0; copy.waiting = 0; copy.filled = 0; copy.noted = 0; copying = 0; dirty = 0; leads = 0
        }
     od
 }
@@ -629,7 +712,7 @@ end:
 #define stored_once (!(source & (target | taken | (COMMAND == BLPOP -> in_tickets : 0))))
 
 /* An element in the destination of BLMOVE that no ticket has, and no worker keeps, counts as lost. */
-#define none_is_lost (!(pushed & ~(source | taken | (is_stream -> target : in_tickets | kept | risked))))
+#define none_is_lost (!(pushed & ~(source | taken | (is_stream -> target : in_tickets | kept | risked | dead))))
 
 #define waits_in_vain(s) (s < SERIALS && has(rows.waiting, s) && supply(rows.value[s]))
 #define all_are_served (!(waits_in_vain(0) || waits_in_vain(1) || waits_in_vain(2) || \
@@ -641,9 +724,13 @@ end:
 #define only_waits (!(rows.filled | expired | confirming) && !(redirects && blocked))
 #define tickets_match (!is_at_rest || rows.waiting == blocked && only_waits)
 
+#define returns_are_bounded (!(returns[0] > (GRACES == NO_NOTES -> 1 : MAX_RETURNS) && !has(dead, 0)))
+#define mark_is_right (has_had_note == (mark == WITH) && (!dead || mark))
+
 active proctype Truth() {
 end:
-    atomic { !(stored_once && none_is_lost && all_are_served && tickets_match) ->
-        assert(stored_once); assert(none_is_lost); assert(all_are_served); assert(tickets_match)
+    atomic { !(stored_once && none_is_lost && all_are_served && tickets_match && returns_are_bounded && mark_is_right) ->
+        assert(stored_once); assert(none_is_lost); assert(all_are_served); assert(tickets_match);
+        assert(returns_are_bounded); assert(mark_is_right)
     }
 }
