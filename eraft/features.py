@@ -55,3 +55,5 @@ SENTINEL_SETTINGS: Final = 6  # the settings `sentinel-names` and `sentinel-logi
 ARCHIVED_REPLICAS: Final = 6  # an archive names the replicas that were read
 SCANNED_SCORES: Final = 6  # ZSCAN prints them as Redis 7.4; a token may cache that text
 SHARED_NOTES: Final = 6  # nodes tell of Celery's notes for jobs that others have delivered
+
+COUNTED_RETURNS: Final = 7  # groups see Celery's notes, count returns, and set jobs aside

@@ -139,8 +139,12 @@ ENTRY_TICKET_BYTES = 16 * MIB  # of replies that an entry puts into tickets; log
 TICKET_GRACE_S = 0.5  # from a reply to its confirmation, unless the client pops again before
 TICKET_STALL_S = 3.75  # from a reply, after which its worker may have timed out, with any patience
 TICKET_UNACKNOWLEDGED_S = 10.0  # without progress of a reply, after which its connection is reset
-TICKET_NOTE_S = 900.0  # for Celery's note; at a frozen node, a worker waits a dozen times 70 s
-PRESUMED_RETURNS = 10  # of a job by one front, whose workers have never noted one
+# A held task of Celery returns if it has no note after so long. The time is generous, because a
+# worker whose note goes to a frozen node waits for about a dozen timeouts of 70 s.
+TICKET_NOTE_S = 900.0
+# The return of a job that its worker did not finish reading counts only from this size on. Logs
+# depend on it.
+COUNTED_JOB_BYTES = 16 * KIB
 TICKET_HEARTBEAT_S = 1.0  # between the messages of a front that has tickets at another node
 EVICT_WAITING_S = 3.0  # of silence, after which the tickets of a front wait no longer
 TICKET_LEASE_S = 8.0  # from a message that was answered, in which a front may send popped elements

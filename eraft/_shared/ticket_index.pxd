@@ -2,7 +2,7 @@ cimport cython
 from libc.stdint cimport int64_t, uint64_t
 
 
-cdef object _WAITING
+cdef object _WAITING, _UNNOTED
 cdef Py_ssize_t _HEAD_BYTES
 
 cdef class _Bucket
@@ -10,7 +10,7 @@ cdef class _Bucket
 
 @cython.final
 cdef class Call:
-    cdef readonly bytes encoded, tag, command
+    cdef readonly bytes encoded, tag, command, counts_key, marks_key
     cdef readonly object args, request
     cdef readonly tuple conditions, sources
     cdef readonly int64_t keys
@@ -22,7 +22,9 @@ cdef class Ticket:
     cdef readonly object bucket, slot, node, serial
     cdef readonly Call call
     cdef public uint64_t place, expiry_ms
+    cdef public int64_t reply_bytes
     cdef public object state
+    cdef public bytes delivery_tag, queue
     cdef readonly bytes key
     cdef dict _of_front
     cdef Ticket _earlier, _later
@@ -44,10 +46,10 @@ cdef class _Bucket:
 @cython.final
 cdef class TicketIndex:
     cdef readonly object ending
-    cdef readonly list filled
+    cdef readonly list filled, noted
     cdef public uint64_t entry_index
     cdef public int64_t entry_bytes
-    cdef readonly dict of_fronts
+    cdef readonly dict of_fronts, unnoted
     cdef readonly int64_t waiting, keys
     cdef object _rows, _read_call, _put_row
     cdef Call _last_call
@@ -61,7 +63,7 @@ cdef class TicketIndex:
 
     cpdef bint holds(self, Ticket ticket) except -1
 
-    @cython.locals(bucket=_Bucket)
+    @cython.locals(bucket=_Bucket, ticket=Ticket)
     cpdef restore(self, number, list tickets)
 
     @cython.locals(tickets=dict, bucket=_Bucket)
@@ -76,6 +78,12 @@ cdef class TicketIndex:
     cpdef leave_lines(self, Ticket ticket)
 
     cdef mark_settled(self, Ticket ticket, state)
+    cdef _await_note(self, Ticket ticket)
+
+    @cython.locals(tickets=list)
+    cdef _end_wait_for_note(self, Ticket ticket)
+
+    cdef mark_restated(self, Ticket ticket, state)
 
     @cython.locals(row=bytes)
     cpdef bytes reply(self, Ticket ticket)

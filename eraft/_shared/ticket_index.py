@@ -43,9 +43,14 @@ class State(IntEnum):
     LASTING = 4
     """Filled by a move of an element that an eviction could not undo. The move must not be
     repeated."""
+    UNNOTED = 5
+    """Filled with a message of Celery, whose note has not come: see `shardkv.tickets.notes`."""
+    NOTED = 6
+    """That note has come. The message never returns to its key, but the reply may be unsent."""
 
 
 _WAITING: Final = State.WAITING
+_UNNOTED: Final = State.UNNOTED
 
 
 class Answer(NamedTuple):
@@ -65,6 +70,8 @@ class Rows(Protocol):
     data_prefix: bytes
     awaited: dict[bytes, Any]
     signalled: dict[bytes, None]
+    unnoted: dict[tuple[int, bytes], list[Any]]
+    noted: list[tuple[int, bytes]]
     key_index: Any
 
     def get(self, key: bytes) -> bytes | None: ...
@@ -84,6 +91,8 @@ class Call:
         sources: tuple[bytes, ...],
         keys: int,
         is_move: bool,
+        counts_key: bytes,
+        marks_key: bytes,
     ) -> None:
         self.encoded, self.tag, self.command = encoded, tag, encoded[len(tag) :]
         self.args, self.is_move = args, is_move
@@ -95,6 +104,10 @@ class Call:
         """The row keys from which the command pops elements that can be returned, in its order."""
         self.keys = keys
         """The number of keys that the call counts towards limits.WAITED_KEYS."""
+        self.counts_key = counts_key
+        """The stored key of the counts of returns; empty without `sources`."""
+        self.marks_key = marks_key
+        """The stored key of the marks of queues; empty unless the call can await a note."""
 
 
 class Ticket:
@@ -117,6 +130,12 @@ class Ticket:
         self.state = _WAITING
         self.expiry_ms = 0
         """The expiry time of the key from which the command has popped, 0 for none."""
+        self.reply_bytes = 0
+        """The size of its encoded reply."""
+        self.delivery_tag = b""
+        """The tag of its message while it is UNNOTED, and otherwise empty."""
+        self.queue = b""
+        """The key from which that message was popped, as clients know it."""
         self.key = b""
         """The key of the ticket's row, which is set when the ticket enters an index."""
         self._of_front: dict[int, Ticket]
@@ -166,7 +185,8 @@ class _Bucket:
 class TicketIndex:
     """The tickets of one replica, by bucket, by front, and by the keys that they wait for.
 
-    The last of these is `rows.awaited`, which maps a row key and a condition to a `Line`.
+    The last of these is `rows.awaited`, which maps a row key and a condition to a `Line`. The
+    UNNOTED tickets are also in `rows.unnoted`, by their delivery tags.
 
     `read_call` and `put_row` are `calls.read` and `Records.put_row` of `eraft.shardkv.tickets`,
     which this layer cannot import.
@@ -195,7 +215,11 @@ class TicketIndex:
         self._rows, self._awaited = rows, rows.awaited
         self._prefix = prefix
         self._buckets: dict[int, _Bucket] = {}
+        self.unnoted = rows.unnoted
+        self.noted = rows.noted
         rows.awaited.clear()
+        rows.unnoted.clear()
+        rows.noted.clear()
 
     def read(self, encoded: bytes) -> Call:
         """Decode the call of a new ticket. Workers repeat theirs, so the last one is cached."""
@@ -228,6 +252,8 @@ class TicketIndex:
             self._add(bucket, self.of_fronts.setdefault((number, ticket.node), {}), ticket)
             if ticket.state is _WAITING:
                 self.enter_lines(ticket)
+            elif ticket.state is _UNNOTED:
+                self._await_note(ticket)
 
     def issue(self, number: int, node: int, serial: int, call: Call) -> Ticket | None:
         """Return a new ticket, for `wait` or `settle`; None if its serial number is taken."""
@@ -283,7 +309,10 @@ class TicketIndex:
                     del awaited[row_key]
 
     def settle(self, ticket: Ticket, state: State, reply: bytes) -> None:
-        """Write a ticket that is in no line with its reply, and give it the next place."""
+        """Write a ticket that is in no line with its reply, and give it the next place.
+
+        For UNNOTED, the caller has set its `delivery_tag` and its `queue`.
+        """
         self.mark_settled(ticket, state)
         self._put(ticket, reply)
 
@@ -295,11 +324,31 @@ class TicketIndex:
         bucket.unlink(ticket)
         bucket.append(ticket)
         self.filled.append(ticket)
+        if state is _UNNOTED:
+            self._await_note(ticket)
+
+    def _await_note(self, ticket: Ticket) -> None:
+        self.unnoted.setdefault((ticket.bucket, ticket.delivery_tag), []).append(ticket)
+
+    def _end_wait_for_note(self, ticket: Ticket) -> None:
+        name = ticket.bucket, ticket.delivery_tag
+        tickets = self.unnoted[name]
+        if len(tickets) == 1:
+            del self.unnoted[name]
+        else:
+            tickets.remove(ticket)
+        ticket.delivery_tag = b""
 
     def restate(self, ticket: Ticket, state: State) -> None:
         """Change the state of a ticket that has a reply."""
-        reply, ticket.state = self.reply(ticket), state
-        self._put(ticket, reply)
+        self.mark_restated(ticket, state)
+        self._put(ticket, self.reply(ticket))
+
+    def mark_restated(self, ticket: Ticket, state: State) -> None:
+        """Do the part of `restate` that changes no row."""
+        if ticket.state is _UNNOTED:
+            self._end_wait_for_note(ticket)
+        ticket.state = state
 
     def reply(self, ticket: Ticket) -> bytes:
         """Return the reply of a ticket that does not wait."""
@@ -318,6 +367,8 @@ class TicketIndex:
         assert bucket is not None, "the index holds it"
         if ticket.state is _WAITING:
             self.leave_lines(ticket)
+        elif ticket.state is _UNNOTED:
+            self._end_wait_for_note(ticket)
         del tickets[ticket.serial]
         bucket.unlink(ticket)
         heappush(bucket.free_slots, ticket.slot)
@@ -331,6 +382,7 @@ class TicketIndex:
         head = HEAD.pack(
             ticket.state, ticket.node, ticket.serial, ticket.place, ticket.expiry_ms, len(call)
         )
+        ticket.reply_bytes = len(reply)
         self._put_row(ticket.key, head + call, reply)
 
 

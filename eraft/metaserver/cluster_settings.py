@@ -14,7 +14,7 @@ from eraft.errors import ProtocolError
 from eraft.metaserver import cache_databases as caches
 from eraft.metaserver import watched_queues as watched
 from eraft.metaserver.libraries import read_text
-from eraft.metaserver.setting_values import InvalidValue, Read, names, one_of, yes_or_no
+from eraft.metaserver.setting_values import InvalidValue, Read, names, number, one_of, yes_or_no
 
 ALL_CLASSES: Final = "g$lshzxetd"
 """The classes of keyspace notifications that the flag A stands for."""
@@ -170,6 +170,15 @@ class ClusterSettings:
         "the databases that are [caches](../operate/caches.md), with their sizes, as in `1=2gb`",
         takes=caches.read,
         lacking=b"cache databases",
+    )
+    max_returns: int = _setting(
+        10,
+        b"max-returns",
+        features.COUNTED_RETURNS,
+        "how often a job that its workers fail to take returns, before it is"
+        " [set aside](../guarantees/jobs.md#jobs-that-are-set-aside)",
+        takes=number(1, 1_000_000_000),
+        lacking=b"counted returns",
     )
 
 

@@ -240,6 +240,7 @@ class Node:
     def leave(self) -> None:
         """Prepare to stop: hand over the groups, and in standalone mode the clients."""
         self.availability.stopping = True
+        self.service.tickets.graces.review()
         for client in self.service.clients.values():
             client.session.patience_s = 0.0
         self.leadership.leave()

@@ -1,10 +1,12 @@
 """The settings on which the effect of logged commands depends. They are in the log themselves.
 
-    _CONFIG protocol budget
+    _CONFIG protocol budget [returns]
 
 Nodes learn a new version of the config table at different times, and have settings of their own.
-So commands go by this META row alone, which changes at the same entry on all replicas. `protocol`
+So commands go by two META rows alone, which change at the same entry on all replicas. `protocol`
 is the version that the cluster uses, and `budget` is in bytes: see `eraft.shardkv.types.budget`.
+`returns` is `ReplicaRows.max_returns`. It exists from features.COUNTED_RETURNS on, and has a row of
+its own.
 """
 
 import struct
@@ -19,42 +21,49 @@ CONFIG: Final = b"_CONFIG"
 
 _NAME: Final = b"config"
 _ROW: Final = struct.Struct(">QQ")
+_RETURNS_NAME: Final = b"returns"
+_RETURNS_ROW: Final = struct.Struct(">Q")
+_ROW_BYTES: Final = {_NAME: _ROW.size, _RETURNS_NAME: _RETURNS_ROW.size}
 _MALFORMED: Final = error(b"malformed _CONFIG")
 
 
 def load(rows: ReplicaRows) -> None:
-    """Set `rows.protocol` and `rows.budget_bytes` from the row, if there is one."""
-    row = rows.meta(_NAME)
-    if row is not None:
+    """Set `rows.protocol`, `rows.budget_bytes` and `rows.max_returns`, if they were logged."""
+    if (row := rows.meta(_NAME)) is not None:
         rows.protocol, rows.budget_bytes = _ROW.unpack(row)
+    if (row := rows.meta(_RETURNS_NAME)) is not None:
+        (rows.max_returns,) = _RETURNS_ROW.unpack(row)
 
 
-def due(rows: ReplicaRows, protocol: int, budget_bytes: int) -> list[list[bytes]]:
-    """Return the command that logs the leader's values, none if the row has them."""
+def due(rows: ReplicaRows, protocol: int, budget_bytes: int, max_returns: int) -> list[list[bytes]]:
+    """Return the command that logs the leader's values, none if the rows have them."""
     protocol = max(protocol, rows.protocol)  # a new leader may have an older config table
-    if protocol < features.GROUP_CONFIG or (protocol, budget_bytes) == (
-        rows.protocol,
-        rows.budget_bytes,
-    ):
+    wanted = [protocol, budget_bytes]
+    logged = [rows.protocol, rows.budget_bytes]
+    if protocol >= features.COUNTED_RETURNS:
+        wanted.append(max_returns)
+        logged.append(rows.max_returns)
+    if protocol < features.GROUP_CONFIG or wanted == logged:
         return []
-    return [[CONFIG, b"%d" % protocol, b"%d" % budget_bytes]]
+    return [[CONFIG, *(b"%d" % it for it in wanted)]]
 
 
 def execute(rows: ReplicaRows, args: list[bytes]) -> bytes:
     """Execute `_CONFIG`. The protocol never falls."""
-    protocol, budget_bytes = map(parse_int, args[1:]) if len(args) == 3 else (None, None)
-    if (
-        protocol is None
-        or budget_bytes is None
-        or protocol < features.GROUP_CONFIG
-        or budget_bytes < 1
-    ):
+    numbers = [it for it in map(parse_int, args[1:]) if it is not None and it >= 0]
+    if len(numbers) != len(args) - 1 or len(numbers) < 2:
+        return _MALFORMED
+    protocol, budget_bytes, *returns = numbers
+    max_extra = 1 if protocol >= features.COUNTED_RETURNS else 0
+    if protocol < features.GROUP_CONFIG or budget_bytes < 1 or len(returns) > max_extra:
         return _MALFORMED
     rows.set_meta(_NAME, _ROW.pack(max(protocol, rows.protocol), budget_bytes))
+    if returns:
+        rows.set_meta(_RETURNS_NAME, _RETURNS_ROW.pack(*returns))
     load(rows)
     return resp.OK
 
 
 def readable(name: bytes, row: bytes) -> bool:
     """Return whether a META row from another node could be loaded."""
-    return name != _NAME or len(row) == _ROW.size
+    return name not in _ROW_BYTES or len(row) == _ROW_BYTES[name]

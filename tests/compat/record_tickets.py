@@ -1,12 +1,16 @@
 """The entries of tickets, for `record.py`."""
 
+from itertools import count
+
+from eraft import features, limits
 from eraft._impl import resp
 from eraft.node.tickets import ticket_frames
 from eraft.shardkv.tickets import calls, messages, takes
-from eraft.shardkv.tickets.messages import Extent, Head
+from eraft.shardkv.tickets.messages import Cause, Extent, Head
 from tests.compat.entries import Entry
 from tests.compat.record_batches import BUCKET, TAG, batch, encoded
 from tests.compat.recorded import Recorded
+from tests.jobs.payloads import tag, tagged_celery
 from tests.shardkv.mover import Mover
 
 WAITING = (
@@ -76,4 +80,34 @@ def tickets_of_ranges() -> list[Entry]:
     return group.entries
 
 
-PARTS = (tickets, tickets_of_scripts, tickets_of_ranges)
+def notes_and_returns() -> list[Entry]:
+    """Tasks that are noted, confirmed without a note or set aside, and jobs that stay unread."""
+    group = Recorded("notes and returns")
+    group.configure(protocol=features.COUNTED_RETURNS, max_returns=2)
+    numbers = count(1)
+
+    def pop(line: str) -> int:
+        number = next(numbers)
+        group.entry(message(Head(BUCKET, 1, 1, number, 0), line))
+        return 100 * number
+
+    def report(**lists: list[int]) -> None:
+        group.entry(message(Head(BUCKET, 1, 1, next(numbers), 0), **lists))
+
+    for queue in b"noted", b"confirmed", b"new":
+        group.entry([b"LPUSH", TAG + queue, *map(tagged_celery, range(3))])
+    serial = pop("BRPOP #noted #other 0")
+    group.entry([b"HSET", TAG + b"unacked", tag(0), b"[%b]" % tagged_celery(0)])
+    report(back=[serial | Cause.UNNOTED])
+    report(done=[pop("BRPOP #confirmed 0")])
+    for line in *["BRPOP #noted 0"] * 4, *["BLPOP #new 0"] * 2:
+        report(back=[pop(line) | Cause.UNNOTED])
+    large = b"x" * limits.COUNTED_JOB_BYTES
+    group.entry([b"ZADD", TAG + b"z", b"1.5", large, b"2", b"small"], [b"RPUSH", TAG + b"l", large])
+    for line in *["BZMPOP 0 1 #z MIN COUNT 2"] * 3, "BLMOVE #l #m LEFT LEFT 0":
+        report(back=[pop(line) | Cause.UNREAD])
+    report(done=[pop("BLPOP #l 0")])
+    return group.entries
+
+
+PARTS = (tickets, tickets_of_scripts, tickets_of_ranges, notes_and_returns)

@@ -51,10 +51,15 @@ class Group:
         return replies
 
     def configure(
-        self, budget_bytes: int = limits.GATHERED_BYTES, protocol: int = PROTOCOL
+        self,
+        budget_bytes: int = limits.GATHERED_BYTES,
+        protocol: int = PROTOCOL,
+        max_returns: int | None = None,
     ) -> None:
         """Log a protocol and a memory budget, as a leader does."""
         config = [group_config.CONFIG, b"%d" % protocol, b"%d" % budget_bytes]
+        if max_returns is not None:
+            config.append(b"%d" % max_returns)
         assert self.entry(config) == [resp.OK]
 
     def execute(self, *args: bytes | str | int) -> Any:

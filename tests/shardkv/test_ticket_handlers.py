@@ -11,8 +11,10 @@ from eraft._pure.kv import apply as pure
 from eraft.shardkv import batches, transactions
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.tickets import messages
+from eraft.shardkv.tickets.messages import Cause
 from eraft.shardkv.tickets.ticket_table import LATE, TicketTable
 from tests.hot.parsing import command
+from tests.jobs.payloads import tag, tagged_celery
 from tests.shardkv.group import Group
 from tests.shardkv.mover import Mover
 from tests.shardkv.ticket_front import BUCKET, TAG, Front, words
@@ -29,20 +31,38 @@ WRITES = """
     XGROUP|CREATE CREATE $x h 0 MKSTREAM | XGROUP|DESTROY DESTROY $x g | XTRIM $x MAXLEN 0 | DEL $c
     PEXPIRE $a 100 | PEXPIRE $b 100 | SET $c text | RENAME $b $a | LMOVE $a $c LEFT LEFT | SADD $c 1
 """
+CELERY = """
+    LPUSH $a TASK | LPUSH $a TASK TASK | RPUSH $b TASK | LPUSH $a RESULT | LPUSH $b LARGE
+    HSET $unacked TAG NOTE | HMSET $unacked TAG NOTE a b | HSET $unacked TAG TASK | DEL $a
+    HSET $unacked TAG NOTE | HSET $unacked TAG NOTE | HSET $unacked TAG NOTE | HSET $a TAG NOTE
+    DEL $eraft:notes | HSET $eraft:notes a 0 | SET $eraft:notes text | DEL $eraft:notes $b
+"""
+"""The writes of the seeds with tasks. There are only a few tags, so that notes find them."""
 
 
 def lines(text):
     return [it.strip() for line in text.strip().splitlines() for it in line.split(" | ")]
 
 
-def draw_write(rng, depth=0):
+def fill(rng, word):
+    number = rng.randrange(4)
+    return {
+        b"TASK": tagged_celery(number),
+        b"RESULT": tagged_celery(number).replace(b'"task"', b'"kind"'),
+        b"LARGE": b"x" * (limits.COUNTED_JOB_BYTES + number % 2),
+        b"TAG": tag(number),
+        b"NOTE": b"[%b]" % tagged_celery(number),
+    }.get(word, word)
+
+
+def draw_write(rng, writes, depth=0):
     if depth < 2 and rng.random() < 0.15:
-        inner = b"".join(command(*draw_write(rng, 2)) for _ in range(rng.randint(1, 4)))
+        inner = b"".join(command(*draw_write(rng, writes, 2)) for _ in range(rng.randint(1, 4)))
         return [transactions.EXEC, TAG, b"", inner]
-    return words(rng.choice(lines(WRITES)))
+    return [fill(rng, it) for it in words(rng.choice(writes))]
 
 
-def draw_command(rng, front):
+def draw_command(rng, front, waits, writes):
     if rng.random() < 0.01:
         return [b"FLUSHALL"]
     if rng.random() < 0.02:
@@ -50,9 +70,9 @@ def draw_command(rng, front):
     if rng.random() < 0.01:  # the front restarts
         front.head = front.head._replace(start=front.head.start + 1, number=0)
     if rng.random() < 0.4:
-        return draw_write(rng)
+        return draw_write(rng, writes)
     if rng.random() < 0.4:
-        inner = b"".join(command(*draw_write(rng)) for _ in range(rng.randint(1, 4)))
+        inner = b"".join(command(*draw_write(rng, writes)) for _ in range(rng.randint(1, 4)))
         return [batches.BATCH, TAG, batches.ID.pack(7, 1, front.index), b"", inner]
     known = [*front.tickets, 0]
     lists = {
@@ -60,23 +80,31 @@ def draw_command(rng, front):
         for name, share in (("done", 0.7), ("leave", 0.5), ("back", 0.1))
         if rng.random() < share
     }
+    if front.rows.max_returns and rng.random() < 0.5:
+        lists = {"back": [it | rng.choice([*Cause]) for it in rng.choices(known, k=2)]}
     front.serial -= front.serial > 0 and rng.random() < 0.03
     if rng.random() < 0.03 and front.head.number > 1:
         number = front.head.number + rng.choice((-2, -1, 1))
         front.head = front.head._replace(number=number, evictions=rng.randrange(2))
-    return front.message(*rng.choices(lines(WAITS), k=rng.randrange(4)), **lists)
+    return front.message(*rng.choices(waits, k=rng.randrange(4)), **lists)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
-def test_handlers_make_the_same_replies_and_rows(seed, monkeypatch):
+@pytest.mark.parametrize("has_tasks", [False, True])
+def test_handlers_make_the_same_replies_and_rows(has_tasks, seed, monkeypatch):
     monkeypatch.setattr(pure, "OK", resp.OK)
     if seed % 3 == 2:
         monkeypatch.setattr(limits, "ENTRY_TICKET_BYTES", 30)
         monkeypatch.setattr(limits, "WAITED_KEYS", 6)
     rng, fast, reference = random.Random(seed), Front(), Front()
+    waits, writes = lines(WAITS), lines(WRITES)
+    if has_tasks:
+        waits, writes = waits[:4], lines(CELERY)
+        fast.configure(max_returns=2)
+        reference.configure(max_returns=2)
     for _ in range(500):
-        commands = [draw_command(rng, fast) for _ in range(rng.randint(1, 3))]
+        commands = [draw_command(rng, fast, waits, writes) for _ in range(rng.randint(1, 3))]
         step_ms, found = rng.choice((0, 0, 1, 60)), []
         restarts = rng.random() < 0.02
         for group, implementation in ((fast, compiled), (reference, pure)):
@@ -88,7 +116,7 @@ def test_handlers_make_the_same_replies_and_rows(seed, monkeypatch):
             filled = [(it.serial, it.place) for it in table.filled]
             found.append((replies, group.rows.digest, filled, table.count(), group.replies()))
             table.filled.clear()
-            assert not group.rows.signalled
+            assert not (group.rows.signalled or group.rows.noted)
         assert found[0] == found[1], commands
     assert fast.dump() == reference.dump()
 
@@ -113,6 +141,23 @@ def test_an_ordinary_job_takes_no_step_in_python(wait, push, monkeypatch):
     front.run(push, push, push)
     front.send(wait, wait, done=[1], leave=[2, 4])
     assert [*front.tickets] == [*front.replies()] == [2, 3]
+
+
+@pytest.mark.parametrize("mark", [b"0", b"1"])
+@pytest.mark.parametrize("counts", [[], ["HSET $eraft:returns other 1"]])
+def test_an_ordinary_task_of_celery_takes_no_step_in_python(front, mark, counts, monkeypatch):
+    front.configure(max_returns=10)
+    front.run(*counts, f"HSET $eraft:notes a {mark.decode()}")
+    monkeypatch.delattr(TicketTable, "on_message")
+    monkeypatch.delattr(TicketTable, "serve")
+    front.send("BRPOP $a 0")
+    front.execute("LPUSH", TAG + b"a", tagged_celery(1))
+    assert front.rows.unnoted
+    if mark == b"1":
+        front.execute("HSET", TAG + b"unacked", tag(1), b"[%b]" % tagged_celery(1))
+        assert not front.rows.unnoted
+    front.send(done=[1])
+    assert not front.tickets
 
 
 @pytest.fixture

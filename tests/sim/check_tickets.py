@@ -12,7 +12,7 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.handlers import READS
 from eraft.shardkv.tickets import messages
-from eraft.shardkv.tickets.messages import Head
+from eraft.shardkv.tickets.messages import Cause, Head
 from eraft.shardkv.tickets.records import KINDS, Records, State, Ticket
 from eraft.shardkv.tickets.returns import Return
 from eraft.shardkv.tickets.ticket_table import TicketTable
@@ -114,11 +114,11 @@ def watching_returns(on_returned: Callable[[bytes], None]) -> AbstractContextMan
     """Call back with each element that an entry returns, when the first replica does that."""
     put_back, seen = TicketTable._return, set()
 
-    def watched(table: TicketTable, found: Return, expiry_ms: int) -> Any:
+    def watched(table: TicketTable, ticket: Ticket, found: Return, cause: Cause | None) -> Any:
         for *_, element in reversed(found.elements):
             if (event := (table._data.version, table._data.clock_ms, element)) not in seen:
                 seen.add(event)
                 on_returned(element)
-        return put_back(table, found, expiry_ms)
+        return put_back(table, ticket, found, cause)
 
     return patch.object(TicketTable, "_return", watched)

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import cache
 from typing import Any
+from unittest.mock import patch
 
 from eraft import databases, limits
 from eraft._impl import hashing
@@ -80,22 +81,28 @@ def _owned(world: World, gid: int) -> bool:
 
 @cache
 def disks_of_opened(
-    groups: int, nodes: int, replicas: int, members: int, mode: str = "cluster"
+    groups: int,
+    nodes: int,
+    replicas: int,
+    members: int,
+    mode: str = "cluster",
+    protocol: int = PROTOCOL,
 ) -> dict[int, Disk]:
-    """Return the disks of a cluster that was opened and stopped.
+    """Return the disks of a cluster that nodes of this protocol have opened, and stopped.
 
     Their segments are small, so that segments of the size that a test wants begin soon.
     """
     conditions = Conditions(segment_bytes=8 * 1024)
-    world = bootstrapped(
-        groups,
-        nodes,
-        conditions=conditions,
-        ago_ms=OPENED_AGO_MS,
-        replicas=replicas,
-        members=members,
-        mode=mode,
-    )
+    with patch.object(simulated, "PROTOCOL", protocol):
+        world = bootstrapped(
+            groups,
+            nodes,
+            conditions=conditions,
+            ago_ms=OPENED_AGO_MS,
+            replicas=replicas,
+            members=members,
+            mode=mode,
+        )
     world.tick(40)
     for node_id in world.ids:
         world.stop(node_id)
@@ -110,12 +117,14 @@ def reopened(
     replicas: int = ALL,
     members: int = 0,
     mode: str = "cluster",
+    protocol: int = PROTOCOL,
 ) -> World:
-    """Return a copy of an open cluster under these conditions, as soon as it has random leaders."""
-    disks = {
-        node_id: disk.copy(conditions)
-        for node_id, disk in disks_of_opened(groups, nodes, replicas, members, mode).items()
-    }
+    """Return a copy of an open cluster under these conditions, as soon as it has random leaders.
+
+    Its nodes are the newest, even if it still uses an older `protocol`.
+    """
+    originals = disks_of_opened(groups, nodes, replicas, members, mode, protocol)
+    disks = {node_id: disk.copy(conditions) for node_id, disk in originals.items()}
     world = World(nodes, seed, members, replace(conditions, dial_us=(0, 0)), disks)
     world.standalone = mode == databases.STANDALONE
     _elect(world, groups, lambda _, node_ids: world.rng.choice(node_ids))

@@ -14,6 +14,7 @@ from tests.sim.applications import Application
 from tests.sim.availability import FailoverCheck
 from tests.sim.caching_clients import CachingClients
 from tests.sim.check_databases import check_output, check_tags
+from tests.sim.check_tickets import watching_returns
 from tests.sim.clients import RELAYED_PATIENCE_US, SimulatedClient
 from tests.sim.cluster_clients import Client
 from tests.sim.ledger_clients import LedgerClients
@@ -21,11 +22,18 @@ from tests.sim.moving import MovingSimulation
 from tests.sim.portable_random import PortableRandom
 from tests.sim.pubsub_clients import PubSubClients
 from tests.sim.relay_faults import RelayFaults
-from tests.sim.run import Outcome, Profile, Simulation
+from tests.sim.run import CALM_TICKS, Outcome, Profile, Simulation
+from tests.sim.task_clients import TaskClients
 from tests.sim.with_types import SHORT, MovingTypesSimulation, TypesSimulation
+from tests.sim.world import TICK_US
 
-APPLICATIONS: tuple[type[Application], ...] = (LedgerClients, PubSubClients, CachingClients)
-MOVING = (0, 0, 0, 1, 2, 4)
+APPLICATIONS: tuple[type[Application], ...] = (
+    LedgerClients,
+    PubSubClients,
+    CachingClients,
+    TaskClients,
+)
+MOVING = (0, 0, 0, 1, 2, 3, 4)
 """The databases at which moves aim."""
 SMALL_BATCHES = {
     "RELAY_BATCH_BYTES": 3 * limits.RELAY_COMMAND_BYTES,
@@ -53,9 +61,11 @@ class StandaloneSimulation(Simulation):
         ]
 
     def run(self) -> Outcome:
-        with patch.object(
-            request, "log_exception", _raise
-        ):  # a real leader logs errors, and goes on
+        [tasks] = (it for it in self.applications if isinstance(it, TaskClients))
+        with (
+            patch.object(request, "log_exception", _raise),  # a real leader logs them, and goes on
+            watching_returns(tasks.on_returned),
+        ):
             return super().run()
 
     @property
@@ -84,7 +94,9 @@ class StandaloneSimulation(Simulation):
             application.stop()
         super()._recover()
         for application in self.applications:
-            self._until(application.finish, f"{type(application).__name__} are done")
+            # A new leader counts the silence of a dead front anew, before its tickets return.
+            ticks = CALM_TICKS + round(2e6 * limits.EVICT_FILLED_S / TICK_US)
+            self._until(application.finish, f"{type(application).__name__} are done", ticks)
             application.check()
 
     def _settle(self) -> None:

@@ -26,6 +26,7 @@ from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES
 
 from eraft._core.kv.key_cursor import SlowPath
 from eraft._core.wire.reply import OK, Pairs
+from eraft._shared.celery_messages import NOTE_START
 
 cdef extern from "Python.h":
     double PyOS_string_to_double(const char *text, char **end, void *overflow) except? -1
@@ -52,6 +53,7 @@ cdef struct Name:
 eraft_checksum_init()
 
 cdef object _ok = OK
+cdef bytes _note_start = NOTE_START
 cdef Bulk _nothing = Bulk(b"", 0)
 
 
@@ -133,6 +135,17 @@ cdef int64_t _ranks_between(const Bulk *ends, int64_t length, int64_t *first) ex
 
 # Hashes
 
+cdef int _signal_note(Key key, const Bulk *field) except -1:
+    """See `eraft.shardkv.types.keyspace.Data.signal_note`."""
+    cdef object bucket = read_big_endian(bulk_of(key._row_key).data + len(key._prefix), 2)
+    cdef tuple name = (bucket, field.data[:field.size])
+    if name in <dict>key._rows.unnoted:
+        (<list>key._rows.noted).append(name)
+        key._rows.signalled[key._row_key] = None
+        key.signalled = True
+    return 0
+
+
 cdef object _hset(Key key, const Bulk *args, int count):
     cdef Tree tree = key.open(HASH)
     cdef Name name
@@ -142,6 +155,10 @@ cdef object _hset(Key key, const Bulk *args, int count):
     for i in range(2, count, 2):
         added += tree.change(_hashed(key, &name, b"f", &args[i]), &args[i + 1])
     key.store(tree, HASH, b"hset")
+    if args[3].size >= len(_note_start) and not memcmp(
+        args[3].data, PyBytes_AS_STRING(_note_start), <size_t>len(_note_start)
+    ):
+        _signal_note(key, &args[2])
     return added
 
 register(b"HSET", 4, MAX_ARGS, _hset)

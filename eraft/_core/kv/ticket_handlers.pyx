@@ -1,8 +1,8 @@
-"""Compiled handlers for the ordinary steps of a ticket: it waits, is filled, and is deleted.
+"""Compiled handlers for the ordinary steps of a ticket: it waits, is filled, noted and deleted.
 
 A ticket is a blocked command, such as a worker's BRPOP, so each job takes these steps. The handler
 of `_TICKETS` issues and deletes the tickets of a front. `apply` and `_BATCH` call `serve` after a
-command has *signalled* a key, that is written one for which tickets wait.
+command has *signalled* a key, that is written one for which tickets wait, or a note of Celery.
 
 `eraft.shardkv.tickets.ticket_table` has the rules. Each step is done whole or not at all, so after
 `SlowPath` Python can continue with the next one.
@@ -16,6 +16,7 @@ from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, digest_row, read_big_endian, write_big_endian
 from eraft._core.kv.stream_handlers cimport has_new_entry
+from eraft._shared.celery_messages cimport delivery_tag, is_task
 from eraft._shared.ticket_index cimport Call, Ticket, TicketIndex
 from eraft._core.wire.checksum_h cimport eraft_checksum_init
 from eraft._core.wire.reply_codec cimport encode as encode_cached
@@ -55,8 +56,10 @@ eraft_checksum_init()
 
 cdef bytes _sessions = b"\x14"  # `eraft.storage.rows.SESSIONS`
 cdef object _WAITING = State.WAITING, _FILLED = State.FILLED
+cdef object _UNNOTED = State.UNNOTED, _NOTED = State.NOTED
+cdef bytes _with_notes = b"1"  # `eraft.shardkv.tickets.notes.WITH_NOTES`
 cdef Py_ssize_t _reply_bytes = limits.LARGE_READ_BYTES
-cdef bytes _nothing = encode_cached(NO_ARRAY)
+cdef object _nothing = NO_ARRAY
 cdef object _streams_7_4 = features.STREAMS_7_4
 
 
@@ -107,6 +110,7 @@ cdef int _put(Key key, Ticket ticket, bytes reply) except -1:
     digest = digest_row(key._digest, ticket.key, covered)
     key._change(ticket.key, covered + reply if reply else covered)
     key._digest = digest
+    ticket.reply_bytes = len(reply)
     return 0
 
 
@@ -118,14 +122,14 @@ cdef uint64_t _expiry_of_first(Key key, tuple row_keys) except? 0:
     return 0
 
 
-cdef bytes _execute(Key key, TicketIndex index, Call call):
-    """Execute the command of a ticket, and return its encoded reply."""
+cdef object _execute(Key key, TicketIndex index, Call call):
+    """Execute the command of a ticket, and return its reply."""
     cdef Bulk command = bulk_of(call.command)
     cdef Bulk[MAX_ARGS] args
     cdef const Command *found = NULL
     cdef Py_ssize_t reply_bytes = key.reply_bytes
     cdef bint answers = key.answers
-    cdef bytes tag = key.tag, reply
+    cdef bytes tag = key.tag
     cdef int count = 0
     if index.entry_index != key._version:
         index.entry_index, index.entry_bytes = key._version, 0
@@ -137,19 +141,75 @@ cdef bytes _execute(Key key, TicketIndex index, Call call):
         key.move(&args[1])
     key.answers, key.reply_bytes, key.tag = True, _reply_bytes, call.tag
     try:
-        reply = encode_cached(found.function(key, args, count))
+        return found.function(key, args, count)
     finally:
         key.answers, key.reply_bytes, key.tag = answers, reply_bytes, tag
-    index.entry_bytes += len(reply)
-    return reply
 
 
-cdef int _settle(
-    Key key, TicketIndex index, Ticket ticket, uint64_t expiry_ms, bytes reply
-) except -1:
+cdef int _settle(Key key, TicketIndex index, Ticket ticket, uint64_t expiry_ms, reply) except -1:
+    cdef bytes encoded = encode_cached(reply), tag
+    cdef object state = _FILLED
+    if ticket.call.marks_key and (tag := delivery_tag(reply)) and key._rows.max_returns:
+        ticket.delivery_tag = tag
+        ticket.queue = reply[0]
+        state = _UNNOTED
+    index.entry_bytes += len(encoded)
     ticket.expiry_ms = expiry_ms
-    index.mark_settled(ticket, _FILLED)
-    return _put(key, ticket, reply)
+    index.mark_settled(ticket, state)
+    return _put(key, ticket, encoded)
+
+
+cdef bint _exists(Key key, bytes name) except -1:
+    cdef Bulk stored = bulk_of(name)
+    key.move(&stored)
+    return key.find()
+
+
+cdef bytes _get_field(Key key, bytes name, bytes field):
+    """Return the value of a field of a hash, or None."""
+    cdef Bulk[3] args
+    cdef Py_ssize_t reply_bytes = key.reply_bytes
+    cdef bint answers = key.answers
+    args[0] = bulk_of(b"HGET")
+    args[1] = bulk_of(name)
+    args[2] = bulk_of(field)
+    key.move(&args[1])
+    key.answers, key.reply_bytes = True, _reply_bytes
+    try:
+        return find_command(args, 3).function(key, args, 3)
+    finally:
+        key.answers, key.reply_bytes = answers, reply_bytes
+
+
+cdef int _check_receipt(Key key, Ticket ticket) except -1:
+    """Raise SlowPath if the receipt for a ticket may have to reset a count of returns."""
+    cdef bytes counts_key = ticket.call.counts_key
+    if not (counts_key and _exists(key, counts_key)):
+        return 0
+    if ticket.state is not _UNNOTED:
+        raise SlowPath
+    if _get_field(key, counts_key, ticket.delivery_tag + ticket.queue) is not None:
+        raise SlowPath
+    return 0
+
+
+cdef int _take_notes(Key key, TicketIndex index) except -1:
+    """Take the usual notes: each is for one ticket, whose queue is marked already."""
+    cdef Ticket ticket
+    cdef list noted = index.noted, tickets
+    while noted:
+        tickets = index.unnoted.get(noted[len(noted) - 1])
+        if tickets is None or len(tickets) != 1:
+            raise SlowPath
+        ticket = tickets[0]
+        _begin_step(key, ())
+        if _get_field(key, ticket.call.marks_key, ticket.queue) != _with_notes:
+            raise SlowPath
+        _check_receipt(key, ticket)
+        index.mark_restated(ticket, _NOTED)
+        _put(key, ticket, index.reply(ticket))
+        noted.pop()
+    return 0
 
 
 cdef Ticket _oldest_ready(Key key, dict signalled, dict awaited):
@@ -175,15 +235,15 @@ cdef Ticket _oldest_ready(Key key, dict signalled, dict awaited):
 
 
 cdef bint serve(Key key) except -1:
-    """Fill the tickets that the signalled keys can serve; return False if Python has to finish."""
+    """Take notes, and fill the tickets of signalled keys; return False if Python has to finish."""
     cdef dict signalled = key._rows.signalled
     cdef TicketIndex index = key.tickets
     cdef uint64_t expiry_ms
     cdef Ticket ticket
-    cdef bytes reply
     if index is None:
         return False
     try:
+        _take_notes(key, index)
         while (ticket := _oldest_ready(key, signalled, key._awaited)) is not None:
             _begin_step(key, ticket.call.conditions)
             expiry_ms = _expiry_of_first(key, ticket.call.sources)
@@ -209,7 +269,6 @@ cdef int _issue(Key key, TicketIndex index, tuple front, serial, Call call) exce
     cdef tuple conditions = call.conditions
     cdef uint64_t expiry_ms
     cdef Ticket ticket
-    cdef bytes reply
     cdef bint runs_first = (
         conditions and not call.sources and call.request.has_consumer
         and key._rows.protocol >= _streams_7_4
@@ -225,12 +284,18 @@ cdef int _issue(Key key, TicketIndex index, tuple front, serial, Call call) exce
         raise SlowPath
     if runs_first:
         reply = _execute(key, index, call)
-        if reply != _nothing:
+        if reply is not _nothing:
             return _settle(key, index, index.issue(front[0], front[1], serial, call), 0, reply)
-        index.entry_bytes -= len(reply)
     ticket = index.issue(front[0], front[1], serial, call)
     index.enter_lines(ticket)
     return _put(key, ticket, b"")
+
+
+cdef int _check_marked(Key key, TicketIndex index, Ticket ticket) except -1:
+    """Raise SlowPath if the end of a ticket without its note may have to mark its queue."""
+    if _get_field(key, ticket.call.marks_key, ticket.queue) is None and is_task(index.reply(ticket)):
+        raise SlowPath
+    return 0
 
 
 cdef list _delete(Key key, TicketIndex index, tuple front, const Bulk *serials, bint spares_filled):
@@ -247,6 +312,10 @@ cdef list _delete(Key key, TicketIndex index, tuple front, const Bulk *serials, 
             spared.append(ticket.serial)
         else:
             _begin_step(key, ticket.call.conditions)
+            if ticket.state is _UNNOTED:
+                _check_marked(key, index, ticket)
+            if ticket.state is _UNNOTED or ticket.reply_bytes >= limits.COUNTED_JOB_BYTES:
+                _check_receipt(key, ticket)
             key._change(ticket.key, None)
             index.forget(ticket)
     return spared

@@ -93,7 +93,7 @@ FORWARD: Final = 29
 FORWARDED: Final = 30
 """The leader's answer: see `forwarding`."""
 NOTED: Final = 31
-"""Jobs that Celery has noted through the sender, but not popped: `eraft.node.tickets.notes`."""
+"""Tasks that Celery has noted through the sender: `eraft.node.legacy.front_notes`."""
 
 FRAME_HEADER_BYTES: Final = 8
 """Length and checksum; the kind is the first byte after this header."""

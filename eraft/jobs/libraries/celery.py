@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from base64 import b64decode
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import cache
 from typing import Any, Final
@@ -35,17 +35,6 @@ _NOTES: Final = (b"unacked", b"unacked_index", b"unacked_mutex")
 MESSAGE_START: Final = b'{"body": "'
 _TAG_START: Final = b'"delivery_tag": "'
 TAG_BYTES: Final = 36  # of a UUID
-NOTE_START: Final = b"\r\n[" + MESSAGE_START
-"""In RESP, of the value that `unacked` has for a tag: a list that begins with the message."""
-NOTE_KEY_BYTES: Final = 4096  # at most, for `unacked` with its prefix
-NOTE: Final = re.compile(
-    rb"HSET\r\n\$\d+\r\n(.{0,%d})\r\n\$%d\r\n(.{%d})\r\n\$\d+%b"
-    % (NOTE_KEY_BYTES, TAG_BYTES, TAG_BYTES, re.escape(NOTE_START))
-)
-"""Finds the key and tag of each note in RESP. Parsing all commands would cost far more."""
-REQUEUED: Final = b'"redelivered": true'
-"""In the properties of a message that kombu has moved from `unacked` back to its queue."""
-PROPERTIES_BYTES: Final = 4096  # at the end of a message; kombu writes about 120 behind that flag
 
 
 class Celery(Library):
@@ -109,21 +98,6 @@ class Celery(Library):
         if headers.get("retries"):
             return Urgency.EXCHANGE
         return Urgency.COMMAND if headers.get("parent_id") else None
-
-
-def delivery_tag(key: bytes, message: bytes) -> bytes:
-    """Return the tag by which a worker notes a popped message in `unacked`; empty without one."""
-    _, found, rest = message[-PROPERTIES_BYTES:].rpartition(_TAG_START)
-    tag, _, _ = rest.partition(b'"')
-    return tag if found and len(tag) == TAG_BYTES and not key.endswith(_CONTROL) else b""
-
-
-def is_workers_pop(command: Sequence[bytes], message: bytes) -> bool:
-    """Return whether kombu has popped a task. It also names each queue's keys for priorities."""
-    if not command or command[0].upper() != b"BRPOP" or b'"task": "' not in message:
-        return False
-    queue, *others = command[1:-1]
-    return any(it[:-2].startswith(queue) and it[-1:].isdigit() for it in others)
 
 
 def _split(message: bytes) -> tuple[Any, bytes]:

@@ -17,6 +17,7 @@ from eraft.node.events.slow_subscribers import SlowSubscribers
 from eraft.node.events.tracking.change_feed import ChangeFeed
 from eraft.node.events.tracking.change_source import ChangeSource
 from eraft.node.events.tracking.tracking_table import TrackingTable
+from eraft.node.legacy.front_notes import FrontNotes
 from eraft.node.legacy.polling import Polling
 from eraft.node.peers.channel import Channel
 from eraft.node.relay.relays import Relays
@@ -32,7 +33,6 @@ from eraft.node.session.session import Session
 from eraft.node.shards.shard_base import ShardHost
 from eraft.node.tickets.front import Front
 from eraft.node.tickets.graces import Graces
-from eraft.node.tickets.notes import Notes
 from eraft.node.tickets.ticket_server import TicketServer
 from eraft.node.tickets.verdicts import OUTAGE_ERRORS, Verdicts
 from eraft.shardkv import pubsub, scan
@@ -133,8 +133,8 @@ class Service:
         def confirms_first() -> bool:
             return context.redeliver is _NEVER
 
-        notes = Notes(router, relays, confirms_first)
-        graces = Graces(turn, self.clients, notes, self._verdicts.give)
+        self.front_notes = FrontNotes(router, relays, availability, confirms_first)
+        graces = Graces(turn, self.clients, self._verdicts.give, self.front_notes.expect)
         self.tickets = Front(router, relays, graces, confirms_first)
         self.ticket_server = TicketServer(
             turn,
@@ -150,6 +150,7 @@ class Service:
     def tick_blocked(self) -> None:
         """Let one tick pass for blocked commands, as their front and as their leader."""
         self.blocked.tick(self.turn.now_s)
+        self.front_notes.tick()
         self.tickets.tick()
         self.ticket_server.tick()
         self.polling.tick()
@@ -164,7 +165,7 @@ class Service:
         """Called with the name of a client's command, and the error that answers it."""
         self.statistics.count_error(name, reply)
         if reply.startswith(OUTAGE_ERRORS):
-            self.tickets.graces.refused_s = self.turn.now_s
+            self.tickets.graces.on_refusal()
             self._verdicts.on_error(session)
 
     def log_message(self, args: list[bytes], tag: bytes) -> list[bytes] | None:
@@ -218,7 +219,7 @@ class Service:
         fault_s = self.context.availability.fault_s
         impatient = [it for it in self.clients.values() if it.session.patience_s <= fault_s]
         if fault and any(it.session.standalone for it in impatient):
-            self.tickets.graces.refused_s = self.turn.now_s
+            self.tickets.graces.on_refusal()
             self._verdicts.on_dismissal()
         for client in impatient:
             has_more = has_graces or client.stopped or client.input_bytes

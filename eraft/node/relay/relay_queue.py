@@ -54,7 +54,7 @@ class Front(Protocol):
     channel: Channel
     is_stalled: Callable[[ReplyQueue], bool]
     on_batch_drained: Callable[[], None]
-    on_written: Callable[[int, bytes, int, list[Any], float], None]
+    on_written: Callable[[int, bytes, int, list[Any], float], None] | None
 
     def send(
         self, leader: int, attempt: AttemptId, commands: bytes, scripts: list[bytes]
@@ -466,7 +466,7 @@ class RelayQueue(Lingering):
             self._note_delay(self._turn.now_s - flight.alive_s)
         if replies:
             self._note_slow(flight, len(replies))
-        if self._kind == WRITES:
+        if self._kind == WRITES and self._front.on_written is not None:
             self._front.on_written(
                 self._database, flight.commands, flight.count, replies, flight.began_s
             )

@@ -37,8 +37,8 @@ class Relays:
     is_stalled: Callable[[ReplyQueue], bool]
     """Returns whether the connection of these pending replies has no room for further ones."""
     on_batch_drained: Callable[[], None]
-    on_written: Callable[[int, bytes, int, list[Any], float], None]
-    """Called with each answered batch of writes; `Notes` sets it."""
+    on_written: Callable[[int, bytes, int, list[Any], float], None] | None
+    """Called with each answered batch of writes. Only `FrontNotes` sets it, during an upgrade."""
     serve: Callable[[int, AttemptId, int, bytes, list[bytes]], None]
     """Gives this node a batch as its leader: the front's id, then the fields of a RELAY frame."""
 

@@ -41,10 +41,6 @@ class Availability:
         """Whether this node has been told to stop."""
         self.fault_s = 0.0
         """For how long it has had a `fault`, at the last tick."""
-        self.down: set[int] = set()
-        """The nodes that were not up at the last tick."""
-        self.changed_s = turn.now_s
-        """When a node last went down or came up."""
         self._patience_s = patience_s
         self._turn = turn
         self._router = router
@@ -128,8 +124,6 @@ class Availability:
         if not (self.cut_off or self.lost):
             self._sound_s = now_s
         self.fault_s = now_s - self._sound_s
-        if (down := {it for it in router.table.nodes if not self.is_up(it)}) != self.down:
-            self.down, self.changed_s = down, now_s
         if self.has_given_up and not had_given_up:
             logger.warning("%s; refusing clients", self.fault)
         elif self.refuses_clients and not refused:

@@ -107,7 +107,7 @@ class Session(base_classes.SessionBase):
     has_popped: bool = False
     """Whether it has been sent an element that had a ticket."""
     notes_jobs: bool = False
-    """Whether one of its jobs was noted; see `eraft.node.tickets.notes`."""
+    """Whether one of its jobs was noted; see `eraft.node.legacy.front_notes`."""
     sends_tokens: bool = False
     is_stale: bool = False
     """Whether it is older than a freeze of this node; see `eraft.node.thawing`."""

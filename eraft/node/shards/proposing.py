@@ -6,6 +6,7 @@ from typing import Any
 
 from eraft import features, limits
 from eraft._impl import apply, resp
+from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.admission.expensive_writes import ExpensiveWrites
 from eraft.node.replica.proposals import PROPOSED_S, Proposer
 from eraft.node.session.patience import postponed
@@ -240,7 +241,7 @@ class Proposing(Proposer):
         if not self.maintenance.waiting:
             claim = shard.host.claim(shard.gid, shard.state_machine.ownership)
             protocol, budget_bytes = shard.host.table.protocol, _wanted_budget_bytes(shard)
-            config = group_config.due(shard.rows, protocol, budget_bytes)
+            config = group_config.due(shard.rows, protocol, budget_bytes, _wanted_returns(shard))
             if claim is not None:
                 self._add([*config, claim])
             elif config:
@@ -305,6 +306,16 @@ class Maintenance(NoReply):
         if evicted := own.count(eviction.EVICTED):
             self._host.counters["evicted_keys"] += evicted
         super().resolve(replies, start)
+
+
+def _wanted_returns(shard: ShardBase) -> int:
+    """Return the `max_returns` that a leader wants for its group."""
+    authenticator = shard.host.authenticator
+    if authenticator.behind:
+        return shard.rows.max_returns
+    # With `never`, a front confirms a task before its worker can note it. The group must not take
+    # that for a consumer without notes.
+    return 0 if authenticator.copy.redeliver is Redeliver.NEVER else authenticator.copy.max_returns
 
 
 def _wanted_budget_bytes(shard: ShardBase) -> int:

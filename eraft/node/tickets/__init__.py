@@ -11,7 +11,6 @@ bucket_session.py  the tickets of one front in one bucket: messages, the lease, 
 graces.py          a pop is confirmed here, a moment after its reply is sent
 verdicts.py        whether it is confirmed then, or its element returns
 evidence.py        the observations on which a verdict rests
-notes.py           a job of Celery is confirmed only when its worker has recorded it
 ticket_server.py   the leader's side: it logs the messages of fronts
 deliveries.py      the leader sends the replies of filled tickets
 evictions.py       the leader takes the tickets of silent fronts back

@@ -7,13 +7,13 @@ from eraft.node.relay.leader_route cimport LeaderRoute
 from eraft.node.relay.linger cimport Linger, Lingering
 from eraft.node.routing.router cimport Router
 from eraft.node.shards.shard_replica cimport ShardReplica
-from eraft.node.tickets.graces cimport Graces
+from eraft.node.tickets.graces cimport Grace, Graces
 cimport eraft.node.tickets.ticket_frames as ticket_frames
 from eraft.node.tickets.ticket_frames cimport TicketChannel
 from eraft.node.turn cimport Turn
 
 
-cdef object _ANSWER, _OUTCOMES, _FILLED
+cdef object _ANSWER, _OUTCOMES, _FILLED, _HELD, _UNHELD, _DONE
 
 cdef class BucketSession(Lingering)
 
@@ -24,6 +24,8 @@ cdef class Claim:
     cdef readonly object claimant, serial, call
     cdef readonly double asked_s
     cdef public bint is_leaving, is_doubted
+    cdef object outcome
+    cdef int64_t reply_bytes
 
 
 @cython.final
@@ -65,7 +67,7 @@ cdef class BucketSession(Lingering):
 
     cpdef leave(self, Claim claim)
     cpdef bint cancel(self, Claim claim) except -1
-    cpdef report(self, serial, bint is_done)
+    cpdef report(self, serial, verdict)
     cpdef double count_waiting(self) except -1
 
     @cython.locals(flight=_Flight, now_s=double)
@@ -93,6 +95,7 @@ cdef class BucketSession(Lingering):
     @cython.locals(claim=Claim, shard=ShardReplica)
     cdef _on_outcomes(self, node_id, evictions, list outcomes)
 
+    @cython.locals(grace=Grace)
     cdef _deliver(self, Claim claim, reply, bint confirms_first)
     cdef _fill(self, claimant, reply, receipt)
 

@@ -11,7 +11,7 @@ it.
 - An answered message gives the front a lease. An element goes to its client only within the lease,
   because later the leader may have evicted the front and returned the element.
 - With `redeliver` as `never`, an element also waits until its ticket is deleted.
-- The grace of a reply decides between `done` and `back`.
+- The grace of a reply decides between `done` and `back`, and whether the return counts.
 - A rise in the count of evictions means that any ticket may be gone. Each is told to leave, and is
   asked for again unless it turns out to be filled.
 """
@@ -23,7 +23,7 @@ from itertools import count
 from math import inf
 from typing import Any, Protocol
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import reply_codec, resp
 from eraft.node.relay.leader_route import LeaderRoute
 from eraft.node.relay.linger import Linger, Lingering
@@ -31,17 +31,20 @@ from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
 from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.tickets import ticket_frames
-from eraft.node.tickets.graces import Graces, Recipient
+from eraft.node.tickets.graces import Graces, Recipient, Verdict
 from eraft.node.tickets.ticket_frames import Head, Notice, Outcome, TicketChannel
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.tickets import calls
-from eraft.shardkv.tickets.messages import RETURN
+from eraft.shardkv.tickets.messages import RETURN, Cause
 
 MESSAGE_KEYS = 2048  # max keys of a message's new tickets; the leader checks so many in 10 ms
 MESSAGE_SERIALS = 4096  # max tickets that a message takes from each of `done`, `back` and `leave`
 _SMALLEST_CALL_KEYS = 8  # a ticket counts as at least so many keys, for its fixed cost
-_ANSWER, _OUTCOMES, _FILLED = Notice.ANSWER, Notice.OUTCOMES, Outcome.FILLED
+_ANSWER, _OUTCOMES = Notice.ANSWER, Notice.OUTCOMES
+_FILLED, _HELD, _UNHELD = Outcome.FILLED, Outcome.HELD, Outcome.UNHELD
+_DONE = Verdict.DONE
+_CAUSES = {Verdict.UNREAD: Cause.UNREAD, Verdict.UNNOTED: Cause.UNNOTED}
 
 Receipt = Callable[[bool], None]
 """Called once: with True when the kernel has a reply, or with False if it never will."""
@@ -106,6 +109,9 @@ class Claim:
         self.is_leaving = False
         self.is_doubted = False
         """Whether the ticket may have been evicted. After it has left, its claimant asks again."""
+        self.outcome = _FILLED
+        """How the leader has sent its reply, once that has come."""
+        self.reply_bytes = 0
 
     @property
     def can_cancel(self) -> bool:
@@ -268,10 +274,15 @@ class BucketSession(Lingering):
         """Return whether this node has served the bucket without a break since then."""
         return self._local_leadership is not None and self._leadership_changed_s < time_s
 
-    def report(self, serial: int, is_done: bool) -> None:
+    def report(self, serial: int, verdict: Verdict) -> None:
         """End a grace: confirm its pop with `done`, or return the element with `back`."""
         self._unconfirmed -= 1
-        (self._next.done if is_done else self._next.back).append(serial)
+        if verdict is _DONE:
+            self._next.done.append(serial)
+        elif self._router.protocol >= features.COUNTED_RETURNS:
+            self._next.back.append(serial | _CAUSES.get(verdict, 0))
+        else:
+            self._next.back.append(serial)
         self._wake()
 
     # Sending
@@ -464,7 +475,9 @@ class BucketSession(Lingering):
         for serial, outcome, body in outcomes:
             if (claim := self._claims.get(serial)) is None:
                 pass
-            elif outcome is _FILLED:
+            elif outcome is _FILLED or outcome is _HELD or outcome is _UNHELD:
+                claim.outcome = outcome
+                claim.reply_bytes = len(body)
                 self._deliver(claim, reply_codec.decode(body), confirms_first)
             elif outcome is Outcome.ENDED:
                 claim.claimant.unblock(resp.ReplyError(body))
@@ -489,7 +502,11 @@ class BucketSession(Lingering):
         else:
             del self._claims[serial]
             self._unconfirmed += 1
-            grace = self._graces.begin(self, serial, claimant, reply)
+            grace = self._graces.begin(self, serial, claimant, reply, claim.reply_bytes)
+            if claim.outcome is _HELD:
+                grace.is_held = True
+            elif claim.outcome is _FILLED:
+                self._graces.expect_legacy_note(grace, claimant, reply)
             self._fill(claimant, reply, grace.on_receipt)
 
     def _fill(self, claimant: Claimant, reply: Any, receipt: Receipt) -> None:

@@ -7,7 +7,7 @@ from eraft.node.shards.shard_replica cimport ShardReplica
 from eraft.node.tickets.ticket_frames cimport TicketChannel
 
 
-cdef object _AGAIN, _FILLED, _OUTCOMES
+cdef object _AGAIN, _UNNOTED, _NOTED, _FILLED, _HELD, _UNHELD, _OUTCOMES
 cdef int64_t _OUTCOME_BYTES
 
 
@@ -29,6 +29,8 @@ cdef class Deliveries:
 
     @cython.locals(ticket=CTicket, now_s=double, reply=bytes)
     cdef _send_filled(self, tickets, int64_t left_bytes)
+
+    cdef _outcome_of(self, CTicket ticket)
 
     @cython.locals(parcel=_Parcel)
     cdef _add(self, CTicket ticket, outcome, bytes data)

@@ -17,7 +17,9 @@ from eraft.shardkv.tickets.records import State, Ticket
 RESEND_S = 1.0  # the first pause; it doubles, as a client that reads slowly keeps its ticket long
 RESEND_LONGEST_S = 8.0
 RESENT_BYTES = 4 * limits.MIB  # a tick repeats no further replies once it has sent so much
-_AGAIN, _FILLED, _OUTCOMES = State.AGAIN, Outcome.FILLED, Notice.OUTCOMES
+_AGAIN, _UNNOTED, _NOTED = State.AGAIN, State.UNNOTED, State.NOTED
+_FILLED, _HELD, _UNHELD = Outcome.FILLED, Outcome.HELD, Outcome.UNHELD
+_OUTCOMES = Notice.OUTCOMES
 _OUTCOME_BYTES = OUTCOME.size  # in a frame, without its data
 
 
@@ -76,11 +78,20 @@ class Deliveries:
         for ticket in tickets:
             if left_bytes > 0 and index.holds(ticket):
                 if (due := self._due.setdefault(ticket, first)) is not first:
-                    self._due[ticket] = now_s + due[1], min(2 * due[1], RESEND_LONGEST_S)
+                    # A noted task has nearly always arrived, and its ticket stays while it runs.
+                    longest_s = limits.TICKET_NOTE_S if ticket.state is _NOTED else RESEND_LONGEST_S
+                    self._due[ticket] = now_s + due[1], min(2 * due[1], longest_s)
                 reply = index.reply(ticket)
                 left_bytes -= len(reply)
-                self._add(ticket, Outcome.AGAIN if ticket.state is _AGAIN else _FILLED, reply)
+                self._add(ticket, self._outcome_of(ticket), reply)
         self._flush()
+
+    def _outcome_of(self, ticket: Ticket) -> Outcome:
+        if ticket.state is _UNNOTED:
+            return _HELD if self._table.marks.is_held(ticket) else _UNHELD
+        if ticket.state is _NOTED:
+            return _UNHELD
+        return Outcome.AGAIN if ticket.state is _AGAIN else _FILLED
 
     def _add(self, ticket: Ticket, outcome: Outcome, data: bytes) -> None:
         """Add an outcome to the next frame for its front."""

@@ -33,5 +33,7 @@ class Evidence:
     excused_s: float = -inf
     """When a long command last delayed the job's group, which is no fault."""
     probe: Probe | None = None
+    was_turned_away: bool = False
+    """Whether this node has failed clients or stalled before the kernel had all of the reply."""
     awaits_note: bool = False
     """Whether only Celery's note may be missing. A delay is then the worker's, and no stall."""

@@ -2,24 +2,25 @@ cimport cython
 from libc.stdint cimport int64_t
 
 cimport eraft._core.constants as limits
+cimport eraft._shared.celery_messages as celery_messages
 from eraft._shared.base_classes cimport SessionBase
-from eraft.node.tickets.notes cimport Notes
 from eraft.node.turn cimport Turn
 
 
-cdef Py_ssize_t _KEY_AND_ELEMENT
+cdef object _DONE
 
 cdef class Graces
 
 
 @cython.final
 cdef class Grace:
-    cdef readonly object session, serial, database, note
+    cdef readonly object session, serial, database, legacy_note
     cdef readonly SessionBase client
-    cdef readonly bint has_elements
-    cdef readonly double due_s, hung_up_s, followed_s
-    cdef readonly int64_t end_bytes
-    cdef public double began_s
+    cdef readonly bint has_elements, is_dropped
+    cdef public bint is_held
+    cdef readonly double hung_up_s, followed_s
+    cdef readonly int64_t start_bytes, end_bytes
+    cdef public double began_s, due_s
     cdef public object evidence
     cdef Graces _graces
     cdef object _client_id
@@ -27,20 +28,24 @@ cdef class Grace:
 
     cpdef bint has_arrived(self) except -1
     cpdef bint ends_within(self, int64_t acknowledged_bytes) except -1
-    cpdef close(self, bint is_done)
+    cpdef close(self, verdict)
 
 
 @cython.final
 cdef class Graces:
     cdef readonly Turn turn
     cdef readonly dict clients
-    cdef readonly Notes notes
-    cdef public double refused_s
-    cdef object _judge
+    cdef readonly double refused_s
+    cdef bint _is_review_due
+    cdef object _judge, _expect_note
     cdef dict _open, _followed
 
-    @cython.locals(grace=Grace, element=bytes)
-    cpdef Grace begin(self, session, serial, claimant, reply)
+    @cython.locals(grace=Grace)
+    cpdef Grace begin(self, session, serial, claimant, reply, int64_t reply_bytes)
+
+    @cython.locals(tag=bytes)
+    cpdef expect_legacy_note(self, Grace grace, claimant, reply)
+
     cpdef forget(self, Grace grace)
 
     @cython.locals(grace=Grace)
@@ -54,7 +59,7 @@ cdef class Graces:
     @cython.locals(grace=Grace, due=list)
     cpdef tick(self)
 
-    cdef _decide(self, Grace grace)
+    cpdef decide(self, Grace grace)
 
 
 cdef bint _has_elements(reply) except -1

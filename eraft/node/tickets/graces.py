@@ -7,6 +7,10 @@ front that fails just after a reply must not have confirmed it.
 element. The client's next pop confirms it early (`Graces.end`), if TCP has acknowledged the reply:
 a pipelined pop was sent before the reply came, and proves nothing. If the grace ends by time or by
 a hang-up, `verdicts.py` decides.
+
+The leader may say that a reply is *held*, because it has a task of Celery. Time does not confirm
+such a pop. The front does not learn whether the worker has noted the task: the group knows that,
+and ignores the return of a task that has its note.
 """
 
 from __future__ import annotations
@@ -19,12 +23,12 @@ from typing import Any, Final, Protocol
 
 from eraft import limits
 from eraft._impl import resp
+from eraft._shared import celery_messages
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.tickets.evidence import Evidence
-from eraft.node.tickets.notes import JOB_START, Note, Notes
 from eraft.node.turn import Turn
 
-_KEY_AND_ELEMENT: Final = 2
+_LIST_POPS: Final = (b"BLPOP", b"BRPOP")
 
 
 class Verdict(Enum):
@@ -32,7 +36,22 @@ class Verdict(Enum):
 
     DONE = auto()
     BACK = auto()
+    """The element returns, and that does not count against it."""
+    UNREAD = auto()
+    """The element returns, because its worker has begun to read it and has not finished."""
+    UNNOTED = auto()
+    """The element is held, and its worker has left or stalled. It returns unless it has a note."""
     WAIT = auto()
+
+
+_DONE = Verdict.DONE
+
+
+class LegacyNote(Protocol):
+    """The front's own wait for a note of Celery; see `eraft.node.legacy.front_notes`."""
+
+    def judge(self) -> Verdict: ...
+    def forget(self) -> None: ...
 
 
 class TicketSession(Protocol):
@@ -44,7 +63,7 @@ class TicketSession(Protocol):
 
     def has_led_since(self, time_s: float) -> bool: ...
     def want_message(self) -> None: ...
-    def report(self, serial: int, is_done: bool) -> None: ...
+    def report(self, serial: int, verdict: Verdict) -> None: ...
 
 
 class Recipient(Protocol):
@@ -75,12 +94,17 @@ class Grace:
         """When the kernel got the reply, or when the reply was given another grace."""
         self.due_s = self.began_s + limits.TICKET_GRACE_S
         """From when on each tick asks for a verdict."""
+        self.start_bytes = -1
+        """The offset of the reply in the socket's output; -1 if it is too small to be counted."""
         self.end_bytes = -1
         """The offset behind the reply in the socket's output; -1 until the kernel has it."""
         self.hung_up_s = -inf
         self.followed_s = inf
         """When the client popped again; inf if it has not."""
-        self.note: Note | None = None
+        self.is_dropped = False
+        """Whether the connection has ended before the kernel had all of the reply."""
+        self.is_held = False
+        self.legacy_note: LegacyNote | None = None
         self.evidence: Evidence | None = None
         """What `Verdicts` has found out so far."""
         self._is_closed = False
@@ -97,7 +121,8 @@ class Grace:
         if is_sent:
             self.began_s, self.end_bytes = self._graces.turn.now_s, self.client.socket.written_bytes
         else:
-            self.close(False)
+            self.is_dropped = True
+            self._graces.decide(self)
 
     def has_arrived(self) -> bool:
         """Return whether the client's machine has acknowledged the reply. This asks the kernel."""
@@ -107,31 +132,35 @@ class Grace:
         """Return whether so many bytes of the socket's output include the whole reply."""
         return 0 <= self.end_bytes <= acknowledged_bytes
 
-    def close(self, is_done: bool) -> None:
-        """End the grace: confirm the pop if `is_done`, or else have its element returned."""
+    def close(self, verdict: Verdict) -> None:
+        """End the grace: confirm the pop, or have its element returned."""
         self._is_closed = True
-        if self.note is not None:
-            self._graces.notes.forget(self.note)
+        if self.legacy_note is not None:
+            self.legacy_note.forget()
         self._graces.forget(self)
-        self.session.report(self.serial, is_done)
+        self.session.report(self.serial, verdict)
 
 
 class Graces:
-    """The replies that are not confirmed yet. `judge` gives the verdict on one of them."""
+    """The replies that are not confirmed yet.
+
+    `judge` gives the verdict on one of them, and `expect_note` is `FrontNotes.expect`.
+    """
 
     def __init__(
         self,
         turn: Turn,
         clients: Mapping[int, ConnectedClient],
-        notes: Notes,
         judge: Callable[[Grace], Verdict],
+        expect_note: Callable[[Grace, Sequence[bytes], bytes, Any], LegacyNote | None],
     ) -> None:
         self.turn = turn
         self.clients = clients
         self.refused_s = -inf
         """When this node last turned any client away. A grace from before then needs a verdict."""
-        self.notes = notes
+        self._is_review_due = False
         self._judge = judge
+        self._expect_note = expect_note
         self._open: dict[int, Grace] = {}
         """By the id of the client: its newest grace."""
         self._followed: dict[int, deque[Grace]] = {}
@@ -140,7 +169,9 @@ class Graces:
     def __len__(self) -> int:
         return len(self._open) + sum(map(len, self._followed.values()))
 
-    def begin(self, session: TicketSession, serial: int, claimant: Recipient, reply: Any) -> Grace:
+    def begin(
+        self, session: TicketSession, serial: int, claimant: Recipient, reply: Any, reply_bytes: int
+    ) -> Grace:
         """Return the grace of a reply that goes to its client now."""
         client_id = claimant.client_id
         self.end(client_id)
@@ -150,13 +181,18 @@ class Graces:
             # a delayed acknowledgement, so its job would return for ever.
             grace.client.has_popped = True
             grace.client.socket.prompt_acknowledgement()
-        is_pair = type(reply) is list and len(reply) == _KEY_AND_ELEMENT
-        element = reply[1] if is_pair and type(reply[1]) is bytes else b""
-        if element.startswith(JOB_START) and grace.has_elements:
-            grace.note = self.notes.expect(
-                self.clients[client_id], claimant.stored, reply[0], element
-            )
+        if reply_bytes >= limits.COUNTED_JOB_BYTES:
+            waiting_bytes = self.clients[client_id].replies.unread_bytes
+            grace.start_bytes = grace.client.socket.written_bytes + waiting_bytes
         return grace
+
+    def expect_legacy_note(self, grace: Grace, claimant: Recipient, reply: Any) -> None:
+        """Wait for the note of a message of Celery here, as its group has not looked for one."""
+        tag = celery_messages.delivery_tag(reply)
+        if tag and grace.client.standalone:
+            command = claimant.stored
+            if command and command[0].upper() in _LIST_POPS:
+                grace.legacy_note = self._expect_note(grace, command, tag, reply)
 
     def forget(self, grace: Grace) -> None:
         """Forget a grace that is closed."""
@@ -175,21 +211,21 @@ class Graces:
         self._confirm_arrived(client_id)
         grace.followed_s = self.turn.now_s
         if self.turn.now_s >= grace.due_s or self.refused_s >= grace.began_s:
-            self._decide(grace)
+            self.decide(grace)
         elif grace.has_arrived():
-            grace.close(True)
+            grace.close(_DONE)
         if not grace._is_closed:
             self._followed.setdefault(client_id, deque()).append(self._open.pop(client_id))
 
     def _confirm_arrived(self, client_id: int) -> None:
         while client_id in self._followed and self._followed[client_id][0].has_arrived():
-            self._followed[client_id][0].close(True)
+            self._followed[client_id][0].close(_DONE)
 
     def on_hang_up(self, client_id: int) -> None:
         """Called when the connection of a client is gone."""
         for grace in self._of(client_id):
             grace.hung_up_s = grace.due_s = self.turn.now_s
-            self._decide(grace)
+            self.decide(grace)
 
     def awaits_acknowledgement(self, client_id: int) -> bool:
         """Return whether a job would return if the socket of a client were closed now."""
@@ -200,19 +236,33 @@ class Graces:
         newest = [self._open[client_id]] if client_id in self._open else []
         return [*self._followed.get(client_id, ()), *newest]
 
+    def on_refusal(self) -> None:
+        """Called when this node turns any client away."""
+        self.refused_s = self.turn.now_s
+        self.review()
+
+    def review(self) -> None:
+        """Let the next tick ask for verdicts on the held replies too, which ticks usually skip."""
+        self._is_review_due = True
+
     def tick(self) -> None:
         """Ask for the verdicts that are due."""
+        if self._is_review_due:
+            self._is_review_due = False
+            for grace in self._open.values():
+                grace.due_s = min(grace.due_s, grace.began_s + limits.TICKET_GRACE_S)
         for client_id in list(self._followed):
             self._confirm_arrived(client_id)
         due = [it[0] for it in self._followed.values()]  # TCP acknowledges the oldest reply first
         due += [it for it in self._open.values() if it.due_s <= self.turn.now_s]
         for grace in due:
-            self._decide(grace)
+            self.decide(grace)
 
-    def _decide(self, grace: Grace) -> None:
+    def decide(self, grace: Grace) -> None:
+        """Close a grace, unless its verdict is to wait."""
         verdict = self._judge(grace)
         if verdict is not Verdict.WAIT:
-            grace.close(verdict is Verdict.DONE)
+            grace.close(verdict)
 
 
 def _has_elements(reply: Any) -> bool:

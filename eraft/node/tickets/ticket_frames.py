@@ -21,7 +21,7 @@ from eraft.errors import ProtocolError
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
 from eraft.shardkv.tickets import calls, messages
-from eraft.shardkv.tickets.messages import CALLS_AT, HEAD, NEW, SERIAL_BYTES, TICKETS
+from eraft.shardkv.tickets.messages import CALLS_AT, HEAD, NEW, SERIAL_BYTES, TICKETS, Cause
 from eraft.types import BUCKETS
 
 Head: TypeAlias = tuple[int, int, int, int, int]
@@ -58,6 +58,11 @@ class Outcome(IntEnum):
     """The front has to ask for a new ticket. The data is the call for that."""
     ENDED = 2
     """The ticket waits for a consumer group that is gone. The data is the error."""
+    HELD = 3
+    """As FILLED, with a message of Celery whose note the group awaits. Time does not confirm it."""
+    UNHELD = 4
+    """As FILLED, with a message of Celery that needs no note, or has one. Only a group that does
+    not look for notes sends such a message as FILLED."""
 
 
 _NOTICES: Final = tuple(Notice)
@@ -146,6 +151,11 @@ def command(
     tickets = _packer(len(new), NEW)(*fields)
     lists = _encode_serials(done), _encode_serials(back), _encode_serials(leave)
     return [TICKETS, _pack_head(*head), tickets, *lists, *indexes]
+
+
+def without_cause(back: bytes, cause: Cause) -> bytes:
+    """Return the argument `back` of a message, in which no return counts for this cause."""
+    return _encode_serials([it & ~cause for it in messages.decode_serials(back)])
 
 
 def _encode_serials(serials: Sequence[int]) -> bytes:

@@ -7,24 +7,35 @@ which groups this node leads, and each of these gets its `Deliveries` and `Evict
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from typing import Any
 
-from eraft import features
+from eraft import features, quoting
 from eraft._impl import resp
 from eraft.node.commands.context import TicketCounts
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.tickets import ticket_frames
 from eraft.node.tickets.deliveries import Deliveries
 from eraft.node.tickets.evictions import Evictions
 from eraft.node.tickets.ticket_frames import Head, Notice, TicketChannel
 from eraft.node.turn import Turn
 from eraft.shardkv.tickets import calls
-from eraft.shardkv.tickets.messages import CALLS_AT, LEAVE_AT, Answer
+from eraft.shardkv.tickets.dead_lists import Reason
+from eraft.shardkv.tickets.messages import BACK_AT, CALLS_AT, LEAVE_AT, Answer, Cause
+from eraft.shardkv.tickets.return_counts import DeadJob
 from eraft.shardkv.transactions import ERROR
+from eraft.shardkv.urgency import Urgency
+
+logger = logging.getLogger("eraft.node")
 
 LINGERING_CALLS = 32  # a message with more different calls is worth an entry of its own
 _ANSWER = Notice.ANSWER
+_REASONS = {
+    Reason.UNREAD: "its workers did not finish reading it",
+    Reason.UNNOTED: "its workers did not write it to `unacked`",
+}
 
 
 class _Led:
@@ -93,7 +104,12 @@ class TicketServer:
         else:
             self._returned += table.returned
             led.deliveries.on_filled()
-        table.returned = 0
+        if table.returned:  # this includes the elements that were set aside
+            if led is not None:
+                for job in table.counts.dead_jobs:
+                    _log_dead_job(job)
+            table.counts.dead_jobs.clear()
+            table.returned = 0
 
     def tick(self) -> None:
         """Repeat deliveries, and evict silent fronts."""
@@ -118,6 +134,16 @@ class TicketServer:
             request.resume()
         if shard.has_extended_deadlines:
             self.channel.notify(Notice.BUSY, head, b"")
+
+
+def _log_dead_job(job: DeadJob) -> None:
+    logger.warning(
+        "database %d: a job of the queue %s is set aside after %s: %s; see `eraft queues`",
+        job.database,
+        quoting.shown(job.queue),
+        quoting.counted(job.record.returns, "return"),
+        _REASONS[job.record.reason],
+    )
 
 
 class Request:
@@ -149,6 +175,8 @@ class Request:
         else:
             if shard.refusal is not None:
                 args[CALLS_AT:] = map(self._unless_refused, args[CALLS_AT:])
+                if shard.refusal.urgency >= Urgency.EXCHANGE:  # no worker can write its note
+                    args[BACK_AT] = ticket_frames.without_cause(args[BACK_AT], Cause.UNNOTED)
             self.deadline_s = server.turn.now_s + server.turn.answer_s
             shard.add(args, self)
             if shard.batch.count == 1 and self._only_waits():

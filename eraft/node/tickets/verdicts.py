@@ -8,7 +8,9 @@ A job is *done* once its worker's machine has acknowledged the reply, and the co
 worker may have sent since are answered. The front cannot tell which connections are the worker's,
 so it waits for all commands of the job's database. The job goes *back* if the worker may have been
 turned away: by an error, by a dismissal, or by a stall that outlasts its own timeout.
-A job of Celery also waits for its note, and goes back if its worker hangs up without one.
+
+Two verdicts say that the worker itself has failed to take the job, and the group counts only these:
+a reply that it has read in part, and a held reply without a receipt.
 """
 
 from __future__ import annotations
@@ -25,7 +27,6 @@ from eraft.node.session.pause import Pause
 from eraft.node.session.session import Session
 from eraft.node.tickets.evidence import Evidence, Probe
 from eraft.node.tickets.graces import Grace, Verdict
-from eraft.node.tickets.notes import Note
 from eraft.node.turn import Turn
 
 OUTAGE_ERRORS: Final = (b"-CLUSTERDOWN ", b"-TIMEOUT ", b"-TRYAGAIN ")
@@ -77,9 +78,12 @@ class Verdicts:
         now_s, has_hung_up = self._turn.now_s, grace.hung_up_s > -inf
         evidence = grace.evidence = grace.evidence or Evidence(now_s)
         is_followed = grace.followed_s < inf
-        is_at_work = grace.is_sent and now_s <= grace.followed_s
-        if is_at_work and self._may_have_turned_away(grace, evidence):
-            return Verdict.BACK
+        if now_s <= grace.followed_s and self._may_have_turned_away(grace, evidence):
+            if grace.is_sent:
+                return Verdict.BACK
+            evidence.was_turned_away = True
+        if grace.is_dropped:
+            return self._on_undelivered(grace, evidence)
         if is_followed and self._has_arrived(grace, evidence):
             return Verdict.DONE
         if evidence.awaits_note:
@@ -89,8 +93,9 @@ class Verdicts:
         has_arrived = self._has_arrived(grace, evidence)
         is_silent = now_s - evidence.progress_s >= limits.TICKET_UNACKNOWLEDGED_S
         if not has_arrived and (has_hung_up or is_silent or self._availability.stopping):
+            verdict = self._on_undelivered(grace, evidence)
             grace.client.socket.reset()
-            return Verdict.BACK
+            return verdict
         if is_followed or (grace.is_sent and not self._is_answered(grace, evidence)):
             return Verdict.WAIT
         if has_hung_up or not evidence.is_late:
@@ -100,36 +105,30 @@ class Verdicts:
         grace.began_s, evidence.is_late, evidence.probe = now_s, not has_arrived, None
         return Verdict.WAIT
 
+    def _on_undelivered(self, grace: Grace, evidence: Evidence) -> Verdict:
+        """Return the verdict on a reply that will never arrive whole.
+
+        A dead machine may have many blocked connections, and a job passes through all of them. It
+        acknowledges nothing, so none of these returns counts.
+        """
+        if evidence.was_turned_away or self._availability.stopping or grace.start_bytes < 0:
+            return Verdict.BACK
+        has_begun = grace.client.socket.count_acknowledged() > grace.start_bytes
+        return Verdict.UNREAD if has_begun else Verdict.BACK
+
     def _by_note(self, grace: Grace) -> Verdict:
         """Return the verdict on a job that has arrived, and whose worker was not turned away."""
-        if grace.note is None or not grace.note.is_missing:
+        if grace.legacy_note is not None:
+            return grace.legacy_note.judge()
+        if not grace.is_held:
             return Verdict.DONE
         if self._availability.stopping:
             return Verdict.BACK
-        if grace.hung_up_s == -inf:
-            until_s = grace.began_s + limits.TICKET_NOTE_S
-        elif grace.client.notes_jobs:
-            return Verdict.BACK
-        elif self._may_have_failed_elsewhere(grace, grace.note):
-            grace.note.may_have_failed = True
-            return Verdict.BACK
-        else:
-            until_s = grace.hung_up_s + limits.TICKET_STALL_S  # news of a failure can be late
-        return Verdict.WAIT if self._turn.now_s < until_s else Verdict.DONE
-
-    def _may_have_failed_elsewhere(self, grace: Grace, note: Note) -> bool:
-        """Return whether another node may have failed the note of a worker that has hung up.
-
-        A node breaks connections when it goes down or comes up. In between, notes mostly time out
-        there. A worker that leaves sooner may write no notes at all, so its job returns only once.
-        A requeued job is exempt, as another front may have had its note since that one return.
-        """
-        availability = self._availability
-        if availability.changed_s >= grace.began_s:
-            return True
-        may_have_timed_out = grace.hung_up_s - grace.began_s >= limits.TICKET_STALL_S
-        may_return = may_have_timed_out or note.returns == 0 or note.is_requeued
-        return bool(availability.down) and may_return
+        # Until then, only a pop, a hang-up or a review can change the verdict.
+        grace.due_s = grace.began_s + limits.TICKET_NOTE_S
+        if grace.hung_up_s > -inf or self._turn.now_s >= grace.due_s:
+            return Verdict.UNNOTED
+        return Verdict.WAIT
 
     def _may_have_turned_away(self, grace: Grace, evidence: Evidence) -> bool:
         """Return whether a command that followed the reply may have failed.

@@ -5,6 +5,7 @@ from typing import Final
 
 from eraft import features, limits
 from eraft._impl import resp
+from eraft._shared import celery_messages
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
     RANDOM_ELEMENTS,
@@ -154,7 +155,11 @@ def hscan(view: View, key: bytes, args: list[bytes]) -> Reply:
 @hash_.write("HSET key field value [field value ...]", "2.0.0", "Sets fields", flags="denyoom fast")
 def hset(data: Data, key: bytes, pairs: list[tuple[bytes, bytes]]) -> Reply:
     found = Hash.open(data, key).notifying(b"hset")
-    return sum(found.set(field, value) for field, value in pairs)
+    added = sum(found.set(field, value) for field, value in pairs)
+    field, value = pairs[0]
+    if value.startswith(celery_messages.NOTE_START):
+        data.signal_note(key, field)
+    return added
 
 
 @hash_.write(

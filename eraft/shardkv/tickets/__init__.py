@@ -7,6 +7,8 @@ the reply. If the client hangs up or the front falls silent, the element is *ret
 ticket_table.py  the tickets of a group, and the execution of their log commands
 lines.py         the order in which waiting tickets are served
 returns.py       the commands that undo a pop
+notes.py         the notes of Celery, which are the receipts for its tasks
+return_counts.py how often a job has returned, and when it is set aside
 dead_lists.py    the keys of the jobs that were set aside
 messages.py      the log commands
 takes.py         the log command for the pop of a script

@@ -17,14 +17,17 @@ from eraft.errors import InvariantViolation, ProtocolError
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.shardkv.errors import CommandError
+from eraft.shardkv.tickets import notes, return_counts
 from eraft.shardkv.tickets.returns import RETURNED
 from eraft.shardkv.transactions import ERROR
 from eraft.shardkv.waits import BLOCKING_COMMANDS, MOVES
+from eraft.storage.rows import NAME_OFFSET
 
 T = TypeVar("T")
 Call: TypeAlias = ticket_index.Call
 
 BYTES_PER_KEY: Final = 128  # of a long call, that count as a key; logs depend on it
+_NOTED_POPS: Final = (b"BLPOP", b"BRPOP")  # in standalone mode, their messages can await a note
 CACHED_CALLS: Final = 512  # a worker makes the same call for each job
 CACHED_CALL_BYTES: Final = 4 * limits.KIB
 
@@ -63,7 +66,10 @@ def read(call: bytes, prefix: bytes) -> Call:
         named = validation.keys_of(ALL_COMMANDS[args[0]], args)
         sources = tuple(codec.data_key(prefix, key) for key in named)
     keys = max(len(conditions), len(call) // BYTES_PER_KEY)
-    return Call(call, tag, args, request, conditions, sources, keys, args[0] in MOVES)
+    counts_key = return_counts.counts_key(tag, sources[0][NAME_OFFSET:]) if sources else b""
+    marks_key = tag + notes.MARKS if tag and args[0] in _NOTED_POPS else b""
+    is_move = args[0] in MOVES
+    return Call(call, tag, args, request, conditions, sources, keys, is_move, counts_key, marks_key)
 
 
 @_cached

@@ -14,11 +14,12 @@ from __future__ import annotations
 import hashlib
 import json
 from enum import StrEnum
-from functools import lru_cache
+from functools import cache
 from itertools import count
 from typing import Final, NamedTuple
 
 from eraft._impl import hashing
+from eraft.types import BUCKETS
 
 DEAD: Final = b"eraft:dead:"
 REASONS: Final = b"eraft:reasons:"
@@ -87,11 +88,15 @@ def hash_tag(key: bytes) -> bytes:
         return tag
     if key and b"}" not in key:
         return key
-    return _number_in(hashing.bucket_of(key))
+    return b"%d" % _lowest_numbers()[hashing.bucket_of(key)]
 
 
-@lru_cache(1024)
-def _number_in(bucket: int) -> bytes:
-    """Return the lowest number that hashes to a bucket. Each bucket has one below 110,000."""
-    numbers = (b"%d" % it for it in count())
-    return next(it for it in numbers if hashing.bucket_of(it) == bucket)
+@cache
+def _lowest_numbers() -> dict[int, int]:
+    """Return the lowest number that hashes to each bucket. The last one is below 110,000."""
+    numbers: dict[int, int] = {}
+    for number in count():
+        numbers.setdefault(hashing.bucket_of(b"%d" % number), number)
+        if len(numbers) == BUCKETS:
+            break
+    return numbers

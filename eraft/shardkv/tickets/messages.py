@@ -12,6 +12,9 @@ The next three are serial numbers, each a u64. They are executed in this order:
     back    the reply will not be sent: delete the ticket, and return its elements
     leave   delete the ticket if it still waits
 
+From features.COUNTED_RETURNS on, a number in `back` may have the bit of a `Cause` too. Only such a
+return is counted.
+
 `eraft.node.tickets.ticket_frames` makes and checks this command.
 A front numbers its messages for a bucket from 1 on, and repeats each until it is answered.
 
@@ -32,9 +35,10 @@ Answer: TypeAlias = ticket_index.Answer
 
 TICKETS: Final = b"_TICKETS"
 EVICT: Final = b"_EVICT"
+BACK_AT: Final = 4
 LEAVE_AT: Final = 5
 CALLS_AT: Final = 6
-"""The indexes of `leave` and of the first call in `_TICKETS`."""
+"""The indexes of `back`, of `leave` and of the first call in `_TICKETS`."""
 RETURN: Final = 1 << 32
 """What an eviction counts that may return elements; others count 1. So a front can tell them."""
 
@@ -50,6 +54,23 @@ class Extent(IntEnum):
     FILLED = 1
     """Also the others, but for moves that cannot be undone: their front would ask again."""
     ALL = 2
+
+
+class Cause(IntEnum):
+    """Why a worker has failed to take its job, as a bit that no serial number has."""
+
+    UNREAD = 1 << 60
+    """The worker's machine has acknowledged a part of the reply, but not all of it."""
+    UNNOTED = 1 << 61
+    """The worker of a held ticket has hung up, or has used up the time for its note."""
+
+
+def split_cause(back: int) -> tuple[int, Cause | None]:
+    """Return the serial number and the cause in a number of `back`."""
+    for cause in Cause:
+        if back & cause:
+            return back & ~cause, cause
+    return back, None
 
 
 class Head(NamedTuple):

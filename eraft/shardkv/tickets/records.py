@@ -17,11 +17,11 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 from contextlib import closing
-from typing import Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from eraft._impl import reply_codec, resp
 from eraft._impl import row_codec as codec
-from eraft._shared import ticket_index
+from eraft._shared import celery_messages, ticket_index
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.tickets import calls
@@ -101,6 +101,10 @@ class Records:
                 call = calls.read(row[_TICKET.size : _TICKET.size + size], rows.data_prefix)
                 ticket = Ticket(bucket, slot, node, serial, place, call)
                 ticket.state, ticket.expiry_ms = State(state), expiry_ms
+                ticket.reply_bytes = len(row) - _TICKET.size - size
+                if ticket.state is State.UNNOTED:
+                    reply = reply_codec.decode(row[_TICKET.size + size :])
+                    name_message(ticket, reply)
                 yield ticket
 
     def drop(self, first: int, last: int, *, marks: bool = False) -> None:
@@ -121,6 +125,14 @@ class Records:
                 size = _covered_bytes(args[3]) if kind == layout.TICKETS else len(args[3])
                 self.put_row(key, args[3][:size], args[3][size:])
         return resp.OK
+
+
+def name_message(ticket: Ticket, reply: Any) -> bool:
+    """Set the delivery tag and the queue of a ticket; False if its reply has no such message."""
+    ticket.delivery_tag = celery_messages.delivery_tag(reply)
+    if ticket.delivery_tag:
+        ticket.queue = reply[0]
+    return bool(ticket.delivery_tag)
 
 
 def copy_command(kind: int, name: bytes, row: bytes | None) -> list[bytes]:
@@ -155,6 +167,9 @@ def _is_ticket(row: bytes, bucket: int) -> bool:
     calls.check(row[_TICKET.size : end], bucket)
     if row[0] == State.AGAIN:
         calls.check(row[end:], bucket)
+    elif row[0] == State.UNNOTED:
+        call = calls.read(row[_TICKET.size : end], layout.prefix(0, layout.DATA))
+        return bool(call.marks_key and celery_messages.delivery_tag(reply_codec.decode(row[end:])))
     elif row[0] != State.WAITING:
         reply_codec.decode(row[end:])
     return True

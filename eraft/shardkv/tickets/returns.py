@@ -56,9 +56,16 @@ class Popped(NamedTuple):
 
 
 def put_back(
-    data: Data, found: Return, expiry_ms: int, run: Callable[[list[bytes]], Steps]
+    data: Data,
+    found: Return,
+    expiry_ms: int,
+    run: Callable[[list[bytes]], Steps],
+    count: Callable[[Return], Steps] | None = None,
 ) -> Steps:
-    """Put elements back; False if their key has another type now, or would have expired."""
+    """Put elements back; False if their key has another type now, or would have expired.
+
+    `count` is called if they can return, and gives the elements that it has not set aside.
+    """
     row_key = codec.data_key(data.prefix, found.key)
     exists = data.head(row_key) is not None
     if data.type_of(row_key) is not found.type if exists else 0 < expiry_ms <= data.clock_ms:
@@ -67,6 +74,8 @@ def put_back(
         found.removal[1] == found.key or (yield from run(found.removal)) != 1
     ):
         return False  # a list that was rotated has lost nothing
+    if count is not None:
+        found = found._replace(elements=(yield from count(found)))
     for command in found.commands():
         yield from run(command)
     if expiry_ms and not exists:

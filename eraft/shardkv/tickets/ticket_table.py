@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 from operator import attrgetter
 from typing import Any, Final
 
@@ -13,9 +14,11 @@ from eraft.shardkv import batches, fence, waits
 from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.fiber import Steps
 from eraft.shardkv.ownership import Ownership
-from eraft.shardkv.tickets import calls, lines, takes
-from eraft.shardkv.tickets.messages import RETURN, Answer, Extent, Head, Message
-from eraft.shardkv.tickets.records import FrontSession, Records, State, Ticket
+from eraft.shardkv.tickets import calls, lines, notes, takes
+from eraft.shardkv.tickets.dead_lists import Reason
+from eraft.shardkv.tickets.messages import RETURN, Answer, Cause, Extent, Head, Message, split_cause
+from eraft.shardkv.tickets.records import FrontSession, Records, State, Ticket, name_message
+from eraft.shardkv.tickets.return_counts import ReturnCounts
 from eraft.shardkv.tickets.returns import Popped, Return, put_back
 from eraft.shardkv.types.keyspace import Data, View
 from eraft.storage import rows as layout
@@ -28,7 +31,9 @@ LATE: Final = error(b"a later message of this node was executed")
 _TOO_MANY: Final = limit_error(
     b"blocked clients can wait for at most %d keys of one group together" % limits.WAITED_KEYS
 )
-_WAITING, _FILLED, _FLUSHED, _AGAIN, _LASTING = State
+_WAITING, _FILLED, _FLUSHED, _AGAIN, _LASTING, _UNNOTED, _NOTED = State
+_RETURNABLE: Final = (_FILLED, _UNNOTED)
+"""The states of tickets whose elements can return."""
 
 
 class TicketTable:
@@ -52,6 +57,8 @@ class TicketTable:
         self.of_fronts, self.filled = self.index.of_fronts, self.index.filled
         self.returned = 0
         """How many elements were returned since the replica has taken this number."""
+        self.marks = notes.Marks(rows, data, self.index, self._run_in_turns)
+        self.counts = ReturnCounts(data, self._run_in_turns)
         self._rows = rows
         self._ownership = ownership
         self._data = data
@@ -78,10 +85,12 @@ class TicketTable:
     def count(self) -> tuple[int, int]:
         """Return how many tickets wait, and how many others have an element or a reply to send.
 
-        A move that stays has given its element to its destination, and does not count.
+        A move that stays has given its element to its destination, and does not count. Nor does a
+        task that has its note.
         """
         states = [it.state for tickets in self.of_fronts.values() for it in tickets.values()]
-        return self.index.waiting, len(states) - self.index.waiting - states.count(_LASTING)
+        stored = states.count(_LASTING) + states.count(_NOTED)
+        return self.index.waiting, len(states) - self.index.waiting - stored
 
     def find_ended(self, clock_ms: int) -> Iterator[tuple[Ticket, resp.ReplyError]]:
         """See `lines.find_ended`."""
@@ -90,7 +99,7 @@ class TicketTable:
     def popped(self, buckets: bytes) -> list[Popped]:
         """Return the pops that an eviction would undo now, in its order; `buckets` as `served`."""
         own = (self.index.of_bucket(it) for it in self.index.buckets() if buckets[it])
-        filled = [it for tickets in own for it in tickets if it.state is _FILLED]
+        filled = [it for tickets in own for it in tickets if it.state in _RETURNABLE]
         return [*map(self._popped, sorted(filled, key=attrgetter("place"), reverse=True))]
 
     # Log commands
@@ -136,11 +145,25 @@ class TicketTable:
         for serial in (*message.done, *left):
             if serial in tickets:
                 ticket = tickets[serial]
+                if ticket.state is _UNNOTED:
+                    yield from self.marks.on_ended_unnoted(ticket)
+                yield from self._reset_counts(ticket)
                 self.index.delete(ticket)
                 if self._is_turn_over(len(ticket.call.conditions)):
                     yield
         if message.back:
-            yield from self._take_back({tickets[it] for it in message.back if it in tickets})
+            backs = map(split_cause, message.back)
+            causes = {tickets[serial]: cause for serial, cause in backs if serial in tickets}
+            yield from self._take_back(causes, causes=causes)
+
+    def _reset_counts(self, ticket: Ticket) -> Steps:
+        """Called when a ticket gets its receipt: the returns of equal elements count anew."""
+        is_large = ticket.state is _FILLED and ticket.reply_bytes >= limits.COUNTED_JOB_BYTES
+        is_counted = (is_large or ticket.state is _UNNOTED) and ticket.call.sources
+        if is_counted and self._rows.max_returns and self.counts.exist(ticket):
+            found = self._popped(ticket).to_return()
+            if found is not None:
+                yield from self.counts.reset(ticket, found)
 
     def take(self, owner: takes.Owner, tag: bytes, write: list[bytes]) -> Steps:
         """Execute `_TAKE` on a bucket that is served.
@@ -212,18 +235,31 @@ class TicketTable:
         """Called when all keys were deleted, or those of one bucket: no element comes back."""
         for bucket in self.index.buckets():
             for ticket in self.index.of_bucket(bucket) if only_bucket in (None, bucket) else ():
-                if ticket.state is _FILLED:
+                if ticket.state in _RETURNABLE:
                     self.index.restate(ticket, _FLUSHED)
 
     def serve(self) -> Steps:
-        """Fill the tickets for which the signalled keys have something."""
+        """Take the notes of the last command, and fill the tickets of the signalled keys."""
         self._begin_work()
         return self._serve()
 
     def _serve(self) -> Steps:
+        while self._rows.noted:
+            yield from self._take_note(self._rows.noted.pop())
         for ticket in lines.ready(self._rows, self._data.clock_ms):
             self.index.leave_lines(ticket)
             yield from self._fill(ticket)
+
+    def _take_note(self, name: tuple[int, bytes]) -> Steps:
+        tickets = [*self._rows.unnoted.get(name, ())]
+        for ticket in tickets:
+            yield from self.marks.on_note(ticket)
+        # An exchange can put one tag into several queues, and a note does not say which it is for.
+        if len(tickets) == 1:
+            yield from self._reset_counts(tickets[0])
+            self.index.restate(tickets[0], _NOTED)
+        if self._is_turn_over(len(tickets)):
+            yield
 
     # The life of a ticket
 
@@ -297,7 +333,8 @@ class TicketTable:
                 return
             encoded = encode_reply(reply)
             index.entry_bytes += 0 if type(reply) is resp.ReplyError else len(encoded)
-            index.settle(ticket, _FILLED, encoded)
+            awaits_note = call.marks_key and self._rows.max_returns and name_message(ticket, reply)
+            index.settle(ticket, _UNNOTED if awaits_note else _FILLED, encoded)
         if self._is_turn_over(len(call.conditions)):
             yield
 
@@ -311,11 +348,21 @@ class TicketTable:
                     return head[0]
         return 0
 
-    def _take_back(self, tickets: Iterable[Ticket], *, keeps_moves: bool = False) -> Steps:
-        """Delete tickets, and return their elements: those that were popped last come first."""
+    def _take_back(
+        self,
+        tickets: Iterable[Ticket],
+        *,
+        causes: Mapping[Ticket, Cause | None] | None = None,
+        keeps_moves: bool = False,
+    ) -> Steps:
+        """Delete tickets, and return their elements: those that were popped last come first.
+
+        Only a return that has one of the `causes` is counted.
+        """
         for ticket in sorted(tickets, key=attrgetter("place"), reverse=True):
             call, found = ticket.call, self._popped(ticket).to_return()
-            is_undone = found is None or (yield from self._return(found, ticket.expiry_ms))
+            cause = causes[ticket] if causes and self._rows.max_returns else None
+            is_undone = found is None or (yield from self._return(ticket, found, cause))
             if keeps_moves and not is_undone and call.is_move:
                 self.index.restate(ticket, _LASTING)
             else:
@@ -324,20 +371,35 @@ class TicketTable:
                 yield
 
     def _popped(self, ticket: Ticket) -> Popped:
-        has_elements = ticket.state is _FILLED and ticket.call.sources
+        has_elements = ticket.state in _RETURNABLE and ticket.call.sources
         reply = self.index.reply(ticket) if has_elements else b""
         return Popped(ticket.call.tag, ticket.call.args, reply, ticket.expiry_ms)
 
-    def _return(self, found: Return, expiry_ms: int) -> Steps:
-        def run(command: list[bytes]) -> Steps:
-            reply = yield from self._run(command)
-            if self._is_turn_over(len(command)):
-                yield
-            return reply
-
-        is_undone = yield from put_back(self._data, found, expiry_ms, run)
-        self.returned += len(found.elements) * is_undone
+    def _return(self, ticket: Ticket, found: Return, cause: Cause | None) -> Steps:
+        count = None if cause is None else partial(self._count, ticket, cause)
+        run = self._run_in_turns
+        is_undone = yield from put_back(self._data, found, ticket.expiry_ms, run, count)
+        if is_undone:
+            self.returned += len(found.elements)
         return is_undone
+
+    def _count(self, ticket: Ticket, cause: Cause, found: Return) -> Steps:
+        """Count a return; return the elements that are not set aside."""
+        max_returns = self._rows.max_returns
+        if cause is Cause.UNREAD or ticket.state is not _UNNOTED:
+            return (yield from self.counts.count(ticket, Reason.UNREAD, max_returns, found))
+        if not self.marks.has_had_notes(ticket):
+            max_returns = notes.TRIAL_RETURNS
+        returning = yield from self.counts.count(ticket, Reason.UNNOTED, max_returns, found)
+        if not returning:
+            yield from self.marks.on_ended_unnoted(ticket)
+        return returning
+
+    def _run_in_turns(self, args: list[bytes]) -> Steps:
+        reply = yield from self._run(args)
+        if self._is_turn_over(len(args)):
+            yield
+        return reply
 
     def _run(self, args: list[bytes]) -> Steps:
         return self._execute(b"", calls.encode(b"", args))

@@ -426,6 +426,17 @@ class Data(View):
         self.clock_ms = self.now_ms = clock_ms
         self.budget.reset()
 
+    def signal_note(self, row_key: bytes, field: bytes) -> None:
+        """Called when a field of a hash gets a value that looks like a note of Celery.
+
+        The tickets that await it are updated after the command, as if it had pushed to their key.
+        """
+        rows = self._rows
+        name = layout.bucket_in(row_key), field
+        if name in rows.unnoted:
+            rows.noted.append(name)
+            rows.signalled[row_key] = None
+
     def emit(self, event: list[bytes]) -> None:
         """Add an event to those of the present entry."""
         self._rows.events[self.version].append(event)

@@ -30,7 +30,9 @@ def run(twin, seed):
         step, ticket = rng.randrange(8), rng.choice(tickets) if tickets else None
         if step < 3 or ticket is None:
             conditions = tuple((it, Condition(rng.random() < 0.3)) for it in rng.sample(KEYS, 2))
-            call = twin.Call(rng.randbytes(3), b"", [], None, conditions, (), 2, rng.random() < 0.3)
+            call = twin.Call(
+                rng.randbytes(3), b"", [], None, conditions, (), 2, rng.random() < 0.3, b"", b""
+            )
             if made := index.issue(rng.choice((1, 16383)), 2**63 + 1, rng.randrange(60), call):
                 index.wait(made)
         elif step == 3:

@@ -14,6 +14,22 @@ def note(number, key=b"unacked"):
     return encoded(b"HSET", key, tag(number), b'[%b, "", "q"]' % tagged_celery(number))
 
 
+class Worker:
+    """It pops on one connection and writes on another, as kombu does."""
+
+    def __init__(self, world, writes_at=FRONT):
+        self.world, self.pops, self.writes = world, world.connect(FRONT), world.connect(writes_at)
+
+    def take(self, number, key=b"q", **headers):
+        answer(self.world, self.writes, encoded(b"LPUSH", key, tagged_celery(number, **headers)))
+        self.pops.ask(encoded(b"BRPOP", key, b"1"))
+        self.world.until(lambda: not self.pops.client.blocked)
+
+    def note(self, number):
+        index = encoded(b"ZADD", b"unacked_index", b"1", tag(number))
+        answer(self.world, self.writes, "MULTI", index, note(number), "EXEC")
+
+
 def requeue(world, number):
     job = tagged_celery(number, redelivered=True)
     commands = encoded(b"HDEL", b"unacked", tag(number)), encoded(b"RPUSH", b"q", job)

@@ -1,76 +1,107 @@
-"""A job of Celery stays in its ticket until its worker has noted it in `unacked`."""
-
-from math import inf
+"""A task of Celery is held in its ticket until its group has seen its note in `unacked`."""
 
 import pytest
 
-from eraft import features, limits
-from eraft._impl import frames, resp
-from eraft.errors import ProtocolError
-from eraft.jobs.libraries.celery import NOTE_KEY_BYTES
-from eraft.node.tickets.notes import NOTE_READS
+from eraft import limits
+from eraft._impl import frames
+from eraft.node.tickets.verdicts import Verdicts
 from tests.jobs.payloads import tag, tagged_celery
-from tests.node.relay.fronts import answer, deliver, intercept, leader_of, release, replies
+from tests.node.relay.fronts import answer, intercept, leader_of, move, release, replies, shard_of
 from tests.node.tickets.celery_workers import (
+    KOMBU_KEYS,
     STALL_S,
+    Worker,
+    bystander,
     note,
+    pop_first,
     requeue,
+    returns,
 )
+from tests.node.tickets.schedulers import set_redeliver
 from tests.node.tickets.workers import FRONT, PRODUCER, counts, pass_time, until_returned
 from tests.sim.conversation import encoded
 
 pytestmark = pytest.mark.slow
 
 
-class Worker:
-    """It pops on one connection and writes on another, as kombu does."""
-
-    def __init__(self, world, writes_at=FRONT):
-        self.world, self.pops, self.writes = world, world.connect(FRONT), world.connect(writes_at)
-
-    def take(self, number, key=b"q", **headers):
-        answer(self.world, self.writes, encoded(b"LPUSH", key, tagged_celery(number, **headers)))
-        self.pops.ask(encoded(b"BRPOP", key, b"1"))
-        self.world.until(lambda: not self.pops.client.blocked)
-
-    def note(self, number):
-        index = encoded(b"ZADD", b"unacked_index", b"1", tag(number))
-        answer(self.world, self.writes, "MULTI", index, note(number), "EXEC")
+def until_no_tickets(world):
+    world.until(lambda: not shard_of(world).state_machine.tickets.of_fronts, ticks=400)
 
 
-@pytest.fixture
-def worker(world):
-    """It has noted its first job, and has just got the second."""
-    worker = Worker(world)
-    worker.take(1), worker.note(1), worker.take(2)
+@pytest.fixture(params=[FRONT, PRODUCER], ids=["one node", "two nodes"])
+def worker(request, world):
+    """It has noted its first task, and has just got the second."""
+    worker = Worker(world, writes_at=request.param)
+    worker.take(1)
+    worker.note(1)
+    worker.take(2)
     return worker
 
 
 @pytest.mark.parametrize("stall_s", [0, STALL_S])
-@pytest.mark.parametrize("end", ["hang-up", "stop", "error"])
-def test_a_job_returns_unless_it_is_noted(world, ask, worker, stall_s, end):
+@pytest.mark.parametrize("end", ["hang-up", "stop", "error", "crash"])
+@pytest.mark.parametrize("is_noted", [False, True])
+def test_a_task_returns_unless_it_is_noted(world, ask, worker, stall_s, end, is_noted):
     pass_time(world, stall_s)
+    if is_noted:
+        worker.note(2)
     if end == "hang-up":
         worker.pops.hang_up()
     elif end == "stop":
         with world.acting(FRONT) as node:
             node.leave()
+    elif end == "crash":
+        world.crash(FRONT)
     else:
         intercept(world, FRONT, frames.RELAY)
+        answer(world, world.connect(FRONT), "SET other 1")
+    until_no_tickets(world)
+    assert ask("LRANGE q 0 -1") == replies([] if is_noted else [tagged_celery(2)])
+    is_counted = end == "hang-up" and not is_noted
+    assert ask("EXISTS eraft:returns") == replies(int(is_counted))
+
+
+@pytest.mark.parametrize("keys", [KOMBU_KEYS, [b"q"]], ids=["priorities", "one key"])
+@pytest.mark.parametrize("name", [b"BRPOP", b"BLPOP"])
+def test_the_first_task_of_a_new_queue_returns_with_all_nodes_up(world, ask, keys, name):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    assert returns(world, ask, pop_first(world, keys, name))
+
+
+@pytest.mark.parametrize("change", ["failover", "move", "restart"])
+@pytest.mark.parametrize("is_noted", [False, True])
+def test_a_group_awaits_a_note_across_its_changes(world, ask, worker, change, is_noted):
+    pass_time(world, 1)
+    if change == "move":
+        move(world)
+    else:
+        replicas = [it for it, node in world.nodes.items() if shard_of(world).gid in node.replicas]
+        for node_id in replicas if change == "restart" else [leader_of(world)]:
+            world.crash(node_id)
+            world.start(node_id)
+        world.until(lambda: leader_of(world))
+    pass_time(world, 1)
+    if is_noted:
         worker.note(2)
-    until_returned(world)
-    assert ask("LRANGE q 0 -1") == replies([tagged_celery(2)])
-    assert not world.nodes[FRONT].service.tickets.graces.notes.awaited
-
-
-@pytest.mark.parametrize("stall_s", [0, STALL_S])
-def test_a_note_confirms_a_job_also_after_a_failover(world, ask, worker, stall_s):
-    world.crash(leader_of(world))
-    pass_time(world, stall_s)
-    worker.note(2)
     worker.pops.hang_up()
-    until_returned(world)
-    assert ask("LLEN q") == replies(0)
+    until_no_tickets(world)
+    assert ask("LLEN q") == replies(0 if is_noted else 1)
+
+
+def test_a_note_and_its_receipt_are_one_entry(world, worker):
+    shard = shard_of(world)
+    pass_time(world, 0.2)
+    before = shard.applied
+    worker.note(2)
+    assert (shard.applied, counts(world)) == (before + 1, (0, 0))
+
+
+def test_no_front_searches_for_notes_or_tells_of_them(world, worker):
+    told = intercept(world, PRODUCER, frames.NOTED)
+    worker.note(2)
+    pass_time(world, 1)
+    assert not told
+    assert not any(it.relays.on_written for it in world.nodes.values())
 
 
 @pytest.mark.parametrize(
@@ -80,9 +111,11 @@ def test_a_note_confirms_a_job_also_after_a_failover(world, ask, worker, stall_s
         ["SELECT 1", note(2)],
         ["SET unacked text", note(2)],
         [encoded(b"HDEL", b"unacked", tag(2))],
+        [encoded(b"HSET", b"seen", tag(2), b"1")],
         [encoded(b"LPUSH", b"other", tagged_celery(2))],
+        [encoded(b"SET", b"comment", note(2))],
     ],
-    ids=["another job", "another database", "refused", "removal", "push"],
+    ids=["another task", "another database", "refused", "removal", "flag", "push", "text"],
 )
 def test_other_writes_are_no_note(world, worker, commands):
     answer(world, worker.writes, *commands)
@@ -90,25 +123,46 @@ def test_other_writes_are_no_note(world, worker, commands):
     assert counts(world) == (0, 1)
 
 
-def test_the_note_of_a_large_job_counts(world, worker):
-    value = b'[%b, "", "q"]' % tagged_celery(2, argsrepr="x" * 100_000)
-    answer(world, worker.writes, encoded(b"HSET", b"unacked", tag(2), value))
-    pass_time(world, 1)
+@pytest.mark.parametrize("size", [0, 100_000])
+@pytest.mark.parametrize("form", ["alone", "transaction", "script", "token"])
+def test_a_note_counts_in_each_form(world, worker, form, size):
+    value = b'[%b, "", "q"]' % tagged_celery(2, argsrepr="x" * size)
+    command = b"HSET", b"app:unacked", tag(2), value
+    sent = {
+        "alone": [encoded(*command)],
+        "transaction": ["MULTI", "GET a", encoded(*command), "EXEC"],
+        "script": [encoded(b"EVAL", b"return redis.call(unpack(ARGV))", b"0", *command)],
+        "token": [encoded(b"ERAFT.ONCE", b"app:unacked", b"token", *command)],
+    }
+    answer(world, worker.writes, *sent[form])
     assert counts(world) == (0, 0)
 
 
-def test_a_note_behind_the_end_of_its_batch_does_not_count(world, worker):
-    notes = world.nodes[FRONT].service.tickets.graces.notes
-    notes.on_written(0, note(3) + note(2), 2, [1], inf)
-    assert notes.awaited
-    notes.on_written(0, note(3) + note(2), 2, [resp.ReplyError(b"OOM"), 1], inf)
-    assert not notes.awaited
+def test_the_first_note_of_a_requeued_task_does_not_count_again(world, ask, worker):
+    worker.note(2)
+    job = requeue(world, 2)
+    worker.pops.ask("BRPOP q 1")
+    world.until(lambda: not worker.pops.client.blocked)
+    worker.pops.hang_up()
+    until_no_tickets(world)
+    assert ask("LRANGE q 0 -1") == replies([job])
 
 
-def test_the_wait_for_a_note_ends_at_last(monkeypatch, world, ask, worker):
+def test_a_task_is_still_delivered_if_a_late_note_comes_before_its_reply(world, ask):
+    pops = world.connect(FRONT)
+    pops.ask("BRPOP q 0")
+    pass_time(world, 0.5)
+    intercept(world, leader_of(world), frames.TICKETED)
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)), note(1))
+    release(world, leader_of(world))
+    world.until(lambda: pops.received)
+    assert pops.received == replies([b"q", tagged_celery(1)])
+
+
+def test_a_task_returns_if_its_worker_stalls_for_too_long(monkeypatch, world, ask, worker):
     monkeypatch.setattr(limits, "TICKET_NOTE_S", 2)
-    until_returned(world)
-    assert ask("LLEN q") == replies(0)
+    until_no_tickets(world)
+    assert ask("LLEN q", "HVALS eraft:returns") == replies(1, [b"1"])
 
 
 def test_the_wait_for_a_note_outlasts_a_workers_retries_at_a_frozen_node():
@@ -116,242 +170,110 @@ def test_the_wait_for_a_note_outlasts_a_workers_retries_at_a_frozen_node():
     assert retries * timeout_s < limits.TICKET_NOTE_S
 
 
-def test_two_queues_can_have_the_same_tag(world, ask, worker):
+def test_a_held_task_costs_no_verdicts_while_it_runs(monkeypatch, world, worker):
+    pass_time(world, 1)
+    monkeypatch.delattr(Verdicts, "_may_have_turned_away")
+    pass_time(world, 5)
+    assert counts(world) == (0, 1)
+
+
+def test_a_note_for_one_of_two_copies_confirms_neither(world, ask, worker):
     other = Worker(world)
-    other.take(3), other.note(3), other.take(2, b"other")
-    worker.note(2), other.note(2)
-    worker.pops.hang_up(), other.pops.hang_up()
+    other.take(2, b"other")
+    other.note(2)
+    assert counts(world) == (0, 2)
+    other.take(3, b"other")
+    other.note(3)
+    worker.pops.hang_up()
     until_returned(world)
-    assert ask("EXISTS q other") == replies(0)
+    assert ask("LLEN q", "LLEN other", "HGET eraft:notes other") == replies(1, 0, b"1")
 
 
-def test_a_note_confirms_only_one_of_the_jobs_with_its_tag(world, worker):
-    other = Worker(world)
-    other.take(3), other.note(3), other.take(2, b"other")
+def test_a_new_priority_of_a_queue_with_notes_is_held_and_marked(world, ask, worker):
     worker.note(2)
-    pass_time(world, 1)
-    assert counts(world) == (0, 1)
-
-
-def test_a_program_that_has_never_noted_a_job_keeps_it(world, ask):
-    worker = Worker(world)
-    worker.take(1)
-    worker.pops.hang_up()
-    until_returned(world)
-    assert ask("LLEN q") == replies(0)
-
-
-@pytest.mark.parametrize(("key", "held"), [(b"q\x06\x163", 1), (b"x.reply.celery.pidbox", 0)])
-def test_priorities_are_awaited_but_not_remote_control(world, worker, key, held):
-    worker.note(2), worker.take(3, key)
-    pass_time(world, 1)
-    assert counts(world) == (0, held)
-
-
-@pytest.fixture
-def split(world):
-    """Its connections are at two nodes, as after a change of Sentinel's master."""
-    worker = Worker(world, writes_at=PRODUCER)
-    worker.take(1), worker.note(1), worker.take(2)
-    return worker
-
-
-@pytest.mark.parametrize("wait_s", [0, 71], ids=["at once", "after the timeout of the guide"])
-def test_a_job_returns_if_its_note_fails_at_another_node(world, split, wait_s):
-    world.crash(PRODUCER)
-    pass_time(world, wait_s)
-    split.pops.hang_up()
-    until_returned(world)
-    assert answer(world, world.connect(FRONT), "LRANGE q 0 -1") == replies([tagged_celery(2)])
-
-
-@pytest.mark.parametrize("is_leader", [False, True])
-@pytest.mark.parametrize("database", [0, 1])
-def test_a_note_at_another_node_confirms_a_job_of_its_database(world, worker, is_leader, database):
-    worker.writes = world.connect(leader_of(world) if is_leader else PRODUCER)
-    answer(world, worker.writes, f"SELECT {database}", note(2))
-    pass_time(world, 1)
-    assert counts(world) == (0, database)
-
-
-def test_all_notes_of_a_batch_at_another_node_count(world, split):
-    answer(world, split.writes, note(3), note(2), note(4))
-    pass_time(world, 1)
-    assert counts(world) == (0, 0)
-
-
-def test_a_lost_frame_costs_neither_its_job_nor_the_next_one(world, ask, split):
-    lost = intercept(world, PRODUCER, frames.NOTED)
-    split.note(2), split.take(3)
-    split.pops.hang_up()
-    until_returned(world)
-    assert lost
-    assert ask("LRANGE q 0 -1") == replies([tagged_celery(3)])
-
-
-@pytest.mark.parametrize("is_noted_again", [False, True])
-@pytest.mark.parametrize("writes_at", [FRONT, PRODUCER])
-def test_late_news_of_a_note_does_not_confirm_its_requeued_job(
-    world, ask, writes_at, is_noted_again
-):
-    worker = Worker(world, writes_at)
-    worker.take(1), worker.note(1)
-    is_here = writes_at == FRONT
-    sender, kind = (leader_of(world), frames.RELAYED) if is_here else (PRODUCER, frames.NOTED)
-    late = intercept(world, sender, kind)
-    world.connect(writes_at).ask(note(2))
-    world.until(lambda: late)
-    release(world, sender)
-    job = requeue(world, 2)
-    world.tick()
-    worker.pops.ask("BRPOP q 1")
-    world.until(lambda: not worker.pops.client.blocked)
-    deliver(world, sender, kind, FRONT, dict(late)[FRONT])
-    if is_noted_again:
-        worker.note(2)
-    pass_time(world, 1)
-    worker.pops.hang_up()
-    until_returned(world)
-    assert ask("LRANGE q 0 -1") == replies([] if is_noted_again else [job])
-
-
-@pytest.mark.parametrize("key", [b"unacked", b"{app}:taken", b"{db0}unacked"])
-@pytest.mark.parametrize("database", [0, 13])
-def test_the_note_of_a_requeued_job_is_read_where_it_was_written(world, database, key):
-    worker = Worker(world, PRODUCER)
-    for it in (worker.pops, worker.writes):
-        answer(world, it, f"SELECT {database}")
-    worker.take(1), worker.note(1), worker.take(2, redelivered=True)
-    answer(world, worker.writes, "MULTI", note(2, key), "EXEC")
-    pass_time(world, 1)
-    assert not world.nodes[FRONT].service.tickets.graces
-
-
-def test_a_note_within_a_value_does_not_confirm_a_requeued_job(world, split):
-    split.take(3, redelivered=True)
-    answer(world, split.writes, "SELECT 1", note(3), "SELECT 0")
-    answer(world, split.writes, encoded(b"SET", b"comment", note(3, b"{db1}unacked")))
-    pass_time(world, 1)
-    assert counts(world) == (0, 1)
-
-
-@pytest.mark.parametrize(("redelivered", "reads"), [(False, 0), (True, NOTE_READS)])
-def test_only_requeued_jobs_cost_reads_and_only_so_many(world, split, redelivered, reads):
-    split.take(3, redelivered=redelivered)
-    sent = intercept(world, FRONT, frames.RELAY)
-    answer(world, split.writes, encoded(b"SET", b"comment", note(3) * 2 * NOTE_READS))
-    world.settle()
-    assert sum(body.count(b"HEXISTS") for _, body in sent) == reads
-
-
-def test_the_next_job_is_awaited_before_the_first_note_is_read(world):
-    worker = Worker(world, PRODUCER)
-    worker.take(1, redelivered=True)
-    intercept(world, FRONT, frames.RELAY)
-    worker.note(1), worker.take(2)
-    release(world, FRONT)
-    pass_time(world, STALL_S)
-    assert counts(world) == (0, 1)
-
-
-def test_lines_of_a_value_that_begin_like_notes_are_none(world, worker):
-    told = intercept(world, FRONT, frames.NOTED)
-    lines = b'%b\r\n$1\r\n[{"body": "text"}]\r\n' % tag(2) * 100
-    answer(world, worker.writes, encoded(b"SET", b"comments", lines))
-    pass_time(world, 1)
-    assert (told, counts(world)) == ([], (0, 1))
-
-
-@pytest.mark.parametrize("why", ["it is awaited here", "no job waits", "older nodes"])
-def test_no_node_is_told_of_a_note_in_vain(monkeypatch, world, ask, worker, why):
-    if why == "no job waits":
-        ask("CONFIG SET redeliver never")
-        pass_time(world, 1)
-    elif why == "older nodes":
-        monkeypatch.setattr(features, "SHARED_NOTES", features.SHARED_NOTES + 1)
-    told = intercept(world, FRONT, frames.NOTED)
-    worker.note(2 if why == "it is awaited here" else 3)
-    pass_time(world, 1)
-    assert not told
-
-
-def test_a_note_that_is_awaited_here_is_not_told_with_the_rest_of_its_batch(world, worker):
-    told = intercept(world, FRONT, frames.NOTED)
-    world.nodes[FRONT].relays.on_written(0, note(2) + note(3), 2, [1, 1], inf)
-    assert {body for _, body in told} == {b"\0" + tag(3) + b"unacked"}
+    ask(encoded(b"LPUSH", KOMBU_KEYS[1], tagged_celery(3)))
+    for _ in range(3):
+        pop_first(world).hang_up()
+        until_returned(world)
+    pop_first(world)
+    ask(note(3))
+    assert ask(encoded(b"HGET", b"eraft:notes", KOMBU_KEYS[1])) == replies(b"1")
 
 
 @pytest.mark.parametrize(
-    "body",
+    ("key", "message"),
     [
-        b"",
-        b"\0",
-        b"\0" + tag(2)[1:],
-        b"\0%b\n" % tag(2),
-        b"\0" + tag(2) + b"x" * (NOTE_KEY_BYTES + 1),
+        (b"x.reply.celery.pidbox", tagged_celery(1)),
+        (b"results", tagged_celery(1).replace(b'"task"', b'"kind"')),
     ],
-    ids=len,
+    ids=["remote control", "result"],
 )
-def test_a_malformed_frame_of_notes_is_refused(world, body):
-    with pytest.raises(ProtocolError, match="notes"):
-        world.inbounds[FRONT].take(PRODUCER, frames.NOTED, body)
-
-
-def test_a_late_read_does_not_confirm_the_next_delivery(world, split):
-    split.note(3), split.take(3, redelivered=True)
-    late = intercept(world, leader_of(world), frames.RELAYED)
-    deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + tag(3) + b"unacked")
-    world.until(lambda: FRONT in dict(late))
-    release(world, leader_of(world))
-    world.tick()
-    split.take(3, redelivered=True)
-    deliver(world, leader_of(world), frames.RELAYED, FRONT, dict(late)[FRONT])
+def test_other_messages_of_celery_are_not_held(world, ask, key, message):
+    ask(encoded(b"LPUSH", key, message))
+    pop_first(world, [key])
     pass_time(world, 1)
-    assert counts(world) == (0, 1)
+    assert ask("EXISTS eraft:notes") == replies(0)
+    assert not shard_of(world).state_machine.tickets.of_fronts
 
 
-@pytest.mark.parametrize(("keys", "held"), [([b"text"], 1), ([b"none", b"unacked"], 0)])
-def test_each_read_goes_by_its_own_reply(world, split, keys, held):
-    answer(world, split.writes, "SET text a", note(3))
-    split.take(3, redelivered=True)
-    deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + b"\n".join(tag(3) + it for it in keys))
-    pass_time(world, 1)
-    assert counts(world) == (0, held)
+@pytest.mark.parametrize("has_outage", [False, True])
+def test_consumers_without_notes_repeat_only_the_first_task_of_a_queue(world, ask, has_outage):
+    if has_outage:
+        world.crash(bystander(world))
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    assert returns(world, ask, pop_first(world))
+    assert not returns(world, ask, pop_first(world))
+    ask(encoded(b"LPUSH", b"q", tagged_celery(2)))
+    assert not returns(world, ask, pop_first(world), after_s=0)
+    found = ask("HGET eraft:notes q", "LRANGE eraft:dead:q 0 -1")
+    assert found == replies(b"0", [tagged_celery(1)])
 
 
-def test_a_failed_read_confirms_no_job(world, ask, split):
-    split.take(3, redelivered=True)
-    pass_time(world, 1)  # from now on, a stall alone does not return the job
-    intercept(world, FRONT, frames.RELAY)
-    deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + tag(3) + b"unacked")
-    pass_time(world, world.nodes[FRONT].relays.turn.answer_s + 2)
-    release(world, FRONT)
-    split.pops.hang_up()
-    until_returned(world)
-    assert ask("LLEN q") == replies(1)
+def test_a_consumer_that_pops_again_without_a_note_repeats_no_task(world, ask):
+    worker = Worker(world)
+    worker.take(1)
+    answer(world, worker.pops, "BRPOP q 0.1")
+    worker.take(2)
+    assert not returns(world, ask, worker.pops, after_s=0)
+    assert ask("KEYS *", "HGET eraft:notes q") == replies([b"eraft:notes"], b"0")
 
 
-def test_a_note_with_the_longest_key_is_shared(world, split):
-    answer(world, split.writes, note(2, b"x" * (NOTE_KEY_BYTES - len(b"{db0}"))))
-    pass_time(world, 1)
-    assert counts(world) == (0, 0)
+def test_the_first_note_protects_a_queue_that_was_marked_as_one_without(world, ask):
+    ask("HSET eraft:notes q 0")
+    worker = Worker(world)
+    worker.take(1)
+    worker.note(1)
+    worker.take(2)
+    assert returns(world, ask, worker.pops)
 
 
-def test_a_large_job_is_known_as_requeued_by_its_end(world, split):
-    split.take(3, argsrepr="x" * 100_000, redelivered=True)
-    deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + tag(3) + b"unacked")
-    pass_time(world, 1)
-    assert counts(world) == (0, 1)
+def test_a_mark_that_a_client_has_set_protects_the_next_task(world, ask):
+    ask("HSET eraft:notes q 0", encoded(b"LPUSH", b"q", tagged_celery(1), tagged_celery(2)))
+    pop_first(world)
+    ask("HSET eraft:notes q 1")
+    for _ in range(3):
+        assert returns(world, ask, pop_first(world), after_s=0)
 
 
-def test_a_note_counts_behind_a_write_to_another_hash(world, worker):
-    answer(world, worker.writes, "MULTI", "HSET other a b", note(2), "EXEC")
-    pass_time(world, 1)
-    assert counts(world) == (0, 0)
+def test_a_pop_without_a_note_does_not_take_the_mark_away(world, ask, worker):
+    worker.take(3)
+    assert returns(world, ask, worker.pops)
+    assert ask("HGET eraft:notes q") == replies(b"1")
 
 
-def test_a_field_with_the_tag_is_no_note_by_the_value_of_a_later_write(world, worker):
-    field, later = encoded(b"HSET", b"seen", tag(2), b"1"), encoded(b"SET", b"a", b'[{"body": "')
-    answer(world, worker.writes, "MULTI", field, later, "EXEC")
-    pass_time(world, 1)
-    assert counts(world) == (0, 1)
+def test_without_redelivery_no_queue_is_taken_for_one_without_notes(world, ask):
+    set_redeliver(world, ask, "never")
+    world.until(lambda: not shard_of(world).rows.max_returns)
+    worker = Worker(world)
+    worker.take(1)
+    worker.note(1)
+    until_no_tickets(world)
+    assert ask("EXISTS eraft:notes") == replies(0)
+
+
+def test_a_flush_ends_the_wait_for_a_note(world, ask, worker):
+    ask("FLUSHDB")
+    worker.pops.hang_up()
+    until_no_tickets(world)
+    assert ask("DBSIZE") == replies(0)
+    assert not shard_of(world).rows.unnoted

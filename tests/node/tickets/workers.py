@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from eraft import limits
 from eraft._impl import frames
 from eraft.node.shards.proposing import UNHURRIED_S
+from eraft.types import PROTOCOL
 from tests.node.relay.fronts import intercept, replies, shard_of
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation
@@ -16,9 +17,9 @@ JOB = replies([b"q", b"a"])
 NULL = b"*-1\r\n"
 
 
-def standalone() -> World:
+def standalone(protocol: int = PROTOCOL) -> World:
     """Return two groups on the first four nodes."""
-    world = reopened(2, PRODUCER, 2, Conditions(), replicas=3, mode="standalone")
+    world = reopened(2, PRODUCER, 2, Conditions(), replicas=3, mode="standalone", protocol=protocol)
     world.tick(4)
     return world
 

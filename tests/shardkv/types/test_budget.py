@@ -227,7 +227,7 @@ def test_the_row_survives_crashes_snapshots_and_flushall() -> None:
     with follower.rows.frozen() as frozen:
         for rows in (leader.rows, follower.rows, frozen, new_write_set(leader.rows, 9, 0).rows):
             assert (rows.protocol, rows.budget_bytes) == (5, 500)
-    assert not group_config.due(leader.rows, 4, 500)
+    assert not group_config.due(leader.rows, 4, 500, 10)
 
 
 @pytest.mark.parametrize("args", ["4", "4 0", "3 500", "4 x", "4 500 1"])

@@ -20,8 +20,8 @@ from tests.sim import world as simulated
 from tests.sim.check_state import Violation
 from tests.sim.conditions import Conditions
 from tests.sim.conversation import Conversation
-from tests.sim.opening import disks_of_opened, reopened
-from tests.sim.swarm.crowds import TAG, Call, Crowd, Request
+from tests.sim.opening import reopened
+from tests.sim.swarm.crowds import TAG, Call, Crowd, Form, Request
 
 REPLICAS = 3
 PATIENCE_US = 60_000_000
@@ -36,7 +36,7 @@ class Setup:
     mode: str
     nodes: int
     is_outdated: bool
-    """Whether it still uses the protocol before the newest. The same for all of a process."""
+    """Whether it still uses the protocol before the newest."""
     latency_us: int
     has_short_log: bool
     """If so, a replica that falls behind needs a snapshot."""
@@ -51,8 +51,9 @@ class Client:
         self.conversation = conversation
         self.unanswered: deque[Request] = deque()
 
-    def read(self) -> None:
-        """Take the replies that have arrived whole."""
+    def read(self) -> list[Request]:
+        """Take the replies that have arrived whole, and return their requests."""
+        answered = []
         data, end = self.conversation.received, 0
         stream = BytesIO(data + b"?")  # a string that is cut off reads this byte too
         while self.unanswered and end < len(data):
@@ -62,10 +63,12 @@ class Client:
                 break
             if stream.tell() > len(data):
                 break
-            self.unanswered.popleft().reply, end = frames[-1], stream.tell()
+            answered.append(self.unanswered.popleft())
+            answered[-1].reply, end = frames[-1], stream.tell()
         self.conversation.received = data[end:]
         if end < len(data) and not self.unanswered:
             raise Violation(f"answers: no request has asked for {data[end:]!r:.80}")
+        return answered
 
     @property
     def is_open(self) -> bool:
@@ -140,9 +143,20 @@ class Cluster:
 
     def _waiting(self) -> list[Client]:
         for client in self.clients:
-            if client.conversation.received:
-                client.read()
+            for request in client.read() if client.conversation.received else ():
+                if request.task and client.is_open:
+                    self._send_note(request, request.task)
         return [it for it in self.clients if it.unanswered and it.is_open]
+
+    def _send_note(self, pop: Request, task: bytes) -> None:
+        """Note a task on a connection of its own. The node and the form take turns."""
+        number = len(self.requests)
+        pop.note = pop.note_of(task, [*Form][number % len(Form)])
+        node_id = self.node_at(number if self.world.standalone else 0)
+        client = self._connect(node_id)
+        client.unanswered.append(pop.note)
+        self.requests.append(pop.note)
+        self.world.later(0, node_id, client.conversation.send, pop.note.encode(b"%d" % number))
 
     def _connect(self, node_id: int) -> Client:
         self.clients.append(Client(self.world.connect(node_id)))
@@ -172,10 +186,8 @@ def _open(setup: Setup) -> simulated.World:
         conditions.retention_bytes = conditions.tail_bytes = 1024
         conditions.segment_bytes = 64 * 1024
     groups = 1 + (setup.nodes > REPLICAS)
-    # The disks are cached. Older nodes make them, and the newest ones start on them.
-    with patch.object(simulated, "PROTOCOL", PROTOCOL - setup.is_outdated):
-        disks_of_opened(groups, setup.nodes, REPLICAS, 0, setup.mode)
-    world = reopened(groups, setup.nodes, setup.seed, conditions, REPLICAS, 0, setup.mode)
-    assert world.table.protocol == PROTOCOL - setup.is_outdated
+    protocol = PROTOCOL - 1 if setup.is_outdated else PROTOCOL
+    world = reopened(groups, setup.nodes, setup.seed, conditions, REPLICAS, 0, setup.mode, protocol)
+    assert world.table.protocol == protocol
     world.tick(3)
     return world

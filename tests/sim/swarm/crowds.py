@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from enum import StrEnum, auto
@@ -10,11 +11,12 @@ from typing import NamedTuple
 
 from tests.shardkv.commands.frames import Frame
 from tests.sim.conversation import encoded
-from tests.sim.swarm.operations import Effect, Operation
+from tests.sim.swarm.operations import NOTE, Effect, Operation
 
 TAG = b"{q}"
 """Of all keys, so one group has them in either mode."""
 ELEMENT_MARK = b"<"
+TASK_MARK = b'{"body": "'
 BACK_OFF = 0.9
 """Each request asks for this share of the count before it. So if a limit refuses the first ones,
 a later one passes just below that limit."""
@@ -60,7 +62,7 @@ class Call(NamedTuple):
 
     @property
     def adds_one(self) -> bool:
-        return not {"element", "value"}.isdisjoint(self.operation.text.split())
+        return not {"element", "value", "task"}.isdisjoint(self.operation.text.split())
 
 
 @dataclass
@@ -75,6 +77,8 @@ class Request:
     elements: list[bytes] = field(default_factory=list)
     """Those that it adds."""
     reply: Frame | None = None
+    note: Request | None = None
+    """The note for the task in its reply, if its client has stayed until then."""
 
     def __str__(self) -> str:
         return f"{self.form} {_listed(self.calls)}"
@@ -83,6 +87,19 @@ class Request:
     def reply_count(self) -> int:
         """How many replies it gets. Only the last one is kept."""
         return len(self.commands) + 2 if self.form is Form.MULTI else 1
+
+    @property
+    def task(self) -> bytes | None:
+        """The task of Celery that it has got from a blocking pop, and that a group may hold."""
+        is_pop = self.form is Form.BARE and self.calls[0].operation.blocks
+        last = self.reply.items[-1].text if is_pop and self.reply and self.reply.items else b""
+        return last if last.startswith(TASK_MARK) else None
+
+    def note_of(self, task: bytes, form: Form) -> Request:
+        """Return the note for its task."""
+        tag = json.loads(task)["properties"]["delivery_tag"].encode()
+        command = [b"HSET", TAG + b"unacked", tag, b'[%b, "", "q"]' % task]
+        return Request(form, (self.calls[0]._replace(operation=NOTE),), [command], [NOTE.effect])
 
     def encode(self, token: bytes) -> bytes:
         match self.form:
@@ -160,6 +177,9 @@ class Crowd:
         match word:
             case "element":
                 return new(1)
+            case "task":
+                request.elements.append(_task(next(serials), self.size_bytes))
+                return request.elements[-1:]
             case "elements":
                 return new(self.width)
             case "scored":
@@ -181,6 +201,11 @@ class Crowd:
             case "timeout":
                 return [b"0.1"]
         return [word.encode()]
+
+
+def _task(number: int, size_bytes: int) -> bytes:
+    end = b'", "headers": {"task": "t"}, "properties": {"delivery_tag": "%036d"}}' % number
+    return (b"%b%d" % (TASK_MARK, number)).ljust(size_bytes - len(end), b".") + end
 
 
 def _listed(calls: tuple[Call, ...]) -> str:

@@ -6,6 +6,7 @@ Words in lower case are filled in for each request:
     key, other      the two keys, in either order
     copy            a third key, whose elements do not count
     element         a new element; `elements` are several, `scored` and `fields` several in pairs
+    task            a new element that is a task of Celery
     id, job, jobs   a short new element, the key that it names, and the pattern of such keys
     value, size     a string that is no element, and its length
     count, timeout  numbers
@@ -75,8 +76,8 @@ def _takes(text: str) -> Operation:
     return Operation(text, Effect.TAKES)
 
 
-LARGE_SORTED_POP = _takes("BZMPOP timeout 1 key MIN COUNT count")
-"""Before protocol 6 it can lose its reply, and no newer node may change that."""
+NOTE = _writes("HSET {q}unacked tag note")
+"""A client sends this for each task of Celery that its blocking pop has got."""
 _RENAME = _writes("RENAMENX key other")
 
 LISTS = KeyType(
@@ -100,6 +101,13 @@ LISTS = KeyType(
         _writes("COPY key copy REPLACE; LRANGE copy 0 -1"),
     ),
 )
+TASKS = KeyType(
+    "celery",
+    _writes("LPUSH key task"),
+    _reads("LRANGE key 0 -1"),
+    changes=(_writes("RPOPLPUSH key other"),),
+    fetches=(_takes("BRPOP key other timeout"), _takes("BLPOP key timeout"), _takes("RPOP key")),
+)
 REFERENCES = KeyType(
     "ids",
     _writes("RPUSH key id; SET job value"),
@@ -120,7 +128,7 @@ SORTED_SETS = KeyType(
         _takes("ZPOPMAX key count"),
         _takes("ZMPOP 2 key other MIN COUNT count"),
         _takes("BZPOPMIN key other timeout"),
-        LARGE_SORTED_POP,
+        _takes("BZMPOP timeout 1 key MIN COUNT count"),
         _takes("ZRANGEBYSCORE key -INF +INF; ZREMRANGEBYSCORE key -INF +INF"),
     ),
 )
@@ -175,5 +183,13 @@ STRINGS = KeyType(
     ),
     fetches=(_writes("GETEX key PERSIST"), _reads("MGET key other")),
 )
-TYPES = (*[LISTS] * 6, *[SORTED_SETS, STRINGS] * 3, REFERENCES, SETS, HASHES, STREAMS, MAILBOXES)
+TYPES = (
+    *[LISTS] * 6,
+    *[SORTED_SETS, STRINGS, TASKS] * 3,
+    REFERENCES,
+    SETS,
+    HASHES,
+    STREAMS,
+    MAILBOXES,
+)
 """Each as often as it is to be drawn."""

@@ -13,7 +13,7 @@ from tests.sim.check_keys import check_keys
 from tests.sim.check_pages import check_pages
 from tests.sim.check_state import Violation
 from tests.sim.replica_rows import rows_of
-from tests.sim.swarm.crowds import ELEMENT_MARK, Form, Request
+from tests.sim.swarm.crowds import ELEMENT_MARK, TASK_MARK, Form, Request
 from tests.sim.swarm.operations import Effect
 
 REFUSAL = re.compile(
@@ -65,7 +65,7 @@ def check_elements(
     for request in executed:
         if invented := set(_elements(request.reply)) - possible:
             raise Violation(f"no element invented: {request} returns {min(invented)!r:.20}")
-        may_return = has_failed and _has_ticket(request, redeliver)
+        may_return = (has_failed or _lacks_note(request)) and _has_ticket(request, redeliver)
         for element in _taken(request):
             found[element] += not may_return
     if repeated := [element for element, times in found.items() if times > 1]:
@@ -103,6 +103,12 @@ def _has_ticket(request: Request, redeliver: str) -> bool:
     return may_poll or _is_protected(request, redeliver)
 
 
+def _lacks_note(request: Request) -> bool:
+    """Return whether a pop has got a task of Celery, and has not noted it in time."""
+    note = request.note
+    return bool(request.task) and (note is None or outcome_of(note) is not Outcome.EXECUTED)
+
+
 def _taken(request: Request) -> Iterator[bytes]:
     replies = request.reply.items if request.form in (Form.MULTI, Form.SCRIPT) else [request.reply]
     for effect, reply in zip(request.effects, replies, strict=True):
@@ -111,7 +117,7 @@ def _taken(request: Request) -> Iterator[bytes]:
 
 
 def _elements(reply: Frame) -> list[bytes]:
-    return [it.text for it in _flattened(reply) if it.text.startswith(ELEMENT_MARK)]
+    return [it.text for it in _flattened(reply) if it.text.startswith((ELEMENT_MARK, TASK_MARK))]
 
 
 def _flattened(reply: Frame) -> list[Frame]:

@@ -14,7 +14,6 @@ from tests.sim.swarm.cluster import Setup
 from tests.sim.swarm.crowds import Call, Crowd, Form
 from tests.sim.swarm.faults import FAULTS, Fault
 from tests.sim.swarm.operations import (
-    LARGE_SORTED_POP,
     REFERENCES,
     TYPES,
     KeyType,
@@ -89,7 +88,6 @@ class _Workload:
 
     def __init__(self, rng: PortableRandom, types: tuple[KeyType, ...], setup: Setup) -> None:
         self._rng, self._types, self._latency_us = rng, types, setup.latency_us
-        self._left_out = LARGE_SORTED_POP if setup.is_outdated else None
         self._nodes = rng.sample((0, 0, 1, 2, 3), rng.randint(1, 2))
         self._is_reversed = False
         """Whether data has last gone to the second key. Most calls follow it."""
@@ -121,7 +119,7 @@ class _Workload:
         """Return a crowd or two that change a key, and one that fetches from it meanwhile."""
         rng, crowds = self._rng, []
         kind = rng.choice(self._types)
-        blocking = [it for it in self._fetches(kind) if it.blocks]
+        blocking = [it for it in kind.fetches if it.blocks]
         if blocking and rng.random() < 0.4:
             workers = self._crowd([self._call(kind, rng.choice(blocking))], Form.BARE, CROWDS)
             pause_us = rng.randint(0, 3 * self._latency_us)
@@ -131,7 +129,7 @@ class _Workload:
         calls = [self._fetch(kind)]
         for _ in range(rng.choice((0, 0, 0, 1, 2))):
             other = rng.choice(self._types)
-            operation = rng.choice((other.add, *other.changes, *self._fetches(other)))
+            operation = rng.choice((other.add, *other.changes, *other.fetches))
             calls.insert(rng.randint(0, len(calls)), self._call(other, operation))
         fetchers = self._crowd(calls, rng.choice(FORMS), CROWDS)
         return [*crowds, replace(fetchers, pause_us=None) if rng.random() < 0.7 else fetchers]
@@ -150,10 +148,7 @@ class _Workload:
 
     def _fetch(self, kind: KeyType) -> Call:
         rng = self._rng
-        return self._call(kind, rng.choice((rng.choice(self._fetches(kind)), kind.read_all)))
-
-    def _fetches(self, kind: KeyType) -> list[Operation]:
-        return [it for it in kind.fetches if it is not self._left_out]
+        return self._call(kind, rng.choice((rng.choice(kind.fetches), kind.read_all)))
 
     def _call(self, kind: KeyType, operation: Operation) -> Call:
         if self._rng.random() < 0.7:

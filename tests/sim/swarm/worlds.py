@@ -12,10 +12,11 @@ from tests.sim.swarm import oracles
 from tests.sim.swarm.cluster import Cluster
 from tests.sim.swarm.crowds import Call, Crowd
 from tests.sim.swarm.faults import Fault
-from tests.sim.swarm.operations import STREAMS, Effect, KeyType, Operation
+from tests.sim.swarm.operations import STREAMS, TASKS, Effect, KeyType, Operation
 from tests.sim.swarm.plans import Plan
 
 _CREATE_GROUP = Operation("XGROUP CREATE key WORKERS 0 MKSTREAM", Effect.WRITES)
+_READ_DEAD_LIST = Operation("LRANGE eraft:dead:key 0 -1", Effect.READS)
 
 
 def run_world(plan: Plan) -> Cluster:
@@ -36,6 +37,8 @@ def run_world(plan: Plan) -> Cluster:
         raise Violation("progress: a move, a ticket or a replica is stuck")
     oracles.check_replicas(cluster.replicas)
     reads = [it for kind in plan.types for it in _on_both_keys(kind, kind.read_all)]
+    if TASKS in plan.types and cluster.world.standalone:
+        reads += _on_both_keys(TASKS, _READ_DEAD_LIST)
     stored = [cluster.read_rows(it) for it in reads]
     redeliver = cluster.world.nodes[1].service.context.redeliver
     oracles.check_elements(cluster.requests, stored, redeliver, has_failed)

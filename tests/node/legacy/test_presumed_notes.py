@@ -3,6 +3,7 @@
 import pytest
 
 from eraft import limits
+from eraft.node.legacy import front_notes
 from tests.jobs.payloads import tag, tagged_celery
 from tests.node.relay.fronts import answer, replies
 from tests.node.tickets.celery_workers import (
@@ -109,19 +110,18 @@ def test_a_tag_that_no_note_could_match_is_not_awaited(world, ask):
 
 
 @pytest.mark.usefixtures("outage")
-def test_a_job_that_kills_each_worker_returns_only_so_often_since_its_last_note(world, ask, caplog):
+def test_a_job_that_kills_each_worker_returns_only_so_often_since_its_last_note(world, ask):
     ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
     pop_first(world), answer(world, world.connect(FRONT), note(1)), requeue(world, 1)
-    for _ in range(limits.PRESUMED_RETURNS):
+    for _ in range(front_notes.PRESUMED_RETURNS):
         assert returns(world, ask, pop_first(world))
     assert not returns(world, ask, pop_first(world))
-    assert caplog.text.count("its last try") == 1
 
 
 @pytest.mark.usefixtures("outage")
 def test_only_the_latest_first_jobs_are_counted(monkeypatch, world, ask):
-    monkeypatch.setattr(limits, "PRESUMED_RETURNS", 2)
-    monkeypatch.setattr("eraft.node.tickets.notes.RETURNED_JOBS", 2)
+    monkeypatch.setattr(front_notes, "PRESUMED_RETURNS", 2)
+    monkeypatch.setattr(front_notes, "RETURNED_TASKS", 2)
     returned = []
     for number in 1, 2, 1, 3, 1, 2, 2, 2:
         ask("DEL q"), ask(encoded(b"LPUSH", b"q", tagged_celery(number)))
@@ -131,7 +131,7 @@ def test_only_the_latest_first_jobs_are_counted(monkeypatch, world, ask):
 
 @pytest.mark.usefixtures("outage")
 def test_confirmed_jobs_do_not_displace_the_count_of_a_returned_one(monkeypatch, world, ask):
-    monkeypatch.setattr("eraft.node.tickets.notes.RETURNED_JOBS", 1)
+    monkeypatch.setattr(front_notes, "RETURNED_TASKS", 1)
     ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
     assert returns(world, ask, pop_first(world), after_s=0)
     ask(encoded(b"LPUSH", b"p", tagged_celery(2)))
@@ -226,7 +226,7 @@ def test_each_database_with_the_same_tag_has_its_own_return(world, ask):
 
 @pytest.mark.usefixtures("outage")
 def test_a_note_resets_the_count_of_returns(monkeypatch, world, ask):
-    monkeypatch.setattr(limits, "PRESUMED_RETURNS", 1)
+    monkeypatch.setattr(front_notes, "PRESUMED_RETURNS", 1)
     ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
     assert returns(world, ask, pop_first(world))
     pop_first(world), answer(world, world.connect(FRONT), note(1)), until_returned(world)
@@ -245,7 +245,7 @@ def test_a_return_from_a_worker_that_writes_notes_is_not_counted(world, ask):
 
 
 def test_a_return_is_counted_though_all_nodes_are_up_again(monkeypatch, world, ask):
-    monkeypatch.setattr(limits, "PRESUMED_RETURNS", 1)
+    monkeypatch.setattr(front_notes, "PRESUMED_RETURNS", 1)
     ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
     returned = []
     for _ in range(2):
@@ -268,7 +268,7 @@ def test_a_job_returns_again_if_another_front_has_had_its_note_meanwhile(world, 
 
 @pytest.mark.usefixtures("outage")
 def test_the_returns_of_two_copies_of_a_job_add_up(monkeypatch, world, ask):
-    monkeypatch.setattr(limits, "PRESUMED_RETURNS", 2)
+    monkeypatch.setattr(front_notes, "PRESUMED_RETURNS", 2)
     ask(encoded(b"LPUSH", b"q", tagged_celery(1), tagged_celery(1)))
     first, second = pop_first(world), pop_first(world)
     first.hang_up(), second.hang_up()

@@ -1,0 +1,224 @@
+"""Celery's notes as fronts look for them, until their group has logged features.COUNTED_RETURNS.
+
+From then on the group sees the notes itself: see `eraft.shardkv.tickets.notes`. Before that, a
+front must not confirm a task until it has learned of its note. So it searches the writes that it
+relays, and matches notes by their delivery tags.
+
+A worker's connections can be at different nodes. So a node tells all others of the notes that it
+did not expect. A NOTED frame has a u8 database, and then a line for each note: its tag and its key.
+If a frame is lost, its tasks may run twice.
+
+Some consumers write no notes. So a front waits for a note only if an earlier task of the connection
+got one. It also *presumes* one if the connection pops as a worker does, but then returns the task
+only if another node may have failed that note.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from math import inf
+from typing import Any, Final
+
+from eraft import features, limits
+from eraft._impl import frames, resp
+from eraft.errors import ProtocolError
+from eraft.node.relay.relays import Relays
+from eraft.node.routing.availability import Availability
+from eraft.node.routing.router import Router
+from eraft.node.tickets.graces import Grace, Verdict
+from eraft.shardkv.transactions import split
+
+PRESUMED_RETURNS = 10
+"""How often one front returns a task for a presumed note."""
+RETURNED_TASKS = 4096
+"""For so many tasks, a front remembers those returns."""
+NOTE_KEY_BYTES: Final = 4096
+"""The longest key of `unacked`, with its prefix."""
+TAG_BYTES: Final = 36
+
+_MESSAGE_START: Final = b'{"body": "'
+_NOTE_START: Final = b"\r\n[" + _MESSAGE_START
+_NOTE: Final = re.compile(
+    rb"HSET\r\n\$\d+\r\n(.{0,%d})\r\n\$%d\r\n(.{%d})\r\n\$\d+%b"
+    % (NOTE_KEY_BYTES, TAG_BYTES, TAG_BYTES, re.escape(_NOTE_START))
+)
+"""Finds the key and the tag of each note in RESP. Parsing all commands would cost far more."""
+_REQUEUED: Final = b'"redelivered": true'
+_PROPERTIES_BYTES: Final = 4096
+
+
+class Note:
+    """The note that may follow the delivery of a task."""
+
+    def __init__(self, notes: FrontNotes, grace: Grace, tag: bytes, reply: list[bytes]) -> None:
+        self._notes = notes
+        self.grace = grace
+        self.name = grace.database, tag
+        self.task = self.name, reply[0]
+        """An exchange puts the same tag into each of its queues, so this has the queue too."""
+        self.delivered_s = grace.began_s
+        self.is_requeued = _REQUEUED in reply[1][-_PROPERTIES_BYTES:]
+        """Whether Celery has put the task back from an earlier note, which had the same tag."""
+        self.returns = 0
+        """How often the task had returned for a presumed note when it was delivered."""
+        self.is_presumed = False
+        self.is_stored = False
+
+    def judge(self) -> Verdict:
+        """Return the verdict on a task that has arrived, and whose worker was not turned away."""
+        return self._notes.judge(self)
+
+    def forget(self) -> None:
+        """Called when the grace of the task ends."""
+        if not self.is_stored:
+            self._notes.remove(self)
+
+
+class FrontNotes:
+    """The notes for the unconfirmed tasks of this node's clients.
+
+    `confirms_first` returns whether `redeliver` is `never`: then no node waits for a note.
+    """
+
+    def __init__(
+        self,
+        router: Router,
+        relays: Relays,
+        availability: Availability,
+        confirms_first: Callable[[], bool],
+    ) -> None:
+        self.awaited: dict[tuple[int, bytes], list[Note]] = {}
+        """By database and tag."""
+        self._returns: dict[tuple[tuple[int, bytes], bytes], int] = {}
+        """By `Note.task`, the newest last: how often it has returned for a presumed note."""
+        self._router = router
+        self._relays = relays
+        self._turn = relays.turn
+        self._availability = availability
+        self._confirms_first = confirms_first
+        self._down: set[int] = set()
+        """The nodes that were not up at the last tick."""
+        self._changed_s = self._turn.now_s
+        """When a node last went down or came up."""
+        relays.on_written = self._on_written
+        relays.channel.handlers[frames.NOTED] = self._on_frame
+
+    def tick(self) -> None:
+        """Watch the other nodes. Stop searching the relayed writes once the upgrade is over."""
+        if self._router.protocol >= features.COUNTED_RETURNS and not self.awaited:
+            self._relays.on_written = None
+            return
+        down = {it for it in self._router.table.nodes if not self._availability.is_up(it)}
+        if down != self._down:
+            self._down = down
+            self._changed_s = self._turn.now_s
+
+    def expect(
+        self, grace: Grace, command: Sequence[bytes], tag: bytes, reply: list[bytes]
+    ) -> Note | None:
+        """Return the note for a popped message with this tag, or None if no front would find it."""
+        if len(tag) != TAG_BYTES or not reply[1].startswith(_MESSAGE_START):
+            return None
+        note = Note(self, grace, tag, reply)
+        self.awaited.setdefault(note.name, []).append(note)
+        self._relays.on_written = self._on_written
+        if not grace.client.notes_jobs and _is_workers_pop(command, reply[1]):
+            note.returns = self._returns.get(note.task, 0)
+            note.is_presumed = note.returns < PRESUMED_RETURNS
+        return note
+
+    def judge(self, note: Note) -> Verdict:
+        """See `Note.judge`."""
+        grace = note.grace
+        if note.is_stored or not (note.is_presumed or grace.client.notes_jobs):
+            return Verdict.DONE
+        if self._availability.stopping:
+            return Verdict.BACK
+        if grace.hung_up_s == -inf:
+            until_s = grace.began_s + limits.TICKET_NOTE_S
+        elif grace.client.notes_jobs:
+            return Verdict.BACK
+        elif self._may_have_failed_elsewhere(note):
+            self._returns[note.task] = self._returns.pop(note.task, 0) + 1
+            if len(self._returns) > RETURNED_TASKS:
+                del self._returns[next(iter(self._returns))]
+            return Verdict.BACK
+        else:
+            until_s = grace.hung_up_s + limits.TICKET_STALL_S  # news of a failure can be late
+        return Verdict.WAIT if self._turn.now_s < until_s else Verdict.DONE
+
+    def _may_have_failed_elsewhere(self, note: Note) -> bool:
+        """Return whether another node may have failed the note of a worker that has hung up.
+
+        A node breaks connections when it goes down or comes up. In between, notes mostly time out
+        there. A worker that leaves sooner may write no notes at all, so its task returns only once.
+        A requeued task is exempt, as another front may have had its note since that one return.
+        """
+        grace = note.grace
+        if self._changed_s >= grace.began_s:
+            return True
+        may_have_timed_out = grace.hung_up_s - grace.began_s >= limits.TICKET_STALL_S
+        may_return = may_have_timed_out or note.returns == 0 or note.is_requeued
+        return bool(self._down) and may_return
+
+    def _on_written(
+        self, database: int, commands: bytes, count: int, replies: list[Any], began_s: float
+    ) -> None:
+        """Called with a batch of `count` writes, and the replies to those that were executed."""
+        if commands.find(_NOTE_START) < 0:  # `in` first tries it as a number, and drops an error
+            return
+        if len(replies) < count or resp.ReplyError in [type(it) for it in replies]:
+            executed = zip(split(commands), replies, strict=False)
+            stored = (args for args, reply in executed if type(reply) is not resp.ReplyError)
+            commands = b"".join(map(resp.encode_command, stored))
+        unexpected = [
+            tag + key
+            for key, tag in _NOTE.findall(commands)
+            if not self._on_stored((database, tag), began_s)
+        ]
+        if unexpected:
+            self._share(bytes([database]) + b"\n".join(unexpected))
+
+    def _share(self, body: bytes) -> None:
+        router = self._router
+        if router.protocol >= features.SHARED_NOTES and not self._confirms_first():
+            for node_id in router.table.nodes:
+                if node_id != router.node_id:
+                    self._relays.channel.send(node_id, frames.NOTED, body)
+
+    def _on_frame(self, _node_id: int, body: bytes) -> None:
+        for line in body[1:].split(b"\n"):
+            if not 0 <= len(line) - TAG_BYTES <= NOTE_KEY_BYTES:
+                raise ProtocolError(f"a line in a frame of notes cannot have {len(line)} bytes")
+            self._on_stored((body[0], line[:TAG_BYTES]), -inf)
+
+    def _on_stored(self, name: tuple[int, bytes], since_s: float) -> bool:
+        """Take a note that existed at `since_s` or later; return whether a task here awaited it.
+
+        Late news of its earlier note must not confirm a requeued task. A frame has no time, so such
+        a task stays unconfirmed until its worker pops again.
+        """
+        for note in self.awaited.get(name, ()):
+            note.grace.client.notes_jobs = True
+            if note.delivered_s <= since_s or not note.is_requeued:
+                note.is_stored = True
+                self._returns.pop(note.task, None)
+                self.remove(note)
+                return True
+        return False
+
+    def remove(self, note: Note) -> None:
+        """Stop waiting for a note."""
+        notes = self.awaited[note.name]
+        notes.remove(note)
+        if not notes:
+            del self.awaited[note.name]
+
+
+def _is_workers_pop(command: Sequence[bytes], message: bytes) -> bool:
+    """Return whether kombu has popped a task. It also names each queue's keys for priorities."""
+    if command[0].upper() != b"BRPOP" or b'"task": "' not in message:
+        return False
+    queue, *others = command[1:-1]
+    return any(it[:-2].startswith(queue) and it[-1:].isdigit() for it in others)
