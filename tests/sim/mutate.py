@@ -39,7 +39,7 @@ from tests.sim.attempts import Mode
 ROOT = Path(__file__).parents[2]
 DIRECTORY = Path(__file__).parent / "mutations"
 NOTES = DIRECTORY / "found.json"
-SIMULATED = ("eraft", "tests/linear", "tests/shardkv", "tests/sim")
+SIMULATED = ("eraft", "tests/jobs", "tests/linear", "tests/shardkv", "tests/sim")
 SEEDS_LIMIT = 5000
 CHECK_LIMIT = 200
 

@@ -153,3 +153,23 @@ async def test_a_job_on_a_unix_socket_needs_no_acknowledgement(tmp_path: Path) -
             worker.sendall(command("RPUSH", "k", "a") + POP)
             await until(lambda: server.node.service.tickets.graces)
             assert await count_returned(server) == 0
+
+
+@pytest.mark.parametrize("size_mib", [0.1, 12], ids=["in the kernel", "in the node"])
+async def test_a_job_is_set_aside_if_each_worker_dies_while_it_reads_it(
+    tmp_path: Path, tls: bool, size_mib: float
+) -> None:
+    async with serving_tls(tmp_path) as server:
+        producer = await Stream.to(server.options.client)
+        assert await producer.ask("CONFIG", "SET", "max-returns", 2) == b"+OK\r\n"
+        await until(lambda: server.node.replicas[1].rows.max_returns == 2)
+        await producer.ask("RPUSH", "k", "x" * int(size_mib * limits.MIB))
+        for returned in 1, 2, 3:
+            assert await producer.ask("LLEN", "k") == b":1\r\n"
+            with await asyncio.to_thread(connect, server, tls) as worker:
+                worker.sendall(POP)
+                await asyncio.to_thread(read, worker, b"xx")
+            assert await count_returned(server) == returned
+        assert await producer.ask("LLEN", "k") == b":0\r\n"
+        assert await producer.ask("LLEN", "eraft:dead:{k}:k") == b":1\r\n"
+        producer.writer.close()
