@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from eraft._pure.client import sockets as sockets
     from eraft._pure.kv import apply as apply
     from eraft._pure.kv import bulk_ops as bulk_ops
+    from eraft._pure.kv import celery_messages as celery_messages
     from eraft._pure.kv import cursor_view as cursor_view
     from eraft._pure.kv import hyperloglog as hyperloglog
     from eraft._pure.kv import key_index as key_index

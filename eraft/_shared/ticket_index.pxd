@@ -46,15 +46,15 @@ cdef class _Bucket:
 @cython.final
 cdef class TicketIndex:
     cdef readonly object ending
-    cdef readonly list filled, noted
+    cdef readonly list filled
     cdef public uint64_t entry_index
     cdef public int64_t entry_bytes
-    cdef readonly dict of_fronts, unnoted
+    cdef readonly dict of_fronts
     cdef readonly int64_t waiting, keys
     cdef object _rows, _read_call, _put_row
     cdef Call _last_call
     cdef bytes _prefix
-    cdef dict _buckets, _awaited
+    cdef dict _buckets, _awaited, _unnoted
 
     cpdef Call read(self, bytes encoded)
 
@@ -78,6 +78,8 @@ cdef class TicketIndex:
     cpdef leave_lines(self, Ticket ticket)
 
     cdef mark_settled(self, Ticket ticket, state)
+
+    @cython.locals(tickets=list)
     cdef _await_note(self, Ticket ticket)
 
     @cython.locals(tickets=list)

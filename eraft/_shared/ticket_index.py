@@ -70,8 +70,8 @@ class Rows(Protocol):
     data_prefix: bytes
     awaited: dict[bytes, Any]
     signalled: dict[bytes, None]
-    unnoted: dict[tuple[int, bytes], list[Any]]
-    noted: list[tuple[int, bytes]]
+    unnoted: dict[bytes, list[Any]]
+    noted: list[list[Any]]
     key_index: Any
 
     def get(self, key: bytes) -> bytes | None: ...
@@ -215,8 +215,7 @@ class TicketIndex:
         self._rows, self._awaited = rows, rows.awaited
         self._prefix = prefix
         self._buckets: dict[int, _Bucket] = {}
-        self.unnoted = rows.unnoted
-        self.noted = rows.noted
+        self._unnoted = rows.unnoted
         rows.awaited.clear()
         rows.unnoted.clear()
         rows.noted.clear()
@@ -328,15 +327,16 @@ class TicketIndex:
             self._await_note(ticket)
 
     def _await_note(self, ticket: Ticket) -> None:
-        self.unnoted.setdefault((ticket.bucket, ticket.delivery_tag), []).append(ticket)
+        if (tickets := self._unnoted.get(ticket.delivery_tag)) is None:
+            self._unnoted[ticket.delivery_tag] = [ticket]
+        else:
+            tickets.append(ticket)
 
     def _end_wait_for_note(self, ticket: Ticket) -> None:
-        name = ticket.bucket, ticket.delivery_tag
-        tickets = self.unnoted[name]
-        if len(tickets) == 1:
-            del self.unnoted[name]
-        else:
+        tickets = self._unnoted.pop(ticket.delivery_tag)
+        if len(tickets) > 1:
             tickets.remove(ticket)
+            self._unnoted[ticket.delivery_tag] = tickets
         ticket.delivery_tag = b""
 
     def restate(self, ticket: Ticket, state: State) -> None:

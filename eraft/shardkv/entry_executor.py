@@ -164,7 +164,8 @@ class EntryExecutor:
         if entry.index == index:
             self._data.begin(index, self.clock_ms)
             self.rows.partial = True
-            if (not entry.begun or self._execute_next(replies)) and self.rows.signalled:
+            is_between_commands = not entry.begun or self._execute_next(replies)
+            if is_between_commands and (self.rows.signalled or self.rows.noted):
                 self._serve()
             self.rows.torn = entry.steps is not None
         return index, size_bytes, self.clock_ms
@@ -201,14 +202,14 @@ class EntryExecutor:
         stop_bytes = rows.work_bytes + work_bytes
         if entry.steps is not None and not self._resume(entry.steps, replies):
             return False
-        if rows.signalled and not self._serve():
+        if (rows.signalled or rows.noted) and not self._serve():
             return False
         while entry.offset < end:
             start = entry.offset
             expiry_ms = apply.apply_fast_path(rows, entry, self.clock_ms, replies, work_bytes)
             if expiry_ms:
                 self._data.expiries.expect(expiry_ms)
-            if not (rows.signalled and entry.tickets) or entry.begun:
+            if not ((rows.signalled or rows.noted) and entry.tickets) or entry.begun:
                 if entry.offset == end:
                     break
                 # Compiled code may have read a large row in vain. The next turn could do the same.
@@ -216,7 +217,7 @@ class EntryExecutor:
                     break
                 if not self._execute_next(replies):
                     return False
-            if rows.signalled and not self._serve():
+            if (rows.signalled or rows.noted) and not self._serve():
                 return False
             work_bytes = stop_bytes - rows.work_bytes
             if work_bytes <= 0 or rows.store.read_times.waited:
@@ -246,7 +247,7 @@ class EntryExecutor:
         return True
 
     def _serve(self) -> bool:
-        """Between two commands, fill the tickets of signalled keys; False if that goes on."""
+        """Between two commands, take notes and serve signalled keys; False if that goes on."""
         entry = self._entry
         if entry.tickets is None or entry.begun:
             return True

@@ -47,6 +47,10 @@ class Overlay(RowState):
         """By the key of a DATA row: the tickets that wait for it. See `shardkv.tickets.lines`."""
         self.signalled: dict[bytes, None] = {}
         """The awaited keys that were written, until their tickets are served."""
+        self.unnoted: dict[bytes, list[Any]] = {}
+        """By delivery tag, oldest first: the tickets that await a note of Celery."""
+        self.noted: list[list[Any]] = []
+        """For each note that the present command has written: those tickets in its bucket."""
         self.arrivals: dict[bytes, array[int]] = {}
         """By the key of a watched list or sorted set: a counter of the elements that it has got."""
         self._ranges: list[Range] = []

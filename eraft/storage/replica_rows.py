@@ -10,7 +10,6 @@ from typing import Generic, Protocol, TypeAlias, TypeVar, cast
 from eraft import features, limits
 from eraft._impl import row_codec as codec
 from eraft._impl import row_slices
-from eraft._shared import ticket_index
 from eraft.errors import StoreStalled
 from eraft.storage import rows as layout
 from eraft.storage import staging, undo_records
@@ -90,10 +89,6 @@ class ReplicaRows(Overlay):
         self.max_returns = 0
         """The counted returns of a job before it is set aside. While this is 0, the group counts no
         returns and awaits no notes."""
-        self.unnoted: dict[tuple[int, bytes], list[ticket_index.Ticket]] = {}
-        """By bucket and delivery tag, oldest first: the tickets that await a note of Celery."""
-        self.noted: list[tuple[int, bytes]] = []
-        """The keys of `unnoted` whose notes the present command has written."""
         self.partial = False
         """Whether an entry is partly applied: the rows then belong to no applied index."""
         self.torn = False

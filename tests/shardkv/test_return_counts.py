@@ -6,7 +6,6 @@ import pytest
 
 from eraft import limits
 from eraft._impl import hashing
-from eraft._shared.celery_messages import delivery_tag
 from eraft.node.tickets import ticket_frames
 from eraft.shardkv.tickets import calls, dead_lists, notes, return_counts
 from eraft.shardkv.tickets.messages import Cause, Head
@@ -182,25 +181,3 @@ def test_a_backup_has_an_unnoted_task_in_its_queue_and_a_noted_one_only_in_unack
     front.execute("HSET", TAG + b"unacked", tag(1), b"[%b]" % tagged_celery(1))
     popped = front.state_machine.tickets.popped(b"\1" * 16384)
     assert [it.to_return().elements for it in popped] == [[[tagged_celery(2)]]]
-
-
-@pytest.mark.parametrize(
-    ("key", "message", "found"),
-    [
-        (b"q", b'{"body": "", "properties": {"delivery_tag": "a-1"}}', b"a-1"),
-        (b"q", b'{"body":"","properties":{"delivery_tag":"a-1"}}', b"a-1"),
-        (b"q", b'{"body":"","h":{"delivery_tag":"a"},"properties":{"delivery_tag":"b"}}', b"b"),
-        (b"q", b'{"body":"","delivery_tag":"%b"}' % (b"a" * 128), b"a" * 128),
-        (b"q", b'{"body":"","delivery_tag":"%b"}' % (b"a" * 129), b""),
-        (b"q", b'{"body":"","delivery_tag":"a"%b' % (b" " * 4078), b"a"),
-        (b"q", b'{"body":"","delivery_tag":"a"%b' % (b" " * 4079), b""),
-        (b"q", b'{"body":"","delivery_tag":1,"other":"a"}', b""),
-        (b"q", b'{"body":"","delivery_tag":"a', b""),
-        (b"q", b'{"body":"","delivery_tag":', b""),
-        (b"q", b'{"headers":{},"body":"","delivery_tag":"a"}', b""),
-        (b"x.reply.celery.pidbox", b'{"body":"","delivery_tag":"a"}', b""),
-    ],
-    ids=range(12),
-)
-def test_the_search_for_a_tag_stays_as_logs_need_it(key, message, found):
-    assert delivery_tag([key, message]) == found

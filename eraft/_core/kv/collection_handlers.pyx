@@ -15,6 +15,7 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from libc.stdint cimport INT32_MAX, int64_t, uint64_t
 from libc.string cimport memchr, memcmp, memcpy
 
+from eraft._core.kv.celery_messages cimport is_note
 from eraft._core.kv.cursor_view cimport run_declared
 from eraft._core.kv.handler_table cimport MAX_ARGS, is_word, read_integer, register
 from eraft._core.kv.key_cursor cimport HASH, LIST, SET, SORTED_SET, Key
@@ -23,10 +24,10 @@ from eraft._core.kv.row_codec cimport Bulk, bulk_of, digits_of, read_big_endian,
 from eraft._core.kv.tree cimport Tree
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES
+from eraft._shared.ticket_index cimport Ticket
 
 from eraft._core.kv.key_cursor import SlowPath
 from eraft._core.wire.reply import OK, Pairs
-from eraft._shared.celery_messages import NOTE_START
 
 cdef extern from "Python.h":
     double PyOS_string_to_double(const char *text, char **end, void *overflow) except? -1
@@ -53,7 +54,6 @@ cdef struct Name:
 eraft_checksum_init()
 
 cdef object _ok = OK
-cdef bytes _note_start = NOTE_START
 cdef Bulk _nothing = Bulk(b"", 0)
 
 
@@ -137,11 +137,13 @@ cdef int64_t _ranks_between(const Bulk *ends, int64_t length, int64_t *first) ex
 
 cdef int _signal_note(Key key, const Bulk *field) except -1:
     """See `eraft.shardkv.types.keyspace.Data.signal_note`."""
-    cdef object bucket = read_big_endian(bulk_of(key._row_key).data + len(key._prefix), 2)
-    cdef tuple name = (bucket, field.data[:field.size])
-    if name in <dict>key._rows.unnoted:
-        (<list>key._rows.noted).append(name)
-        key._rows.signalled[key._row_key] = None
+    cdef uint64_t bucket = read_big_endian(bulk_of(key._row_key).data + len(key._prefix), 2)
+    cdef list tickets = key._rows.unnoted.get(field.data[:field.size])
+    if tickets is None:
+        return 0
+    tickets = [it for it in tickets if <uint64_t>(<Ticket>it).bucket == bucket]
+    if tickets:
+        key._rows.noted.append(tickets)
         key.signalled = True
     return 0
 
@@ -155,9 +157,7 @@ cdef object _hset(Key key, const Bulk *args, int count):
     for i in range(2, count, 2):
         added += tree.change(_hashed(key, &name, b"f", &args[i]), &args[i + 1])
     key.store(tree, HASH, b"hset")
-    if args[3].size >= len(_note_start) and not memcmp(
-        args[3].data, PyBytes_AS_STRING(_note_start), <size_t>len(_note_start)
-    ):
+    if is_note(&args[3]):
         _signal_note(key, &args[2])
     return added
 

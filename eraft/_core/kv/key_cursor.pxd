@@ -43,7 +43,7 @@ cdef class Key:
     cdef Py_ssize_t room_bytes
     # Whether a row was read from the store, which counts work of its own.
     cdef bint fetched
-    # Whether a command has written a key on which tickets wait. They are served next.
+    # Whether a command has written a key on which tickets wait, or a note. They are served next.
     cdef bint signalled
     # The progress of a partly executed command (`eraft._pure.kv.apply.Begun`), or None.
     cdef tuple begun

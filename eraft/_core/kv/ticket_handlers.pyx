@@ -8,15 +8,17 @@ command has *signalled* a key, that is written one for which tickets wait, or a 
 `SlowPath` Python can continue with the next one.
 """
 
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from cpython.long cimport PyLong_AsLong
 from libc.stdint cimport uint32_t, uint64_t
 from libc.string cimport memcmp
 
 cimport eraft._core.constants as limits
+from eraft._core.kv.celery_messages cimport delivery_tag, is_task
 from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args, register
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, digest_row, read_big_endian, write_big_endian
 from eraft._core.kv.stream_handlers cimport has_new_entry
-from eraft._shared.celery_messages cimport delivery_tag, is_task
 from eraft._shared.ticket_index cimport Call, Ticket, TicketIndex
 from eraft._core.wire.checksum_h cimport eraft_checksum_init
 from eraft._core.wire.reply_codec cimport encode as encode_cached
@@ -96,21 +98,34 @@ cdef bint _holds(Key key, bytes row_key, condition) except -1:
 
 
 cdef int _put(Key key, Ticket ticket, bytes reply) except -1:
-    """Write the row of a ticket. The digest covers all of it except the reply."""
+    """Write the row of a ticket."""
     cdef unsigned char[ROW_HEAD_BYTES] head
-    cdef uint32_t digest
     cdef bytes covered
-    head[0] = ticket.state
+    head[0] = <unsigned char>PyLong_AsLong(ticket.state)  # Cython is slow to convert an enum
     write_big_endian(head + 1, ticket.node, 8)
     write_big_endian(head + 9, ticket.serial, 8)
     write_big_endian(head + 17, ticket.place, 8)
     write_big_endian(head + 25, ticket.expiry_ms, 8)
     write_big_endian(head + 33, <uint64_t>len(ticket.call.encoded), 4)
     covered = (<const char *>head)[:ROW_HEAD_BYTES] + ticket.call.encoded
-    digest = digest_row(key._digest, ticket.key, covered)
-    key._change(ticket.key, covered + reply if reply else covered)
-    key._digest = digest
     ticket.reply_bytes = len(reply)
+    return _change_row(key, ticket, covered, covered + reply if reply else covered)
+
+
+cdef int _restate(Key key, TicketIndex index, Ticket ticket, state) except -1:
+    """Change the state of a ticket that has a reply. It is the first byte of the row."""
+    cdef bytes old = key._unwritten.get(ticket.key) or key._rows.get(ticket.key)
+    cdef bytes row = PyBytes_FromStringAndSize(PyBytes_AS_STRING(old), len(old))
+    PyBytes_AS_STRING(row)[0] = <char>PyLong_AsLong(state)
+    index.mark_restated(ticket, state)
+    return _change_row(key, ticket, PyBytes_AS_STRING(row)[:len(row) - ticket.reply_bytes], row)
+
+
+cdef int _change_row(Key key, Ticket ticket, bytes covered, bytes row) except -1:
+    """Put the row of a ticket. The digest covers all of it except the reply."""
+    cdef uint32_t digest = digest_row(key._digest, ticket.key, covered)
+    key._change(ticket.key, row)
+    key._digest = digest
     return 0
 
 
@@ -196,18 +211,17 @@ cdef int _check_receipt(Key key, Ticket ticket) except -1:
 cdef int _take_notes(Key key, TicketIndex index) except -1:
     """Take the usual notes: each is for one ticket, whose queue is marked already."""
     cdef Ticket ticket
-    cdef list noted = index.noted, tickets
+    cdef list noted = key._rows.noted, tickets
     while noted:
-        tickets = index.unnoted.get(noted[len(noted) - 1])
-        if tickets is None or len(tickets) != 1:
-            raise SlowPath
+        tickets = noted[len(noted) - 1]
         ticket = tickets[0]
+        if len(tickets) > 1 or ticket.state is not _UNNOTED:
+            raise SlowPath
         _begin_step(key, ())
         if _get_field(key, ticket.call.marks_key, ticket.queue) != _with_notes:
             raise SlowPath
         _check_receipt(key, ticket)
-        index.mark_restated(ticket, _NOTED)
-        _put(key, ticket, index.reply(ticket))
+        _restate(key, index, ticket, _NOTED)
         noted.pop()
     return 0
 
@@ -244,7 +258,7 @@ cdef bint serve(Key key) except -1:
         return False
     try:
         _take_notes(key, index)
-        while (ticket := _oldest_ready(key, signalled, key._awaited)) is not None:
+        while signalled and (ticket := _oldest_ready(key, signalled, key._awaited)) is not None:
             _begin_step(key, ticket.call.conditions)
             expiry_ms = _expiry_of_first(key, ticket.call.sources)
             reply = _execute(key, index, ticket.call)

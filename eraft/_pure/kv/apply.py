@@ -118,7 +118,8 @@ def apply_fast_path(
 
     Compiled code has compiled handlers for all fast-path writes. Here there is only SET without
     options: through its declared function it would cost a node in pure Python 1.8 times as much.
-    Compiled code serves tickets too. It stops where `rows.signalled` is not empty, also in a batch.
+    Compiled code serves tickets too. It stops where `rows.signalled` or `rows.noted` is not empty,
+    also in a batch.
 
     Args:
         rows: What the commands change.

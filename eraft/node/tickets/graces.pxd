@@ -2,7 +2,7 @@ cimport cython
 from libc.stdint cimport int64_t
 
 cimport eraft._core.constants as limits
-cimport eraft._shared.celery_messages as celery_messages
+cimport eraft._core.kv.celery_messages as celery_messages
 from eraft._shared.base_classes cimport SessionBase
 from eraft.node.turn cimport Turn
 

@@ -22,8 +22,7 @@ from math import inf
 from typing import Any, Final, Protocol
 
 from eraft import limits
-from eraft._impl import resp
-from eraft._shared import celery_messages
+from eraft._impl import celery_messages, resp
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.tickets.evidence import Evidence
 from eraft.node.turn import Turn

@@ -4,8 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from eraft import features, limits
-from eraft._impl import resp
-from eraft._shared import celery_messages
+from eraft._impl import celery_messages, resp
 from eraft.fast_syntax import ReplyShape
 from eraft.shardkv.command_table.arguments import (
     RANDOM_ELEMENTS,

@@ -21,8 +21,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, TypeAlias
 
+from eraft._impl import celery_messages
 from eraft._impl import row_codec as codec
-from eraft._shared import celery_messages, ticket_index
+from eraft._shared import ticket_index
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.fiber import Steps
 from eraft.shardkv.types.hashes import Hash

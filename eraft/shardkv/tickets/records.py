@@ -19,9 +19,9 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from eraft._impl import reply_codec, resp
+from eraft._impl import celery_messages, reply_codec, resp
 from eraft._impl import row_codec as codec
-from eraft._shared import celery_messages, ticket_index
+from eraft._shared import ticket_index
 from eraft.errors import ProtocolError
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.tickets import calls

@@ -250,8 +250,8 @@ class TicketTable:
             self.index.leave_lines(ticket)
             yield from self._fill(ticket)
 
-    def _take_note(self, name: tuple[int, bytes]) -> Steps:
-        tickets = [*self._rows.unnoted.get(name, ())]
+    def _take_note(self, matched: list[Ticket]) -> Steps:
+        tickets = [it for it in matched if it.state is _UNNOTED]
         for ticket in tickets:
             yield from self.marks.on_note(ticket)
         # An exchange can put one tag into several queues, and a note does not say which it is for.

@@ -429,13 +429,11 @@ class Data(View):
     def signal_note(self, row_key: bytes, field: bytes) -> None:
         """Called when a field of a hash gets a value that looks like a note of Celery.
 
-        The tickets that await it are updated after the command, as if it had pushed to their key.
+        The tickets that await it are updated after the command: see `shardkv.tickets.notes`.
         """
-        rows = self._rows
-        name = layout.bucket_in(row_key), field
-        if name in rows.unnoted:
-            rows.noted.append(name)
-            rows.signalled[row_key] = None
+        bucket = layout.bucket_in(row_key)
+        if tickets := [it for it in self._rows.unnoted.get(field, ()) if it.bucket == bucket]:
+            self._rows.noted.append(tickets)
 
     def emit(self, event: list[bytes]) -> None:
         """Add an event to those of the present entry."""
