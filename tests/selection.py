@@ -31,7 +31,15 @@ ON_REQUEST = {
 """The suites that only `--suite` runs, with the reason for the skip of their tests."""
 SLOW_FIXTURES = {"redis", "redis_port", "standalone_port"}
 """Fixtures with a process that several tests share, and that only the first of them starts."""
-INSTALLERS = (" npm ci ", " npm install ", " go mod ", " go build ", " pip install ")
+INSTALLERS = (
+    " npm ci ",
+    " npm install ",
+    " go mod ",
+    " go build ",
+    " pip install ",
+    " apt-get update ",
+    " micromamba create ",
+)
 _MODULE_MARKERS = re.compile(r"^pytestmark = (?:\[\n.*?^\]|[^\n]*)", re.MULTILINE | re.DOTALL)
 
 

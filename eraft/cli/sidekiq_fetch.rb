@@ -8,6 +8,10 @@
 #     config[:scheduled_enq] = Eraft::Scheduler
 #   end
 
+# Rails loads each initializer, even one that another has already required.
+return if defined?(Eraft::Fetch)
+
+require "set"
 require "sidekiq"
 require "sidekiq/fetch"
 require "sidekiq/scheduled"
@@ -28,6 +32,9 @@ module Eraft
   # The error of a job that has reached MAX_CRASHES.
   class PoisonJob < StandardError; end
 
+  # The error that keeps a worker from starting, because it cannot have both this fetch and another gem.
+  class Conflict < StandardError; end
+
   # Moves each job to a working list of its process and queue, where it stays until it has ended.
   class Fetch < Sidekiq::BasicFetch
     TAKE = <<~LUA
@@ -40,11 +47,15 @@ module Eraft
     def initialize(capsule)
       super
       @lists = WorkingLists.instance(capsule.config)
-      @rotation = queues_cmd
+      @waits = 0
+      Throttling.apply_to(self)
     end
 
     def retrieve_work
-      without_repeats { |conn| @lists.hold { (take(conn) if @rotation.size > 1) || wait(conn) } }
+      queues = queues_cmd # Gems patch this method to pause or add queues.
+      without_repeats do |conn|
+        @lists.hold(queues) { (take(conn, queues) if queues.size > 1) || wait(conn, queues) }
+      end
     end
 
     def bulk_requeue(units)
@@ -62,14 +73,15 @@ module Eraft
       redis(&:ping) && nil # Only a failure to reconnect is worth an error.
     end
 
-    def take(conn)
-      keys = queues_cmd.flat_map { |queue| [queue, @lists.key(queue)] }
+    def take(conn, queues)
+      keys = queues.flat_map { |queue| [queue, @lists.key(queue)] }
       list, job = conn.call("EVAL", TAKE, keys.size, *keys)
       Work.new(list, job) if job
     end
 
-    def wait(conn)
-      queue = (@rotation = @rotation.rotate).first
+    def wait(conn, queues)
+      @waits += 1
+      queue = queues.sort.rotate(@waits).first
       return sleep(WAIT_S) && nil unless queue
 
       list = @lists.key(queue)
@@ -78,13 +90,104 @@ module Eraft
     end
   end
 
+  # The limits of sidekiq-throttled. That gem wraps BasicFetch#retrieve_work, which Fetch never calls.
+  module Throttling
+    def self.patch?(method)
+      method.name == :retrieve_work && method.owner.name.to_s.start_with?("Sidekiq::Throttled::")
+    end
+
+    # Wrap the gem's method around that of `fetch`, and this module's method around both.
+    def self.apply_to(fetch)
+      patch = Sidekiq::BasicFetch.instance_method(:retrieve_work)
+      return unless patch?(patch)
+
+      fetch.define_singleton_method(:retrieve_work, patch)
+      fetch.singleton_class.prepend(self)
+    end
+
+    # The gem returns nil once it has pushed or scheduled a copy of a throttled job. If that push
+    # raises, the job stays in the working list, from where a check requeues it.
+    def retrieve_work
+      work = super
+      @lists.held&.acknowledge unless work
+      work
+    end
+  end
+
+  # Refuses to start a worker in which Fetch and another gem would silently turn each other off.
+  module Conflicts
+    # Every value that the setting :fetch_class has had, because a gem may set it before or after the application.
+    CHOSEN = [Sidekiq.default_configuration[:fetch_class]]
+
+    # The methods of Sidekiq that do not run under Fetch.
+    REPLACED = {
+      Sidekiq::BasicFetch => %i[retrieve_work bulk_requeue],
+      Sidekiq::BasicFetch::UnitOfWork => %i[acknowledge requeue]
+    }
+
+    module Config
+      def []=(key, value)
+        CHOSEN << value if key == :fetch_class
+        super
+      end
+
+      def merge!(*)
+        super.tap { CHOSEN << self[:fetch_class] }
+      end
+    end
+
+    # This is later than Sidekiq's startup event, after which sidekiq-limit_fetch sets its class.
+    module Launcher
+      def run(...)
+        Conflicts.check(@config)
+        super
+      end
+    end
+
+    Sidekiq::Config.prepend(Config)
+    Sidekiq.configure_server do
+      require "sidekiq/launcher"
+      Sidekiq::Launcher.prepend(Launcher)
+    end
+
+    class << self
+      def check(config)
+        own, others = (CHOSEN - [nil, Sidekiq::BasicFetch]).partition { |chosen| chosen.is_a?(Class) && chosen <= Fetch }
+        return if own.empty? || [nil, Sidekiq::BasicFetch].include?(config[:fetch_class])
+
+        refuse("#{others.last} is a fetch class too, and Sidekiq uses only one") if others.any?
+        config.capsules.each_value do |capsule|
+          refuse("the capsule #{capsule.name} fetches with #{capsule.fetcher.class}") unless capsule.fetcher.is_a?(Fetch)
+        end
+        REPLACED.each { |owner, names| names.each { |name| check_method(owner, name) } }
+      end
+
+      private
+
+      def check_method(owner, name)
+        method = owner.instance_method(name)
+        method = method.super_method if Throttling.patch?(method)
+        file, = method.source_location
+        return if method.owner == owner && file.to_s.end_with?("/sidekiq/fetch.rb")
+
+        refuse("#{file} patches #{owner}##{name}, which would never run")
+      end
+
+      def refuse(reason)
+        raise Conflict, "Eraft::Fetch cannot start: #{reason}. Remove that gem or patch. " \
+          "Or stop setting config[:fetch_class] to Eraft::Fetch, but then a worker that crashes can lose its jobs."
+      end
+    end
+  end
+
   # A job in a working list. It moves on only if it is still there, so each step may be repeated.
   class Work
-    # The removal comes last, because a script that fails keeps its earlier writes.
+    # The removal comes last, because a script that fails keeps its earlier writes. Without a command,
+    # the script only removes the job.
     MOVE = <<~LUA
       if not redis.call("LPOS", KEYS[1], ARGV[1]) then return 0 end
       if KEYS[3] and redis.call("EXISTS", KEYS[3]) == 1 then return 0 end
-      redis.call(ARGV[2], KEYS[2], unpack(ARGV, 3))
+      if ARGV[2] then redis.call(ARGV[2], KEYS[2], unpack(ARGV, 3)) end
       return redis.call("LREM", KEYS[1], 1, ARGV[1])
     LUA
 
@@ -97,14 +200,20 @@ module Eraft
       @state = :running
     end
 
+    def queue
+      "queue:#{queue_name}"
+    end
+
     def acknowledge
+      return if @state == :removed
+
       @state = :finished
       Sidekiq.redis { |conn| conn.call("LREM", @list, 1, job) }
       @state = :removed
     end
 
     def requeue(payload = job)
-      move("RPUSH", "queue:#{queue_name}", payload)
+      move(queue, "RPUSH", payload)
     end
 
     # Called when the job's thread or process has ended.
@@ -122,7 +231,7 @@ module Eraft
       crashes = fields.delete("crashes").to_i + 1
       payload = Sidekiq.dump_json(fields.merge("crashes" => crashes))
     rescue
-      move("ZADD", "dead", Time.now.to_f, job) # Sidekiq treats malformed JSON likewise.
+      move("dead", "ZADD", Time.now.to_f, job) # Sidekiq treats malformed JSON likewise.
     else
       return kill(fields) if crashes >= MAX_CRASHES
 
@@ -133,10 +242,17 @@ module Eraft
       error = PoisonJob.new("The job's process or thread has crashed #{MAX_CRASHES} times")
       error.set_backtrace(caller)
       fields.merge!("error_class" => error.class.name, "error_message" => error.message)
-      return unless move("ZADD", "dead", Time.now.to_f, Sidekiq.dump_json(fields))
+      if fields["dead"] == false
+        fields["discarded_at"] = (Time.now.to_f * 1000).to_i # as in Sidekiq 8
+        report_death(fields, error, "Discarded, because the job has `dead: false`") if move("dead")
+      elsif move("dead", "ZADD", Time.now.to_f, Sidekiq.dump_json(fields))
+        report_death(fields, error, "Moved to the dead set")
+      end
+    end
 
+    def report_death(fields, error, context)
       config = Sidekiq.default_configuration
-      config.handle_exception(error, {context: "Moved to the dead set", job: fields})
+      config.handle_exception(error, {context: context, job: fields})
       config.death_handlers.each do |handler|
         handler.call(fields, error)
       rescue => failure
@@ -144,9 +260,9 @@ module Eraft
       end
     end
 
-    def move(command, target, *args)
+    def move(target, *command)
       keys = [@list, target, *@heartbeat]
-      moved = Sidekiq.redis { |conn| conn.call("EVAL", MOVE, keys.size, *keys, job, command, *args) }
+      moved = Sidekiq.redis { |conn| conn.call("EVAL", MOVE, keys.size, *keys, job, *command) }
       @state = :removed
       moved == 1
     end
@@ -166,10 +282,11 @@ module Eraft
 
     def initialize(config)
       @config = config
-      @keys = config.capsules.values.flat_map(&:queues).to_h { |name| ["queue:#{name}", "#{REGISTRY}|#{identity}|#{name}"] }
+      @keys = lists_of(config.capsules.values.flat_map(&:queues).map { |name| "queue:#{name}" })
       @registered_s = 0
       @held = {} # the last work of each thread
-      @stranded = [] # the lists and jobs that no thread held at the last check
+      @unheld = Set.new # the jobs that the last check found in the lists, and that no thread has held since
+      @stranded = [] # the lists and jobs that the last check found after it had filled @unheld
       @misses = {} # by list and score, how many checks in a row have found no heartbeat
       safe_thread("recovery") { loop { check } }
     end
@@ -178,16 +295,38 @@ module Eraft
       @keys.fetch(queue)
     end
 
-    # Return the work that the block fetches. The thread holds it until it fetches again, or ends.
-    def hold
+    # Return the work that the block fetches from `queues`. The thread holds it until it fetches again, or ends.
+    def hold(queues)
       LOCK.synchronize { @held.delete(Thread.current) }
       # A registration lasts for GRACE_CHECKS at least, so no job enters a list that others have forgotten.
       register if (Time.now.to_f - @registered_s).abs > (GRACE_CHECKS - 1) * CHECK_S
-      work = yield
-      LOCK.synchronize { @held[Thread.current] = work } if work
+      add(queues.reject { |queue| @keys.key?(queue) })
+      work = yield or return
+      LOCK.synchronize do
+        @unheld.delete(work.job)
+        @held[Thread.current] = work
+      end
+    end
+
+    # Return the work that this thread holds, if any.
+    def held
+      LOCK.synchronize { @held[Thread.current] }
     end
 
     private
+
+    def lists_of(queues)
+      queues.to_h { |queue| [queue, "#{REGISTRY}|#{identity}|#{queue.delete_prefix("queue:")}"] }
+    end
+
+    # Other threads may use the new lists only after their registration.
+    def add(queues)
+      return if queues.empty?
+
+      added = lists_of(queues)
+      register_lists(added.values, Time.now.to_f)
+      LOCK.synchronize { @keys = @keys.merge(added) }
+    end
 
     def check
       sleep CHECK_S
@@ -202,8 +341,12 @@ module Eraft
 
     def register
       now_s = Time.now.to_f
-      redis { |conn| conn.call("ZADD", REGISTRY, *@keys.values.flat_map { |list| [now_s, list] }) }
+      register_lists(@keys.values, now_s)
       @registered_s = now_s
+    end
+
+    def register_lists(lists, now_s)
+      redis { |conn| conn.call("ZADD", REGISTRY, *lists.flat_map { |list| [now_s, list] }) }
     end
 
     def recover_processes
@@ -228,10 +371,23 @@ module Eraft
 
     # A job is stranded if the reply to its fetch was lost. At one check, that may still be on its way.
     def requeue_stranded
-      held = LOCK.synchronize { @held.values.map(&:job) }
-      unheld = @keys.values.flat_map { |list| [list].product(jobs_in(list) - held) }
-      lost, @stranded = unheld & @stranded, unheld - @stranded
+      lost = LOCK.synchronize { @stranded.select { |_, job| @unheld.include?(job) } }
+      @stranded = []
       try_each(lost) { |list, job| Work.new(list, job).requeue }
+      find_stranded
+    end
+
+    # A throttled job passes through the lists again and again. The second look leaves out such a job
+    # if a thread has held and returned it since the first one.
+    def find_stranded
+      listed = own_jobs.to_set(&:last)
+      LOCK.synchronize { @unheld = listed - @held.values.map(&:job) }
+      @stranded = own_jobs unless @unheld.empty?
+    end
+
+    # Return the jobs in the lists of this process, each with its list.
+    def own_jobs
+      @keys.values.flat_map { |list| [list].product(jobs_in(list)) }
     end
 
     def try_each(items)

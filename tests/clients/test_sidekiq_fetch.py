@@ -29,6 +29,7 @@ from tests.clients import sidekiq
 from tests.clients.application import end_group
 from tests.clients.guide import PASSWORD, rule_of_app
 from tests.clients.library import HERE, Missing
+from tests.docs.pages import blocks
 
 REGISTRY = "eraft:working"
 CHECKS = 8
@@ -36,11 +37,52 @@ CHECKS = 8
 
 pytestmark = pytest.mark.downloads
 on_redis = pytest.mark.parametrize("app", ["8-redis"], indirect=True)
+on_eraft = pytest.mark.parametrize("app", ["8-eraft", "7-eraft"], indirect=True)
+on_sidekiq_8 = pytest.mark.parametrize("app", ["8-eraft"], indirect=True)
+in_both_orders = pytest.mark.parametrize("order", ["before", "after"])
+
+OTHER_CLASS = "class Other < Sidekiq::BasicFetch; end\n"
+CONFLICTS = {
+    "assigned class": (
+        OTHER_CLASS + "Sidekiq.configure_server { |config| config[:fetch_class] = Other }",
+        "Other is a fetch class too",
+    ),
+    "class at startup": (
+        OTHER_CLASS + "config = Sidekiq.default_configuration\n"
+        "config.on(:startup) { config.merge!(fetch_class: Other) }",
+        "Other is a fetch class too",
+    ),
+    "fetcher of a capsule": (
+        OTHER_CLASS + "Sidekiq::Capsule.prepend(Module.new { def fetcher = Other.new(self) })",
+        "the capsule default fetches with Other",
+    ),
+    "prepended module": (
+        "Sidekiq::BasicFetch.prepend(Module.new { def retrieve_work = super })",
+        ".rb patches Sidekiq::BasicFetch#retrieve_work",
+    ),
+    "reopened class": (
+        "class Sidekiq::BasicFetch; def bulk_requeue(units) = nil; end",
+        ".rb patches Sidekiq::BasicFetch#bulk_requeue",
+    ),
+    "acknowledgement": (
+        "Sidekiq::BasicFetch::UnitOfWork.prepend(Module.new { def acknowledge = super })",
+        ".rb patches Sidekiq::BasicFetch::UnitOfWork#acknowledge",
+    ),
+}
+"""The ways in which gems change the fetch, each with the reason that the worker gives."""
+THROTTLE = """
+require "sidekiq/throttled"
+class Work
+  include Sidekiq::Job
+  include Sidekiq::Throttled::Job
+  sidekiq_throttle concurrency: {limit: 1}
+end
+"""
 
 
-def payload(job: str, queue: str = "default") -> str:
+def payload(job: str, queue: str = "default", **more: object) -> str:
     fields = {"class": "Work", "args": [job], "jid": job, "queue": queue, "retry": True}
-    return json.dumps({**fields, "created_at": time.time() - 60})
+    return json.dumps({**fields, "created_at": time.time() - 60, **more})
 
 
 class App(ExitStack):
@@ -80,6 +122,36 @@ class App(ExitStack):
             )
         self.callback(end_group, worker)
         return worker
+
+    def load(self, gem: str, order: str = "after") -> None:
+        """Let workers run this Ruby code `before` or `after` they choose the fetch class."""
+        (self.directory / f"{order}.rb").write_text(gem)
+
+    def install_plugins(self) -> None:
+        try:
+            self._variables["RUBYLIB"] += os.pathsep + sidekiq.plugins_load_path()
+        except Missing as why:
+            pytest.skip(str(why))
+
+    def refusal(self) -> str:
+        """Return why a worker refuses to start. It must leave its queue alone."""
+        self.push("a")
+        assert self.start().wait(WAIT_S) == 1
+        assert self.keys_of_jobs() == ["queue:default"]
+        assert not self.events("began")
+        return self.log().partition("Eraft::Fetch cannot start: ")[2]
+
+    def ruby(self, program: str) -> subprocess.CompletedProcess[str]:
+        """Run a program that is no worker."""
+        return subprocess.run(
+            ["ruby", "-e", program],
+            cwd=self.directory,
+            env=self._variables,
+            capture_output=True,
+            text=True,
+            timeout=WAIT_S,
+            check=False,
+        )
 
     def push(self, *jobs: str, queue: str = "default") -> None:
         self.client.lpush(f"queue:{queue}", *(payload(it, queue) for it in jobs))
@@ -290,6 +362,150 @@ def test_the_third_crash_sends_a_job_to_the_dead_set(app: App) -> None:
     (job,) = map(json.loads, app.client.zrange("dead", 0, -1))
     assert (job["error_class"], job.get("crashes")) == ("Eraft::PoisonJob", None)
     assert app.keys_of_jobs() == ["dead"]
+
+
+def test_the_third_crash_discards_a_job_that_has_dead_false(app: App) -> None:
+    key = f"{REGISTRY}|gone|default"
+    app.client.lpush(key, payload("a", crashes=2, dead=False), payload("b", crashes=1, dead=False))
+    app.client.zadd(REGISTRY, {key: 1})
+    app.start()
+    app.await_end("b")
+    assert app.await_events("died", 1) == ["a"]
+
+
+@on_eraft
+@in_both_orders
+@pytest.mark.parametrize("conflict", CONFLICTS)
+def test_a_worker_refuses_a_gem_that_changes_the_fetch(app: App, conflict: str, order: str) -> None:
+    gem, reason = CONFLICTS[conflict]
+    app.load(gem, order)
+    assert reason in app.refusal()
+
+
+@on_eraft
+def test_a_worker_without_the_fetch_class_takes_any_gem(app: App) -> None:
+    app.load(CONFLICTS["assigned class"][0] + "\n" + CONFLICTS["prepended module"][0])
+    app.push("a")
+    app.start(STOCK="1")
+    app.await_end("a")
+
+
+@on_eraft
+def test_an_application_can_extend_the_fetch_class(app: App) -> None:
+    app.load("""
+        class Own < Eraft::Fetch
+          def retrieve_work = super&.tap { note("a", "fetched") }
+        end
+        Sidekiq.default_configuration[:fetch_class] = Own
+    """)
+    app.push("a")
+    app.start()
+    app.await_end("a")
+    assert app.events("fetched") == ["a"]
+
+
+@on_eraft
+@in_both_orders
+def test_a_gem_can_pause_and_add_queues(app: App, order: str) -> None:
+    choice = 'def queues_cmd = File.exist?("paused") ? ["queue:added"] : super'
+    app.load(f"Sidekiq::BasicFetch.prepend(Module.new {{ {choice} }})", order)
+    app.touch("paused", "stall")
+    app.push("a")
+    app.push("b", queue="added")
+    victim = app.start()
+    app.await_events("began", 1)
+    app.await_checks(victim, 3)
+    assert app.events("began") == ["b"]
+    app.kill(victim)
+    app.resume()
+    app.start()
+    assert app.await_events("done", 1) == ["b"]
+    (app.directory / "paused").unlink()
+    app.await_end("a", "b")
+
+
+@on_eraft
+def test_a_job_that_keeps_passing_through_a_working_list_is_never_taken_for_stranded(
+    app: App,
+) -> None:
+    """This is what a throttle does to a job."""
+    app.load("""
+        Eraft::Fetch.prepend(Module.new do
+          def retrieve_work
+            work = super
+            return work unless work && File.exist?("throttle")
+
+            Sidekiq.redis { |redis| redis.lpush(work.queue, work.job) }
+            work.acknowledge && nil
+          end
+        end)
+    """)
+    app.touch("throttle")
+    app.push(*"abcde")
+    app.await_checks(app.start(), 3 * CHECKS)
+    (app.directory / "throttle").unlink()
+    app.await_end(*"abcde")
+
+
+@on_sidekiq_8
+@in_both_orders
+@pytest.mark.parametrize("requeue", ["enqueue", "schedule"])
+def test_sidekiq_throttled_keeps_its_limit(app: App, order: str, requeue: str) -> None:
+    app.install_plugins()
+    limit = f"{{limit: 1, avg_job_duration: 1, ttl: 900}}, requeue: {{with: :{requeue}}}"
+    app.load(THROTTLE.replace("{limit: 1}", limit), order)
+    worker = app.start_stalled()
+    app.push("b", "c")
+    app.await_checks(worker)
+    assert app.events("began") == ["a"]
+    app.resume()
+    app.await_end(*"abc")
+
+
+@on_sidekiq_8
+def test_a_throttled_job_survives_a_refused_push_and_a_crash(app: App) -> None:
+    app.install_plugins()
+    app.load(THROTTLE)
+    victim = app.start_stalled()
+    with app.refusing("lpush"):
+        app.push("b")
+        wait_until(lambda: "NOPERM" in app.log(), "the throttle cannot push the job back")
+    app.kill(victim)
+    app.resume()
+    app.start()
+    app.await_end("a", "b")
+
+
+@on_sidekiq_8
+@in_both_orders
+def test_a_patch_beside_sidekiq_throttled_is_refused(app: App, order: str) -> None:
+    app.install_plugins()
+    patch, reason = CONFLICTS["prepended module"]
+    app.load(patch + THROTTLE if order == "before" else THROTTLE + patch)
+    assert reason in app.refusal()
+
+
+@on_eraft
+@in_both_orders
+def test_a_worker_refuses_sidekiq_limit_fetch(app: App, order: str) -> None:
+    app.install_plugins()
+    app.load('require "sidekiq-limit_fetch"', order)
+    assert app.refusal().startswith("Sidekiq::LimitFetch is a fetch class too")
+
+
+@on_eraft
+@pytest.mark.parametrize("connection", range(3))
+def test_the_files_of_the_guide_load_silently_as_initializers(app: App, connection: int) -> None:
+    """Rails loads them in the order of their names, whether or not they have been required."""
+    files = blocks("guides/sidekiq.md", "ruby")
+    for name, number in (("connection.rb", connection), ("jobs.rb", 0)):
+        texts = [it for it in files if it.startswith(f"# {name}")]
+        (app.directory / name).write_text(texts[number])
+    boot = app.ruby("""
+        ENV["REDIS_PASSWORD"] = "secret"
+        %w[connection.rb jobs.rb sidekiq_fetch.rb].each { |name| load File.expand_path(name) }
+    """)
+    assert (boot.returncode, boot.stdout, boot.stderr) == (0, "", "")
 
 
 def test_malformed_jobs_end_in_the_dead_set(app: App) -> None:

@@ -1,4 +1,5 @@
 # A worker with the fetch class, whose jobs and commands fail on request; see ../test_sidekiq_fetch.py.
+load "./before.rb" if File.exist?("before.rb")
 require_relative "sidekiq_fetch"
 
 Eraft.send(:remove_const, :CHECK_S)
@@ -56,3 +57,5 @@ class Work
     note(job, "done")
   end
 end
+
+load "./after.rb" if File.exist?("after.rb")
