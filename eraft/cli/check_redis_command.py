@@ -15,6 +15,7 @@ from eraft.quoting import counted, escaped
 from eraft.tools.importer import source
 from eraft.tools.importer.check import findings, survey
 from eraft.tools.importer.check.findings import Level
+from eraft.tools.importer.check.job_libraries import GUIDES
 from eraft.tools.terminal import progress_line
 from eraft.tools.terminal.layout import size
 from eraft.tools.terminal.progress_bar import ProgressBar
@@ -26,7 +27,8 @@ each node needs. The exit status is 1 if something will not work.
 
 The check reads the server's command statistics, so it sees which commands have run since the
 server started, but not their options. It also scans the types and sizes of keys for up to
---seconds, and inspects the elements of very large keys.
+--seconds, and inspects the elements of very large keys. If it finds the queues of a job library,
+it names the guide with the settings that this library needs.
 
 The URL takes the same options as that of `eraft import`.
 """
@@ -88,6 +90,10 @@ def _report(facts: survey.Survey) -> dict[str, Any]:
             for name, calls in facts.calls.most_common()
         },
         "users": [escaped(it[0]) for it in facts.users],
+        "job_libraries": [
+            {"library": library, "database": database, "guide": GUIDES[library].page}
+            for library, database in sorted(facts.job_libraries)
+        ],
         "findings": [it._asdict() for it in found],
     }
 
@@ -102,9 +108,22 @@ def describe(report: dict[str, Any], url: str) -> list[str]:
         for it in report["findings"]:
             if it["level"] == level:
                 lines += _wrapped("  - ", f"{it['what']}: {it['advice']}")
+    lines += _job_libraries(report["job_libraries"])
     lines.append("")
     for title, text in _summary(report, url):
         lines += _wrapped(f"{title:<10}", text)
+    return lines
+
+
+def _job_libraries(found: list[dict[str, Any]]) -> list[str]:
+    lines = (
+        ["", "Job libraries, which need some settings to keep their jobs through a failure:"]
+        if found
+        else []
+    )
+    for it in found:
+        title = GUIDES[it["library"]].title
+        lines.append(f"  - {title} in database {it['database']}: see {it['guide']}")
     return lines
 
 

@@ -4,7 +4,13 @@ import json
 
 import pytest
 
+from eraft.jobs.libraries import LIBRARIES
+from eraft.tools.importer.check.job_libraries import GUIDES
+from tests.clients.guide import skipping
+from tests.clients.job_libraries import NAMES, JobLibrary
 from tests.cluster.migration import SERVERS, call, source
+from tests.docs.pages import ROOT
+from tests.jobs import payloads
 from tests.shardkv.commands.redis_server import redis_server
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif("7.0" not in SERVERS, reason="needs Redis")]
@@ -74,3 +80,51 @@ def test_a_redis_that_evicts_gets_the_advice_for_its_mode(cli, tmp_path, cluster
         report = json.loads(cli("check-redis", f"redis://127.0.0.1:{redis.port}", "--json").out)
     (finding,) = report["findings"]
     assert (finding["level"], finding["advice"].endswith(advice)) == ("differs", True)
+
+
+def test_a_job_library_is_named_with_its_guide_and_changes_no_verdict(cli, tmp_path) -> None:
+    with source(tmp_path) as redis:
+        crowd = "for n = 1, 500 do redis.call('LPUSH', 'feed:' .. n, 'x') end"
+        call(redis, "EVAL", crowd, 0)
+        call(redis, "SADD", "queues", "only a name")
+        call(redis, "XGROUP", "CREATE", "events", "group", 0, "MKSTREAM")
+        plain = cli("check-redis", f"redis://{redis}")
+        call(redis, "LPUSH", "queue:mail", payloads.sidekiq(queue="mail"))
+        bind = "redis.call('SELECT', 3) redis.call('SADD', '_kombu.binding.celery', ARGV[1])"
+        call(redis, "EVAL", bind, 0, "celery\x06\x16\x06\x16celery")
+        result = cli("check-redis", f"redis://{redis}")
+        report = json.loads(cli("check-redis", f"redis://{redis}", "--json").out)
+    assert "Job libraries" not in plain.out
+    assert "  - Sidekiq in database 0: see docs/guides/sidekiq.md\n" in result.out
+    assert report["job_libraries"] == [
+        {"library": "celery", "database": 3, "guide": "docs/guides/celery.md"},
+        {"library": "sidekiq", "database": 0, "guide": "docs/guides/sidekiq.md"},
+    ]
+    assert (plain.status, result.status, report["findings"]) == (0, 0, [])
+
+
+def test_a_user_who_may_not_read_jobs_gets_the_rest_of_the_report(cli, tmp_path) -> None:
+    with source(tmp_path) as redis:
+        call(redis, "LPUSH", "queue:mail", payloads.sidekiq(queue="mail"))
+        call(redis, "ACL", "SETUSER", "default", "-@list", "-@set")
+        result = cli("check-redis", f"redis://{redis}", "--json")
+    report = json.loads(result.out)
+    assert (result.status, report["job_libraries"], report["types"]) == (0, [], {"list": 1})
+
+
+def test_each_job_library_has_a_page_of_the_manual() -> None:
+    assert GUIDES.keys() == LIBRARIES.keys() - {"stream", "unknown"}
+    for guide in GUIDES.values():
+        page, _, anchor = guide.page.partition("#")
+        title = anchor.replace("-", " ") or guide.title.lower()
+        assert f"# {title}" in (ROOT / page).read_text().lower()
+
+
+@pytest.mark.downloads
+@pytest.mark.parametrize("name", NAMES)
+def test_each_real_job_library_is_recognized(cli, tmp_path, name) -> None:
+    with source(tmp_path) as redis:
+        with skipping(), JobLibrary(name, tmp_path, f"redis://{redis}/2") as library:
+            library.send("plain")
+        report = json.loads(cli("check-redis", f"redis://{redis}", "--json").out)
+    assert [(it["library"], it["database"]) for it in report["job_libraries"]] == [(name, 2)]

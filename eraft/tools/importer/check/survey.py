@@ -17,6 +17,7 @@ from eraft.shardkv.types.value_types import PAGED_STRING
 from eraft.tools.cluster_client import admin
 from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.importer import source
+from eraft.tools.importer.check.job_libraries import Candidates
 from eraft.tools.importer.destination import fits
 from eraft.tools.importer.redis_collections import SOURCES, as_dict
 from eraft.tools.importer.soundness import servers
@@ -58,6 +59,8 @@ class Survey:
     """The first ones that eraft cannot hold."""
     large_strings: list[Sample] = field(default_factory=list)
     """The first ones that it holds, but that no SET can write."""
+    job_libraries: set[tuple[str, int]] = field(default_factory=set)
+    """Each library that has a queue, with the database of that queue."""
     refused: dict[str, str] = field(default_factory=dict)
     """By command: why the source has not answered it."""
 
@@ -125,16 +128,21 @@ class _Reader:
             for database in sorted(sizes, key=sizes.__getitem__):
                 if any(sizes):  # a Redis Cluster, or a proxy, has only database 0 and no SELECT
                     self._connection.call("SELECT", database)
+                candidates = Candidates()
                 for names in source.scan(self._connection):
-                    self._look_at(database, names)
+                    self._look_at(database, names, candidates)
                     done += len(names)
                     yield done / max(sum(sizes.values()), done)
                     if time.monotonic() > self.deadline_s:
                         break
+                began_s = time.monotonic()
+                found = candidates.examine(self._connection, database)
+                self.deadline_s += time.monotonic() - began_s  # a hint must not shorten the scan
+                self._survey.job_libraries.update((it, database) for it in found)
         except admin.Refused as error:
             self._survey.refused["SCAN"] = str(error)
 
-    def _look_at(self, database: int, names: list[bytes]) -> None:
+    def _look_at(self, database: int, names: list[bytes], candidates: Candidates) -> None:
         survey = self._survey
         commands = [it for name in names for it in (("TYPE", name), ("MEMORY", "USAGE", name))]
         replies = source.ask_all(self._connection, commands)
@@ -147,6 +155,7 @@ class _Reader:
             size_bytes = size_bytes if isinstance(size_bytes, int) else 0
             sample = Sample(size_bytes, database, name, kind.decode(errors="replace"))
             survey.types[sample.type] += 1
+            candidates.offer(name, sample.type)
             add = heapq.heappush if len(survey.largest) < LARGEST_KEYS else heapq.heappushpop
             add(survey.largest, sample)
             if len(TAGS[-1] + name) > limits.KEY_SIZE_BYTES:
