@@ -49,18 +49,22 @@ finish() {
     [ "$status" = 0 ] || fail "$1 has failed"
 }
 
-# Commands, each with the Debian package that has it.
+# Commands or files, each with the Debian package that has it.
 BUILD_TOOLS="cc:gcc make:make $PYTHON:python3"
 TEST_TOOLS="redis-server:redis-server redis-benchmark:redis-tools sidekiq:ruby-sidekiq curl:curl
     ip:iproute2 nft:nftables strace:strace nsenter:util-linux mkfs.ext4:e2fsprogs"
 RELEASE_TOOLS="systemd-nspawn:systemd-container mkfs.btrfs:btrfs-progs spin:spin valgrind:valgrind
     prometheus:prometheus promtool:prometheus prometheus-redis-exporter:prometheus-redis-exporter
-    haproxy:haproxy chromium:chromium buildah:buildah debootstrap:debootstrap bwrap:bubblewrap"
+    haproxy:haproxy chromium:chromium buildah:buildah debootstrap:debootstrap bwrap:bubblewrap
+    php:php-cli /usr/share/doc/php-redis:php-redis /usr/share/php/Illuminate:php-laravel-framework
+    systemd-analyze:systemd openssl:openssl git:git"
 
 # Print the Debian packages of these tools, and of Python's parts, that are missing.
 missing() {
     local tool
-    for tool in $*; do command -v "${tool%:*}" >/dev/null || echo "${tool#*:}"; done
+    for tool in $*; do
+        command -v "${tool%:*}" >/dev/null || [[ $tool = /* && -e ${tool%:*} ]] || echo "${tool#*:}"
+    done
     "$PYTHON" -c 'import ensurepip' 2>/dev/null || echo python3-venv
     "$PYTHON" -c 'import os, sysconfig; os.stat(sysconfig.get_path("include") + "/Python.h")' \
         2>/dev/null || echo python3-dev

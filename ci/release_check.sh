@@ -5,12 +5,20 @@ source "$(dirname "$0")/common.sh"
 source ci/steps.sh
 results=build/release-check
 
-# Go's own installer puts it here. Without it, the tests of go-redis are skipped.
+# Go's own installer puts it here. The tests of go-redis need it.
 PATH=$PATH:/usr/local/go/bin
 
 steps=(system timed counts pure seeds clients restless servers lowest newest containers moves drain spec mutations sanitize fuzz)
 
-check_system() { make test-system; }
+# Install the servers once for all steps, and let the tests of this step find them.
+use_newer_servers() {
+    export ERAFT_NEWER_SERVERS=$work/servers
+    [ ! -e "$ERAFT_NEWER_SERVERS/complete" ] || return 0
+    ci/newer_servers.sh "$ERAFT_NEWER_SERVERS"
+    touch "$ERAFT_NEWER_SERVERS/complete"
+}
+
+check_system() { use_newer_servers; make test-system; }
 
 check_timed() { make test-timed; }
 
@@ -33,8 +41,8 @@ check_clients() { make test-clients; }
 check_restless() { .venv/bin/python -m tests.clients.suites; }
 
 check_servers() {
-    ci/newer_servers.sh "$work/servers"
-    ERAFT_NEWER_SERVERS=$work/servers make test test-ci test-system \
+    use_newer_servers
+    make test test-ci test-system \
         ARGS="tests/shardkv/commands tests/shardkv/test_notifications.py tests/docs tests/cluster/test_archive.py"
 }
 

@@ -10,7 +10,8 @@ record_step() {
     printf '\n== %s\n' "$1"
     echo "interrupted 0 $commit" >"$results/$1"
     set +e # not `||`, behind which a failed command would not end the step
-    (set -e && "check_$1") 2>&1 | tee "$results/$1.log"
+    # With this variable, pytest fails at a skip that tests/allowed_skips.toml lacks for the step.
+    (set -e && export ERAFT_RELEASE_STEP=$1 && "check_$1") 2>&1 | tee "$results/$1.log"
     [ "${PIPESTATUS[0]}" = 0 ] || result=FAILED
     set -e
     echo "$result $((SECONDS - began)) $commit" >"$results/$1"

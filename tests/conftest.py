@@ -23,6 +23,7 @@ from tests import (
 from tests.sim.internal_errors import raise_internal_errors
 
 pytest_plugins = [
+    "tests.allowed_skips",
     "tests.cli.fixtures",
     "tests.client_sockets",
     "tests.selection",

@@ -17,6 +17,7 @@ from typing import NoReturn
 
 from eraft import databases, limits
 from tests import guard
+from tests.allowed_skips import report_skip
 from tests.chaos import catch_up, costly, draining, faults, measurements, moving
 from tests.chaos.disks import Disk, MemoryDisk
 from tests.chaos.jobs import command as jobs
@@ -44,7 +45,7 @@ def main() -> int:
     absent = [tool for tool in TOOLS if not shutil.which(tool)]
     missing = "root" if os.geteuid() else next(iter(absent), "")
     if missing and args.function is not show_costly:
-        print(f"SKIPPED: real faults need {missing}")
+        report_skip("real faults", f"they need {missing}")
         return 0
     guard.start()
     for number in (signal.SIGINT, signal.SIGTERM):

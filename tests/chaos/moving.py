@@ -15,6 +15,7 @@ from random import Random
 
 from eraft import limits
 from eraft.types import BUCKETS
+from tests.allowed_skips import report_skip
 from tests.chaos import faults
 from tests.chaos.cluster import CLIENTS, ChaosCluster
 from tests.chaos.faults import Fault, Target
@@ -179,7 +180,7 @@ def available() -> tuple[str, ...]:
             build(name)
             found.append(name)
         except Missing as why:
-            print(f"SKIPPED {name}: {why}")
+            report_skip(name, str(why))
     return tuple(found)
 
 

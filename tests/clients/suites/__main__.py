@@ -13,6 +13,7 @@ from pathlib import Path
 from redis import Redis
 
 from tests import forking, guard
+from tests.allowed_skips import report_skip
 from tests.chaos.namespaces import Network
 from tests.clients.suites.runners import BULLMQ_VARIABLE, PORT, SUITES, Outcomes
 from tests.clients.suites.unrest import FRONT, Unrest
@@ -41,7 +42,7 @@ def main() -> int:
     status = 0
     for name in [args.suite] if args.suite else SUITES:
         if name == "bullmq" and not os.environ.get(BULLMQ_VARIABLE):
-            print(f"{name}: SKIPPED, as {BULLMQ_VARIABLE} names no checkout")
+            report_skip(f"tests/clients/suites::{name}", f"{BULLMQ_VARIABLE} names no checkout")
             continue
         for problem in check(name, args.tests, args.calm):
             print(f"  FAILED {problem}")
