@@ -20,9 +20,9 @@ from tests.clients.guide import OUTAGE_S, skipping
 
 BUSY = {"celery": 5 * (os.cpu_count() or 1), "rq": 1, "huey": 5, "sidekiq": 11, "bullmq": 1}
 """How many jobs a worker holds at a time. Celery prefetches four for each of its processes. huey
-shares five connections with its scheduler, and each can have a job in its grace."""
-BOUNDED_KINDS = {"celery": ("plain", "chained", "retried"), "huey": ("plain",)}
-"""A worker can hold any number of Celery's chords, and of huey's due tasks."""
+has four threads and a scheduler."""
+BOUNDED_KINDS = {"celery": ("plain", "chained", "retried")}
+"""A worker can hold any number of Celery's chords."""
 SHORT_S, LONG_S = 2.0, limits.EVICT_FILLED_S + 2
 PLAN = [
     Step("kill", True, SHORT_S),
@@ -132,12 +132,13 @@ def test_a_job_that_is_sent_to_a_dead_machine_runs_once_and_soon(tmp_path: Path,
 @pytest.mark.parametrize("name", GUIDED)
 def test_only_the_library_can_recover_the_job_of_a_dead_worker(tmp_path: Path, name: str) -> None:
     report = tried_on_workers(tmp_path, guided(name), Trial.kill_busy_workers)
-    assert (len(report.lost), len(report.late)) == ((1, 0) if name == "huey" else (0, 1))
+    assert (len(report.lost), len(report.late)) == (0, 1)
 
 
-def test_huey_loses_the_job_of_a_dead_worker_with_redis_too(tmp_path: Path) -> None:
-    report = tried_on_workers(tmp_path, Scenario("huey", "redis", False), Trial.kill_busy_workers)
-    assert [last_event(report, it) for it in report.lost] == ["stalled"]
+def test_huey_loses_no_task_when_consumers_die_during_faults(tmp_path: Path) -> None:
+    plan = [it._replace(kills_worker=True) for it in (*PLAN[:2], *OUTAGES)]
+    report = tried(tmp_path, guided("huey"), plan, 300)
+    assert (report.lost, report.kills) == ([], len(plan))
 
 
 @pytest.mark.parametrize("route", ["sentinels", "redis"])
@@ -153,8 +154,6 @@ def test_only_tokens_give_dramatiq_the_jobs_of_a_lost_reply(tmp_path: Path, rout
         ("celery", "retried", "break_connections"),
         ("celery-native-chords", "chord", "break_connections"),
         ("dramatiq", "retried", "refuse_pushes"),
-        ("huey", "retried", "lose_majority"),
-        ("huey", "retried", "refuse_pushes"),
     ],
 )
 def test_a_job_whose_next_step_fails_is_lost_with_redis_too(tmp_path, name, kind, fault) -> None:

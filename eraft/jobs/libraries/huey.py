@@ -1,22 +1,47 @@
-"""huey, whose jobs are pickled. So its retries cannot be told from new jobs."""
+"""huey, whose jobs are pickled. So its retries cannot be told from new jobs.
+
+With `acks=True`, a consumer moves each job into a hash, under a new receipt. The receipt is in the
+sorted set of leases while the job runs. Once the lease has ended, huey moves the receipt to its
+dead-letter queue, where it stays until an operator requeues the job.
+"""
 
 from __future__ import annotations
 
 import zlib
-from typing import Final
+from dataclasses import dataclass
+from typing import Any, Final
 
-from eraft.jobs.declaration import KeyPattern, Layout, Library, QueueId
-from eraft.jobs.reader import Command, Reader
+from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs
+from eraft.jobs.reader import Command, Held, Reader, Unreadable, first_element, or_unknown
 from eraft.jobs.sources import InList, InSortedSet, State
 from eraft.shardkv.urgency import Urgency
 
-_QUEUE, _SCHEDULE = b"huey.redis.", b"huey.schedule."
+_QUEUE: Final = b"huey.redis."
+_SCHEDULE: Final = b"huey.schedule."
+_LEASES: Final = b"huey.leases."
+"""The scores are the ends of the leases, in microseconds."""
+_DEAD_LETTERS: Final = b"huey.dlq."
+_LEASED_JOBS: Final = b"huey.lease_items."
+_WAKE: Final = b"huey.wake."
+"""With `acks=True`, each push adds a member to this sorted set, and idle consumers block on it."""
 _TYPES: Final = ("list", "zset")
 _MARKS: Final = (b"huey.registry", b'{"__huey__": "message"')
 """Near the start of a job, as pickle and as JSON."""
 _START_BYTES: Final = 64
 _COMPRESSED: Final = (b"\x1f\x8b", b"x")
 _GZIP_OR_ZLIB: Final = 32 + zlib.MAX_WBITS
+
+
+@dataclass(frozen=True, slots=True)
+class _Receipts(InSortedSet):
+    """The leases or the dead letters of a queue."""
+
+    queue_name: bytes = b""
+
+    def count(self, read: Reader) -> int:
+        if not read.once(_has_acks, self.queue_name):
+            raise Unreadable("without acknowledgements, huey stores no such jobs")
+        return InSortedSet.count(self, read)
 
 
 class Huey(Library):
@@ -28,22 +53,66 @@ class Huey(Library):
     schedule_starts = (_SCHEDULE,)
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
-        if not key.startswith((_QUEUE, _SCHEDULE)):
+        if not key.startswith((_QUEUE, _SCHEDULE, _LEASES, _DEAD_LETTERS, _WAKE)):
             return []
         name = key.split(b".", 2)[2]
         is_sorted = read.call(b"TYPE", _QUEUE + name) == b"zset"
         return [QueueId(self.name, b"", name, b"zset" if is_sorted else b"")]
 
     def layout(self, queue: QueueId) -> Layout:
-        name, kind = queue.name or b"", InSortedSet if queue.variant else InList
-        sources = kind(State.WAITING, _QUEUE + name), InSortedSet(State.SCHEDULED, _SCHEDULE + name)
+        name = queue.name or b""
+        kind = InSortedSet if queue.variant else InList
+
+        def job(receipt: bytes) -> Command:
+            return [b"HMGET", _LEASED_JOBS + name, receipt]
+
+        sources = (
+            kind(State.WAITING, _QUEUE + name),
+            InSortedSet(State.SCHEDULED, _SCHEDULE + name),
+            _Receipts(State.ACTIVE, _LEASES + name, job, queue_name=name),
+            _Receipts(State.FAILED, _DEAD_LETTERS + name, job, queue_name=name),
+        )
         return Layout(name, sources)
+
+    def probe(self, read: Reader, queue: QueueId) -> Signs:
+        """Only a consumer moves an ended lease, so it stays if all consumers are dead."""
+        name = queue.name or b""
+        if not or_unknown(read.once, _has_acks, name):
+            return Signs()
+        leases = _LEASES + name
+        ended = read.call(b"ZCOUNT", leases, b"-inf", b"%d" % (read.now_ms * 1000))
+        abandoned: Held = {first_element(read, leases): ended} if ended else {}
+        return Signs(is_alive=read.call(b"ZCARD", leases) > ended, abandoned=abandoned)
+
+    def summary(self, element: bytes, body: Any) -> Job:
+        """The id of a leased or dead job is its receipt, by which huey can requeue it."""
+        return Job(element, b"", body[0] or b"") if body else Job(b"", b"", element)
 
     def is_job(self, element: bytes) -> bool:
         if element.startswith(_COMPRESSED):
             element = zlib.decompressobj(_GZIP_OR_ZLIB).decompress(element, _START_BYTES)
         return any(it in element[:_START_BYTES] for it in _MARKS)
 
+    def enqueues(self, writes: list[Command]) -> bool:
+        return super().enqueues([it for it in writes if not _is_wake_up(it)])
+
     def urgency(self, writes: list[Command]) -> Urgency | None:
-        """Only a worker writes to the schedule, after it has popped a job that is not due."""
-        return Urgency.EXCHANGE if all(it[1].startswith(_SCHEDULE) for it in writes) else None
+        """Only a worker schedules a job, which it has popped before its time, or renews a lease.
+
+        With priorities, a push is a transaction of two ZADDs, which would outrank the results of
+        running jobs.
+        """
+        if all(it[1].startswith((_SCHEDULE, _LEASES)) for it in writes):
+            return Urgency.EXCHANGE
+        return Urgency.PUSH if writes[0][1].startswith(_QUEUE) and _is_wake_up(writes[-1]) else None
+
+
+def _has_acks(read: Reader, name: bytes) -> bool:
+    """Return whether a queue has a sign of `acks=True`: a stored job, or a consumer that waits."""
+    has_keys = any(read.call(b"EXISTS", it + name) for it in (_LEASES, _DEAD_LETTERS, _WAKE))
+    return has_keys or read.blocked(_WAKE + name) > 0
+
+
+def _is_wake_up(write: Command) -> bool:
+    """The key may have a tag."""
+    return write[0] == b"ZADD" and _WAKE in write[1] and write[2:] == [b"0", b"1"]

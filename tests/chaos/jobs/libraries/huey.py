@@ -1,7 +1,14 @@
 """huey in the runs of job libraries."""
 
-from tests.chaos.jobs.library import Library
+from redis import Redis
+
+from tests.chaos.jobs.library import Library, backdate
 from tests.clients.guide import install_python
+
+
+def _end_leases(client: Redis) -> None:
+    backdate(client, "huey.leases.sums")
+
 
 LIBRARY = Library(
     guide="huey",
@@ -11,5 +18,7 @@ LIBRARY = Library(
     kinds=("plain", "scheduled", "retried"),
     errors=r"^redis\.exceptions\.",
     waiting=("huey.redis.sums", "huey.schedule.sums"),
+    recovered=("huey.lease_items.sums",),
     routes=("balancer",),
+    pass_time=_end_leases,
 )
