@@ -81,10 +81,12 @@ def test_the_receipt_for_an_equal_element_resets_the_count(front, confirmed, is_
     assert front.execute("EXISTS", DEAD) == is_dead
 
 
-def test_a_note_resets_the_count(front):
+@pytest.mark.parametrize(("size", "cause"), [(0, Cause.UNNOTED), (len(LARGE), Cause.UNREAD)])
+def test_a_note_resets_the_count(front, size, cause):
     front.run("HSET $eraft:notes a 1")
-    front.execute("RPUSH", TAG + b"a", tagged_celery(1))
-    fail(front, "BRPOP $a 0", 2, Cause.UNNOTED)
+    front.execute("RPUSH", TAG + b"a", tagged_celery(1, argsrepr="x" * size))
+    fail(front, "BRPOP $a 0", 2, cause)
+    assert front.execute("EXISTS", COUNTS) == 1
     front.send("BRPOP $a 0")
     front.execute("HSET", TAG + b"unacked", tag(1), b"[%b]" % tagged_celery(1))
     assert front.execute("EXISTS", COUNTS) == 0
@@ -92,7 +94,10 @@ def test_a_note_resets_the_count(front):
 
 def test_an_unread_task_does_not_use_up_the_trial_of_its_queue(front):
     front.execute("RPUSH", TAG + b"a", tagged_celery(1, argsrepr=LARGE.decode()))
-    fail(front, "BRPOP $a 0", 3)
+    fail(front, "BRPOP $a 0", 2)
+    fail(front, "BRPOP $a 0", 1, Cause.UNNOTED)
+    assert front.run("LLEN $a") == [1]
+    fail(front, "BRPOP $a 0", 1)
     assert [(it["reason"], it["returns"]) for it in records(front)] == [("unread", 2)]
     assert front.run("EXISTS $eraft:notes") == [0]
 
@@ -164,6 +169,13 @@ def test_in_cluster_mode_the_dead_list_is_in_the_bucket_of_its_queue(queue):
     assert {hashing.bucket_of(it) for it in keys} == {bucket}
     assert group.execute("LRANGE", dead, 0, -1) == [LARGE]
     assert dead_lists.queue_of(dead, standalone=False) == queue
+
+
+def test_the_key_of_the_counts_is_short_even_for_the_longest_queue():
+    queue = b"q" * limits.KEY_SIZE_BYTES
+    key = return_counts.counts_key(b"", queue)
+    assert len(key) < 100
+    assert hashing.bucket_of(key) == hashing.bucket_of(queue)
 
 
 def test_a_new_mark_replaces_another_one_at_the_limit(monkeypatch, front):

@@ -36,6 +36,8 @@ CELERY = """
     HSET $unacked TAG NOTE | HMSET $unacked TAG NOTE a b | HSET $unacked TAG TASK | DEL $a
     HSET $unacked TAG NOTE | HSET $unacked TAG NOTE | HSET $unacked TAG NOTE | HSET $a TAG NOTE
     DEL $eraft:notes | HSET $eraft:notes a 0 | SET $eraft:notes text | DEL $eraft:notes $b
+    DEL $unacked | HDEL $unacked TAG | DEL $unacked | LPUSH $a LARGE_TASK
+    PEXPIRE $eraft:returns 50
 """
 """The writes of the seeds with tasks. There are only a few tags, so that notes find them."""
 
@@ -50,6 +52,7 @@ def fill(rng, word):
         b"TASK": tagged_celery(number),
         b"RESULT": tagged_celery(number).replace(b'"task"', b'"kind"'),
         b"LARGE": b"x" * (limits.COUNTED_JOB_BYTES + number % 2),
+        b"LARGE_TASK": tagged_celery(number, argsrepr="x" * limits.COUNTED_JOB_BYTES),
         b"TAG": tag(number),
         b"NOTE": b"[%b]" % tagged_celery(number),
     }.get(word, word)

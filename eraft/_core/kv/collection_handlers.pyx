@@ -157,7 +157,7 @@ cdef object _hset(Key key, const Bulk *args, int count):
     for i in range(2, count, 2):
         added += tree.change(_hashed(key, &name, b"f", &args[i]), &args[i + 1])
     key.store(tree, HASH, b"hset")
-    if is_note(&args[3]):
+    if added == count // 2 - 1 and is_note(&args[3]):
         _signal_note(key, &args[2])
     return added
 

@@ -201,7 +201,7 @@ cdef int _check_receipt(Key key, Ticket ticket) except -1:
     cdef bytes counts_key = ticket.call.counts_key
     if not (counts_key and _exists(key, counts_key)):
         return 0
-    if ticket.state is not _UNNOTED:
+    if ticket.reply_bytes >= limits.COUNTED_JOB_BYTES:
         raise SlowPath
     if _get_field(key, counts_key, ticket.delivery_tag + ticket.queue) is not None:
         raise SlowPath

@@ -151,6 +151,7 @@ class Service:
         """Let one tick pass for blocked commands, as their front and as their leader."""
         self.blocked.tick(self.turn.now_s)
         self.front_notes.tick()
+        self._verdicts.tick()
         self.tickets.tick()
         self.ticket_server.tick()
         self.polling.tick()

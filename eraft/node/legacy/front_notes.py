@@ -33,6 +33,8 @@ PRESUMED_RETURNS = 10
 """How often one front returns a task for a presumed note."""
 RETURNED_TASKS = 4096
 """For so many tasks, a front remembers those returns."""
+LINGER_S = 10.0
+"""For so long after the upgrade, a node still looks for the notes of tasks from before it."""
 NOTE_KEY_BYTES: Final = 4096
 """The longest key of `unacked`, with its prefix."""
 TAG_BYTES: Final = 36
@@ -101,18 +103,24 @@ class FrontNotes:
         """The nodes that were not up at the last tick."""
         self._changed_s = self._turn.now_s
         """When a node last went down or came up."""
+        self._outdated_s = -inf
+        """When the cluster was last seen with an older protocol."""
         relays.on_written = self._on_written
         relays.channel.handlers[frames.NOTED] = self._on_frame
 
     def tick(self) -> None:
         """Watch the other nodes. Stop searching the relayed writes once the upgrade is over."""
-        if self._router.protocol >= features.COUNTED_RETURNS and not self.awaited:
+        router, now_s = self._router, self._turn.now_s
+        if router.protocol < features.COUNTED_RETURNS:
+            if router.table.opened:
+                self._outdated_s = now_s
+        elif not self.awaited and now_s - self._outdated_s >= LINGER_S:
             self._relays.on_written = None
             return
-        down = {it for it in self._router.table.nodes if not self._availability.is_up(it)}
+        down = {it for it in router.table.nodes if not self._availability.is_up(it)}
         if down != self._down:
             self._down = down
-            self._changed_s = self._turn.now_s
+            self._changed_s = now_s
 
     def expect(
         self, grace: Grace, command: Sequence[bytes], tag: bytes, reply: list[bytes]

@@ -55,6 +55,18 @@ class Verdicts:
         self._dismissed_s = self._cluster_error_s = -inf
         self._database_error_s: dict[int, float] = {}
         self._closed_s = inf
+        self._ticked_s = turn.now_s
+        self._thawed_s = -inf
+        """When this node last went on after it had stood still for as long as a stall."""
+
+    def tick(self) -> None:
+        """Notice whether this node has stood still."""
+        self._notice_freeze()
+        self._ticked_s = self._turn.now_s
+
+    def _notice_freeze(self) -> None:
+        if self._turn.now_s - self._ticked_s >= limits.TICKET_STALL_S:
+            self._thawed_s = self._turn.now_s
 
     def on_dismissal(self) -> None:
         """Called when a fault makes this node close connections."""
@@ -126,9 +138,10 @@ class Verdicts:
             return Verdict.BACK
         # Until then, only a pop, a hang-up or a review can change the verdict.
         grace.due_s = grace.began_s + limits.TICKET_NOTE_S
-        if grace.hung_up_s > -inf or self._turn.now_s >= grace.due_s:
-            return Verdict.UNNOTED
-        return Verdict.WAIT
+        if grace.hung_up_s == -inf and self._turn.now_s < grace.due_s:
+            return Verdict.WAIT
+        self._notice_freeze()  # a hang-up can be the first event after one
+        return Verdict.BACK if self._thawed_s >= grace.began_s else Verdict.UNNOTED
 
     def _may_have_turned_away(self, grace: Grace, evidence: Evidence) -> bool:
         """Return whether a command that followed the reply may have failed.

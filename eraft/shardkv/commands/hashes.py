@@ -156,7 +156,8 @@ def hset(data: Data, key: bytes, pairs: list[tuple[bytes, bytes]]) -> Reply:
     found = Hash.open(data, key).notifying(b"hset")
     added = sum(found.set(field, value) for field, value in pairs)
     field, value = pairs[0]
-    if value.startswith(celery_messages.NOTE_START):
+    # A client may repeat a note. That must not confirm another copy of the task.
+    if added == len(pairs) and value.startswith(celery_messages.NOTE_START):
         data.signal_note(key, field)
     return added
 

@@ -25,6 +25,8 @@ DEAD: Final = b"eraft:dead:"
 REASONS: Final = b"eraft:reasons:"
 COMMANDS: Final = ("LPUSH", "RPUSH", "SADD", "ZADD")
 """The commands that put an element back where it came from."""
+_TAG_BYTES: Final = 1024
+"""A number replaces a longer hash tag, so that the keys with it stay within their limit."""
 
 
 class Reason(StrEnum):
@@ -84,10 +86,9 @@ def _in_bucket(queue: bytes, standalone: bool) -> bytes:
 def hash_tag(key: bytes) -> bytes:
     """Return a text that, put in braces, gives any name the bucket of a key."""
     tag, is_closed, _ = key.partition(b"{")[2].partition(b"}")
-    if tag and is_closed:
-        return tag
-    if key and b"}" not in key:
-        return key
+    hashed = tag if tag and is_closed else key
+    if 0 < len(hashed) <= _TAG_BYTES and b"}" not in hashed:
+        return hashed
     return b"%d" % _lowest_numbers()[hashing.bucket_of(key)]
 
 

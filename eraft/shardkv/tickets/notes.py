@@ -13,13 +13,13 @@ database has a hash with a *mark* for each queue:
     none    Nothing is known. Its tasks are held, but return only once.
     0       A task has ended without a note before any had one. Its messages are not held.
 
-The marks of all keys of a pop count, because each priority of a queue has a key of its own.
+A 1 at any key of a pop counts, because each priority of a queue has a key of its own.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from eraft._impl import celery_messages
 from eraft._impl import row_codec as codec
@@ -43,6 +43,16 @@ TRIAL_RETURNS: Final = 1
 _CACHED_CALLS: Final = 512
 
 
+class _Cached(NamedTuple):
+    """The marks of a pop's keys. They are valid while the row of the hash stays the same."""
+
+    row_key: bytes
+    row: bytes | None
+    """It has the version of the hash."""
+    by_queue: dict[bytes, bytes | None]
+    has_had_notes: bool
+
+
 class Marks:
     """The marks of the queues in a group. `run` executes a command on stored keys."""
 
@@ -57,21 +67,22 @@ class Marks:
         self._data = data
         self._index = index
         self._run = run
-        self._cached: dict[Call, tuple[bytes, bytes | None, set[bytes | None]]] = {}
-        """For the leader's deliveries, by call: the row key of the marks, their row as it was, and
-        the marks of the call's keys. The row has the version of the hash."""
+        self._cached: dict[Call, _Cached] = {}
+        """For the leader's deliveries, which would otherwise open the hash for each task."""
 
     def is_held(self, ticket: Ticket) -> bool:
         """Return whether the front of an UNNOTED ticket has to wait for a receipt."""
         cached = self._cached.get(ticket.call)
-        if cached is None or self._rows.get(cached[0]) != cached[1]:
+        if cached is None or self._rows.get(cached.row_key) != cached.row:
             cached = self._read_and_cache(ticket.call)
-        marks = cached[2]
-        return WITH_NOTES in marks or (WITHOUT_NOTES not in marks and self._is_task(ticket))
+        if cached.has_had_notes:
+            return True
+        return cached.by_queue.get(ticket.queue) != WITHOUT_NOTES and self._is_task(ticket)
 
-    def _read_and_cache(self, call: Call) -> tuple[bytes, bytes | None, set[bytes | None]]:
+    def _read_and_cache(self, call: Call) -> _Cached:
         row_key = codec.data_key(self._data.prefix, call.marks_key)
-        found = row_key, self._rows.get(row_key), self._of_pop(call)
+        marks = self._of_pop(call)
+        found = _Cached(row_key, self._rows.get(row_key), marks, WITH_NOTES in marks.values())
         if len(self._cached) >= _CACHED_CALLS:
             self._cached.clear()
         if not self._rows.partial:  # the rest of an entry could change a mark, but not the version
@@ -80,7 +91,7 @@ class Marks:
 
     def has_had_notes(self, ticket: Ticket) -> bool:
         """Return whether any queue of a ticket's pop has had a note."""
-        return WITH_NOTES in self._of_pop(ticket.call)
+        return WITH_NOTES in self._of_pop(ticket.call).values()
 
     def on_note(self, ticket: Ticket) -> Steps:
         """Called when a note has the tag of a ticket."""
@@ -108,10 +119,10 @@ class Marks:
         marks = self._open(ticket.call)
         return None if marks is None else marks.get(ticket.queue)
 
-    def _of_pop(self, call: Call) -> set[bytes | None]:
+    def _of_pop(self, call: Call) -> dict[bytes, bytes | None]:
         marks = self._open(call)
         queues = (it.removeprefix(call.tag) for it in call.args[1:-1])
-        return set() if marks is None else {marks.get(it) for it in queues}
+        return {} if marks is None else {it: marks.get(it) for it in queues}
 
     def _set(self, ticket: Ticket, mark: bytes) -> Steps:
         key, marks = ticket.call.marks_key, self._open(ticket.call)

@@ -7,14 +7,15 @@ need no code for them:
     eraft:returns         in standalone mode
     eraft:returns:{TAG}   in cluster mode
 
-A field is the delivery tag of a task of Celery, or the SHA-1 of any other element, and then the
-name of its queue. A receipt for an equal element deletes the field. Logs depend on the constants
-here.
+Each reason has a count of its own. The field is the delivery tag for a missing note, or the SHA-1
+of an unread element, and then the name of the queue. A receipt for an equal element deletes both
+fields. Logs depend on the constants here.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import product
 from typing import Final, NamedTuple, TypeAlias
 
 from eraft import databases, limits
@@ -66,7 +67,7 @@ class ReturnCounts:
         counts: dict[bytes, int] = {}  # equal elements in one reply count once
         returning = []
         for args in found.elements:
-            field = _field(ticket, queue, args[-1], is_unread=reason is Reason.UNREAD)
+            field = _field(ticket, queue, args[-1], reason)
             if field and field not in counts:
                 counts[field] = yield from self._increment(key, field)
             returns = counts.get(field, 0) - 1
@@ -119,18 +120,17 @@ class ReturnCounts:
     def reset(self, ticket: Ticket, found: Return) -> Steps:
         """Delete the counts of the elements for which a ticket has got its receipt."""
         queue = found.key.removeprefix(ticket.call.tag)
-        for args in found.elements:
-            if field := _field(ticket, queue, args[-1], is_unread=False):
+        for args, reason in product(found.elements, (Reason.UNREAD, Reason.UNNOTED)):
+            if field := _field(ticket, queue, args[-1], reason):
                 yield from self._run([b"HDEL", ticket.call.counts_key, field])
 
 
-def _field(ticket: Ticket, queue: bytes, element: bytes, *, is_unread: bool) -> bytes:
+def _field(ticket: Ticket, queue: bytes, element: bytes, reason: Reason) -> bytes:
     """Return the field for the count of an element, or b"" if it is not counted.
 
     A small element fits into the buffers of any socket, so reading it cannot have killed a worker.
     That is why the token of a semaphore or a lock is never set aside.
     """
-    is_small = len(element) < limits.COUNTED_JOB_BYTES
-    if is_small and (is_unread or not ticket.delivery_tag):
-        return b""
-    return (ticket.delivery_tag or dead_lists.field_of(element)) + queue
+    if reason is Reason.UNNOTED:
+        return ticket.delivery_tag + queue if ticket.delivery_tag else b""
+    return dead_lists.field_of(element) + queue if len(element) >= limits.COUNTED_JOB_BYTES else b""

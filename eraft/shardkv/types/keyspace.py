@@ -427,7 +427,7 @@ class Data(View):
         self.budget.reset()
 
     def signal_note(self, row_key: bytes, field: bytes) -> None:
-        """Called when a field of a hash gets a value that looks like a note of Celery.
+        """Called when a hash gets a new field whose value looks like a note of Celery.
 
         The tickets that await it are updated after the command: see `shardkv.tickets.notes`.
         """

@@ -7,7 +7,7 @@ import pytest
 from eraft import features, limits
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
-from eraft.node.legacy.front_notes import NOTE_KEY_BYTES
+from eraft.node.legacy.front_notes import LINGER_S, NOTE_KEY_BYTES
 from eraft.types import PROTOCOL
 from tests.jobs.payloads import tag, tagged_celery
 from tests.node.relay.fronts import (
@@ -291,7 +291,11 @@ def test_a_field_with_the_tag_is_no_note_by_the_value_of_a_later_write(world, wo
 
 
 @pytest.mark.parametrize("noted", ["before", "after", "never"])
-def test_a_job_keeps_its_protection_across_the_end_of_the_upgrade(world, ask, worker, noted):
+@pytest.mark.parametrize("writes_at", [FRONT, PRODUCER])
+def test_a_job_keeps_its_protection_across_the_end_of_the_upgrade(
+    world, ask, worker, writes_at, noted
+):
+    worker.writes = world.connect(writes_at)
     if noted == "before":
         worker.note(2)
     world.send_admin(FRONT, "META", "UPGRADE", PROTOCOL)
@@ -302,7 +306,7 @@ def test_a_job_keeps_its_protection_across_the_end_of_the_upgrade(world, ask, wo
     worker.pops.hang_up()
     until_returned(world)
     assert ask("LLEN q", "EXISTS eraft:notes") == replies(int(noted == "never"), 0)
-    world.tick()
+    pass_time(world, LINGER_S)
     assert not any(it.relays.on_written for it in world.nodes.values())
 
 

@@ -102,6 +102,20 @@ def test_an_unread_job_does_not_count_if_its_front_fails(world, ask, fault, is_s
     assert ask("LLEN q", "EXISTS eraft:returns") == replies(1, 0)
 
 
+@pytest.mark.parametrize("thawed_s", [0, 1])
+def test_a_missing_note_does_not_count_after_a_freeze_of_the_front(world, ask, thawed_s):
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    pops = pop_first(world)
+    pass_time(world, 1)
+    world.paused.add(FRONT)
+    pass_time(world, limits.TICKET_STALL_S + 1)
+    world.paused.discard(FRONT)
+    pass_time(world, thawed_s)
+    pops.hang_up()
+    until_returned(world)
+    assert ask("LLEN q", "EXISTS eraft:returns") == replies(1, 0)
+
+
 def test_the_token_of_a_semaphore_is_never_set_aside(world, ask):
     set_max_returns(world, ask, 1)
     ask("LPUSH q token")

@@ -189,6 +189,20 @@ def test_a_note_for_one_of_two_copies_confirms_neither(world, ask, worker):
     assert ask("LLEN q", "LLEN other", "HGET eraft:notes other") == replies(1, 0, b"1")
 
 
+def test_a_repeated_note_does_not_confirm_the_copy_in_another_queue(world, ask):
+    first, second = Worker(world), Worker(world)
+    first.take(1, b"other")
+    first.note(1)
+    second.take(1)
+    first.note(1)
+    assert returns(world, ask, second.pops)
+
+
+def test_a_new_queue_is_held_in_one_pop_with_a_queue_without_notes(world, ask):
+    ask("HSET eraft:notes reports 0", encoded(b"LPUSH", b"q", tagged_celery(1)))
+    assert returns(world, ask, pop_first(world, [b"reports", b"q"]))
+
+
 def test_a_new_priority_of_a_queue_with_notes_is_held_and_marked(world, ask, worker):
     worker.note(2)
     ask(encoded(b"LPUSH", KOMBU_KEYS[1], tagged_celery(3)))
