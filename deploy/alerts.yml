@@ -191,6 +191,24 @@ groups:
           description: "`eraft queues show QUEUE --state failed` lists them."
           runbook: docs/runbooks/jobs-fail.md
 
+      - alert: EraftJobsDead
+        # A move or an election can interrupt the series for a few seconds.
+        expr: |
+          max by (cluster, exported_cluster, db, queue, library, reason) (
+            max_over_time(eraft_dead_jobs[1m])
+            * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: |-
+            {{ if $labels.queue -}}
+            queue "{{ $labels.queue }}" in db{{ $labels.db }} of cluster {{ $labels.cluster }} has dead jobs: {{ $value }}
+            {{- else -}}
+            queues of cluster {{ $labels.cluster }} have dead jobs: {{ $value }}
+            {{- end }}
+          description: "They were set aside, and run only after `eraft queues requeue`: {{ $labels.reason }}."
+          runbook: docs/runbooks/jobs-dead.md
+
       - alert: EraftQueuesOmitted
         expr: |
           max by (cluster, exported_cluster) (

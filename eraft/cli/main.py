@@ -52,7 +52,7 @@ MODULES: Final = {
     "certs": "certs_command",
     "cluster": "local_cluster.cluster_command",
     "status": "status.status_command",
-    "queues": "queues_command",
+    "queues": "queues.queues_command",
     "sidekiq-fetch": "sidekiq_fetch",
     "meta": "table.meta_operations",
     "upgrade": "upgrade",

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import zip_longest
 from typing import Annotated, Any, Final, NamedTuple
 
 from eraft import limits, schema
@@ -12,6 +11,9 @@ from eraft.schema import array, optional
 
 COHORTS: Final = 24
 """A record has at most so many."""
+_REASONS: Final = 16
+_BESIDE: Final = {"abandoned": [None, None], "unprotected_workers": None}
+"""The last fields of a `JobQueue`, which a report has beside its queues, and their defaults."""
 
 
 def _read_text(value: object, where: str) -> str:
@@ -79,6 +81,8 @@ class JobQueue(NamedTuple):
     cohorts: Annotated[tuple[Cohort, ...], array(schema.Codec(Cohort).read_array, COHORTS)] = ()
     """The history of the waiting jobs, for replicas that have just started."""
     abandoned: Annotated[Abandoned, schema.Codec(Abandoned).read_array] = Abandoned()
+    unprotected_workers: Number = None
+    """See `eraft.jobs.declaration.Signs`."""
 
     @property
     def stuck_s(self) -> int | None:
@@ -93,6 +97,22 @@ class JobQueue(NamedTuple):
         return max_age_s is not None and not figures.paused and (figures.oldest_s or 0) > max_age_s
 
 
+class DeadList(NamedTuple):
+    """The jobs that were set aside from one key of a queue."""
+
+    database: DatabaseNumber
+    library: str
+    prefix: Name
+    name: Annotated[str | None, optional(read_name)]
+    variant: Name
+    """With the three before it: the queue, as far as it is known."""
+    origin: Name
+    """The key from which the jobs were popped."""
+    sampled_ms: int
+    jobs: int
+    reasons: Annotated[tuple[str, ...], array(schema.name, _REASONS)]
+
+
 class Jobs(NamedTuple):
     """The queues of the groups that a node leads, or has led a moment ago."""
 
@@ -103,6 +123,11 @@ class Jobs(NamedTuple):
     """A lower bound for the number of further queues with waiting jobs."""
     refusal: Annotated[str, _read_text] = ""
     """The reason for which one of these groups refuses pushes, "" if all take them."""
+    dead_lists: Annotated[
+        tuple[DeadList, ...], array(schema.Codec(DeadList).read_array, limits.DEAD_LISTS_REPORTED)
+    ] = ()
+    omitted_dead: int = 0
+    """A lower bound for the number of jobs in further dead lists."""
 
 
 _JOBS: Final = schema.Codec(Jobs)
@@ -110,17 +135,25 @@ _JOBS: Final = schema.Codec(Jobs)
 
 def write_jobs(jobs: Jobs) -> dict[str, Any]:
     """Return the fields of a report. Released nodes refuse longer arrays, but skip a new field."""
-    released = [it[:-1] for it in jobs.queues]
-    return {"jobs": [released, *jobs[1:]], "abandoned": [it.abandoned for it in jobs.queues]}
+    released = [it[: -len(_BESIDE)] for it in jobs.queues]
+    return {
+        "jobs": [released, jobs.omitted, jobs.refusal],
+        **{name: [getattr(it, name) for it in jobs.queues] for name in _BESIDE},
+        "dead_lists": jobs.dead_lists,
+        "omitted_dead": jobs.omitted_dead,
+    }
 
 
 def read_jobs(report: dict[str, Any], where: str) -> Jobs:
     """Return the queues in a report of this release or an earlier one; ProtocolError."""
-    queues, *rest = schema.sequence(report.get("jobs"), where, len(Jobs._fields)) or [None]
-    parts = (
-        schema.sequence(it, where, limits.QUEUES_REPORTED)
-        for it in (queues, report.get("abandoned", []))
-    )
-    pairs = zip_longest(*parts, fillvalue=[*Abandoned()])
-    queues = [[*schema.sequence(it, where, len(JobQueue._fields)), last] for it, last in pairs]
-    return _JOBS.read_array([queues, *rest], where)
+    released, *rest = schema.sequence(report.get("jobs"), where, len(Jobs._fields)) or [None]
+    queues = [
+        [*schema.sequence(it, where, len(JobQueue._fields))]
+        for it in schema.sequence(released, where, limits.QUEUES_REPORTED)
+    ]
+    for name, default in _BESIDE.items():
+        values = iter(schema.sequence(report.get(name, []), where, len(queues)))
+        for queue in queues:
+            queue.append(next(values, default))
+    dead = report.get("dead_lists", []), report.get("omitted_dead", 0)
+    return _JOBS.read_array([queues, *rest, *dead], where)

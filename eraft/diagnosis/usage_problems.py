@@ -16,6 +16,7 @@ _NAMED: Final = 3
 """So many queues have a problem of their own."""
 _REFUSED: Final = "New jobs are refused"
 _MAKE_ROOM: Final = "Add workers or disk space, or delete keys."
+_REQUEUE: Final = "Mend the cause, then use `eraft queues requeue`: see docs/runbooks/jobs-dead.md."
 
 
 def headline(usage: Json, standalone: bool) -> str:
@@ -25,6 +26,8 @@ def headline(usage: Json, standalone: bool) -> str:
     if usage["push_refusal"]:
         return f"{_REFUSED}: the disks are nearly full"
     neglected = _neglected(usage)
+    if not neglected and (dead := _count_dead(usage)):
+        return f"{counted(dead, 'job was', 'jobs were', grouped=True)} set aside"
     if not neglected:
         return "Scripts keep failing" if usage["stopped_scripts"] else ""
     first, others = neglected[0], len(neglected) - 1
@@ -49,6 +52,7 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
         what = counted(others, "more queue needs", "more queues need", grouped=True)
         age_s = max(_problem_of(it, "")[1] for it in neglected[_NAMED:])
         yield Problem(Level.RISK, f"{what} attention.", "", "List them", "eraft queues"), age_s
+    yield from ((it, 0) for it in _of_dead_jobs(usage, standalone))
     for stopped in usage["stopped_scripts"]:
         name, where = stopped["name"], f" in db{stopped['database']}" * standalone
         key = "a key that you may not read" if name is None else f'key "{name}"'
@@ -65,6 +69,22 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
         yield from _of_cache(database)
     if usage["archive"] is not None:
         yield from _of_archive(usage["archive"])
+
+
+def _count_dead(usage: Json) -> int:
+    reported = sum(it.get("dead", 0) for it in usage["job_queues"])  # earlier releases do not tell
+    return int(reported + usage["omitted_dead_jobs"])
+
+
+def _of_dead_jobs(usage: Json, standalone: bool) -> Iterator[Problem]:
+    queues = sorted(usage["job_queues"], key=lambda it: -it.get("dead", 0))
+    named = [it for it in queues[:_NAMED] if it.get("dead")]
+    for it in named:
+        what = f"{_title(it, standalone)} has {counted(it['dead'], 'dead job', grouped=True)}."
+        yield Problem(Level.RISK, what, sentence(it["dead_why"]), _REQUEUE)
+    if others := _count_dead(usage) - sum(it["dead"] for it in named):
+        what = f"Other queues have {counted(others, 'dead job', grouped=True)}."
+        yield Problem(Level.RISK, what, "", "List them", "eraft queues")
 
 
 def _make_room(usage: Json) -> str:

@@ -67,7 +67,8 @@ def step(
             raw = _raw(element, body)
             read_bytes, largest_bytes = read_bytes + len(raw), max(largest_bytes, len(raw))
             if job := _search(_summary(library, element, body), raw, wanted):
-                jobs.append(_shown(job, source.state, source.key, len(raw), wanted))
+                shown = _shown(job, source.state, source.key, len(raw), wanted)
+                jobs.append((yield from source.amend(shown, element)))
         searched += len(elements)
         index, position = (index + 1, b"") if following is None else (index, following)
         if elements:

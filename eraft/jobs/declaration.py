@@ -44,6 +44,12 @@ class QueueId(NamedTuple):
     """None for the keys that all queues with the prefix share."""
     variant: bytes = b""
 
+    @classmethod
+    def from_fields(cls, library: str, prefix: str, name: str | None, variant: str) -> QueueId:
+        """Return a queue from its fields in JSON, which have a character for each byte."""
+        raw_name = None if name is None else name.encode("latin-1")
+        return cls(library, prefix.encode("latin-1"), raw_name, variant.encode("latin-1"))
+
 
 class Layout(NamedTuple):
     """The keys of a queue."""
@@ -86,6 +92,9 @@ class Signs:
     """All jobs in progress, where nothing tells which worker has them."""
     delivered_ms: list[int] | None = None
     """When the oldest jobs in progress were taken, where workers show no life at all."""
+    unprotected_workers: int | None = None
+    """The live workers that run without eraft's file for their library, and keep their jobs only
+    in memory. 0 says that all jobs in progress are stored."""
 
     def __post_init__(self) -> None:
         numbers = self.workers, self.processed, self.failures, *self.counts.values()

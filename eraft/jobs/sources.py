@@ -23,6 +23,8 @@ class State(StrEnum):
     ACTIVE = "active"
     SCHEDULED = "scheduled"
     FAILED = "failed"
+    DEAD = "dead"
+    """Set aside by eraft. The failed jobs are those that their library has given up."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +37,11 @@ class Source:
     key: bytes
     body: Callable[[bytes], Command] | None = None
     """If the elements are ids: returns the command that reads the job with an id."""
+
+    @property
+    def eraft_keys(self) -> tuple[bytes, ...]:
+        """Its keys that are eraft's own, and not those of the library."""
+        return ()
 
     def count(self, read: Reader) -> int:
         """Return the number of jobs."""
@@ -55,6 +62,11 @@ class Source:
         newest jobs meets all that stay.
         """
         raise NotImplementedError
+
+    def amend(self, job: dict[str, Any], element: bytes) -> Reads[dict[str, Any]]:
+        """Return the JSON of a job, with the fields that only this kind of source knows."""
+        yield from ()
+        return job
 
 
 def _rank(position: bytes) -> int:
@@ -104,6 +116,20 @@ class InSortedSet(Source):
         name = b"ZREVRANGE" if newest_first or self.state is State.FAILED else b"ZRANGE"
         (elements,) = yield [[name, self.key, b"%d" % start, b"%d" % (start + count - 1)]]
         return _behind(elements, start, count)
+
+
+@dataclass(frozen=True, slots=True)
+class InSet(Source):
+    """The members of a set, in no order."""
+
+    type = "set"
+
+    def count(self, read: Reader) -> int:
+        return int(read.call(b"SCARD", self.key))
+
+    def fetch(self, position: bytes, count: int, *, newest_first: bool) -> Reads[Elements]:
+        ((cursor, found),) = yield [[b"SSCAN", self.key, position or b"0", b"COUNT", b"%d" % count]]
+        return found, None if cursor == b"0" else cursor
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,6 +29,10 @@ class MatchedKeys:
         """Whether a pattern has no room, so that matches may have been dropped."""
         return any(len(it[-1]) >= limits.KEYS_MATCHED for it in self._patterns)
 
+    def is_full_for(self, text: bytes) -> bool:
+        """Return whether the pattern with a text has no room."""
+        return any(it[1] == text and len(it[-1]) >= limits.KEYS_MATCHED for it in self._patterns)
+
     def take(self, count: int | None = None) -> Iterator[bytes]:
         """Yield and forget all matches, or so many of the oldest, of all patterns in turn."""
         turns = zip_longest(*([*islice(it[-1], count)] for it in self._patterns))

@@ -63,6 +63,20 @@ def job_queues(usage: Status, standalone: bool) -> list[str]:
     return table + [f"{more} cannot be watched: name one with `eraft queues watch`"] * bool(omitted)
 
 
+def dead_jobs(usage: Status, standalone: bool) -> list[str]:
+    """Return a line with the reason for each queue that has dead jobs."""
+    lines = []
+    for it in usage["job_queues"]:
+        if it.get("dead"):
+            where = f" in db{it['database']}" if standalone else ""
+            jobs = counted(it["dead"], "dead job", grouped=True)
+            lines.append(f"{_name(it)}{where} has {jobs}: {it['dead_why']}")
+    if omitted := usage["omitted_dead_jobs"]:
+        jobs = counted(omitted, "more dead job", grouped=True)
+        lines.append(f"at least {jobs} cannot be listed: see docs/runbooks/jobs-dead.md")
+    return lines
+
+
 def _count(number: int | None) -> str:
     return "-" if number is None else f"{number:,}"
 
@@ -80,6 +94,11 @@ def _workers(queue: Status) -> str:
 
 
 def _remark(queue: Status) -> str:
+    dead = f"{count:,} DEAD" if (count := queue.get("dead")) else ""
+    return ", ".join(filter(None, (_condition(queue), dead)))
+
+
+def _condition(queue: Status) -> str:
     if queue["stuck_s"] is not None:
         abandoned = f", {count:,} abandoned" if (count := queue.get("abandoned")) else ""
         return f"STUCK for {duration(queue['stuck_s'])}{abandoned}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from eraft.jobs import dead_jobs
 from eraft.jobs.declaration import KeyPattern, Layout, Library, QueueId
 from eraft.jobs.libraries.arq import Arq
 from eraft.jobs.libraries.asynq import Asynq
@@ -23,7 +24,10 @@ _DECLARED: Final = (Celery, RQ, Asynq, Sidekiq, BullMQ, Bull, Laravel, Dramatiq,
 _KINDS: Final = (*_DECLARED, Streams, Unknown)
 LIBRARIES: Final[dict[str, Library]] = {it.name: it() for it in _KINDS}
 """By name. The first one that knows a key or a request decides."""
-PATTERNS: Final[tuple[KeyPattern, ...]] = tuple(it for kind in _KINDS for it in kind.patterns)
+PATTERNS: Final[tuple[KeyPattern, ...]] = (
+    *(it for kind in _KINDS for it in kind.patterns),
+    dead_jobs.PATTERN,
+)
 ANCHORS: Final = tuple(it for kind in _KINDS for it in kind.anchors)
 SCHEDULE_STARTS: Final = tuple(it for kind in _KINDS for it in kind.schedule_starts)
 SCHEDULE_ENDS: Final = tuple(it for kind in _KINDS for it in kind.schedule_ends)
@@ -32,6 +36,8 @@ _INTERNAL: Final = tuple(it for kind in _KINDS for it in kind.internal)
 
 def queues_of(read: Reader, key: bytes) -> list[QueueId]:
     """Return the queues that a key reveals, with the shared keys of their prefix first."""
+    if dead_jobs.is_own_key(key):
+        return []  # a dead list looks like its queue, behind another prefix
     for library in LIBRARIES.values():
         if found := or_unknown(_find, library, read, key):
             return [*filter(None, [shared_by(found[0])]), *found]

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from dataclasses import replace
-from typing import Any, Final
+from dataclasses import dataclass, replace
+from typing import Any, Final, NamedTuple
 
 from eraft import limits
 from eraft.jobs.declaration import (
@@ -19,8 +19,17 @@ from eraft.jobs.declaration import (
     parsed,
     text,
 )
-from eraft.jobs.reader import Command, Held, Reader, first_element, members, splits
-from eraft.jobs.sources import InList, InSortedSet, State
+from eraft.jobs.reader import (
+    Command,
+    Held,
+    Reader,
+    Unreadable,
+    first_element,
+    members,
+    or_unknown,
+    splits,
+)
+from eraft.jobs.sources import Elements, InList, InSortedSet, Reads, Source, State
 from eraft.shardkv.urgency import Urgency
 
 _IN_MS: Final = 1e11
@@ -29,6 +38,65 @@ _DELAYED_MS: Final = 1000
 """A job that is pushed so long after its creation comes from the scheduler, or a slow producer."""
 _WORKING: Final = b"eraft:working"
 """The registry of the lists in which eraft's fetch class keeps the jobs in progress."""
+_LISTS_FETCHED: Final = 16
+"""So many working lists are read at once. Each has about one job for a thread."""
+_REGISTERS_S: Final = 5
+"""The fetch class registers its lists within this time from the start of its process."""
+
+
+class _Process(NamedTuple):
+    """A live process."""
+
+    busy: int
+    """The number of its threads that run a job."""
+    queues: frozenset[bytes]
+    is_quiet: bool
+    is_registered: bool
+    """Whether it has working lists, and so runs eraft's fetch class."""
+    is_new: bool
+    """Whether it may have yet to register them."""
+
+
+class _Processes(NamedTuple):
+    """The live processes with a prefix."""
+
+    all: list[_Process]
+    by_queue: dict[bytes, list[_Process]]
+    is_whole: bool
+    """False if there are more than a sample reads."""
+
+
+@dataclass(frozen=True, slots=True)
+class _InWorkingLists(Source):
+    """The jobs that eraft's fetch class holds. The key is the registry of its lists."""
+
+    type = "zset"
+
+    queue: bytes | None = None
+    """None for the jobs of all queues."""
+
+    @property
+    def eraft_keys(self) -> tuple[bytes, ...]:
+        return (self.key,)
+
+    def count(self, read: Reader) -> int:
+        by_queue = read.once(_working, self.key)
+        found = [it for name, it in by_queue.items() if self.queue in (None, name)]
+        if not found or read.call(b"ZCARD", self.key) > limits.QUEUE_UNACKED:
+            raise Unreadable("no worker has the fetch class, or there are too many lists")
+        return sum(sum(it.values()) for it in found)
+
+    def fetch(self, position: bytes, count: int, *, newest_first: bool) -> Reads[Elements]:
+        """Read whole lists, since each job that ends shifts the ranks of others."""
+        (keys,) = yield [[b"ZRANGE", self.key, b"0", b"%d" % (limits.QUEUE_UNACKED - 1)]]
+        # Each heartbeat changes the order of the registry.
+        own = sorted(it for it in keys if (of := _split(it)) and self.queue in (None, of[1]))
+        start = int(position.partition(b"-")[0] or 0)
+        end = start + _LISTS_FETCHED
+        oldest = b"-%d" % limits.JOBS_SEARCHED
+        lists = yield [[b"LRANGE", it, oldest, b"-1"] for it in own[start:end]]
+        jobs = [job for each in lists for job in reversed(each)]
+        return jobs, b"%d" % end if end < len(own) else None
 
 
 class Sidekiq(Library):
@@ -47,7 +115,9 @@ class Sidekiq(Library):
             if b'"jid"' in job and b'"queue":"%b"' % name in job:
                 return [queue]
             is_known = name and read.call(b"SISMEMBER", prefix + b"queues", name)
-            if (is_known or name in read.once(_processes, prefix)[1]) and _is_sidekiq(read, queue):
+            if (is_known or name in read.once(_processes, prefix).by_queue) and _is_sidekiq(
+                read, queue
+            ):
                 return [queue]
         names = members(read, key, limits.QUEUES_REGISTERED) if key.endswith(b"queues") else []
         queues = [QueueId(self.name, key.removesuffix(b"queues"), it) for it in names]
@@ -55,31 +125,35 @@ class Sidekiq(Library):
 
     def layout(self, queue: QueueId) -> Layout:
         prefix = queue.prefix
+        held = _held(queue)
         if queue.name is not None:
-            return Layout(prefix + queue.name, (InList(State.WAITING, _key(queue)),))
+            return Layout(prefix + queue.name, (InList(State.WAITING, _key(queue)), held))
         sources = (
             InSortedSet(State.SCHEDULED, prefix + b"schedule", score_per_s=1),
             InSortedSet(State.SCHEDULED, prefix + b"retry", score_per_s=1),
             InSortedSet(State.FAILED, prefix + b"dead"),
+            held,
         )
         return Layout(prefix + b"*", sources)
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
-        busy, by_queue, is_whole = read.once(_processes, queue.prefix)
-        is_alive = any(map(any, by_queue.values())) if is_whole else bool(busy)
+        processes = read.once(_processes, queue.prefix)
+        own = processes.all if queue.name is None else processes.by_queue.get(queue.name, [])
+        held = or_unknown(_held(queue).count, read)
+        unprotected = sum(not (it.is_registered or it.is_new) for it in own)
+        if processes.is_whole:
+            signs = Signs(len(own), any(it.queues and not it.is_quiet for it in own))
+        else:
+            signs = Signs(is_alive=bool(processes.all))
+        if unprotected or held is not None:
+            signs = replace(signs, unprotected_workers=unprotected)
         if queue.name is not None:
-            workers = by_queue.get(queue.name, [])
-            signs = Signs(len(workers), any(workers)) if is_whole else Signs(is_alive=is_alive)
-            if (lists := read.once(_working, queue.prefix).get(queue.name)) is None:
-                return signs
-            dead: Held = {it: n for it, n in lists.items() if n and not read.call(b"EXISTS", it)}
-            is_whole = read.call(b"ZCARD", _WORKING) <= limits.QUEUE_UNACKED
-            counts = {State.ACTIVE: sum(lists.values())} if is_whole else {}
-            return replace(signs, counts=counts, abandoned=dead)
-        return Signs(
-            len(busy) if is_whole else None,
-            is_alive,
-            counts={State.ACTIVE: sum(busy)} if is_whole else {},
+            return replace(signs, abandoned=_abandoned(read, queue.prefix, queue.name))
+        # The working lists also have the jobs of dead processes, and are newer than a heartbeat.
+        unlisted = sum(it.busy for it in own if held is None or not it.is_registered)
+        return replace(
+            signs,
+            counts={State.ACTIVE: (held or 0) + unlisted} if processes.is_whole else {},
             processed=counter(read, queue.prefix + b"stat:processed"),
             failures=counter(read, queue.prefix + b"stat:failed"),
         )
@@ -126,6 +200,10 @@ def _registers_queue(write: Command) -> bool:
     return write[0] == b"SADD" and write[1].endswith(b"queues")
 
 
+def _held(queue: QueueId) -> Source:
+    return _InWorkingLists(State.ACTIVE, queue.prefix + _WORKING, queue=queue.name)
+
+
 def _key(queue: QueueId) -> bytes:
     return queue.prefix + b"queue:" + (queue.name or b"")
 
@@ -143,29 +221,61 @@ def _is_sidekiq(read: Reader, queue: QueueId) -> bool:
     return b'"jid"' in (read.call(b"LINDEX", _key(queue), b"-1") or b"")
 
 
-def _working(read: Reader, prefix: bytes) -> dict[bytes, dict[bytes, int]]:
+def _split(key: bytes) -> tuple[bytes, bytes] | None:
+    """Return the process and the queue of a working list, None for any other key."""
+    match key.split(b"|", 2):
+        case _, process, queue:
+            return process, queue
+    return None
+
+
+def _working(read: Reader, registry: bytes) -> dict[bytes, dict[bytes, int]]:
     """Return the lengths of the working lists by queue and process. Dead ones are read first."""
     found = defaultdict[bytes, dict[bytes, int]](dict)
-    for key in read.call(b"ZRANGE", prefix + _WORKING, b"0", b"%d" % (limits.QUEUE_UNACKED - 1)):
-        match key.split(b"|", 2):
-            case _, process, name:
-                found[name][process] = read.call(b"LLEN", key)
+    for key in read.call(b"ZRANGE", registry, b"0", b"%d" % (limits.QUEUE_UNACKED - 1)):
+        if parts := _split(key):
+            process, queue = parts
+            found[queue][process] = read.call(b"LLEN", key)
     return found
 
 
-def _processes(read: Reader, prefix: bytes) -> tuple[list[int], dict[bytes, list[bool]], bool]:
-    """Return each live process's busy threads, each queue's processes, and whether that is all.
+def _abandoned(read: Reader, prefix: bytes, name: bytes) -> Held | None:
+    """Return the numbers of jobs in the working lists of a queue's dead processes."""
+    if (lists := read.once(_working, prefix + _WORKING).get(name)) is None:
+        return None
+    return {it: jobs for it, jobs in lists.items() if jobs and not read.call(b"EXISTS", it)}
 
-    A queue has True for each process that fetches, and False for each quiet one.
+
+def _processes(read: Reader, prefix: bytes) -> _Processes:
+    """Return the live processes.
+
     The hash of a process expires a minute after its death, but only a live one cleans the set.
     """
-    busy, by_queue, left_bytes = [], dict[bytes, list[bool]](), limits.JOB_PARSED_BYTES
-    for process in members(read, prefix + b"processes", limits.QUEUE_WORKERS):
-        info, threads, quiet = read.call(b"HMGET", prefix + process, b"info", b"busy", b"quiet")
-        if info is not None:
-            busy.append(int(threads or 0))
-            if (left_bytes := left_bytes - len(info)) < 0:
-                return busy, by_queue, False
-            for name in set(parsed(info)["queues"]):
-                by_queue.setdefault(name.encode(), []).append(quiet != b"true")
-    return busy, by_queue, read.call(b"SCARD", prefix + b"processes") <= limits.QUEUE_WORKERS
+    found = _Processes([], {}, read.call(b"SCARD", prefix + b"processes") <= limits.QUEUE_WORKERS)
+    left_bytes = limits.JOB_PARSED_BYTES
+    for name in members(read, prefix + b"processes", limits.QUEUE_WORKERS):
+        fields = read.call(b"HMGET", prefix + name, b"info", b"busy", b"quiet", b"beat")
+        if (info := fields[0]) is None:
+            continue
+        if (left_bytes := left_bytes - len(info)) < 0:
+            # Its queues stay unknown, but it is a sign of life.
+            found.all.append(_Process(0, frozenset(), False, False, is_new=True))
+            return found._replace(is_whole=False)
+        process = _process(read, prefix, name, fields)
+        found.all.append(process)
+        for queue in process.queues:
+            found.by_queue.setdefault(queue, []).append(process)
+    return found
+
+
+def _process(read: Reader, prefix: bytes, name: bytes, fields: list[Any]) -> _Process:
+    info, busy, quiet, beat = fields
+    described = parsed(info)
+    queues = frozenset(it.encode() for it in described["queues"])
+    # The fetch class registers the lists of all its queues at once, so one of them tells.
+    working_list = b"|".join((_WORKING, name, min(queues, default=b"")))
+    is_registered = read.call(b"ZSCORE", prefix + _WORKING, working_list) is not None
+    # Both times are by the clock of the process.
+    age_s = or_unknown(lambda: float(beat) - described["started_at"]) or 0
+    is_new = age_s < _REGISTERS_S or not queues
+    return _Process(int(busy or 0), queues, quiet == b"true", is_registered, is_new)

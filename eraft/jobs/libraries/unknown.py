@@ -1,4 +1,4 @@
-"""A list or sorted set of no known library: a pop blocks on it, or it is named or registered."""
+"""A queue of no known library: a pop blocks on it, it is named or registered, or has dead jobs."""
 
 from __future__ import annotations
 
@@ -6,10 +6,13 @@ from typing import Final
 
 from eraft.jobs.declaration import KeyPattern, Layout, Library, QueueId
 from eraft.jobs.reader import Command, Reader, splits
-from eraft.jobs.sources import InList, InSortedSet, Source, State
+from eraft.jobs.sources import InList, InSet, InSortedSet, State
 
 UNKNOWN: Final = "unknown"
 _LEFT, _SORTED, REGISTERED = b"left", b"zset", b"registered"
+_SET: Final = b"set"
+_SETS: Final = {_SET: InSet, _SORTED: InSortedSet}
+_BY_COMMAND: Final[dict[str | None, bytes]] = {"LPUSH": _LEFT, "ZADD": _SORTED, "SADD": _SET}
 
 
 class Unknown(Library):
@@ -27,10 +30,10 @@ class Unknown(Library):
 
     def layout(self, queue: QueueId) -> Layout:
         key = queue.name or b""
-        source: Source = InList(State.WAITING, key, pops_left=queue.variant in (_LEFT, REGISTERED))
-        return Layout(
-            key, (InSortedSet(State.WAITING, key) if queue.variant == _SORTED else source,)
-        )
+        if kind := _SETS.get(queue.variant):
+            return Layout(key, (kind(State.WAITING, key),))
+        pops_left = queue.variant in (_LEFT, REGISTERED)
+        return Layout(key, (InList(State.WAITING, key, pops_left=pops_left),))
 
 
 def popped(key: bytes, pop: Command) -> QueueId:
@@ -39,6 +42,11 @@ def popped(key: bytes, pop: Command) -> QueueId:
     end = pop[3] if name == b"BLMOVE" else pop[3 + int(pop[2])] if name == b"BLMPOP" else b""
     is_left = name == b"BLPOP" or end.lower() == _LEFT
     return QueueId(UNKNOWN, b"", key, _SORTED if name.startswith(b"BZ") else _LEFT * is_left)
+
+
+def refilled_by(key: bytes, command: str | None) -> QueueId:
+    """Return the queue to which a command puts dead jobs back."""
+    return QueueId(UNKNOWN, b"", key, _BY_COMMAND.get(command, b""))
 
 
 def named(read: Reader, key: bytes) -> QueueId:

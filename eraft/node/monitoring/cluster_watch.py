@@ -152,7 +152,12 @@ class Watch:
         fenced = (it.restoring for node_id, it in by_node.items() if node_id != node.node_id)
         stopped = (it for report in reports for it in report.stopped_scripts)
         caches = [it for report in reports for it in report.caches]
-        return view.of_cluster(self.usages(), self.jobs(), reader, node.turn.wall_ms, caches) | {
+        samples = self.usages(), self.jobs()
+        standalone = node.router.standalone
+        return view.of_cluster(
+            *samples, reader, node.turn.wall_ms, caches, standalone=standalone
+        ) | {
+            "impatient_nodes": sorted(it for it in by_node if by_node[it].is_patient is False),
             "restoring": sorted({*node_reports.restoring(node)}.union(*fenced)),
             "stopped_scripts": view.of_stopped(stopped, reader),
             "archive": node.catalog.archive.described(),

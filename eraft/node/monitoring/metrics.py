@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Generator, Iterator, Mapping
 from itertools import accumulate
 from math import inf
@@ -156,6 +157,7 @@ def _of_user(watch: Watch, reader: Permissions | None) -> Iterator[_Family]:
     yield from _keys(watch, reader)
     usage = watch.usage_for(reader)
     yield from _job_queues(usage)
+    yield _dead_jobs(usage)
     stopped = usage["stopped_scripts"]
     stops = {(it["database"], it["name"] or "", it["reason"]): it["stops"] for it in stopped}
     text = "Recent stops of scripts and transactions on a key, if they repeat."
@@ -316,7 +318,7 @@ def _job_queues(usage: Mapping[str, Any]) -> Iterator[_Family]:
         known = {key: it for key, it in values.items() if it is not None}
         return _Family(f"queue_{name}", text, known, f"{labels}, {label}")
 
-    states = {it.value: it.value for it in State}
+    states = {it.value: it.value for it in State if it is not State.DEAD}
     yield by("state", "jobs", f"Jobs of a queue in each state: {', '.join(states)}.", states)
     flows = {it: f"{it}_per_minute" for it in ("in", "out", "failed")}
     yield by("flow", "per_minute", "Jobs in the last minute: in, out, failed.", flows)
@@ -326,6 +328,22 @@ def _job_queues(usage: Mapping[str, Any]) -> Iterator[_Family]:
     yield _Family(
         "queues_omitted", "Queues with jobs that are not watched.", usage["omitted_queues"]
     )
+
+
+def _dead_jobs(usage: Mapping[str, Any]) -> _Family:
+    """Return the dead jobs of the whole cluster. They count even if their queue has no name."""
+    counts = Counter[tuple[str, ...]]()
+    for it in usage["job_queues"]:
+        if it["dead"]:
+            counts[str(it["database"]), it["name"] or "", it["library"], it["dead_why"]] += it[
+                "dead"
+            ]
+    if usage["omitted_dead_jobs"]:
+        counts["", "", "", "there are too many dead lists, or their keys are too long"] = usage[
+            "omitted_dead_jobs"
+        ]
+    text = "Jobs that were set aside. `queue` is empty if it may not be read, or is not reported."
+    return _Family("dead_jobs", text, counts, "db, queue, library, reason")
 
 
 def _keys(watch: Watch, reader: Permissions | None) -> Iterator[_Family]:

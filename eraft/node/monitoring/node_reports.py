@@ -113,6 +113,8 @@ class Report(NamedTuple):
     caches: Annotated[
         tuple[CacheUsage, ...], array(schema.Codec(CacheUsage).read_array, DATABASES)
     ] = ()
+    is_patient: Annotated[bool | None, optional(schema.boolean)] = None
+    """Whether the node has a `patience_s`."""
 
 
 _REPORT = schema.Codec(Report)
@@ -156,6 +158,7 @@ def of_node(
         restoring(node),
         context.stopped_scripts.repeated(),
         caches(node),
+        node.options.patience_s > 0,
     )
 
 

@@ -13,7 +13,7 @@ from typing import Final
 from eraft import databases, limits
 from eraft._impl import row_codec as codec
 from eraft._impl import row_slices
-from eraft.jobs import libraries
+from eraft.jobs import dead_jobs, libraries
 from eraft.jobs.declaration import QueueId
 from eraft.node.shards.shard_base import KEYS_LOADED_WORK_BYTES, ShardBase, matched_keys
 from eraft.storage import rows as layout
@@ -62,7 +62,7 @@ class CacheQueues:
         """Return whether a key may belong to a queue. Any collection can hold a job."""
         if is_string:
             return key.startswith(self._spared_strings)
-        return self.has_any or not self.are_known
+        return self.has_any or not self.are_known or dead_jobs.is_own_key(key[len(self._tag) :])
 
     def check_whole(self) -> bool:
         """Return whether all keys are here. Before that, no library may recognise its queue."""

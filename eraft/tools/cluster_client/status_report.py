@@ -325,6 +325,8 @@ def why_silent(nodes: Nodes) -> str:
 NO_USAGE: Final[Status] = {
     "job_queues": [],
     "omitted_queues": 0,
+    "omitted_dead_jobs": 0,
+    "impatient_nodes": [],
     "push_refusal": None,
     "queues": [],
     "more_queues": False,

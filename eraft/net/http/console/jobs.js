@@ -2,21 +2,30 @@
 
 const MANY_QUEUES = 12, SEARCH_STEPS = 100;
 const QUEUE_TITLES = ["Waiting", "Oldest", "In progress", "Scheduled", "Failed", "Workers", "In/min", "Out/min"];
-const STATES = { waiting: "Waiting", active: "In progress", scheduled: "Scheduled", failed: "Failed" };
+const STATES = { waiting: "Waiting", active: "In progress", scheduled: "Scheduled", failed: "Failed", dead: "Dead" };
 const LIBRARIES = { celery: "Celery", rq: "RQ", sidekiq: "Sidekiq", bullmq: "BullMQ", bull: "Bull", laravel: "Laravel", asynq: "Asynq", stream: "consumer group", unknown: "" };
 let look = null;  // the queue that is open, with the jobs that were read
 
 const known = (value) => (value === null ? make("span.soft", { title: "unknown" }, "–") : count(value));
-const fragment = (it) => `#${new URLSearchParams({ database: it.database, library: it.library, queue: it.name })}`;
+const fragment = (it, more) => `#${new URLSearchParams({ database: it.database, library: it.library, queue: it.name, ...more })}`;
 const kindOf = (it, found) => [isStandalone(found) && `db${it.database}`, LIBRARIES[it.library] ?? it.library].filter(Boolean).join(", ");
 
 // In cluster mode only the leader reads a queue's keys, so its console opens the queue.
+function queueLink(it, found, content, more = {}) {
+  const leader = found.nodes.find((node) => node.id === it.node_id);
+  if (isStandalone(found) || it.node_id === found.node) return make("a", { href: fragment(it, more) }, content);
+  return leader?.http ? link(leader, found, content, fragment(it, more)) : content;
+}
+
 function queueName(it, found) {
   if (it.name === null) return make("span.soft", "a queue that you may not read");
-  const name = it.shared ? `all queues${it.name === "*" ? "" : ` of ${it.name}`}` : make("span.key", it.name || '""');
-  const leader = found.nodes.find((node) => node.id === it.node_id);
-  if (isStandalone(found) || it.node_id === found.node) return make("a", { href: fragment(it) }, name);
-  return leader?.http ? link(leader, found, name, fragment(it)) : name;
+  return queueLink(it, found, it.shared ? `all queues${it.name === "*" ? "" : ` of ${it.name}`}` : make("span.key", it.name || '""'));
+}
+
+function deadJobs(it, found) {
+  if (!it.dead) return null;
+  const text = make("b.stuck", { title: it.dead_why }, `${count(it.dead)} dead`);
+  return it.name === null ? text : queueLink(it, found, text, { state: "dead" });
 }
 
 function remark(it) {
@@ -31,7 +40,7 @@ function queueRow(it, found) {
   const cells = [known(it.waiting), it.old ? make("b.stuck", oldest) : oldest, ...[it.active, it.scheduled, it.failed].map(known),
     workers, known(it.in_per_minute), known(it.out_per_minute)];
   return make("tr", { role: "row" },
-    make("th", { scope: "row", role: "rowheader" }, queueName(it, found), " ", make("small", kindOf(it, found)), " ", remark(it)),
+    make("th", { scope: "row", role: "rowheader" }, queueName(it, found), " ", make("small", kindOf(it, found)), " ", remark(it), " ", deadJobs(it, found)),
     cells.map((content, n) => cell(QUEUE_TITLES[n], content)));
 }
 
@@ -48,20 +57,28 @@ function queues(found) {
 
 // Looking into a queue
 
+function whyDead(it) {
+  const when = it.at_ms === null ? "" : ` on ${new Date(it.at_ms).toLocaleString()}`;
+  return `Set aside${when}${it.returns === null ? "" : `, after ${count(it.returns)} returns`}: ${it.why}.`;
+}
+
 function jobItem(it) {
   return make("li",
     make("p", make("b", it.name), " ", make("span.key", it.id), " ",
       make("small", { title: it.key }, STATES[it.state] ?? it.state, `, ${count(it.size_bytes)} bytes`)),
+    it.why && make("p.soft", whyDead(it)),
     make("pre", it.text));
 }
 
 function progress() {
   if (look.error) return make("span.gone", look.error);
-  if (!look.text) return look.isReading ? "Reading…" : `${count(look.jobs.size)} of ${count(Math.max(look.total, look.jobs.size))} jobs`;
+  if (!look.text) return look.isReading ? "Reading…" : `${count(look.jobs.size)} of ${count(Math.max(look.total, look.jobs.size))} jobs`
+    + (look.omitsActive ? "; workers without eraft's fetch class store no jobs in progress" : "");
   const part = look.cursor === null ? "" : ` of ${count(Math.max(look.total, look.searched))}`;
   return `Found ${count(look.jobs.size)} in ${count(look.searched)}${part} jobs`
     + (look.isReading ? "…" : look.hasMoved ? "; the queue has changed meanwhile" : "")
     + (look.omitsActive ? "; jobs in progress cannot be searched" : "")
+    + (look.omitsDead ? "; you may not read the keys of its dead jobs" : "")
     + (look.isPartial ? "; you may not read the keys that it shares with other queues" : "");
 }
 
@@ -86,7 +103,7 @@ async function readJobs(mine) {
       page.jobs.forEach((it) => mine.jobs.set(mine.text && it.id ? JSON.stringify(it) : mine.jobs.size, it));
       mine.hasMoved ||= mine.searched > 0 && mine.total !== page.total;
       Object.assign(mine, { cursor: page.cursor, total: page.total, searched: mine.searched + page.searched });
-      Object.assign(mine, { isPartial: page.is_partial, omitsActive: page.omits_active });
+      Object.assign(mine, { isPartial: page.is_partial, omitsActive: page.omits_active, omitsDead: page.omits_dead });
     }
   } catch (error) {
     mine.error = error.message;
@@ -109,6 +126,7 @@ function followAddress() {
   if (!queue.library) return;
   fill($("look-name"), [queue.queue ?? ""]);
   $("look-form").reset();
+  if (Object.hasOwn(STATES, queue.state)) $("look-state").value = queue.state;
   beginLook(queue);
   $("look").scrollIntoView({ block: "nearest" });
 }

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple, TypeAlias
 from eraft import limits
 from eraft.diagnosis.job_records import JobQueue
 from eraft.diagnosis.usage_records import Group, Queue, encode_name
+from eraft.jobs import dead_jobs
 from eraft.jobs.backlog import LastMinute
 from eraft.jobs.reader import or_unknown
 from eraft.jobs.sources import InGroup, State
@@ -72,7 +73,7 @@ class Collections:
         classes = defaultdict(list)
         for row_key, (items, number, _) in self._longest.known.items():
             database, key = split_row_key(row_key, standalone)
-            if readers(database).serves(key):
+            if readers(database).serves(key) and not dead_jobs.is_own_key(key):
                 kind = QUEUE_TYPES[number].name.decode()
                 classes[database, kind, (database, key) in of_jobs].append((items, key))
         is_loading = self._shard.rows.key_index.cursor is not None

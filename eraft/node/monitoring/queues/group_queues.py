@@ -8,11 +8,12 @@ from math import inf
 from typing import Final
 
 from eraft import limits
-from eraft.jobs import libraries
+from eraft.jobs import dead_jobs, libraries
 from eraft.jobs.declaration import QueueId
 from eraft.jobs.libraries import unknown
 from eraft.jobs.reader import or_unknown
 from eraft.metaserver.watched_queues import Watched
+from eraft.node.monitoring.queues.group_dead_lists import GroupDeadLists
 from eraft.node.monitoring.queues.replica_reader import Readers, ReplicaReader, split_row_key
 from eraft.node.monitoring.queues.watch_list import WatchList
 from eraft.shardkv.shard_state_machine import ShardStateMachine
@@ -34,6 +35,7 @@ class GroupQueues:
         self.led_s = -inf
         """When the replica was the serving leader last."""
         self.queues = WatchList()
+        self.dead_lists = GroupDeadLists(shard.rows, self.queues)
         self._offered: set[bytes] = set()
         """Those of the longest collections that the libraries have been asked about."""
 
@@ -47,10 +49,13 @@ class GroupQueues:
             self._version, self.changed_s = self.shard.ownership.version, now_s
         self.queues.begin(readers, named, now_s)
         self._forget(readers, now_s)
+        if rows.matched.is_full_for(dead_jobs.PATTERN.text):
+            self.dead_lists.note_missed()
         for row_key in dict.fromkeys((*rows.matched.take(limits.KEYS_EXAMINED), *self._longest())):
             database, key = split_row_key(row_key, standalone)
             read = readers(database)
             if read.serves(key) and not read.is_fenced(key):
+                self.dead_lists.offer(row_key, standalone)
                 self._add_all(read, key, now_s)
                 yield
             elif self.shard.imports or read.is_fenced(key):  # it may become readable here

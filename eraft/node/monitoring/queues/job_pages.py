@@ -9,9 +9,9 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.diagnosis.job_records import Jobs
 from eraft.errors import ProtocolError
-from eraft.jobs import browsing
+from eraft.jobs import browsing, dead_jobs
 from eraft.jobs.libraries import LIBRARIES, shared_by
-from eraft.jobs.sources import Reads, State
+from eraft.jobs.sources import Reads, Source, State
 from eraft.node.auth.authenticator import NO_AUTH, Account, Ends
 from eraft.node.monitoring.queues import view
 from eraft.node.monitoring.queues.local_client import LocalClient
@@ -38,7 +38,8 @@ def ask(
         answer({"error": NO_AUTH.decode()})
         return
     try:
-        reads = _page(node.router.standalone, view.merged(reports), request, account)
+        standalone = node.router.standalone
+        reads = _page(standalone, view.with_dead_jobs(reports, standalone), request, account)
     except ProtocolError as error:
         answer({"error": str(error)})
         return
@@ -77,18 +78,50 @@ def _page(
     # A job that runs, or waits for its retry, may be in the keys that all queues share.
     searched = [row, *(it for it in visible if it.id == shared_by(row.id) and (wanted or state))]
     states = [State(state)] if state else list(State) if wanted else [row.layout.sources[0].state]
-    sources = [it for each in searched for it in each.layout.sources if it.state in states]
+    # The shared keys may have the jobs of other queues too, so a queue's own keys come first.
+    holders = {it: next((of for of in searched if _sources(of, it)), row) for it in states}
+    sources = [source for it, holder in holders.items() for source in _sources(holder, it)]
+    total = sum(_count(holder, it) for it, holder in holders.items())
+    if state == State.DEAD or (wanted and not state and row.dead):
+        sources += dead_jobs.sources_of(row.layout, standalone=standalone)
     if not sources:
         raise ProtocolError(f"the {state} jobs of this queue cannot be listed")
-    # Where both rows have a figure, the shared one includes that of the queue.
-    total = sum(max(getattr(each.record.figures, it) or 0 for each in searched) for it in states)
-    position = browsing.Position.parse(cursor)
-    selected = row.record.database if standalone else 0
     is_partial = bool(wanted) and shared_by(row.id) is not None and len(searched) == 1
-    reads = browsing.step(LIBRARIES[row.id.library], sources, position, wanted)
-    omits_active = State.ACTIVE in states and not LIBRARIES[row.id.library].lists_active
-    coverage = {"total": total, "is_partial": is_partial, "omits_active": omits_active}
-    return _in_database(selected, reads, coverage)
+    omits_active = State.ACTIVE in states and not _lists_active(row)
+    omits_dead = False
+    if not state:
+        # The rights that a library needs do not cover eraft's keys, which must not end a search.
+        denied = {it.state for it in sources if not _may_read_eraft_keys(account, it)}
+        sources = [it for it in sources if it.state not in denied]
+        omits_active = omits_active or State.ACTIVE in denied
+        omits_dead = State.DEAD in denied
+    reads = browsing.step(
+        LIBRARIES[row.id.library], sources, browsing.Position.parse(cursor), wanted
+    )
+    coverage = {
+        "total": total,
+        "is_partial": is_partial,
+        "omits_active": omits_active,
+        "omits_dead": omits_dead,
+    }
+    return _in_database(row.record.database if standalone else 0, reads, coverage)
+
+
+def _sources(row: view.Row, state: State) -> list[Source]:
+    return [it for it in row.layout.sources if it.state is state]
+
+
+def _count(row: view.Row, state: State) -> int:
+    return row.dead if state is State.DEAD else getattr(row.record.figures, state) or 0
+
+
+def _lists_active(row: view.Row) -> bool:
+    return LIBRARIES[row.id.library].lists_active or row.record.unprotected_workers == 0
+
+
+def _may_read_eraft_keys(account: Account, source: Source) -> bool:
+    """Return whether a user may read those keys of a source that eraft has added to a queue."""
+    return all(view.may_read(account.permissions, it) for it in source.eraft_keys)
 
 
 def _in_database(

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator, Mapping
 from functools import cache, partial
+from heapq import nlargest
 from math import inf
 from typing import Final
 
 from eraft import limits
-from eraft.diagnosis.job_records import JobQueue, Jobs
+from eraft.diagnosis.job_records import DeadList, JobQueue, Jobs
 from eraft.diagnosis.usage_records import Queue
 from eraft.jobs import libraries
 from eraft.jobs.declaration import QueueId
@@ -72,6 +73,7 @@ class QueueSampler:
         reported = view.merged(self._reported()) if is_new else []
         queues: list[JobQueue] = []
         keys: list[Queue] = []
+        dead_lists: list[DeadList] = []
         omitted, has_more = 0, False
         for gid, (group, collections) in self._groups.items():
             readers = self._readers(group)
@@ -95,6 +97,7 @@ class QueueSampler:
                 records = self._records(gid, group)
                 queues += (it for _, it in records)
                 queues += self._moved_away(gid, group, readers)
+                dead_lists += group.dead_lists.records()
             if replica.serving:
                 standalone = node.router.standalone
                 keys += collections.describe(readers, standalone, records, node.turn.now_s)
@@ -103,6 +106,7 @@ class QueueSampler:
                     has_more or collections.has_more,
                 )
         self._publish(queues, omitted, keys, has_more)
+        self._publish_dead(dead_lists)
         return began_s
 
     def _note_rows(self, group: GroupQueues) -> int | None:
@@ -168,15 +172,17 @@ class QueueSampler:
         for row in reported:
             if row.record.gid == gid and (known := group.queues.watched.get(row.identity)):
                 known.inherit(row.record, turn.now_s)
+        yield from group.dead_lists.sample(readers, self._node.router.standalone, turn.now_s)
 
     def _moved_away(self, gid: int, group: GroupQueues, readers: Readers) -> Iterator[JobQueue]:
         """Yield the last records of queues that have just moved, for their new group to learn."""
         turn = self._node.turn
         if turn.now_s - group.changed_s < limits.QUEUE_REPORT_S:
             own = Jobs(tuple(it for it in self.jobs.queues if it.gid == gid))
-            for _, _, keys, record in view.merged({self._node.node_id: own}):
+            for row in view.merged({self._node.node_id: own}):
+                record = row.record
                 is_recent = turn.wall_ms - record.sampled_ms < 1000 * limits.QUEUE_REPORT_S
-                if is_recent and not readers(record.database).serves(keys.key):
+                if is_recent and not readers(record.database).serves(row.layout.key):
                     yield record
 
     def _records(self, gid: int, group: GroupQueues) -> list[tuple[WatchedQueue, JobQueue]]:
@@ -186,7 +192,7 @@ class QueueSampler:
             if name or queue.figures.idle_workers or not queue.is_doubtful:
                 place = gid, queue.index, queue.sampled_ms
                 fields = *view.fields_of(queue.id), *place, bool(name), queue.max_age_s
-                sample = queue.figures, queue.cohorts, queue.abandoned
+                sample = queue.figures, queue.cohorts, queue.abandoned, queue.unprotected_workers
                 found.append((queue, JobQueue(database, *fields, *sample)))
         return found
 
@@ -196,3 +202,10 @@ class QueueSampler:
         self.jobs = Jobs(tuple(queues[: limits.QUEUES_REPORTED]), omitted, self.jobs.refusal)
         self.keys = sorted(keys, key=lambda it: (it.stuck_s is None, -it.length))
         self.has_more_keys = more or len(keys) > limits.KEYS_REPORTED
+
+    def _publish_dead(self, found: list[DeadList]) -> None:
+        """Report the longest dead lists whose names fit, and count the jobs of the others."""
+        fitting = (it for it in found if len(it.origin) <= limits.QUEUE_NAME_BYTES)
+        reported = nlargest(limits.DEAD_LISTS_REPORTED, fitting, key=lambda it: it.jobs)
+        omitted = sum(it.jobs for it in found) - sum(it.jobs for it in reported)
+        self.jobs = self.jobs._replace(dead_lists=tuple(reported), omitted_dead=omitted)

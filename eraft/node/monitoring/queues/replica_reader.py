@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Iterable
+from copy import copy
 from itertools import islice
 from typing import Any, Final, TypeAlias, TypeVar
 
 from eraft import databases, limits
 from eraft._impl import resp
 from eraft._impl import row_codec as codec
-from eraft.jobs.reader import GroupPosition, Reader, Unreadable
+from eraft.jobs.reader import GroupPosition, Reader, Unreadable, first_element
 from eraft.node.events.subscriber_counts import SubscriberCounts
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.handlers import READS
@@ -138,6 +139,12 @@ class ReplicaReader:
             stream.id_behind(group.last_id) // SEQUENCES,
             [it.delivered_ms for it in group.pending(count=limits.QUEUE_WORKERS)],
         )
+
+    def with_first_element(self, key: bytes, element: bytes) -> ReplicaReader:
+        """Return a reader for which libraries find an element in a key, although it has left."""
+        other = copy(self)
+        other._results = self._results | {(first_element, key): element}
+        return other
 
     def once(self, function: Callable[[Reader, bytes], _T], argument: bytes) -> _T:
         if (function, argument) not in self._results:

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from eraft import quoting
-from eraft.diagnosis.job_records import JobQueue, Jobs
+from eraft import limits, quoting
+from eraft.diagnosis.job_records import DeadList, Figures, JobQueue, Jobs
+from eraft.jobs import dead_jobs
 from eraft.jobs.declaration import Layout, QueueId
 from eraft.jobs.libraries import LIBRARIES, layout_of
-from eraft.jobs.libraries.unknown import UNKNOWN
+from eraft.jobs.libraries.unknown import UNKNOWN, refilled_by
 from eraft.shardkv.permissions import Permissions
 
 
@@ -20,6 +21,12 @@ class Row(NamedTuple):
     id: QueueId
     layout: Layout
     record: JobQueue
+    dead_lists: tuple[DeadList, ...] = ()
+
+    @property
+    def dead(self) -> int:
+        """The number of its dead jobs."""
+        return sum(it.jobs for it in self.dead_lists)
 
     @property
     def identity(self) -> tuple[int, str, bytes]:
@@ -33,11 +40,11 @@ def fields_of(queue: QueueId) -> tuple[str, str, str | None, str]:
     return queue.library, queue.prefix.decode("latin-1"), name, queue.variant.decode("latin-1")
 
 
-def _id_of(record: JobQueue) -> QueueId | None:
+def _id_of(record: JobQueue | DeadList) -> QueueId | None:
     """Return the queue of a record, None if only a later release knows its library."""
-    prefix, variant = record.prefix.encode("latin-1"), record.variant.encode("latin-1")
-    name = None if record.name is None else record.name.encode("latin-1")
-    return QueueId(record.library, prefix, name, variant) if record.library in LIBRARIES else None
+    if record.library not in LIBRARIES:
+        return None
+    return QueueId.from_fields(record.library, record.prefix, record.name, record.variant)
 
 
 def text_of(name: bytes) -> str:
@@ -68,6 +75,55 @@ def merged(reports: Mapping[int, Jobs]) -> list[Row]:
     return sorted((rows[it] for it in sorted(rows)), key=_urgency)
 
 
+def with_dead_jobs(reports: Mapping[int, Jobs], standalone: bool) -> list[Row]:
+    """Return the `merged` queues with their dead lists, and a row for each other dead list."""
+    rows = {it.identity: it for it in merged(reports)}
+    dead_lists = _merged_dead_lists(reports)
+    if not dead_lists:
+        return list(rows.values())
+    owners = {
+        (row.record.database, it.key): row
+        for row in sorted(rows.values(), key=lambda it: it.id.library != UNKNOWN)  # the last wins
+        for it in dead_jobs.origins_in(row.layout, standalone=standalone)
+    }
+    for node_id, dead in dead_lists:
+        origin = dead.origin.encode("latin-1")
+        row = owners.get((dead.database, origin)) or _unwatched(node_id, dead, _id_of(dead))
+        row = rows.get(row.identity, row)
+        if not has_origin(row.layout, origin, standalone):  # its name is that of another queue
+            row = _unwatched(node_id, dead, None)
+        rows[row.identity] = row._replace(dead_lists=(*row.dead_lists, dead))
+    return sorted((rows[it] for it in sorted(rows)), key=_urgency)
+
+
+def has_origin(layout: Layout, origin: bytes, standalone: bool) -> bool:
+    """Return whether the jobs that were set aside from a key count as those of a queue."""
+    return any(it.key == origin for it in dead_jobs.origins_in(layout, standalone=standalone))
+
+
+def _merged_dead_lists(reports: Mapping[int, Jobs]) -> list[tuple[int, DeadList]]:
+    """Return the newest sample of each dead list, with the node that reports it."""
+    found = [(node_id, it) for node_id, jobs in reports.items() for it in jobs.dead_lists]
+    found.sort(key=lambda it: it[1].sampled_ms)
+    return list({(it.database, it.origin): (node_id, it) for node_id, it in found}.values())
+
+
+def _unwatched(node_id: int, dead: DeadList, queue: QueueId | None) -> Row:
+    """Return the row of a queue of which only dead jobs are known."""
+    queue = queue or refilled_by(dead.origin.encode("latin-1"), None)
+    record = JobQueue(
+        dead.database,
+        *fields_of(queue),
+        gid=0,
+        applied=0,
+        sampled_ms=dead.sampled_ms,
+        is_named=False,
+        max_age_s=limits.QUEUE_MAX_AGE_S,
+        figures=Figures(),
+    )
+    return Row(node_id, queue, layout_of(queue), record)
+
+
 def _freshness(row: Row) -> int:
     """After an election two nodes tell of the same queue for a while."""
     return row.record.sampled_ms
@@ -77,16 +133,24 @@ def _is_unused(record: JobQueue) -> bool:
     return not (record.figures.waiting or record.figures.idle_workers)
 
 
-def _urgency(row: Row) -> tuple[bool, int, int, str, bool]:
+def _urgency(row: Row) -> tuple[bool, int, int, int, str, bool]:
     record = row.record
     has_problem = record.stuck_s is not None or record.is_old
     waiting = (record.figures.waiting or 0) * has_problem
-    return not has_problem, -waiting, record.database, record.library, record.name is None
+    return (
+        not has_problem,
+        -waiting,
+        -row.dead,
+        record.database,
+        record.library,
+        record.name is None,
+    )
 
 
 def described(row: Row, reader: Permissions | None, now_ms: int) -> dict[str, Any]:
     """Return the JSON of a queue. Its name and key are None if the user may not read that key."""
     record, is_readable = row.record, may_read(reader, row.layout.key)
+    reasons = sorted({it for dead in row.dead_lists for it in dead.reasons})
     return {
         "database": record.database,
         "name": text_of(row.layout.name) if is_readable else None,
@@ -96,10 +160,15 @@ def described(row: Row, reader: Permissions | None, now_ms: int) -> dict[str, An
         **record.figures._asdict(),
         "abandoned": record.abandoned.jobs,
         "abandoned_s": record.abandoned.age_s,
+        "dead": row.dead,
+        "dead_reasons": reasons,
+        "dead_why": dead_jobs.in_words(reasons) if row.dead else None,
+        "unprotected_workers": record.unprotected_workers,
         "named": record.is_named,
         "max_age_s": record.max_age_s,
         "stuck_s": record.stuck_s,
         "old": record.is_old,
         "node_id": row.node_id,
         "sample_age_s": max(now_ms - record.sampled_ms, 0) // 1000,
+        "layout": fields_of(row.id) if is_readable else None,
     }

@@ -7,6 +7,7 @@ from itertools import islice
 from typing import NamedTuple, TypeAlias
 
 from eraft import limits
+from eraft.jobs import dead_jobs
 from eraft.jobs.declaration import QueueId
 from eraft.jobs.libraries.unknown import UNKNOWN
 from eraft.metaserver.watched_queues import Watched
@@ -70,7 +71,7 @@ class WatchList:
         """Watch a queue of this group if there is room, or a less important one to give up."""
         found = WatchedQueue(queue, origin, now_s)
         keys = found.layout
-        if not read.serves(keys.key):
+        if not read.serves(keys.key) or dead_jobs.is_own_key(keys.key):
             return
         identity = read.database, queue.library, keys.name
         known = self.watched.get(identity)

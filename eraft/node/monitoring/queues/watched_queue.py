@@ -35,6 +35,7 @@ class WatchedQueue:
         self.figures = Figures()
         self.cohorts: tuple[Cohort, ...] = ()
         self.abandoned = Abandoned()
+        self.unprotected_workers: int | None = None
         self.lengths: dict[Source, int | None] = {}
         self.sampled_ms = self.index = 0
         """The wall time and the applied index of the last sample."""
@@ -110,6 +111,7 @@ class WatchedQueue:
         if is_attended or signs.is_paused or self._is_idle or was_idle or not probed:
             self._attended_s, self._attended_index = now_s, index
         self.abandoned = self._find_abandoned(signs, now_s, is_attended=bool(is_attended))
+        self.unprotected_workers = signs.unprotected_workers
         has_age = waiting is not None or overdue_s or self.abandoned.jobs
         self.figures = Figures(
             waiting,

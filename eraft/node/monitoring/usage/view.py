@@ -35,16 +35,19 @@ def of_cluster(
     reader: Permissions | None,
     now_ms: int,
     caches: Iterable[CacheUsage] = (),
+    *,
+    standalone: bool = True,
 ) -> dict[str, Any]:
     """Return the JSON of the samples of all nodes, which are by node id."""
     # After an election two nodes may tell of the same key for a moment.
     keys = {(it.database, it.name): it for usage in usages.values() for it in usage.queues}
     ordered = sorted(keys.values(), key=lambda it: (it.stuck_s is None, -it.length))
-    rows = queue_view.merged(jobs)
+    rows = queue_view.with_dead_jobs(jobs, standalone)
     of_jobs = {(it.record.database, encode_name(s.key)) for it in rows for s in it.layout.sources}
     return {
         "job_queues": [queue_view.described(it, reader, now_ms) for it in rows],
         "omitted_queues": sum(it.omitted for it in jobs.values()),
+        "omitted_dead_jobs": sum(it.omitted_dead for it in jobs.values()),
         "push_refusal": next((it.refusal for it in jobs.values() if it.refusal), None),
         "queues": [_key(it, reader, has_jobs=it[:2] in of_jobs) for it in ordered],
         "more_queues": any(it.more_queues for it in usages.values()),

@@ -1,0 +1,1 @@
+"""`eraft queues` and its operations."""

@@ -1,0 +1,58 @@
+"""The queues of a cluster, and the one that an operator's words mean."""
+
+from __future__ import annotations
+
+import argparse
+import os
+
+from eraft import quoting
+from eraft.errors import ConfigError
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.cluster_client.status_report import NO_USAGE, Status
+from eraft.tools.failures import CommandFailed
+
+
+def ask_usage(nodes: Nodes) -> Status:
+    """Return the reply to STATUS USAGE, with defaults for the fields of later releases."""
+    try:
+        usage: Status = nodes.ask("STATUS", "USAGE")
+    except admin.Refused as error:
+        if not str(error).startswith("unknown command"):
+            raise
+        usage = {}
+    if "job_queues" not in usage:
+        raise CommandFailed(f"{nodes.first}: {admin.EARLIER}")
+    return NO_USAGE | usage
+
+
+def matching(usage: Status, args: argparse.Namespace) -> list[Status]:
+    """Return the queues with the given name, or else with that key. It may have escapes."""
+    names = {quoting.escaped(args.queue).replace("`", "\\x60"), os.fsdecode(args.queue)}
+    queues = [it for it in usage["job_queues"] if args.database in (None, it["database"])]
+    return [it for it in queues if it["name"] in names] or [
+        it for it in queues if it["key"] in names
+    ]
+
+
+def ambiguous(args: argparse.Namespace, queues: list[Status]) -> ConfigError:
+    """Return the error for a name that several queues have."""
+    those = ", ".join(f'"{it["name"]}" of {it["library"]} in db{it["database"]}' for it in queues)
+    advice = "choose one by its name, --database or --library"
+    return ConfigError(f"{quoting.shown(args.queue)} can mean {those}: {advice}")
+
+
+def chosen(nodes: Nodes, args: argparse.Namespace) -> Status | None:
+    """Return the queue that the arguments name, None if there is none."""
+    queues = [
+        it for it in matching(ask_usage(nodes), args) if args.library in (None, it["library"])
+    ]
+    if len(queues) > 1:
+        raise ambiguous(args, queues)
+    return queues[0] if queues else None
+
+
+def not_known(args: argparse.Namespace) -> str:
+    """Return the start of the error for a name that no queue has."""
+    within = " there" if args.database is not None or args.library else ""
+    return f"no queue {quoting.shown(args.queue)} is known{within}: see `eraft queues`"

@@ -1,0 +1,105 @@
+"""`eraft queues show` and `eraft queues find`: the jobs of a queue."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Iterator
+from itertools import islice
+
+import orjson
+
+from eraft import limits, quoting
+from eraft.cli.flags.cluster_flags import named_nodes
+from eraft.cli.queues import lookup
+from eraft.databases import STANDALONE
+from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.nodes import Nodes
+from eraft.tools.cluster_client.status_report import Status
+from eraft.tools.failures import CommandFailed
+from eraft.tools.terminal import progress_line
+
+
+def run(args: argparse.Namespace) -> int:
+    nodes = named_nodes(args)
+    if (queue := lookup.chosen(nodes, args)) is None:
+        raise CommandFailed(f"{lookup.not_known(args)}, or name its key with `eraft queues watch`")
+    search = _Search(nodes, queue, args)
+    jobs = list(islice(search.jobs(), args.limit))
+    progress_line.clear()
+    if args.json:
+        fields = {
+            "searched": search.searched,
+            "total": search.total,
+            "complete": search.is_complete,
+            "omits_active": search.omits_active,
+            "omits_dead": search.omits_dead,
+        }
+        print(orjson.dumps({"jobs": jobs, **fields}).decode())
+    else:
+        for job in jobs:
+            print(_line(job))
+        print(search.summary(len(jobs)), file=sys.stderr)
+    if search.is_partial:
+        print("you may not read the keys that it shares with other queues", file=sys.stderr)
+    if search.omits_dead:
+        print("you may not read the keys of its dead jobs", file=sys.stderr)
+    return int(search.is_outrun or search.is_partial or search.omits_dead)
+
+
+def _line(job: Status) -> str:
+    why = f"({job['why']})" if "why" in job else ""
+    return "  ".join(filter(None, (job["state"], job["id"], job["name"], why, job["text"])))
+
+
+class _Search:
+    """The pages of a queue, as one sequence of jobs."""
+
+    def __init__(self, nodes: Nodes, queue: Status, args: argparse.Namespace) -> None:
+        self.searched = self.total = 0
+        self.is_complete = self.is_outrun = self.is_partial = self._has_moved = False
+        self.omits_active = self.omits_dead = False
+        self._text: bytes = args.text
+        self._request = queue["database"], queue["library"], queue["name"], args.state or ""
+        table = nodes.ask("STATUS", "TABLE")
+        # In cluster mode, only the leader reads a key.
+        is_relayed = table.get("mode") == STANDALONE
+        self._where = nodes.first if is_relayed else table["nodes"][str(queue["node_id"])]["admin"]
+
+    def jobs(self) -> Iterator[Status]:
+        """Yield each job once, although a push lets a search read some of them again."""
+        cursor, seen, allowed = "", set[bytes](), 0
+        with admin.Connection(self._where) as connection:
+            while not (self.is_complete or self.is_outrun):
+                page = connection.json("JOBS", *self._request, self._text, cursor)
+                self._has_moved |= bool(cursor) and page["total"] != self.total
+                self.searched, self.total = self.searched + page["searched"], page["total"]
+                self.is_partial = page["is_partial"]
+                self.omits_active = page.get("omits_active", False)  # 0.18.0 does not tell
+                self.omits_dead = page.get("omits_dead", False)
+                allowed = allowed or 4 * self.total + 10 * limits.JOBS_SEARCHED
+                if self._text and sys.stderr.isatty():
+                    progress_line.show(f"searched {self.searched:,} of {self.total:,} jobs")
+                for job in page["jobs"]:
+                    if not (self._text and job["id"] and orjson.dumps(job) in seen):
+                        seen.add(orjson.dumps(job))
+                        yield job
+                cursor = page["cursor"]
+                self.is_complete = cursor is None
+                self.is_outrun = not self.is_complete and self.searched > allowed
+
+    def summary(self, found: int) -> str:
+        """Return what was read, and whether that was all."""
+        jobs = quoting.counted(found, "job", grouped=True)
+        if not self._text and self.omits_active:
+            jobs += " (workers without eraft's fetch class store no jobs in progress)"
+        if not self._text:
+            return (
+                jobs if self.is_complete else f"{jobs} of {max(self.total, found):,}; see --limit"
+            )
+        of = "" if self.is_complete else f" of {max(self.total, self.searched):,}"
+        moved = "; the queue has changed meanwhile" * self._has_moved
+        end = "; see --limit" * (not self.is_complete)
+        end = "; it grows faster than the search proceeds" if self.is_outrun else end
+        omitted = "; jobs in progress cannot be searched" * self.omits_active
+        return f"found {jobs} in {self.searched:,}{of}{moved}{omitted}{end}"
