@@ -301,3 +301,29 @@ tests:
         exp_samples:
           - {labels: '{alertname="EraftClockOff", instance="a"}', value: 1}
           - {labels: '{alertname="EraftBackupOld", cluster="old"}', value: 1}
+
+  - name: dead jobs of a named and of a hidden queue, which two nodes report with a short gap
+    interval: 15s
+    input_series:
+      - {series: 'eraft_build_info{job="eraft", instance="a", cluster="shop:1"}', values: 1x80}
+      - {series: 'eraft_build_info{job="eraft", instance="b", cluster="shop:1"}', values: 1x80}
+      - {series: 'eraft_dead_jobs{job="eraft", instance="a", db="2", queue="mail", library="celery", reason="it is large"}', values: 3x19 stale 3x19 stale}
+      - {series: 'eraft_dead_jobs{job="eraft", instance="b", db="2", queue="mail", library="celery", reason="it is large"}', values: 3x19 stale 3x19 stale}
+      - {series: 'eraft_dead_jobs{job="eraft", instance="a", db="0", library="rq", reason="it is large"}', values: 1x40 stale}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: EraftJobsDead
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: "shop:1", db: "2", queue: mail, library: celery, reason: it is large}
+            exp_annotations:
+              summary: 'queue "mail" in db2 of cluster shop:1 has dead jobs: 3'
+              description: "They were set aside, and run only after `eraft queues requeue`: it is large."
+              runbook: docs/runbooks/jobs-dead.md
+          - exp_labels: {severity: warning, cluster: "shop:1", db: "0", library: rq, reason: it is large}
+            exp_annotations:
+              summary: "queues of cluster shop:1 have dead jobs: 1"
+              description: "They were set aside, and run only after `eraft queues requeue`: it is large."
+              runbook: docs/runbooks/jobs-dead.md
+      - eval_time: 12m
+        alertname: EraftJobsDead
+        exp_alerts: []

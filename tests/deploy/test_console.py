@@ -11,6 +11,7 @@ from eraft._impl import hashing
 from tests.cli.local import eraft, wait_until
 from tests.cluster.nodes import Cluster, running
 from tests.deploy.browser import CHROMIUM, Browser
+from tests.jobs.dead import set_aside
 
 pytestmark = pytest.mark.system
 
@@ -115,6 +116,21 @@ def check_queues_are_shown(cluster: Cluster, browser: Browser) -> None:
     shows(browser, "as node 1 sees it")
 
 
+def check_dead_jobs_are_shown(cluster: Cluster, browser: Browser) -> None:
+    commands = set_aside(b"<i>gone", b"<img src=x>", standalone=False)
+    with cluster.client() as client:
+        for name, *args in commands:
+            client.execute_command(name.decode(), *args)
+        shows(browser, "1 job was set aside", 'Queue "<i>gone" has 1 dead job.', "1 dead\n")
+        (link,) = (it for it in values(browser, "#queues a", "href") if "state=dead" in it)
+        browser.open(link)
+        shows(browser, "1 of 1 jobs", "<img src=x>", "after 10 returns: workers died or hung up")
+        assert (browser.ask("document.images.length"), fits(browser)) == (0, True)
+        client.delete(*(key for _, key, *_ in commands))
+    browser.open(f"http://{cluster.node('n1')['http']}/")
+    shows(browser, "Everything is served")
+
+
 def check_an_axis_has_one_unit(browser: Browser) -> None:
     assert browser.ask("labels(axis([9000]))") == ["0", "2.5k", "5k", "7.5k", "10k"]
     assert browser.ask("labels(axis([2e4, 1e6], true), true)") == ["10 ms", "100 ms", "1,000 ms"]
@@ -142,6 +158,7 @@ def test_an_operator_sees_what_is_served_and_what_to_do(cluster: Cluster, browse
     check_counts_agree(browser)
     check_databases_are_shown(browser)
     check_a_healthy_archive_is_shown(browser)
+    check_dead_jobs_are_shown(cluster, browser)
     check_queues_are_shown(cluster, browser)
     check_an_axis_has_one_unit(browser)
     check_upgrades_are_told(browser)

@@ -10,7 +10,7 @@ from eraft.diagnosis.advice import listed
 from eraft.jobs.libraries.sidekiq import Sidekiq
 from eraft.tools.cluster_client.status_report import Status
 
-_NEED_PATIENCE: Final = frozenset(
+NEED_PATIENCE: Final = frozenset(
     ("bull", "bullmq", "celery", "dramatiq", "huey", "laravel", "rq", "sidekiq")
 )
 """The libraries whose guides ask for `patience_s`."""
@@ -35,7 +35,7 @@ def _of_sidekiq(usage: Status, standalone: bool) -> Iterator[str]:
 
 
 def _of_patience(usage: Status) -> Iterator[str]:
-    libraries = sorted({it["library"] for it in usage["job_queues"]} & _NEED_PATIENCE)
+    libraries = sorted({it["library"] for it in usage["job_queues"]} & NEED_PATIENCE)
     if libraries and usage["impatient_nodes"]:
         yield (
             f"`patience_s` is not set on {listed('node', usage['impatient_nodes'])}, so workers of"

@@ -257,3 +257,11 @@ def test_a_scan_that_drops_matches_finds_bull_by_its_counter(site, monkeypatch, 
         site.tick(1)
     assert queues.examined_index == 0
     assert queues.has_any == (false_matches == 4)
+
+
+def test_dead_jobs_and_the_hashes_of_eraft_stay_in_a_cache_without_a_queue(site):
+    hashes = "eraft:reasons:q", "eraft:notes", "eraft:returns"
+    site.do("LPUSH eraft:dead:q job", *(f"HSET {it} f v" for it in (*hashes, "eraft:other")))
+    site.tick(2 * SAMPLE)
+    turn_over(site)
+    assert (site.count("eraft:dead:q", *hashes), site.count("eraft:other")) == (4, 0)

@@ -1,0 +1,114 @@
+"""Dead jobs on a real cluster, from `eraft status` to `eraft queues requeue`."""
+
+import json
+import os
+import signal
+import subprocess
+from collections.abc import Iterator
+
+import pytest
+from redis import Redis
+
+from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
+from tests.cluster.nodes import Cluster, running
+from tests.jobs.dead import set_aside
+from tests.jobs.payloads import celery
+
+pytestmark = pytest.mark.system
+UNREAD = "workers died or hung up while they read the job"
+
+
+class Site:
+    def __init__(self, cluster: Cluster, standalone: bool) -> None:
+        self.cluster = cluster
+        self.standalone = standalone
+        self.client = self.connect("n1")
+
+    def connect(self, name: str):
+        if self.standalone:
+            return Redis.from_url(self.cluster.url(name, 3))
+        return self.cluster.client(name, decode_responses=False)
+
+    def set_aside(self, queue: bytes, *jobs: bytes) -> None:
+        pipeline = self.client.pipeline(transaction=False)
+        for job in jobs:
+            for name, *args in set_aside(queue, job, standalone=self.standalone):
+                pipeline.execute_command(name.decode(), *args)
+        pipeline.execute()
+
+    def queues(self, *words: object) -> subprocess.CompletedProcess[str]:
+        return eraft("queues", *words, "--dir", self.cluster.directory)
+
+    def wait_for(self, name: str, dead: int) -> dict:
+        def reported() -> list[dict]:
+            rows = json.loads(self.queues("--json").stdout)["queues"]
+            return [it for it in rows if (it["name"], it["dead"]) == (name, dead)]
+
+        return wait_until(reported, f"{name} has {dead} dead jobs")[0]
+
+
+@pytest.fixture(scope="module", params=["standalone", "cluster"])
+def site(request, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    path = tmp_path_factory.mktemp("dead") / "c"
+    with running(path, "--groups", 2, "--mode", request.param) as cluster:
+        site = Site(cluster, request.param == "standalone")
+        with site.client:
+            yield site
+
+
+def test_dead_jobs_are_reported_shown_and_requeued_by_their_ids(site: Site) -> None:
+    jobs = celery(id="c-1"), b"no id", celery(id="c-3")
+    site.set_aside(b"mail", *jobs)
+    site.wait_for("mail", 3)
+    table, status = site.queues(), eraft("status", "--dir", site.cluster.directory)
+    assert f"has 3 dead jobs: {UNREAD}" in table.stdout
+    assert table.stderr.startswith("hint: `patience_s` is not set on nodes 1, 2 and 3")
+    assert f"has 3 dead jobs\n   {UNREAD.capitalize()}." in status.stdout
+    assert (table.returncode, status.returncode) == (0, 0)
+    lines = site.queues("show", "mail", "--state", "dead").stdout.splitlines()
+    assert lines[0] == f"dead  c-1  tasks.send  ({UNREAD})  [[],{{}}]"
+    for job_id in "c-3", lines[1].split()[1]:
+        assert site.queues("requeue", "mail", job_id).stdout == "requeued 1 job\n"
+    again = site.queues("requeue", "mail", "c-3")
+    assert (again.returncode, "no dead job has the id" in again.stderr) == (1, True)
+    rest = site.queues("requeue", "mail", "--json")
+    assert (rest.returncode, json.loads(rest.stdout)) == (0, {"requeued": 1, "left": 0})
+    assert site.client.rpop("mail", 9) == list(jobs)
+    assert site.queues("requeue", "misspelt").returncode == 1
+    assert site.queues("watch", "eraft:dead:mail").returncode == 2
+
+
+def test_a_job_that_stays_dead_fails_the_command(site: Site) -> None:
+    site.set_aside(b"replaced", b"job")
+    site.client.set("replaced", "text")
+    done = site.queues("requeue", "replaced", "--database", 3 if site.standalone else 0)
+    assert (done.returncode, done.stdout) == (1, "requeued 0 jobs\n")
+    assert "1 job is still dead: WRONGTYPE" in done.stderr
+
+
+def test_large_jobs_behind_small_ones_are_shown_and_requeued(site: Site) -> None:
+    large = [bytes([n]) * 12_000_000 for n in range(3)] + [bytes(16 * 2**20)]
+    jobs = [b"%d" % n for n in range(15)] + large
+    for job in jobs:
+        site.set_aside(b"large", job)
+    site.wait_for("large", len(jobs))
+    shown = json.loads(site.queues("show", "large", "--state", "dead", "--json").stdout)
+    assert [it["size_bytes"] for it in shown["jobs"]] == [len(it) for it in jobs]
+    assert site.queues("requeue", "large").stdout == "requeued 19 jobs\n"
+    assert all(site.client.rpop("large") == it for it in jobs)
+
+
+def test_the_death_of_the_leader_during_a_requeue_loses_and_doubles_no_job(site: Site) -> None:
+    jobs = [b"%d" % n + bytes(20_000) for n in range(2000)]
+    site.set_aside(b"many", *jobs)
+    leader = f"n{site.wait_for('many', len(jobs))['node_id']}"
+    words = *ERAFT, "queues", "requeue", "many", "--dir", site.cluster.directory
+    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True) as requeue:
+        while requeue.poll() is None and not site.client.llen("many"):
+            pass
+        os.kill(site.cluster.node(leader)["pid"], signal.SIGKILL)
+        assert requeue.poll() is None
+        assert requeue.communicate(timeout=WAIT_S)[0] == "requeued 2,000 jobs\n"
+    site.cluster.repair()
+    with site.connect("n1") as client:
+        assert client.lrange("many", 0, -1) == jobs[::-1]
