@@ -111,6 +111,8 @@ class DeadList(NamedTuple):
     sampled_ms: int
     jobs: int
     reasons: Annotated[tuple[str, ...], array(schema.name, _REASONS)]
+    since_ms: Number = None
+    """The earliest time in its records."""
 
 
 class Jobs(NamedTuple):

@@ -52,7 +52,7 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
         what = counted(others, "more queue needs", "more queues need", grouped=True)
         age_s = max(_problem_of(it, "")[1] for it in neglected[_NAMED:])
         yield Problem(Level.RISK, f"{what} attention.", "", "List them", "eraft queues"), age_s
-    yield from ((it, 0) for it in _of_dead_jobs(usage, standalone))
+    yield from _of_dead_jobs(usage, standalone)
     for stopped in usage["stopped_scripts"]:
         name, where = stopped["name"], f" in db{stopped['database']}" * standalone
         key = "a key that you may not read" if name is None else f'key "{name}"'
@@ -76,15 +76,15 @@ def _count_dead(usage: Json) -> int:
     return int(reported + usage["omitted_dead_jobs"])
 
 
-def _of_dead_jobs(usage: Json, standalone: bool) -> Iterator[Problem]:
+def _of_dead_jobs(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
     queues = sorted(usage["job_queues"], key=lambda it: -it.get("dead", 0))
     named = [it for it in queues[:_NAMED] if it.get("dead")]
     for it in named:
         what = f"{_title(it, standalone)} has {counted(it['dead'], 'dead job', grouped=True)}."
-        yield Problem(Level.RISK, what, sentence(it["dead_why"]), _REQUEUE)
+        yield Problem(Level.RISK, what, sentence(it["dead_why"]), _REQUEUE), it["dead_s"] or 0
     if others := _count_dead(usage) - sum(it["dead"] for it in named):
         what = f"Other queues have {counted(others, 'dead job', grouped=True)}."
-        yield Problem(Level.RISK, what, "", "List them", "eraft queues")
+        yield Problem(Level.RISK, what, "", "List them", "eraft queues"), 0
 
 
 def _make_room(usage: Json) -> str:

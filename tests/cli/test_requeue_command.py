@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -63,7 +64,7 @@ def test_dead_jobs_are_reported_shown_and_requeued_by_their_ids(site: Site) -> N
     table, status = site.queues(), eraft("status", "--dir", site.cluster.directory)
     assert f"has 3 dead jobs: {UNREAD}" in table.stdout
     assert table.stderr.startswith("hint: `patience_s` is not set on nodes 1, 2 and 3")
-    assert f"has 3 dead jobs\n   {UNREAD.capitalize()}." in status.stdout
+    assert re.search(f"has 3 dead jobs, for .*\n   {UNREAD.capitalize()}", status.stdout)
     assert (table.returncode, status.returncode) == (0, 0)
     lines = site.queues("show", "mail", "--state", "dead").stdout.splitlines()
     assert lines[0] == f"dead  c-1  tasks.send  ({UNREAD})  [[],{{}}]"

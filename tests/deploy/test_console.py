@@ -121,7 +121,7 @@ def check_dead_jobs_are_shown(cluster: Cluster, browser: Browser) -> None:
     with cluster.client() as client:
         for name, *args in commands:
             client.execute_command(name.decode(), *args)
-        shows(browser, "1 job was set aside", 'Queue "<i>gone" has 1 dead job.', "1 dead\n")
+        shows(browser, "1 job was set aside", 'Queue "<i>gone" has 1 dead job.')
         (link,) = (it for it in values(browser, "#queues a", "href") if "state=dead" in it)
         browser.open(link)
         shows(browser, "1 of 1 jobs", "<img src=x>", "after 10 returns: workers died or hung up")

@@ -11,9 +11,10 @@ def set_aside(
     score: str | None = None,
     *,
     reason: Reason = Reason.UNREAD,
+    at_ms: int = 1_700_000_000_000,
     standalone: bool = True,
 ) -> list[list[bytes]]:
-    record = Record(reason, 10, 1_799_000_000_000, command, score).encode()
+    record = Record(reason, 10, at_ms, command, score).encode()
     reasons = dead_lists.reasons_key(queue, standalone=standalone)
     return [
         [b"HSET", reasons, dead_lists.field_of(job), record],

@@ -30,13 +30,17 @@ def series(site: DeadSite, user: bytes | None = None) -> dict[str, float]:
 
 def test_the_dead_jobs_of_all_priorities_are_reported_until_they_are_gone(site: DeadSite) -> None:
     site.do(BOUND)
-    site.set_aside(b"mail", celery(1))
-    site.set_aside(b"mail\x06\x163", celery(2, id="c-2"), reason=Reason.CRASHED)
+    at_ms = site.page()["time_ms"] - 3_600_000
+    site.set_aside(b"mail", celery(1), at_ms=at_ms)
+    site.set_aside(
+        b"mail\x06\x163", celery(2, id="c-2"), reason=Reason.CRASHED, at_ms=at_ms + 600_000
+    )
     assert site.dead() == {("celery", "mail"): 2}
     page, why = site.page(), f"{CRASHED}; {UNREAD}"
     (problem,) = page["problems"]
     assert page["headline"] == "2 jobs were set aside"
     assert problem["what"] == 'Queue "mail" in db0 has 2 dead jobs.'
+    assert 3600 < page["job_queues"][0]["dead_s"] < 3660
     assert problem["why"].lower() == f"{why}."
     assert usage_status.job_queues(page, True)[1].endswith("2 DEAD")
     assert usage_status.dead_jobs(page, True) == [f'"mail" in db0 has 2 dead jobs: {why}']

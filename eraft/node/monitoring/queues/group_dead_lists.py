@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass
-from itertools import chain
 from math import inf
 from typing import Final
 
@@ -44,6 +43,7 @@ class _Known:
     """The key from which its jobs were popped."""
     jobs: int = 0
     reasons: tuple[str, ...] = ()
+    since_ms: int | None = None
     queue: QueueId | None = None
     examined_s: float = -inf
     sampled_ms: int = 0
@@ -102,28 +102,23 @@ class GroupDeadLists:
         for it in self._known.values():
             if it.queue is not None:
                 place = it.database, *view.fields_of(it.queue), it.origin.decode("latin-1")
-                yield DeadList(*place, it.sampled_ms, it.jobs, it.reasons)
+                yield DeadList(*place, it.sampled_ms, it.jobs, it.reasons, it.since_ms)
 
     def _examine(self, read: ReplicaReader, known: _Known, standalone: bool) -> None:
         records = _some_records(read, dead_lists.reasons_key(known.origin, standalone=standalone))
         known.reasons = tuple(sorted({it.reason for it in records if it.reason}))
+        known.since_ms = min((it.at_ms for it in records if it.at_ms), default=None)
         command = next((it.command for it in records if it.command), None)
         queue = self._queue_of(read, known.origin, standalone)
         known.queue = queue or unknown.refilled_by(known.origin, command)
 
     def _queue_of(self, read: ReplicaReader, origin: bytes, standalone: bool) -> QueueId | None:
         """Return the queue of a library to which a key belongs. The key itself may be gone."""
-        queues = chain(self._queues.watched.items(), self._queues.omitted.items())
-        found = [
-            it.id
-            for (database, library, _), it in queues
-            if database == read.database
-            and library != unknown.UNKNOWN
-            and (it.id.name or b"") in origin
-        ]
-        return _owner(found, origin, standalone) or _owner(
-            _revealed(read, origin, standalone), origin, standalone
-        )
+        # Most queues are ruled out by their names, which is cheaper than by their keys.
+        alike = [it for it in self._queues.ids_in(read.database) if (it.name or b"") in origin]
+        if queue := _owner(alike, origin, standalone):
+            return queue
+        return _owner(_revealed(read, origin, standalone), origin, standalone)
 
     def _scan(self, standalone: bool) -> Iterator[None]:
         """Look for the dead lists that were missed, while there is room for them."""
@@ -162,6 +157,6 @@ def _revealed(read: ReplicaReader, origin: bytes, standalone: bool) -> list[Queu
 
 
 def _owner(queues: list[QueueId], origin: bytes, standalone: bool) -> QueueId | None:
-    return next(
-        (it for it in queues if view.has_origin(libraries.layout_of(it), origin, standalone)), None
-    )
+    known = (it for it in queues if it.library != unknown.UNKNOWN)
+    owners = (it for it in known if view.has_origin(libraries.layout_of(it), origin, standalone))
+    return next(owners, None)

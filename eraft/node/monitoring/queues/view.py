@@ -151,6 +151,7 @@ def described(row: Row, reader: Permissions | None, now_ms: int) -> dict[str, An
     """Return the JSON of a queue. Its name and key are None if the user may not read that key."""
     record, is_readable = row.record, may_read(reader, row.layout.key)
     reasons = sorted({it for dead in row.dead_lists for it in dead.reasons})
+    dead_ms = min((it.since_ms for it in row.dead_lists if it.since_ms), default=None)
     return {
         "database": record.database,
         "name": text_of(row.layout.name) if is_readable else None,
@@ -161,6 +162,7 @@ def described(row: Row, reader: Permissions | None, now_ms: int) -> dict[str, An
         "abandoned": record.abandoned.jobs,
         "abandoned_s": record.abandoned.age_s,
         "dead": row.dead,
+        "dead_s": None if dead_ms is None else max(now_ms - dead_ms, 0) // 1000,
         "dead_reasons": reasons,
         "dead_why": dead_jobs.in_words(reasons) if row.dead else None,
         "unprotected_workers": record.unprotected_workers,

@@ -56,6 +56,11 @@ class WatchList:
             if identity[:2] == (database, library) and it.id.prefix == prefix
         ]
 
+    def ids_in(self, database: int) -> list[QueueId]:
+        """Return the queues of a database, watched or not."""
+        watched = [it.id for identity, it in self.watched.items() if identity[0] == database]
+        return watched + [it.id for identity, it in self.omitted.items() if identity[0] == database]
+
     def count_omitted(self) -> int:
         """Return how many of the omitted queues had jobs when they were looked at."""
         return sum(it.has_jobs for it in self.omitted.values())
