@@ -1,4 +1,4 @@
-"""`eraft queues` with real Sidekiq workers: the jobs that they hold, and the hint for stock ones."""
+"""`eraft queues` with real Sidekiq workers: their held jobs, and the hint for stock ones."""
 
 import json
 import os

@@ -139,6 +139,14 @@ def test_more_dead_lists_than_a_node_keeps_are_counted_and_found_later(site, mon
     assert seen == {f"q{n}" for n in range(11)}
 
 
+def test_a_scan_finds_the_dead_lists_that_a_restart_has_no_room_for(site, monkeypatch) -> None:
+    site.do(*(f"LPUSH eraft:dead:q{n} job" for n in range(200)))
+    site.tick(SAMPLE)
+    monkeypatch.setattr(limits, "KEYS_MATCHED", 16)
+    site.restart()
+    assert len(site.dead()) == 200
+
+
 def test_the_dead_jobs_of_an_overlong_key_are_counted(site: DeadSite) -> None:
     site.set_aside(b"k" * 1000, b"job")
     site.do(BOUND)

@@ -6,6 +6,8 @@ from eraft import limits
 from eraft.jobs import libraries
 from eraft.jobs.declaration import QueueId
 from eraft.node.shards.cache_queues import CacheQueues
+from eraft.tools.cluster_client.admin import encode
+from tests.jobs.payloads import celery
 from tests.node.monitoring.site import SAMPLE
 from tests.node.relay.fronts import move, shard_of
 from tests.node.shards.cache_site import SIZE, VALUE, CacheSite
@@ -260,8 +262,9 @@ def test_a_scan_that_drops_matches_finds_bull_by_its_counter(site, monkeypatch, 
 
 
 def test_dead_jobs_and_the_hashes_of_eraft_stay_in_a_cache_without_a_queue(site):
-    hashes = "eraft:reasons:q", "eraft:notes", "eraft:returns"
-    site.do("LPUSH eraft:dead:q job", *(f"HSET {it} f v" for it in (*hashes, "eraft:other")))
+    hashes = "eraft:reasons:mail", "eraft:notes", "eraft:returns"
+    site.do(encode("LPUSH", "eraft:dead:mail", celery()))  # it looks like a queue with a prefix
+    site.do(*(f"HSET {it} f v" for it in (*hashes, "eraft:other")))
     site.tick(2 * SAMPLE)
     turn_over(site)
-    assert (site.count("eraft:dead:q", *hashes), site.count("eraft:other")) == (4, 0)
+    assert (site.count("eraft:dead:mail", *hashes), site.count("eraft:other")) == (4, 0)
