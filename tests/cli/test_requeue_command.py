@@ -4,12 +4,15 @@ import json
 import os
 import re
 import signal
+import socket
 import subprocess
 from collections.abc import Iterator
 
 import pytest
 from redis import Redis
 
+from eraft.shardkv.tickets import dead_lists
+from eraft.tools.cluster_client.admin import encode
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Cluster, running
 from tests.jobs.dead import set_aside
@@ -23,11 +26,12 @@ class Site:
     def __init__(self, cluster: Cluster, standalone: bool) -> None:
         self.cluster = cluster
         self.standalone = standalone
+        self.database = 3 if standalone else 0
         self.client = self.connect("n1")
 
     def connect(self, name: str):
         if self.standalone:
-            return Redis.from_url(self.cluster.url(name, 3))
+            return Redis.from_url(self.cluster.url(name, self.database))
         return self.cluster.client(name, decode_responses=False)
 
     def set_aside(self, queue: bytes, *jobs: bytes) -> None:
@@ -79,10 +83,31 @@ def test_dead_jobs_are_reported_shown_and_requeued_by_their_ids(site: Site) -> N
     assert site.queues("watch", "eraft:dead:mail").returncode == 2
 
 
+def test_a_job_that_eraft_has_set_aside_returns_with_its_score(site: Site) -> None:
+    job = bytes(12_000_000)
+    site.client.zadd("sorted", {job: 0.1})
+    if site.standalone:
+        host, port = site.cluster.node("n1")["client"].split(":")
+    else:
+        leader = site.client.get_node_from_key("sorted")
+        host, port = leader.host, leader.port
+    dead_key = dead_lists.dead_key(b"sorted", standalone=site.standalone)
+    for _ in range(11):  # the default of `max-returns` is 10
+        with socket.create_connection((host, int(port)), WAIT_S) as worker:
+            worker.sendall(encode("SELECT", site.database) + encode("BZPOPMIN", "sorted", 0))
+            assert len(worker.makefile("rb").read(100_000)) == 100_000
+        wait_until(
+            lambda: site.client.exists("sorted") or site.client.exists(dead_key), "it is back"
+        )
+    assert site.wait_for("sorted", 1)["dead_why"] == UNREAD
+    assert site.queues("requeue", "sorted").returncode == 0
+    assert site.client.zscore("sorted", job) == 0.1
+
+
 def test_a_job_that_stays_dead_fails_the_command(site: Site) -> None:
     site.set_aside(b"replaced", b"job")
     site.client.set("replaced", "text")
-    done = site.queues("requeue", "replaced", "--database", 3 if site.standalone else 0)
+    done = site.queues("requeue", "replaced", "--database", site.database)
     assert (done.returncode, done.stdout) == (1, "requeued 0 jobs\n")
     assert "1 job is still dead: WRONGTYPE" in done.stderr
 
