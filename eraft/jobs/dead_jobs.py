@@ -15,14 +15,15 @@ from eraft._impl import hashing
 from eraft.jobs.declaration import MAX_COUNT, KeyPattern, Layout, parsed
 from eraft.jobs.reader import or_unknown
 from eraft.jobs.sources import Elements, InList, InSet, InSortedSet, Reads, Source, State
-from eraft.shardkv.tickets import dead_lists, notes, return_counts
+from eraft.shardkv.tickets import dead_lists
 from eraft.shardkv.tickets.dead_lists import Reason
 
 PATTERN: Final = KeyPattern("list", dead_lists.DEAD, anywhere=True)
 HANDLE_CHARS: Final = 12
 """So many digits of its SHA-1 stand for a job that has no id."""
-_OWN_STARTS: Final = (dead_lists.DEAD, dead_lists.REASONS, return_counts.COUNTS + b":{")
-_OWN_HASHES: Final = (notes.MARKS, return_counts.COUNTS)
+_OWN_STARTS: Final = (dead_lists.DEAD, dead_lists.REASONS, b"eraft:returns:{")
+_OWN_HASHES: Final = (b"eraft:notes", b"eraft:returns")
+"""The modules that define these names load RocksDB, which `eraft queues` does without."""
 _WORDS: Final[dict[str, str]] = {
     Reason.UNREAD: "workers died or hung up while they read the job",
     Reason.UNNOTED: "workers of Celery popped the job, but never recorded it as theirs",

@@ -56,10 +56,12 @@ def test_held_jobs_are_found_and_only_a_stock_worker_gets_a_hint(cluster, tmp_pa
 
     with ExitStack() as stack, Redis.from_url(cluster.url()) as client:
         fields = {"class": "Work", "queue": "default"}
+        client.sadd("queues", "default")  # as each push of Sidekiq does
         client.lpush("queue:default", *(payloads.sidekiq(it, jid=it, **fields) for it in "ab"))
         start(CAPSULE="another")
         wait_until(is_sampled_after_a_second_heartbeat, "the worker is no longer new")
         shown = queues("show", "default", "--state", "active")
+        assert shown.stderr == "2 jobs\n"
         assert sorted(shown.stdout.splitlines()) == [f'active  {it}  Work  ["{it}"]' for it in "ab"]
         assert queues("find", "default", '["b"]').stderr == "found 1 job in 3\n"
         start(STOCK="1")

@@ -22,7 +22,6 @@ from eraft.jobs.declaration import QueueId
 from eraft.jobs.libraries import LIBRARIES, layout_of, unknown
 from eraft.jobs.reader import Command
 from eraft.jobs.requeueing import DeadJob, Refusal, Requeuer
-from eraft.tools.backup.restoring import client_addresses
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.key_client import KeyClient
 from eraft.tools.cluster_client.nodes import mode_of
@@ -35,6 +34,8 @@ _SET_ASIDE_MEANWHILE: Final = "set aside meanwhile"
 
 
 def run(args: argparse.Namespace) -> int:
+    from eraft.tools.backup.restoring import client_addresses  # slow to load for other operations
+
     nodes = named_nodes(args)
     standalone = mode_of(nodes) == STANDALONE
     if args.database and not standalone:

@@ -4,7 +4,8 @@ import pytest
 
 from eraft import limits
 from eraft.cli.status import usage_status
-from eraft.shardkv.tickets import dead_lists
+from eraft.jobs import dead_jobs
+from eraft.shardkv.tickets import dead_lists, notes, return_counts
 from eraft.shardkv.tickets.dead_lists import Reason
 from eraft.tools.cluster_client.admin import encode
 from tests.jobs.payloads import celery, laravel, sidekiq
@@ -83,6 +84,11 @@ def test_each_library_gets_its_dead_jobs_and_no_dead_list_passes_for_a_queue(sit
     assert [it for it in page["job_queues"] + page["queues"] if "eraft:" in it["name"]] == []
     assert site.jobs("rq", "r")["jobs"][0]["text"] == "send(4711)"
     assert page["problems"][-1]["what"] == "Other queues have 5 dead jobs."
+
+
+def test_the_hashes_that_the_state_machine_writes_count_as_eraft_s_own() -> None:
+    keys = notes.MARKS, return_counts.COUNTS, return_counts.counts_key(b"", b"queue")
+    assert all(map(dead_jobs.is_own_key, keys))
 
 
 @MODES
