@@ -94,7 +94,7 @@ class Signs:
     """When the oldest jobs in progress were taken, where workers show no life at all."""
     unprotected_workers: int | None = None
     """The live workers that run without eraft's file for their library, and keep their jobs only
-    in memory. 0 says that all jobs in progress are stored."""
+    in memory."""
 
     def __post_init__(self) -> None:
         numbers = self.workers, self.processed, self.failures, *self.counts.values()
@@ -126,7 +126,7 @@ class Library:
     shares_keys: ClassVar[bool] = False
     """Whether each prefix has a `QueueId` without a name."""
     lists_active: ClassVar[bool] = True
-    """Whether a search of all sources meets the jobs in progress."""
+    """Whether a search of all sources meets the jobs in progress, in any setup of the workers."""
     schedule_starts: ClassVar[tuple[bytes, ...]] = ()
     schedule_ends: ClassVar[tuple[bytes, ...]] = ()
     """Starts or ends of the keys from which a script takes due jobs, which then exist only in the

@@ -62,14 +62,20 @@ def site(request, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
 
 
 def test_dead_jobs_are_reported_shown_and_requeued_by_their_ids(site: Site) -> None:
+    def is_in_status() -> bool:
+        status = eraft("status", "--dir", site.cluster.directory)
+        alarm = re.search(f"has 3 dead jobs, for .*\n   {UNREAD.capitalize()}", status.stdout)
+        return status.returncode == 0 and alarm is not None
+
     jobs = celery(id="c-1"), b"no id", celery(id="c-3")
     site.set_aside(b"mail", *jobs)
     site.wait_for("mail", 3)
-    table, status = site.queues(), eraft("status", "--dir", site.cluster.directory)
+    table = site.queues()
     assert f"has 3 dead jobs: {UNREAD}" in table.stdout
     assert table.stderr.startswith("hint: `patience_s` is not set on nodes 1, 2 and 3")
-    assert re.search(f"has 3 dead jobs, for .*\n   {UNREAD.capitalize()}", status.stdout)
-    assert (table.returncode, status.returncode) == (0, 0)
+    assert table.returncode == 0
+    # `eraft status` may ask another node, which gets the leader's report a moment later.
+    wait_until(is_in_status, "the status names the dead jobs")
     lines = site.queues("show", "mail", "--state", "dead").stdout.splitlines()
     assert lines[0] == f"dead  c-1  tasks.send  ({UNREAD})  [[],{{}}]"
     for job_id in "c-3", lines[1].split()[1]:

@@ -92,7 +92,7 @@ class _Search:
         """Return what was read, and whether that was all."""
         jobs = quoting.counted(found, "job", grouped=True)
         if not self._text and self.omits_active:
-            jobs += " (workers without eraft's fetch class store no jobs in progress)"
+            jobs += " (workers may have others, which they do not store)"
         if not self._text:
             return (
                 jobs if self.is_complete else f"{jobs} of {max(self.total, found):,}; see --limit"

@@ -154,3 +154,12 @@ def test_the_manual_s_rules_suffice_for_an_engineer_on_call_and_for_bull_board(s
     assert texts(page(site, user="oncall")) == ["job"]
     count = "EVAL return(redis.call('LLEN',KEYS[1])) 1 bull:q:wait"
     site.do("AUTH board any", "SELECT 4", "INFO server", "CLIENT LIST", count)
+
+
+def test_a_search_covers_huey_s_running_jobs_only_with_acknowledgements(site: Site) -> None:
+    site.do("LPUSH huey.redis.plain job", "ZADD huey.leases.acked 1 receipt")
+    site.do("HSET huey.lease_items.acked receipt job")
+    site.queues()
+    plain, acked = (page(site, "job", queue=f"huey {it}") for it in ("plain", "acked"))
+    assert (plain["omits_active"], acked["omits_active"]) == (True, False)
+    assert [it["state"] for it in acked["jobs"]] == ["active"]

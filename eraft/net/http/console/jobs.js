@@ -73,7 +73,7 @@ function jobItem(it) {
 function progress() {
   if (look.error) return make("span.gone", look.error);
   if (!look.text) return look.isReading ? "Reading…" : `${count(look.jobs.size)} of ${count(Math.max(look.total, look.jobs.size))} jobs`
-    + (look.omitsActive ? "; workers without eraft's fetch class store no jobs in progress" : "");
+    + (look.omitsActive ? "; workers may have others, which they do not store" : "");
   const part = look.cursor === null ? "" : ` of ${count(Math.max(look.total, look.searched))}`;
   return `Found ${count(look.jobs.size)} in ${count(look.searched)}${part} jobs`
     + (look.isReading ? "…" : look.hasMoved ? "; the queue has changed meanwhile" : "")

@@ -116,7 +116,11 @@ def _count(row: view.Row, state: State) -> int:
 
 
 def _lists_active(row: view.Row) -> bool:
-    return LIBRARIES[row.id.library].lists_active or row.record.unprotected_workers == 0
+    """Return whether a search meets all jobs in progress. That can depend on the workers' setup."""
+    if LIBRARIES[row.id.library].lists_active:
+        return True
+    are_stored = bool(_sources(row, State.ACTIVE)) and row.record.figures.active is not None
+    return are_stored and not row.record.unprotected_workers
 
 
 def _may_read_eraft_keys(account: Account, source: Source) -> bool:
