@@ -107,6 +107,7 @@ def test_the_tasks_of_a_killed_consumer_are_shown_and_can_be_requeued(tmp_path: 
         victim = app.start()
         await_figures(waiting=0, active=3, failed=0)
         assert find("bob")["state"] == "active"
+        assert not queues("find", "sums", "bob")["omits_active"]
         end_group(victim)
         (tmp_path / "stall").unlink()
         app.end_leases()

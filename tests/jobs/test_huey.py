@@ -51,3 +51,14 @@ def test_leases_and_dead_letters_count_only_where_there_are_acknowledgements(mon
         "idle": ("huey", 0, 0, 0, False),
         "stock": ("huey", None, None, None, True),
     }
+
+
+@pytest.mark.ci
+def test_idle_consumers_count_with_and_without_acknowledgements() -> None:
+    site = Site()
+    site.wait("BZPOPMIN huey.wake.acks 0")
+    site.wait("BRPOP huey.redis.stock 0")
+    assert {name: it["idle_workers"] for name, it in site.queues().items()} == {
+        "acks": 1,
+        "stock": 1,
+    }

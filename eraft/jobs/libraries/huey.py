@@ -72,7 +72,7 @@ class Huey(Library):
             _Receipts(State.ACTIVE, _LEASES + name, job, queue_name=name),
             _Receipts(State.FAILED, _DEAD_LETTERS + name, job, queue_name=name),
         )
-        return Layout(name, sources)
+        return Layout(name, sources, _WAKE + name)
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
         """Only a consumer moves an ended lease, so it stays if all consumers are dead."""
@@ -82,7 +82,8 @@ class Huey(Library):
         leases = _LEASES + name
         ended = read.call(b"ZCOUNT", leases, b"-inf", b"%d" % (read.now_ms * 1000))
         abandoned: Held = {first_element(read, leases): ended} if ended else {}
-        return Signs(is_alive=read.call(b"ZCARD", leases) > ended, abandoned=abandoned)
+        is_alive = read.call(b"ZCARD", leases) > ended
+        return Signs(is_alive=is_alive, abandoned=abandoned, unprotected_workers=0)
 
     def summary(self, element: bytes, body: Any) -> Job:
         """The id of a leased or dead job is its receipt, by which huey can requeue it."""

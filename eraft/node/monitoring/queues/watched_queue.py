@@ -203,7 +203,9 @@ class WatchedQueue:
     def _idle_workers(self, read: Reader) -> int:
         first = self.layout.sources[0]
         group = first.group if isinstance(first, InGroup) else None
-        return read.blocked(self.layout.signal or first.key, group)
+        signal = self.layout.signal
+        # huey's consumers block on either key, depending on their settings.
+        return (read.blocked(signal) if signal else 0) or read.blocked(first.key, group)
 
     def _age_s(self, read: Reader, now_s: float, signs: Signs) -> tuple[float, bool]:
         """Return the age of the oldest job, and whether its arrival was before the history."""
