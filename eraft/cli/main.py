@@ -53,6 +53,7 @@ MODULES: Final = {
     "cluster": "local_cluster.cluster_command",
     "status": "status.status_command",
     "queues": "queues.queues_command",
+    "celery-file": "celery_file",
     "sidekiq-fetch": "sidekiq_fetch",
     "meta": "table.meta_operations",
     "upgrade": "upgrade",

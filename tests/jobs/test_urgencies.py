@@ -30,6 +30,17 @@ REQUESTS = {
         [("LPUSH q", celery(LARGE, parent_id="p"))],
     ),
     "celery note": (WORKER, ["ZADD app:unacked_index 1 t", "HSET app:unacked t job"]),
+    "celery leased note": (
+        WORKER,
+        [
+            "ZADD app:unacked_index 1 t",
+            "HSET app:unacked t job",
+            "HSET app:unacked.eraft.owners t owner",
+            "HSET app:unacked.eraft.leases w 1",
+        ],
+    ),
+    "celery renewal": (WORKER, ["HSET unacked.eraft.leases w 1"]),
+    "celery mark": (WORKER, ["HSET eraft:notes celery 1"]),
     "celery binding": (WORKER, ["SADD _kombu.binding.q a", "SADD _kombu.binding_permanent.q a"]),
     "celery note and more": (PRODUCER, ["HSET unacked t job", "LPUSH q job"]),
     "sidekiq producer": (PRODUCER, ["SADD queues q", ("LPUSH queue:q", sidekiq())]),

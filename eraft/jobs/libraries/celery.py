@@ -89,6 +89,8 @@ class Celery(Library):
     def urgency(self, writes: list[Command]) -> Urgency | None:
         if all(it[1].endswith(_NOTES) or b"_kombu." in it[1] for it in writes):
             return Urgency.EXCHANGE  # a worker notes a popped job, or declares the queue of a retry
+        if all(_is_of_lease(it[1]) for it in writes):
+            return Urgency.EXCHANGE  # without these, the tasks of dead workers would wait
         name, key, message, *_ = writes[0]
         if _CONTROL[0] in key:
             return Urgency.EXCHANGE  # a worker that does not answer a ping may be restarted
@@ -98,6 +100,11 @@ class Celery(Library):
         if headers.get("retries"):
             return Urgency.EXCHANGE
         return Urgency.COMMAND if headers.get("parent_id") else None
+
+
+def _is_of_lease(key: bytes) -> bool:
+    """Return whether eraft's file for Celery writes a key when it takes or keeps a task."""
+    return key == b"eraft:notes" or key.endswith((*_NOTES, b".eraft.owners", b".eraft.leases"))
 
 
 def _split(message: bytes) -> tuple[Any, bytes]:
