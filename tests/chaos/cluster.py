@@ -147,7 +147,7 @@ class ChaosCluster:
         with ExitStack() as stack:
             self.network = stack.enter_context(Network(["n1", "n2", "n3", CLIENTS, BALANCER]))
             for node_id in (1, 2, 3):
-                node = ChaosNode(node_id, self.directory, self.network, self._disk_bytes)
+                node = self._make_node(node_id)
                 node.flags += self._flags
                 if self._ca:
                     node.use_tls(self._ca)
@@ -165,6 +165,9 @@ class ChaosCluster:
         trace: TracebackType | None,
     ) -> None:
         self._stack.__exit__(kind, error, trace)
+
+    def _make_node(self, node_id: int) -> ChaosNode:
+        return ChaosNode(node_id, self.directory, self.network, self._disk_bytes)
 
     def _found(self) -> None:
         founders = {node.node_id: node.peer for node in self.nodes}

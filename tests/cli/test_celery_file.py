@@ -14,4 +14,4 @@ def test_it_prints_a_file_that_needs_only_celery(capsys: pytest.CaptureFixture) 
     modules = [it.module for it in nodes if isinstance(it, ast.ImportFrom)]
     modules += [name.name for it in nodes if isinstance(it, ast.Import) for name in it.names]
     packages = {it.split(".")[0] for it in modules} - sys.stdlib_module_names
-    assert packages == {"celery", "kombu", "redis"}
+    assert packages == {"celery", "billiard", "kombu", "redis"}  # `celery[redis]` installs these

@@ -28,6 +28,7 @@ from tests.clients.guide import skipping
 from tests.cluster.nodes import running
 
 POOLS = ["prefork", "threads", "solo", "gevent"]
+MAX_WORKERS = 6
 IMPATIENT = {"visibility_timeout": 1, "unacked_restore_interval": 1, "unacked_restore_throttle": 1}
 """With these options, kombu takes every task that has been in `unacked` for a second."""
 
@@ -49,11 +50,14 @@ def dead(app: App, queue: str = "celery") -> list[str]:
     return app.client.lrange(dead_lists.dead_key(queue.encode(), standalone=True), 0, -1)
 
 
-def supervise_until_dead(app: App, *args: Any) -> None:
+def supervise_until_dead(app: App, *args: Any, **settings: Any) -> None:
     """Start a worker whenever the last one has died, until a task is set aside."""
-    while not dead(app):
-        worker = app.start(*args)
+    for _ in range(MAX_WORKERS):
+        worker = app.start(*args, **settings)
         wait_until(lambda it=worker: dead(app) or it.poll() is not None, "the worker dies")
+        if dead(app):
+            return
+    pytest.fail(f"no task is set aside after {MAX_WORKERS} workers")
 
 
 # Settings
@@ -245,6 +249,18 @@ def test_a_running_task_outlives_the_workers_connections(app: App, pool: str) ->
     assert app.events("began") == app.events("done") == ["a"]
 
 
+def test_a_task_that_ends_while_its_worker_reconnects_runs_once(app: App) -> None:
+    app.start_stalled("threads", result_backend=None)
+    app.client.execute_command("ACL SETUSER app off")
+    app.client.execute_command("CLIENT KILL USER app")
+    wait_until(lambda: "Cannot connect" in app.log(), "the worker tries to reconnect")
+    app.resume("stall")
+    app.await_events("done", 1)
+    app.client.execute_command("ACL SETUSER app on")
+    app.send("b")
+    app.await_end("a", "b")
+
+
 def test_a_failed_acknowledgement_is_repeated(app: App) -> None:
     app.start_stalled()
     with app.refusing("zrem"):
@@ -391,7 +407,8 @@ def test_a_task_that_runs_beside_the_killer_is_not_set_aside(app: App) -> None:
 @pytest.mark.parametrize("pool", POOLS)
 def test_a_task_that_exits_is_set_aside(app: App, pool: str) -> None:
     app.send("exits")
-    supervise_until_dead(app, pool)
+    app.start(pool)
+    await_dead(app)
     assert app.events("began") == ["exits"] * 3
 
 
@@ -498,9 +515,7 @@ def test_workers_start_recover_and_set_aside_on_nearly_full_disks(tmp_path: Path
         app.send("kills-worker")
         app.client.delete("eraft:notes")
         wait_until(accepts_only_exchanges, "only exchanges are accepted")
-        while not dead(app):
-            worker = app.start(task_ignore_result=True)
-            wait_until(lambda it=worker: dead(app) or it.poll() is not None, "the worker dies")
+        supervise_until_dead(app, result_backend=None)  # results would have to wait for room
         app.await_events("done", 1)
         assert app.client.hget("eraft:notes", "celery\x06\x169") == "1"
         assert "MISCONF" not in app.log()

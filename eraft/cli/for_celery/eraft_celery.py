@@ -39,9 +39,11 @@ from urllib.parse import quote
 import celery
 import kombu
 import redis
+from billiard.einfo import ExceptionInfo
 from celery import bootsteps, signals
 from celery.backends import redis as redis_backends
 from celery.backends.base import BaseBackend
+from celery.concurrency import prefork
 from celery.exceptions import WorkerLostError
 from celery.utils.imports import symbol_by_name
 from celery.worker import state as worker_state
@@ -433,6 +435,8 @@ class Held:
 
     message: Any
     has_crashed: bool = False
+    is_done: bool = False
+    """Whether its acknowledgement waits in Celery's event loop, which stops in an outage."""
 
 
 class Lease:
@@ -507,6 +511,10 @@ class Lease:
         if held := self._held.get(message.delivery_tag):
             held.has_crashed = True
 
+    def expect_finish(self, message: Any) -> None:
+        if held := self._held.get(message.delivery_tag):
+            held.is_done = True
+
     def finish(self, tag: str) -> None:
         self._held.pop(tag, None)
         self._leaving[tag] = None
@@ -526,7 +534,8 @@ class Lease:
     def _release(self, tags: list[str]) -> None:
         for tag in reversed(tags):  # the oldest task ends up at the front
             if held := self._held.pop(tag, None):
-                self._leaving[tag] = NEXT._replace(is_crash=held.has_crashed)
+                way = NEXT._replace(is_crash=held.has_crashed)
+                self._leaving[tag] = None if held.is_done else way
         self._settle(list(self._leaving))
 
     def _settle(self, tags: list[str]) -> None:
@@ -622,7 +631,7 @@ class Lease:
         try:
             yield
         except Exception as error:  # the end of the thread would cost the worker its tasks
-            logger.warning("This worker could not %s: %r", action, error)
+            logger.warning("This worker could not %s: %s: %s", action, type(error).__name__, error)
             self._store.disconnect()
 
 
@@ -717,10 +726,15 @@ class LeasedQoS(redis_transport.QoS):
             super().restore_visible(*args, **kwargs)
 
 
-class CrashCounting:
-    """A mixin for Celery's requests, which tells the lease of a task that kills its process."""
+class LeasedRequest:
+    """A mixin for Celery's requests, which tells the lease how a task has ended."""
 
     lease: Lease
+
+    def acknowledge(self: Any) -> None:
+        if not self.acknowledged:
+            self.lease.expect_finish(self.message)
+        super().acknowledge()  # type: ignore[misc]
 
     def on_failure(self: Any, exc_info: Any, *args: Any, **kwargs: Any) -> Any:
         crashes = (WorkerLostError, MemoryError, SystemExit, KeyboardInterrupt)
@@ -754,8 +768,10 @@ class LeaseStep(bootsteps.StartStopStep):
         self._execute = consumer.on_task_request
         consumer.connection_for_read = self._connect_with_lease
         consumer.on_task_request = self._execute_in_turn
+        if not isinstance(consumer.pool, prefork.TaskPool):
+            consumer.pool.apply_async = partial(_apply_to_the_end, consumer.pool.apply_async)
         for task in consumer.app.tasks.values():
-            bases = CrashCounting, symbol_by_name(task.Request)
+            bases = LeasedRequest, symbol_by_name(task.Request)
             task.Request = type("Request", bases, {"lease": self._lease})
 
     def start(self, _consumer: Any) -> None:
@@ -784,6 +800,27 @@ class LeaseStep(bootsteps.StartStopStep):
     def _execute_if_held(self, request: Any) -> None:
         if self._lease.holds(request.message):
             self._execute_in_turn(request)
+
+
+def _apply_to_the_end(apply: Any, trace: Any, callback: Any, **options: Any) -> Any:
+    """Run a task in a pool without child processes, and report its end in every case.
+
+    Those pools forget a task that ends as `sys.exit` does. Its worker would hold it for ever.
+    """
+
+    def run(*args: Any) -> Any:
+        try:
+            return trace(*args)
+        except Exception:
+            return ExceptionInfo()
+
+    def report(result: Any) -> None:
+        if isinstance(result, ExceptionInfo):
+            options["error_callback"](result)
+        else:
+            callback(result)
+
+    return apply(run, callback=report, **options)
 
 
 def _record_start(task: Any, **_: Any) -> None:

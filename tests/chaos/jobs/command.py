@@ -12,7 +12,7 @@ from pathlib import Path
 
 from tests.chaos.jobs.libraries import GUIDED, LIBRARIES
 from tests.chaos.jobs.report import HEAD, Scenario
-from tests.chaos.jobs.run import LENGTHS_S, ROUTES, draw, run
+from tests.chaos.jobs.run import LENGTHS_S, ROUTES, draw, run, with_upgrade
 from tests.chaos.jobs.servers import OUTAGES
 
 HELP = "stock job libraries under faults: which jobs are lost, or run twice"
@@ -29,6 +29,12 @@ def add_arguments(parser: argparse.ArgumentParser, seed: int) -> None:
     add("--count", type=int, default=20, help="faults of each run (default %(default)s)")
     add("--fault", nargs="+", choices=outages, default=outages)
     add("--seconds", nargs=2, type=float, default=LENGTHS_S, metavar=("MIN", "MAX"))
+    add(
+        "--upgrade-from",
+        type=lambda it: Path(it).absolute(),
+        metavar="TREE",
+        help="a built checkout of an earlier eraft, from which the nodes are upgraded in the run",
+    )
     add("--seed", type=int, default=seed, help="default: from the clock")
     parser.set_defaults(function=show)
 
@@ -37,7 +43,7 @@ def show(args: argparse.Namespace, directory: Path) -> int:
     """Run each scenario with the same faults, and keep the directories of those that fail."""
     print(f"seed {args.seed}", flush=True)
     scenarios = [
-        Scenario(name, route, not args.no_patience)
+        Scenario(name, route, not args.no_patience, old_tree=args.upgrade_from)
         for name in args.library
         for route in args.route or LIBRARIES[name].routes[:1]
         if route in (*LIBRARIES[name].routes, "redis")
@@ -53,6 +59,8 @@ def _show_one(args: argparse.Namespace, directory: Path, scenario: Scenario) -> 
     place, began_s = directory / f"{scenario.library}-{scenario.route}", time.monotonic()
     place.mkdir()
     plan = draw(args.seed, args.count, args.fault, args.seconds)
+    if scenario.old_tree and scenario.route != "redis":
+        plan = with_upgrade(plan)
     try:
         report = run(place, scenario, plan, args.jobs, args.seed)
     except Exception as error:  # the other runs go on, and the table names this one

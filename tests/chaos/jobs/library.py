@@ -39,6 +39,8 @@ class Library:
     """
     failed: tuple[str, ...] = ()
     """The keys in which jobs stay until an operator requeues them."""
+    impatient_edit: tuple[str, str] = ("", "")
+    """A text and its replacement that shorten the timeouts, if the guide does not show them."""
     routes: tuple[str, ...] = ("sentinels", "balancer")
     """The ways to the nodes that the guide has."""
     payload: Callable[[Redis, str, bytes], bytes] = lambda _client, _key, element: element

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import NamedTuple
 
 from tests.chaos.jobs.application import Journal
 
-HEAD = """\
-| Library | Route | Patience | Jobs | Faults | Kills | Lost | Late | Twice | Errors | Exits |
-|-|-|-|-|-|-|-|-|-|-|-|"""
+_RUN = ("Library", "Route", "Patience", "Jobs", "Faults", "Kills")
+_COLUMNS = (*_RUN, "Lost", "Set aside", "Late", "Twice", "Errors", "Exits")
+HEAD = f"| {' | '.join(_COLUMNS)} |\n{'|-' * len(_COLUMNS)}|"
 
 
 class Scenario(NamedTuple):
@@ -19,6 +20,8 @@ class Scenario(NamedTuple):
     """Whether the nodes have the patience of the guide, or none."""
     kinds: tuple[str, ...] = ()
     """Of the jobs; by default, all that the library has."""
+    old_tree: Path | None = None
+    """A built checkout of an earlier eraft, which the nodes run until they are upgraded."""
 
 
 class Round(NamedTuple):
@@ -41,6 +44,8 @@ class Report:
     """The key of each job that had to wait for its library's recovery."""
     places: dict[str, str] = field(default_factory=dict)
     """The key of each job that is in one at the end."""
+    set_aside: dict[str, str] = field(default_factory=dict)
+    """The dead list of each job that is in one."""
     without_result: dict[str, object] = field(default_factory=dict)
     """The stored result of each job that has run, but lacks the right one."""
     stuck: str = ""
@@ -50,7 +55,7 @@ class Report:
 
     @property
     def lost(self) -> list[str]:
-        return self.journal.missing()
+        return [it for it in self.journal.missing() if it not in self.set_aside]
 
     @property
     def late(self) -> list[str]:
@@ -68,8 +73,8 @@ class Report:
         return any("requeued" in it.text for it in self.journal.events[job])
 
     def row(self) -> str:
-        library, route, is_patient, _ = self.scenario
-        outcomes = map(len, (self.lost, self.late, self.twice()))
+        library, route, is_patient, *_ = self.scenario
+        outcomes = map(len, (self.lost, self.set_aside, self.late, self.twice()))
         sizes = (len(self.journal.acknowledged), len(self.rounds), self.kills, *outcomes)
         cells = (library, route, "yes" if is_patient else "no", *sizes)
         return "| " + " | ".join(map(str, (*cells, self.errors, self.exits))) + " |"
@@ -77,6 +82,7 @@ class Report:
     def details(self) -> list[str]:
         lines = [f"STUCK: {self.stuck}"] if self.stuck else []
         lines += [f"LOST {self._story(it)}; in {self.places.get(it, 'no key')}" for it in self.lost]
+        lines += [f"set aside {self._story(it)}; in {key}" for it, key in self.set_aside.items()]
         lines += [f"late {self._story(it)}; from {self.held[it]}" for it in self.late]
         for job, result in self.without_result.items():
             lines.append(f"without its result {self._story(job)}; stored is {result!r}")

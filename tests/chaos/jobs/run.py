@@ -23,6 +23,7 @@ from tests.chaos.jobs.libraries import LIBRARIES
 from tests.chaos.jobs.library import Library
 from tests.chaos.jobs.report import Report, Round, Scenario
 from tests.chaos.jobs.servers import Nodes, OneRedis, serving
+from tests.chaos.jobs.upgrade import UPGRADE
 from tests.cli.local import WAIT_S
 from tests.clients import guide
 
@@ -43,6 +44,7 @@ LAST_QUIET_S = 90.0
 IMPATIENT_QUIET_S = LAST_QUIET_S - guide.LONGER_TIMEOUT_S
 POLL_S = 0.5
 ATTEMPTS = 10
+DEAD_LISTS = "eraft:dead:*"
 
 
 class Step(NamedTuple):
@@ -70,6 +72,14 @@ def draw(seed: int, count: int, names: Sequence[str], lengths_s: Sequence[float]
     ]
 
 
+def with_upgrade(plan: Sequence[Step]) -> list[Step]:
+    """Spread the steps of an upgrade over a plan, so that faults meet each mixture of versions."""
+    steps = list(plan)
+    for number, name in reversed(list(enumerate(UPGRADE, 1))):
+        steps.insert(number * len(plan) // (len(UPGRADE) + 1), Step(name, True, 0))
+    return steps
+
+
 def run(directory: Path, scenario: Scenario, plan: Sequence[Step], jobs: int, seed: int) -> Report:
     """Let each fault of the plan meet its share of the jobs."""
     with started(directory, scenario, seed) as trial:
@@ -87,11 +97,12 @@ def started(
     library, route = LIBRARIES[scenario.library], scenario.route
     library = replace(library, kinds=scenario.kinds or library.kinds)
     text = guide.read(library.guide, route != "sentinels")
-    text = text if scenario.is_patient else guide.without_patience(text)
+    if not scenario.is_patient:
+        text = guide.without_patience(text).replace(*library.impatient_edit)
     home = directory / "application"
     home.mkdir()
     variables = library.install(home)  # the network of the servers reaches no registry
-    with serving(directory, text, route) as servers:
+    with serving(directory, text, route, scenario.old_tree) as servers:
         prefixes = servers.network.prefix(producer_host), servers.network.prefix(CLIENTS)
         app = Application(library, text, home, variables, servers.hosts, prefixes)
         shutil.copy(directory / "ca.crt", home)
@@ -126,6 +137,7 @@ class Trial:
         except Stuck as why:
             report.stuck = str(why)
         report.places = self._jobs_in(*library.waiting, *library.recovered, *library.failed)
+        self._note_set_aside()
         report.errors, report.exits = self._app.errors(), len(self._app.exits)
         if library.results and (done := [*self._journal.runs]):
             with self._servers.connect() as client:
@@ -136,7 +148,7 @@ class Trial:
     def dropped(self) -> list[str]:
         """Return the jobs that have not run, and are in no key."""
         library = self._library
-        kept = self._jobs_in(*library.waiting, *library.recovered, *library.failed)
+        kept = self._jobs_in(*library.waiting, *library.recovered, *library.failed, DEAD_LISTS)
         return [it for it in self._journal.read().missing() if it not in kept]
 
     def _prove_working(self) -> None:
@@ -247,11 +259,16 @@ class Trial:
             )
             if is_busy:
                 busy_s, size_bytes = time.monotonic(), journal.size_bytes
-            return not is_busy and (not journal.missing() or time.monotonic() - busy_s > quiet_s)
+                return False
+            self._note_set_aside()
+            return not self.report.lost or time.monotonic() - busy_s > quiet_s
 
         self._wait(is_settled, "all jobs are enqueued and taken", POLL_S)
         held = self._jobs_in(*self._library.recovered)
         self.report.held |= {it: held[it] for it in journal.missing() if it in held}
+
+    def _note_set_aside(self) -> None:
+        self.report.set_aside = self._jobs_in(DEAD_LISTS)
 
     def _wait(self, condition: Callable[[], object], what: str, poll_s: float = 0.01) -> None:
         """Wait for a condition as long as jobs go on."""

@@ -9,6 +9,7 @@ import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from random import Random
 from typing import NamedTuple, Self
@@ -21,6 +22,7 @@ from tests.chaos import faults
 from tests.chaos.balancer import Balancer
 from tests.chaos.cluster import BALANCER, CLIENTS, PORTS, TLS_PORT, ChaosCluster, ChaosNode
 from tests.chaos.faults import Target
+from tests.chaos.jobs.upgrade import OldCluster, finish_upgrade, upgrade_node
 from tests.chaos.namespaces import Network
 from tests.cli.local import WAIT_S, wait_until
 from tests.clients import guide
@@ -64,9 +66,8 @@ def _group_of_jobs(cluster: ChaosCluster) -> int:
 
 
 OUTAGES = (faults.kill, faults.pause, faults.cut_off, faults.away, lose_majority)
-FAULTS = {
-    it.__name__: it for it in (*OUTAGES, faults.cut_all, faults.answers_lost, move, rolling_restart)
-}
+_PLANNED = (move, rolling_restart, upgrade_node, finish_upgrade)
+FAULTS = {it.__name__: it for it in (*OUTAGES, faults.cut_all, faults.answers_lost, *_PLANNED)}
 
 
 class Harm(NamedTuple):
@@ -81,10 +82,13 @@ class Harm(NamedTuple):
 class Nodes(ExitStack):
     """A context with three nodes. A balancer runs on the application's host, as is advised."""
 
-    def __init__(self, directory: Path, is_balanced: bool, patience_s: float) -> None:
+    def __init__(
+        self, directory: Path, is_balanced: bool, patience_s: float, old_tree: Path | None
+    ) -> None:
         super().__init__()
         flags = ("--patience-s", patience_s) if patience_s else ()
-        self._cluster = ChaosCluster(
+        make = partial(OldCluster, old_tree) if old_tree else ChaosCluster
+        self._cluster = make(
             directory, *flags, disk_bytes=DISK_BYTES, mode=databases.STANDALONE, tls=True
         )
         self._is_balanced = is_balanced
@@ -285,12 +289,14 @@ class OneRedis(ExitStack):
 
 
 @contextmanager
-def serving(directory: Path, text: str, route: str) -> Iterator[Nodes | OneRedis]:
+def serving(
+    directory: Path, text: str, route: str, old_tree: Path | None = None
+) -> Iterator[Nodes | OneRedis]:
     """Run servers with the manual's user and the settings of a guide. The directory gets ca.crt."""
     servers = (
         OneRedis(directory)
         if route == "redis"
-        else Nodes(directory, route == "balancer", guide.patience_s(text))
+        else Nodes(directory, route == "balancer", guide.patience_s(text), old_tree)
     )
     with servers:
         with servers.connect() as client:

@@ -3,8 +3,12 @@
 from importlib import import_module
 from pkgutil import iter_modules
 
-from tests.chaos.jobs.libraries.celery import NATIVE_CHORDS
+from tests.chaos.jobs.libraries.celery import NATIVE_CHORDS, STOCK
 from tests.chaos.jobs.libraries.rq import TWO_QUEUES
 
 GUIDED = {it.name: import_module(f"{__name__}.{it.name}").LIBRARY for it in iter_modules(__path__)}
-LIBRARIES = GUIDED | {"celery-native-chords": NATIVE_CHORDS, "rq-two-queues": TWO_QUEUES}
+LIBRARIES = GUIDED | {
+    "celery-stock": STOCK,
+    "celery-native-chords": NATIVE_CHORDS,
+    "rq-two-queues": TWO_QUEUES,
+}

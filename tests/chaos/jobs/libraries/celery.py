@@ -8,6 +8,7 @@ from dataclasses import replace
 from redis import Redis
 
 from tests.chaos.jobs.library import Library, backdate
+from tests.clients import celery_file
 from tests.clients.guide import install_python
 
 _COUNTDOWN_S = 2.5
@@ -24,8 +25,8 @@ def _results(client: Redis, jobs: Sequence[str]) -> list[object]:
     return [it and json.loads(it)["result"] for it in stored]
 
 
-LIBRARY = Library(
-    guide="celery",
+STOCK = Library(
+    guide="celery-stock",
     install=install_python,
     edit=("--app tasks worker", "--app tasks worker --include celery_jobs"),
     producer="python celery_jobs.py",
@@ -36,8 +37,16 @@ LIBRARY = Library(
     pass_time=_pass_visibility_timeout,
     results=_results,
 )
+LIBRARY = replace(
+    STOCK,
+    guide="celery",
+    install=celery_file.install,
+    impatient_edit=('ca="ca.crt")', 'ca="ca.crt", timeout_s=5)'),
+    pass_time=lambda _: None,
+)
+"""With eraft's file. The run waits until the lease of a killed worker has really ended."""
 NATIVE_CHORDS = replace(
-    LIBRARY,
+    STOCK,
     edit=('f"{__name__}.PolledChords+{url}"', 'url\nimports = ["celery_jobs"]'),
     kinds=("chord",),
 )

@@ -1,0 +1,45 @@
+"""The guide for Celery without eraft's file. The tests of all guides cover the one with it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.chaos.cluster import BALANCER
+from tests.chaos.jobs.libraries.celery import STOCK
+from tests.chaos.jobs.report import Scenario
+from tests.chaos.jobs.run import FOR_GOOD, Step, run, started
+from tests.chaos.privileges import real
+from tests.clients.guide import OUTAGE_S, PRODUCTION, Guide, read, skipping
+
+pytestmark = pytest.mark.downloads
+
+
+def test_the_first_example_works_on_one_node(eraft_url: str, tmp_path: Path) -> None:
+    text, _, _ = read(STOCK.guide).partition(PRODUCTION)
+    hosts = {"127.0.0.1": eraft_url.removeprefix("redis://")}
+    with skipping(), Guide(text, tmp_path, hosts, STOCK.install(tmp_path)) as guide:
+        guide.start_workers()
+        guide.check()
+
+
+@real
+@pytest.mark.parametrize("route", STOCK.routes)
+def test_all_jobs_run_without_the_master_or_a_majority(tmp_path: Path, route: str) -> None:
+    plan = [
+        Step("kill", True, FOR_GOOD),
+        Step("away", True, FOR_GOOD),
+        Step("lose_majority", True, OUTAGE_S),
+    ]
+    with skipping():
+        report = run(tmp_path, Scenario("celery-stock", route), plan, 180, seed=1)
+    assert (report.stuck, report.lost, report.set_aside) == ("", [], {}), report.details()
+
+
+@real
+def test_a_job_that_is_sent_to_a_dead_machine_runs_once_and_soon(tmp_path: Path) -> None:
+    with skipping(), started(tmp_path, Scenario("celery-stock", "sentinels"), 1, BALANCER) as trial:
+        report = trial.run([trial.lose_idle_machine])
+    assert (report.stuck, report.lost, report.set_aside) == ("", [], {}), report.details()
+    assert (report.late, report.twice()) == ([], [])
