@@ -58,7 +58,8 @@ def upgrade_node(target: Target) -> Iterator[None]:
 def finish_upgrade(target: Target) -> Iterator[None]:
     cluster = target.cluster
     before = cluster.table()["protocol"]
-    _run(*ERAFT, "upgrade", "finish", "--node", target.victim.admin)
+    if before < PROTOCOL:  # otherwise the command fails, as there is nothing to finish
+        _run(*ERAFT, "upgrade", "finish", "--node", target.victim.admin)
     wait_until(lambda: cluster.table()["protocol"] == PROTOCOL, "the upgrade is finished")
     print(f"the cluster has gone from protocol {before} to {PROTOCOL}", flush=True)
     yield
