@@ -26,6 +26,7 @@ from tests.clients.application import end_group
 from tests.clients.celery_workers import LEASE_S, App
 from tests.clients.guide import skipping
 from tests.cluster.nodes import running
+from tests.docs.pages import blocks
 
 POOLS = ["prefork", "threads", "solo", "gevent"]
 MAX_WORKERS = 6
@@ -92,6 +93,23 @@ def test_the_apps_own_settings_win(app: App, code: str) -> None:
     assert values == ["sentinel://a:1/0;sentinel://b:2/0", False, True]
     assert options.items() >= {"socket_timeout": 9, "sep": ":", "master_name": "mymaster"}.items()
     assert "visibility_timeout" not in options
+
+
+def test_the_lines_of_djangos_guide_work_inside_a_package(app: App) -> None:
+    (lines,) = [it for it in blocks("guides/django.md", "python") if "eraft_celery" in it]
+    package = app.directory / "shop"
+    package.mkdir()
+    (app.directory / "eraft_celery.py").rename(package / "eraft_celery.py")
+    (package / "settings.py").write_text("CELERY_TASK_ACKS_LATE = False")
+    start = "import os\nfrom celery import Celery\napp = Celery()\n"
+    (package / "celery.py").write_text(start + lines)
+    code = (
+        "import os; os.environ.update(DJANGO_SETTINGS_MODULE='shop.settings', REDIS_PASSWORD='p')"
+    )
+    code += "\nfrom shop.celery import app"
+    code += "\nprint(app.conf.task_acks_late, app.conf.broker_url, type(app.backend).__module__)"
+    result = app.run(code)
+    assert result.stdout == "False rediss://app:p@eraft:7379/0 shop.eraft_celery\n", result.stderr
 
 
 def test_a_result_backend_elsewhere_gets_no_settings_of_eraft(app: App) -> None:

@@ -38,6 +38,21 @@ def test_all_jobs_run_without_the_master_or_a_majority(tmp_path: Path, route: st
 
 
 @real
+def test_a_run_tells_a_job_that_is_set_aside_from_a_lost_one(tmp_path: Path) -> None:
+    def set_a_job_aside() -> None:
+        trial.kill_busy_workers()
+        with trial.servers.connect() as client:
+            client.lpush("eraft:dead:celery", *client.hvals("unacked"))
+            client.delete("unacked", "unacked_index")
+
+    scenario = Scenario("celery-stock", "sentinels", kinds=("plain",))
+    with skipping(), started(tmp_path, scenario, 1, BALANCER) as trial:
+        report = trial.run([set_a_job_aside])
+    assert (report.stuck, report.lost) == ("", [])
+    assert [*report.set_aside.values()] == ["eraft:dead:celery"]
+
+
+@real
 def test_a_job_that_is_sent_to_a_dead_machine_runs_once_and_soon(tmp_path: Path) -> None:
     with skipping(), started(tmp_path, Scenario("celery-stock", "sentinels"), 1, BALANCER) as trial:
         report = trial.run([trial.lose_idle_machine])

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from eraft.cli import celery_file
 from eraft.cli.main import main
 from tests.deploy.manual import COMPOSE_UP, HELM_INSTALL
 from tests.docs.pages import ROOT
@@ -47,6 +48,9 @@ def test_a_wheel_from_the_sdist_prints_them_without_a_checkout(tmp_path: Path) -
         # With -m, Python takes the package from the working directory.
         words = [sys.executable, "-m", "eraft", "deploy-file", file.name]
         assert subprocess.check_output(words, env=environment, cwd=installed) == file.read_bytes()
+    words = [sys.executable, "-m", "eraft", "celery-file"]
+    printed = subprocess.check_output(words, env=environment, cwd=installed)
+    assert printed == celery_file.FILE.read_bytes()
 
 
 @pytest.mark.slow

@@ -121,7 +121,7 @@ class Trial:
         report: Report,
         rng: Random,
     ) -> None:
-        self._library, self._servers, self._app = library, servers, app
+        self._library, self.servers, self._app = library, servers, app
         self.report, self._journal, self._rng = report, app.journal, rng
 
     def run(self, harms: Iterable[Callable[[], None]]) -> Report:
@@ -140,7 +140,7 @@ class Trial:
         self._note_set_aside()
         report.errors, report.exits = self._app.errors(), len(self._app.exits)
         if library.results and (done := [*self._journal.runs]):
-            with self._servers.connect() as client:
+            with self.servers.connect() as client:
                 results = zip(done, library.results(client, done), strict=True)
             report.without_result = {job: it for job, it in results if it != job}
         return report
@@ -161,7 +161,7 @@ class Trial:
     def harm(self, step: Step, jobs: int) -> None:
         """Begin the fault when a tenth of one kind of jobs is done: a scheduler is then at work."""
         kinds, first = self._library.kinds, self._app.ordered
-        harm = self._servers.harm(step.fault, step.is_own, self._rng)
+        harm = self.servers.harm(step.fault, step.is_own, self._rng)
         kind = self._rng.randrange(len(kinds))
 
         def is_under_way() -> bool:
@@ -192,7 +192,7 @@ class Trial:
                 self._prove_working()
             else:
                 time.sleep(step.length_s - before_s)
-        self._servers.wait_recovered()
+        self.servers.wait_recovered()
         if step.fault == "refuse_pushes" and self._library.needs_restart:
             self._app.add_worker()  # a refusal can end all of dramatiq's threads for delayed jobs
         self._settle(QUIET_S)
@@ -205,19 +205,19 @@ class Trial:
             self._wait(lambda: not self._app.is_producing(), "the job is enqueued")
             events = self._journal.events[self._journal.acknowledged[-1]]
             self._wait(lambda: any(it.text == "stalled" for it in events), "the job has begun")
-            self._wait(lambda: not self._servers.holds_popped_jobs(), "the pop is confirmed")
-            old = self._servers.connections().keys()
+            self._wait(lambda: not self.servers.holds_popped_jobs(), "the pop is confirmed")
+            old = self.servers.connections().keys()
             self._app.kill_workers()
         # A worker that is still dying would take the next job with it.
         left = int(self.report.scenario.route == "balancer")  # it hides the producer's host
-        self._wait(lambda: len(old & {*self._servers.connections()}) <= left, "the workers end")
+        self._wait(lambda: len(old & {*self.servers.connections()}) <= left, "the workers end")
 
     def lose_idle_machine(self) -> None:
         """Send a job to a dead machine. The producer needs a host of its own.
 
         A pop of Celery waits for only a second, so a job may come too late for it.
         """
-        servers = self._servers
+        servers = self.servers
         for _ in range(ATTEMPTS):
             self._settle(LAST_QUIET_S)
             with servers.without_workers():
@@ -240,7 +240,7 @@ class Trial:
         if held():
             if library.needs_restart:
                 self._app.kill_workers()
-            with self._servers.connect() as client:
+            with self.servers.connect() as client:
                 library.pass_time(client)
             self._app.add_worker()
             self._wait(lambda: not held(), "the library recovers jobs", POLL_S)
@@ -254,7 +254,7 @@ class Trial:
             is_busy = (
                 size_bytes != journal.size_bytes
                 or self._app.is_producing()
-                or self._servers.holds_popped_jobs()
+                or self.servers.holds_popped_jobs()
                 or self._jobs_in(*self._library.waiting).keys() - self.report.held.keys()
             )
             if is_busy:
@@ -284,5 +284,5 @@ class Trial:
         return [it for it in self._journal.acknowledged[first:] if self._journal.runs[it]]
 
     def _jobs_in(self, *keys: str) -> dict[str, str]:
-        with self._servers.connect() as client:
+        with self.servers.connect() as client:
             return self._library.jobs_in(client, keys)
