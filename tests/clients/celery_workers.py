@@ -24,6 +24,18 @@ LEASE_S = 3.0
 CHECKS = 6
 """In the time of a lease."""
 QUIET = ("--without-mingle", "--without-gossip", "--without-heartbeat")
+BREAK_A_DECLARATION = """
+import redis
+send = redis.Connection.send_packed_command
+def send_or_break(connection, command, *args, **kwargs):
+    if b"_kombu.binding" in b"".join(command):
+        redis.Connection.send_packed_command = send
+        print("broken")
+        connection._sock.close()
+    return send(connection, command, *args, **kwargs)
+redis.Connection.send_packed_command = send_or_break
+"""
+"""Python that breaks a sender's connection once, when it declares a queue."""
 Worker = subprocess.Popen[bytes]
 
 

@@ -23,7 +23,7 @@ from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, wait_until
 from tests.clients import celery_file
 from tests.clients.application import end_group
-from tests.clients.celery_workers import LEASE_S, App
+from tests.clients.celery_workers import BREAK_A_DECLARATION, LEASE_S, App
 from tests.clients.guide import skipping
 from tests.cluster.nodes import running
 from tests.docs.pages import blocks
@@ -140,6 +140,24 @@ def test_results_and_chords_work_and_failed_tasks_are_not_repeated(app: App) -> 
     assert app.run(code).stdout == "c\n"
     app.await_end(*"abc")
     assert app.events("began").count("raises") == 1
+
+
+def test_a_task_is_sent_although_the_connection_breaks_in_a_declaration(app: App) -> None:
+    result = app.run(f"{BREAK_A_DECLARATION}\nfrom faults import work; work.delay('a')")
+    assert result.stdout == "broken\n"
+    assert app.client.llen("celery") == 1, result.stderr
+
+
+def test_a_task_whose_retry_cannot_be_sent_runs_again(app: App) -> None:
+    app.touch("stall")
+    app.send("retries")
+    app.start()
+    app.await_events("began", 1)
+    with app.refusing("lpush"):
+        app.resume()
+        wait_until(lambda: "reject requeue" in app.log(), "the retry fails")
+        app.touch("mended")
+    app.await_end("retries")
 
 
 # Leases

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -11,6 +12,7 @@ from tests.chaos.jobs.libraries.celery import STOCK
 from tests.chaos.jobs.report import Scenario
 from tests.chaos.jobs.run import FOR_GOOD, Step, run, started
 from tests.chaos.privileges import real
+from tests.clients.celery_workers import BREAK_A_DECLARATION, App
 from tests.clients.guide import OUTAGE_S, PRODUCTION, Guide, read, skipping
 
 pytestmark = pytest.mark.downloads
@@ -22,6 +24,17 @@ def test_the_first_example_works_on_one_node(eraft_url: str, tmp_path: Path) -> 
     with skipping(), Guide(text, tmp_path, hosts, STOCK.install(tmp_path)) as guide:
         guide.start_workers()
         guide.check()
+
+
+def test_a_task_is_sent_although_the_connection_breaks_in_a_declaration(
+    eraft_url, tmp_path
+) -> None:
+    (policy,) = re.findall(r"(?m)^task_publish_retry_policy = .*", read(STOCK.guide))
+    code = f"from faults import *\nfrom redis import ResponseError\napp.conf.{policy}\n"
+    with App(tmp_path, eraft_url.removeprefix("redis://")) as app:
+        result = app.run(f"{code}{BREAK_A_DECLARATION}work.delay('a')", is_stock=True)
+        assert result.stdout == "broken\n"
+        assert app.client.llen("celery") == 1, result.stderr
 
 
 @real

@@ -44,9 +44,10 @@ from celery import bootsteps, signals
 from celery.backends import redis as redis_backends
 from celery.backends.base import BaseBackend
 from celery.concurrency import prefork
-from celery.exceptions import WorkerLostError
+from celery.exceptions import Reject, WorkerLostError
 from celery.utils.imports import symbol_by_name
 from celery.worker import state as worker_state
+from kombu.exceptions import OperationalError
 from kombu.transport import redis as redis_transport
 from kombu.transport import virtual
 from kombu.utils.json import dumps
@@ -169,8 +170,12 @@ def _add_settings(conf: Any, server: _Server, timeout_s: float) -> None:
     settings: dict[str, Any] = {
         "task_acks_late": True,
         "task_reject_on_worker_lost": True,
-        # Celery drops a task if it cannot send its retry, or the next task of its chain.
-        "task_publish_retry_policy": {"max_retries": 600, "retry_errors": (ResponseError,)},
+        # A chain ends if Celery cannot send its next task. kombu raises the AttributeError when
+        # it has reconnected to declare a queue, and then sends on the channel that it has closed.
+        "task_publish_retry_policy": {
+            "max_retries": 600,
+            "retry_errors": (ResponseError, AttributeError),
+        },
     }
     if not conf.broker_url:
         settings |= _broker_settings(server, timeout_s)
@@ -773,6 +778,7 @@ class LeaseStep(bootsteps.StartStopStep):
         for task in consumer.app.tasks.values():
             bases = LeasedRequest, symbol_by_name(task.Request)
             task.Request = type("Request", bases, {"lease": self._lease})
+            task.retry = partial(_retry_or_requeue, task.retry)
 
     def start(self, _consumer: Any) -> None:
         self._lease.start()
@@ -800,6 +806,16 @@ class LeaseStep(bootsteps.StartStopStep):
     def _execute_if_held(self, request: Any) -> None:
         if self._lease.holds(request.message):
             self._execute_in_turn(request)
+
+
+def _retry_or_requeue(retry: Any, *args: Any, **kwargs: Any) -> Any:
+    """Retry a task. If the retry cannot be sent, return the task, which Celery would drop."""
+    try:
+        return retry(*args, **kwargs)
+    except Reject as rejection:
+        if isinstance(rejection.reason, OperationalError | RedisError):
+            raise Reject(rejection.reason, requeue=True) from rejection
+        raise
 
 
 def _apply_to_the_end(apply: Any, trace: Any, callback: Any, **options: Any) -> Any:

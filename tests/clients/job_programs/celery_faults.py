@@ -59,5 +59,7 @@ def fail(job: str) -> None:
         sys.exit(1)
     elif job == "rejects":
         raise Reject(requeue=True)
+    elif job == "retries":
+        raise work.retry(countdown=0)
     elif job == "raises":
         raise RuntimeError("as planned")
