@@ -23,7 +23,7 @@ from tests.chaos.privileges import real
 from tests.cli.local import WAIT_S, wait_until
 from tests.clients import celery_file
 from tests.clients.application import end_group
-from tests.clients.celery_workers import BREAK_A_DECLARATION, LEASE_S, App
+from tests.clients.celery_workers import BREAK_A_DECLARATION, CHECKS, LEASE_S, App
 from tests.clients.guide import skipping
 from tests.cluster.nodes import running
 from tests.docs.pages import blocks
@@ -329,24 +329,31 @@ def test_a_worker_keeps_its_lease_while_it_finishes_its_last_task(app: App) -> N
 
 
 def test_an_outage_ends_no_lease(tmp_path: Path) -> None:
-    """The worker with the task is the last to come back."""
+    """The worker with the task is the first to fall silent, and the last to come back."""
     flags = ("--nodes", 1, "--groups", 1, "--replicas", 1, "--mode", "standalone")
     with (
         running(tmp_path / "cluster", *flags) as cluster,
         App(tmp_path, cluster.node("n1")["client"]) as app,
     ):
+        app.arguments["lease_s"] = 2 * LEASE_S
         owner = app.start_stalled()
         (name,) = app.leases()
         app.start_ready()
-        cluster.do("kill", "n1")
-        wait_until(lambda: app.log().count("could not renew") > 40, "three leases have passed")
+        (other,) = app.leases().keys() - {name}
+        node_pid = cluster.node("n1")["pid"]
+
+        def await_checks(count: int) -> None:
+            goal = int(app.leases()[other]) + count
+            wait_until(lambda: int(app.leases()[other]) >= goal, "the other worker checks")
+
         os.killpg(owner.pid, signal.SIGSTOP)
+        await_checks(2)
+        os.kill(node_pid, signal.SIGKILL)
+        wait_until(lambda: app.log().count("could not renew") > 2 * CHECKS, "two leases pass")
         cluster.do("start")
-        others = lambda: {it for it in app.leases().items() if it[0] != name}  # noqa: E731
-        before = others()
-        wait_until(lambda: others() != before, "the other worker checks")
+        await_checks(2)
         os.killpg(owner.pid, signal.SIGCONT)
-        app.await_leases()
+        await_checks(CHECKS)
         app.resume()
         app.await_end("a")
         assert app.events("began") == ["a"]
