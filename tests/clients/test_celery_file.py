@@ -297,6 +297,22 @@ def test_a_task_that_ends_while_its_worker_reconnects_runs_once(app: App) -> Non
     app.await_end("a", "b")
 
 
+def test_a_task_returns_if_its_failed_note_is_stored_much_later(app: App) -> None:
+    app.touch("stall")
+    app.start_ready(broker_channel_error_retry=True)
+    app.client.set("unacked_index", "no sorted set")
+    app.send("a")
+    wait_until(lambda: "Connection to broker lost" in app.log(), "the note fails")
+    app.client.delete("unacked_index")
+    app.await_events("began", 1)
+    note = {it: app.client.hgetall(it) for it in ("unacked", "unacked.eraft.owners")}
+    app.resume()
+    app.await_end("a")
+    for key, fields in note.items():
+        app.client.hset(key, mapping=fields)
+    app.await_end("a", "a")
+
+
 def test_a_failed_acknowledgement_is_repeated(app: App) -> None:
     app.start_stalled()
     with app.refusing("zrem"):
@@ -354,6 +370,7 @@ def test_an_outage_ends_no_lease(tmp_path: Path) -> None:
         await_checks(2)
         os.killpg(owner.pid, signal.SIGCONT)
         await_checks(CHECKS)
+        assert "lease has ended" not in app.log()
         app.resume()
         app.await_end("a")
         assert app.events("began") == ["a"]

@@ -29,6 +29,7 @@ import threading
 import time
 import uuid
 import warnings
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -63,6 +64,8 @@ LEASE_TIMEOUT_S: Final = 5
 """The socket timeout of renewals. They must leave a silent node long before the lease ends."""
 BATCH: Final = 500
 """The number of tasks that one command reads or redates."""
+FAILED_NOTES: Final = 32
+"""How many failed notes a worker keeps looking for. Older ones have the visibility timeout."""
 LAST_TRY_POLL_S: Final = 1
 CRASHES: Final = "eraft_crashes"
 """The property of a message that counts its crashes. Unlike a header, no retry inherits it."""
@@ -464,6 +467,8 @@ class Lease:
         self._held: dict[str, Held] = {}
         self._leaving: dict[str, Return | None] = {}
         """The tasks that are yet to be returned, or with None to be removed."""
+        self._failed_notes: deque[str] = deque(maxlen=FAILED_NOTES)
+        """The tags of notes that may be stored nevertheless: a frozen node does so much later."""
         self._misses: dict[tuple[str, bytes], int] = {}
         """By worker and number, how many checks in a row have seen that number."""
         self._redated_s = 0.0
@@ -500,12 +505,14 @@ class Lease:
         tag = message.delivery_tag
         owner = Owner("held", self._worker, queue_key)
         self._leaving.pop(tag, None)
+        self._held[tag] = Held(message)
         try:
             store.note(message, owner, next(self._beats), self._date_s())
-        except RedisError:
-            self._leaving[tag] = NEXT  # the note may have been stored nevertheless
+        except Exception as error:
+            self._held.pop(tag, None)
+            if not isinstance(error, NoPermissionError):
+                self._failed_notes.append(tag)
             raise
-        self._held[tag] = Held(message)
 
     def holds(self, message: Any) -> bool:
         held = self._held.get(message.delivery_tag)
@@ -570,10 +577,16 @@ class Lease:
         with self._surviving("postpone the visibility timeout"):
             self._redate()
         self._settle(list(self._leaving))
+        with self._surviving("return a task whose note has failed"):
+            self._try_each(self._return_unless_held, list(self._failed_notes))
         for (worker, beat), misses in self._misses.items():
             if misses > CHECKS:
                 with self._surviving("return the tasks of a dead worker"):
                     self._recover(worker, beat)
+
+    def _return_unless_held(self, tag: str) -> None:
+        if tag not in self._held and tag not in self._leaving:
+            self._store.give_back(tag, self._worker, NEXT)
 
     def _renew(self) -> None:
         try:
