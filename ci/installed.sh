@@ -18,6 +18,7 @@ eraft=$work/venv/bin/eraft
 "$eraft" --version
 "$eraft" learn --text buckets
 "$eraft" deploy-file eraft.service | grep ExecStart
+"$eraft" celery-file | grep "def configure"
 "$eraft" sidekiq-fetch | grep "class Fetch"
 ERAFT_IMPL=cython "$eraft" cluster start --dir "$work/cluster" --nodes 1 --groups 1 --replicas 1
 "$eraft" cluster status --dir "$work/cluster"

@@ -151,7 +151,7 @@ def test_only_tokens_give_dramatiq_the_jobs_of_a_lost_reply(tmp_path: Path, rout
 @pytest.mark.parametrize(
     ("name", "kind", "fault"),
     [
-        ("celery", "retried", "break_connections"),
+        ("celery-stock", "retried", "break_connections"),
         ("celery-native-chords", "chord", "break_connections"),
         ("dramatiq", "retried", "refuse_pushes"),
     ],
