@@ -82,6 +82,8 @@ def test_dead_jobs_are_reported_shown_and_requeued_by_their_ids(site: Site) -> N
         assert site.queues("requeue", "mail", job_id).stdout == "requeued 1 job\n"
     again = site.queues("requeue", "mail", "c-3")
     assert (again.returncode, "no dead job has the id" in again.stderr) == (1, True)
+    mistaken = site.queues("requeue", "mail", "--library", "rq", "--database", site.database)
+    assert (mistaken.returncode, "no queue" in mistaken.stderr) == (1, True)
     rest = site.queues("requeue", "mail", "--json")
     assert (rest.returncode, json.loads(rest.stdout)) == (0, {"requeued": 1, "left": 0})
     assert site.client.rpop("mail", 9) == list(jobs)

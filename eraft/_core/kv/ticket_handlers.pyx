@@ -307,7 +307,8 @@ cdef int _issue(Key key, TicketIndex index, tuple front, serial, Call call) exce
 
 cdef int _check_marked(Key key, TicketIndex index, Ticket ticket) except -1:
     """Raise SlowPath if the end of a ticket without its note may have to mark its queue."""
-    if _get_field(key, ticket.call.marks_key, ticket.queue) is None and is_task(index.reply(ticket)):
+    cdef bytes mark = _get_field(key, ticket.call.marks_key, ticket.queue)
+    if mark is None and is_task(index.reply(ticket)):
         raise SlowPath
     return 0
 

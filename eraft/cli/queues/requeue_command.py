@@ -29,7 +29,11 @@ from eraft.tools.cluster_client.status_report import Status
 from eraft.tools.failures import CommandFailed, if_interrupted
 
 _MIN_HANDLE_CHARS: Final = 7
-_RIGHTS: Final = "; docs/reference/queues.md#rights names the rights that a requeue needs"
+_ADVICE: Final = {
+    "NOPERM": "; docs/reference/queues.md#rights names the rights that a requeue needs",
+    "NOAUTH": "; a requeue uses a client port, so give --user and --password-file",
+}
+"""By the code of an error."""
 _SET_ASIDE_MEANWHILE: Final = "set aside meanwhile"
 
 
@@ -41,6 +45,8 @@ def run(args: argparse.Namespace) -> int:
     if args.database and not standalone:
         raise ConfigError("--database: in cluster mode there is only database 0")
     described = lookup.chosen(nodes, args)
+    if args.library and not described:
+        raise CommandFailed(lookup.not_known(args))
     # A dead list may be too new for the samples, or one of too many. Its key is enough.
     queue = _queue_id(described) if described else unknown.refilled_by(args.queue, None)
     database = described["database"] if described else args.database or 0
@@ -78,7 +84,7 @@ def _call(client: KeyClient, command: Command) -> admin.Reply:
     try:
         return client.call(command)
     except admin.Refused as error:
-        advice = _RIGHTS if "NOPERM" in str(error) else ""
+        advice = "".join(it for code, it in _ADVICE.items() if code in str(error))
         raise Refusal(f"{error}{advice}") from error
 
 
@@ -90,7 +96,8 @@ def _with_id(jobs: list[DeadJob], wanted: str) -> list[DeadJob]:
         found = [it for it in jobs if it.sha1.startswith(wanted)]
     shown = quoting.shown(os.fsencode(wanted))
     if not found:
-        raise CommandFailed(f"no dead job has the id {shown}: it may have been requeued already")
+        advice = "give a whole id, or seven digits of a SHA-1; or it was requeued already"
+        raise CommandFailed(f"no dead job has the id {shown}: {advice}")
     if len({it.sha1 for it in found}) > 1:
         raise ConfigError(f"the SHA-1 of several dead jobs begins with {shown}: give more digits")
     return found
