@@ -7,11 +7,12 @@ import pytest
 from eraft import limits
 from eraft._impl import hashing
 from eraft.node.tickets import ticket_frames
+from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.tickets import calls, dead_lists, notes, return_counts
 from eraft.shardkv.tickets.messages import Cause, Head
 from tests.jobs.payloads import tag, tagged_celery
-from tests.shardkv.group import Group
-from tests.shardkv.ticket_front import TAG, Front
+from tests.shardkv.group import Group, encode
+from tests.shardkv.ticket_front import TAG, Front, words
 
 LARGE = b"x" * limits.COUNTED_JOB_BYTES
 DEAD, REASONS, COUNTS = (TAG + it for it in (b"eraft:dead:a", b"eraft:reasons:a", b"eraft:returns"))
@@ -81,6 +82,15 @@ def test_the_receipt_for_an_equal_element_resets_the_count(front, confirmed, is_
     assert front.execute("EXISTS", DEAD) == is_dead
 
 
+def test_a_receipt_resets_the_count_also_at_a_replica_that_has_restarted(front):
+    front.execute("RPUSH", TAG + b"a", LARGE)
+    fail(front, "BLPOP $a 0", 1)
+    front.send("BLPOP $a 0")
+    front.state_machine = ShardStateMachine(front.rows)
+    front.send(done=[front.serial])
+    assert front.execute("EXISTS", COUNTS) == 0
+
+
 @pytest.mark.parametrize(("size", "cause"), [(0, Cause.UNNOTED), (len(LARGE), Cause.UNREAD)])
 def test_a_note_resets_the_count(front, size, cause):
     front.run("HSET $eraft:notes a 1")
@@ -131,6 +141,12 @@ def test_a_job_keeps_returning_if_no_client_could_name_its_dead_list(front):
     front.execute("RPUSH", TAG + name.encode(), LARGE)
     fail(front, f"BLPOP ${name} 0", 5)
     assert front.run(f"LLEN ${name}") == [1]
+
+
+def test_each_job_in_a_dead_list_keeps_its_record(front):
+    front.execute("RPUSH", TAG + b"a", LARGE, LARGE + b"y")
+    fail(front, "BLPOP $a 0", 6)
+    assert front.run("LLEN $eraft:dead:a", "HLEN $eraft:reasons:a") == [2, 2]
 
 
 def test_the_records_of_a_deleted_dead_list_go_with_the_next_job(front):
@@ -185,6 +201,29 @@ def test_a_new_mark_replaces_another_one_at_the_limit(monkeypatch, front):
         front.send(f"BRPOP ${queue} 0")
         front.execute("HSET", TAG + b"unacked", tag(number), b"[%b]" % tagged_celery(number))
     assert front.run("HLEN $eraft:notes", "HGET $eraft:notes e") == [3, b"1"]
+
+
+def test_a_priority_of_a_queue_with_notes_is_not_marked_as_one_without(front):
+    front.run("HSET $eraft:notes a 1")
+    front.execute("RPUSH", TAG + b"a3", tagged_celery(1))
+    front.send("BRPOP $a $a3 0")
+    front.send(done=[front.serial])
+    assert front.run("HGET $eraft:notes a3") == [None]
+
+
+def test_a_mark_that_was_read_within_an_entry_does_not_hide_the_rest_of_that_entry(front):
+    others = " ".join(f"queue-{it} 1" for it in range(1000))  # so no mark is in the hash's own row
+    front.run(f"HSET $eraft:notes {others}")
+    front.execute("RPUSH", TAG + b"a", tagged_celery(1))
+    front.send("BRPOP $a 0")
+    machine, ticket = front.state_machine, front.tickets[1]
+    writes = (words(f"HSET $eraft:notes a {it}") for it in (0, 1))
+    machine.begin(front.index + 1, encode(front.wall_ms, *writes))
+    front.rows.partial = not machine.execute([], 1)
+    assert not machine.tickets.marks.is_held(ticket)
+    while front.rows.partial:
+        front.rows.partial = not machine.execute([], 1)
+    assert machine.tickets.marks.is_held(ticket)
 
 
 def test_a_backup_has_an_unnoted_task_in_its_queue_and_a_noted_one_only_in_unacked(front):

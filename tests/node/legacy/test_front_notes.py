@@ -310,6 +310,16 @@ def test_a_job_keeps_its_protection_across_the_end_of_the_upgrade(
     assert not any(it.relays.on_written for it in world.nodes.values())
 
 
+def test_a_front_looks_for_an_awaited_note_long_after_the_upgrade(world, ask, worker):
+    world.send_admin(FRONT, "META", "UPGRADE", PROTOCOL)
+    world.until(lambda: shard_of(world).rows.max_returns)
+    pass_time(world, LINGER_S + 1)
+    worker.note(2)
+    worker.pops.hang_up()
+    until_returned(world)
+    assert ask("LLEN q") == replies(0)
+
+
 def test_no_return_is_counted_before_the_end_of_the_upgrade(world, ask, worker):
     worker.pops.hang_up()
     until_returned(world)

@@ -4,12 +4,22 @@ import json
 
 import pytest
 
-from eraft import limits
+from eraft import features, limits
+from eraft.node.relay.relay_frames import decode_command
+from eraft.shardkv.tickets.messages import BACK_AT, decode_serials, split_cause
 from eraft.shardkv.urgency import Urgency
 from tests.jobs.payloads import tagged_celery
 from tests.node.relay.fronts import answer, leader_of, replies, shard_of
 from tests.node.tickets.celery_workers import pop_first
-from tests.node.tickets.workers import FRONT, PRODUCER, Socket, pass_time, until_returned
+from tests.node.tickets.workers import (
+    FRONT,
+    PRODUCER,
+    Socket,
+    mute,
+    pass_time,
+    standalone,
+    until_returned,
+)
 from tests.sim.conversation import encoded
 
 pytestmark = pytest.mark.slow
@@ -22,14 +32,14 @@ def set_max_returns(world, ask, count):
     world.until(lambda: shard_of(world).rows.max_returns == count)
 
 
-def begin_to_read(world, acknowledged_bytes, is_sent=True):
+def begin_to_read(world, acknowledged_bytes, is_sent=True, earlier_bytes=0):
     """Return a worker whose machine has acknowledged only the start of its reply."""
     worker = world.connect(FRONT)
-    socket = worker.client.session.socket = Socket(written_bytes=0)
+    socket = worker.client.session.socket = Socket(earlier_bytes, earlier_bytes)
 
     def on_written():
-        socket.written_bytes = len(LARGE)
-        socket.acknowledged_bytes = acknowledged_bytes
+        socket.written_bytes = earlier_bytes + len(LARGE)
+        socket.acknowledged_bytes = earlier_bytes + acknowledged_bytes
 
     worker.on_written = on_written
     if not is_sent:
@@ -82,6 +92,24 @@ def test_an_unread_job_counts_only_if_a_part_has_arrived(
     assert ask("LLEN q", "HLEN eraft:returns") == replies(1, acknowledged_bytes)
 
 
+def test_earlier_replies_of_a_connection_are_no_part_of_an_unread_job(world, ask):
+    ask(encoded(b"LPUSH", b"q", LARGE))
+    begin_to_read(world, 0, earlier_bytes=100).hang_up()
+    until_returned(world)
+    assert ask("LLEN q", "EXISTS eraft:returns") == replies(1, 0)
+
+
+def test_a_front_names_no_cause_while_a_replica_could_take_it_for_another_ticket():
+    world = standalone(protocol=features.COUNTED_RETURNS - 1)
+    answer(world, world.connect(PRODUCER), encoded(b"LPUSH", b"q", LARGE))
+    worker = begin_to_read(world, 1)
+    sent = mute(world)
+    worker.hang_up()
+    world.until(lambda: sent)
+    [back] = decode_serials(decode_command(sent[0][1])[BACK_AT])
+    assert split_cause(back) == (back, None)
+
+
 @pytest.mark.parametrize("is_sent", [False, True], ids=["in the node", "in the kernel"])
 @pytest.mark.parametrize("fault", ["crash", "freeze", "stop"])
 def test_an_unread_job_does_not_count_if_its_front_fails(world, ask, fault, is_sent):
@@ -116,6 +144,17 @@ def test_a_missing_note_does_not_count_after_a_freeze_of_the_front(world, ask, t
     assert ask("LLEN q", "EXISTS eraft:returns") == replies(1, 0)
 
 
+def test_a_missing_note_counts_if_the_front_has_frozen_only_before_the_pop(world, ask):
+    world.paused.add(FRONT)
+    pass_time(world, limits.TICKET_STALL_S + 1)
+    world.paused.discard(FRONT)
+    pass_time(world, 1)
+    ask(encoded(b"LPUSH", b"q", tagged_celery(1)))
+    pop_first(world).hang_up()
+    until_returned(world)
+    assert ask("LLEN q", "HLEN eraft:returns") == replies(1, 1)
+
+
 def test_the_token_of_a_semaphore_is_never_set_aside(world, ask):
     set_max_returns(world, ask, 1)
     ask("LPUSH q token")
@@ -135,6 +174,16 @@ def test_a_missing_note_does_not_count_while_the_group_refuses_notes(world, ask,
     pops.hang_up()
     until_returned(world)
     assert ask("LLEN q", "HLEN eraft:returns") == replies(1, counted)
+
+
+def test_a_leader_with_outdated_settings_keeps_the_limit_of_its_group(monkeypatch, world, ask):
+    authenticator = shard_of(world).host.authenticator
+    outdated = authenticator.copy
+    set_max_returns(world, ask, 25)
+    monkeypatch.setattr(authenticator, "_is_behind", lambda: True)
+    authenticator.copy, authenticator.behind = outdated, True
+    pass_time(world, 1)
+    assert shard_of(world).rows.max_returns == 25
 
 
 @pytest.mark.parametrize("value", ["0", "-1", "many"])

@@ -189,6 +189,17 @@ def test_a_note_for_one_of_two_copies_confirms_neither(world, ask, worker):
     assert ask("LLEN q", "LLEN other", "HGET eraft:notes other") == replies(1, 0, b"1")
 
 
+def test_a_copy_takes_its_note_once_the_older_copy_has_returned(world, ask, worker):
+    other = Worker(world)
+    other.take(2, b"other")
+    worker.pops.hang_up()
+    world.until(lambda: counts(world) == (0, 1))
+    other.note(2)
+    other.pops.hang_up()
+    until_no_tickets(world)
+    assert ask("LLEN q", "LLEN other") == replies(1, 0)
+
+
 def test_a_repeated_note_does_not_confirm_the_copy_in_another_queue(world, ask):
     first, second = Worker(world), Worker(world)
     first.take(1, b"other")
