@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import os
+import shutil
 import signal
 import time
 from collections.abc import Iterator
@@ -25,6 +27,7 @@ from tests.clients import celery_file
 from tests.clients.application import end_group
 from tests.clients.celery_workers import BREAK_A_DECLARATION, CHECKS, LEASE_S, App
 from tests.clients.guide import skipping
+from tests.clients.library import HERE
 from tests.cluster.nodes import running
 from tests.docs.pages import blocks
 
@@ -285,6 +288,36 @@ def test_a_running_task_outlives_the_workers_connections(app: App, pool: str) ->
     assert app.events("began") == app.events("done") == ["a"]
 
 
+@pytest.mark.parametrize("pool", ["prefork", "gevent"])
+def test_a_task_that_celery_cancels_is_neither_lost_nor_blamed(app: App, pool: str) -> None:
+    app.start_stalled(pool, worker_cancel_long_running_tasks_on_connection_loss=True)
+    app.client.execute_command("CLIENT KILL USER app")
+    app.await_events("began", 2)
+    (note,) = app.client.hvals("unacked")
+    assert "eraft_crashes" not in note
+    app.resume()
+    app.await_end("a")
+
+
+def test_a_task_that_celery_cannot_cancel_runs_once(app: App) -> None:
+    app.start_stalled("threads", worker_cancel_long_running_tasks_on_connection_loss=True)
+    app.client.execute_command("CLIENT KILL USER app")
+    wait_until(lambda: "Failed to cancel" in app.log(), "the pool refuses")
+    app.resume()
+    app.await_end("a")
+
+
+@pytest.mark.parametrize("pool", ["prefork", "gevent"])
+def test_a_cold_shutdown_returns_the_running_task(app: App, pool: str) -> None:
+    worker = app.start_stalled(pool)
+    worker.send_signal(signal.SIGQUIT)
+    worker.wait(WAIT_S)
+    assert not [it for it in app.client.lrange("celery", 0, -1) if "eraft_crashes" in it]
+    app.resume()
+    app.start()
+    app.await_end("a")
+
+
 def test_a_task_that_ends_while_its_worker_reconnects_runs_once(app: App) -> None:
     app.start_stalled("threads", result_backend=None)
     app.client.execute_command("ACL SETUSER app off")
@@ -395,6 +428,15 @@ def test_the_lease_holds_after_a_failover_among_the_sentinels(tmp_path: Path) ->
             app.await_end("a", "b")
 
 
+@pytest.mark.parametrize(
+    "race", ["stock_note_during_a_return", "pop_during_a_repeated_return", "long_recovery"]
+)
+def test_a_race_of_the_lease_thread_harms_no_task(app: App, race: str) -> None:
+    shutil.copy(HERE / "job_programs/celery_races.py", app.directory)
+    result = app.run(f"import celery_races; celery_races.{race}()")
+    assert result.returncode == 0, result.stderr
+
+
 # Tasks that crash
 
 
@@ -470,6 +512,21 @@ def test_a_task_that_exits_is_set_aside(app: App, pool: str) -> None:
     app.start(pool)
     await_dead(app)
     assert app.events("began") == ["exits"] * 3
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [{"headers": {"task": "work"}}, {"body": base64.b64encode(b"[]").decode()}],
+    ids=["it reconnects", "it exits"],
+)
+def test_a_message_on_which_celery_fails_is_set_aside(app: App, damage: dict[str, Any]) -> None:
+    app.send("malformed", "a")
+    message = json.loads(app.client.rpop("celery"))
+    app.client.rpush("celery", json.dumps(message | damage))
+    supervise_until_dead(app)
+    app.start()
+    app.await_end("a")
+    assert len(dead(app)) == 1
 
 
 def test_a_task_that_requeues_itself_has_not_crashed(app: App) -> None:

@@ -285,12 +285,14 @@ class Store:
             redis.call("HSET", KEYS[1], ARGV[1], (string.gsub(owner, "^held", "started")))
         end
     """
-    # The removals come last, because a script that fails keeps its earlier writes.
+    # The removals come last, because a script that fails keeps its earlier writes. Without an
+    # element, only the owner goes: a note that has appeared meanwhile is that of a stock worker.
     _MOVE = """
         local unacked, index, owners, leases, list, reasons = unpack(KEYS)
         local tag, owner, worker, beat, push, element, record = unpack(ARGV)
         if redis.call("HGET", owners, tag) ~= owner then return 0 end
         if beat ~= "" and redis.call("HGET", leases, worker) ~= beat then return 0 end
+        if element == "" then return redis.call("HDEL", owners, tag) end
         local is_noted = redis.call("HEXISTS", unacked, tag)
         if is_noted == 1 then
             if reasons then redis.call("HSET", reasons, ARGV[8], record) end
@@ -471,6 +473,8 @@ class Lease:
         """The tags of notes that may be stored nevertheless: a frozen node does so much later."""
         self._misses: dict[tuple[str, bytes], int] = {}
         """By worker and number, how many checks in a row have seen that number."""
+        self._returning = threading.RLock()
+        """Keeps a task from being taken anew while another thread repeats its earlier return."""
         self._redated_s = 0.0
         self._ending = threading.Event()
         self._thread = threading.Thread(target=self._run, name="eraft lease", daemon=True)
@@ -504,8 +508,9 @@ class Lease:
         """Note a popped task through Celery's connection, which must end if that fails."""
         tag = message.delivery_tag
         owner = Owner("held", self._worker, queue_key)
-        self._leaving.pop(tag, None)
-        self._held[tag] = Held(message)
+        with self._returning:
+            self._leaving.pop(tag, None)
+            self._held[tag] = Held(message)
         try:
             store.note(message, owner, next(self._beats), self._date_s())
         except Exception as error:
@@ -563,7 +568,9 @@ class Lease:
         if way is None:
             self._store.remove(tag)
         else:
-            self._store.give_back(tag, self._worker, way)
+            with self._returning:
+                if self._leaving.get(tag) is way:
+                    self._store.give_back(tag, self._worker, way)
         if self._leaving.get(tag) is way:
             self._leaving.pop(tag, None)
 
@@ -582,11 +589,14 @@ class Lease:
         for (worker, beat), misses in self._misses.items():
             if misses > CHECKS:
                 with self._surviving("return the tasks of a dead worker"):
+                    # Several long recoveries in a row would outlast this worker's own lease.
+                    self._store.renew(self._worker, next(self._beats))
                     self._recover(worker, beat)
 
     def _return_unless_held(self, tag: str) -> None:
-        if tag not in self._held and tag not in self._leaving:
-            self._store.give_back(tag, self._worker, NEXT)
+        with self._returning:
+            if tag not in self._held and tag not in self._leaving:
+                self._store.give_back(tag, self._worker, NEXT)
 
     def _renew(self) -> None:
         try:
@@ -678,14 +688,26 @@ class LeasedQoS(redis_transport.QoS):
         """Return False for a broadcast, whose tasks come by pub/sub."""
         return queue not in self.channel._fanout_queues
 
-    def _mark_and_consume(self, queue: str, no_ack: bool, *args: Any, **kwargs: Any) -> Any:
+    def _mark_and_consume(
+        self, queue: str, no_ack: bool, callback: Any, *args: Any, **kwargs: Any
+    ) -> Any:
         if not no_ack and self._is_list(queue):
             keys = [self._key(queue, it) for it in self.channel.priority_steps]
             try:
                 Store(self.channel).mark(keys)
             except ResponseError as error:
                 logger.warning("The queue %r is not marked in eraft:notes: %s", queue, error)
-        return self._consume(queue, no_ack, *args, **kwargs)
+        return self._consume(queue, no_ack, partial(self._receive, callback), *args, **kwargs)
+
+    def _receive(self, callback: Any, message: Any) -> Any:
+        """Count a crash if Celery fails on a message. Each worker would reconnect or exit."""
+        try:
+            return callback(message)
+        except (RedisError, OperationalError, OSError):
+            raise  # an outage is not the message's fault
+        except Exception:
+            self._lease.blame(message)
+            raise
 
     def _remember_and_deliver(self, message: Any, queue: str) -> None:
         self._queue = queue
@@ -748,8 +770,20 @@ class LeasedRequest:
     """A mixin for Celery's requests, which tells the lease how a task has ended."""
 
     lease: Lease
+    is_cancelled = False
+    """Celery has such a flag too, but sets it only after the task may have ended."""
+
+    def cancel(self: Any, *args: Any, **kwargs: Any) -> None:
+        self.is_cancelled = True
+        try:
+            super().cancel(*args, **kwargs)  # type: ignore[misc]
+        except NotImplementedError:  # a thread cannot be killed, so the task goes on
+            self.is_cancelled = False
+            raise
 
     def acknowledge(self: Any) -> None:
+        if self.is_cancelled:  # gevent's pool reports a task that it has killed as a success
+            self.reject(requeue=True)
         if not self.acknowledged:
             self.lease.expect_finish(self.message)
         super().acknowledge()  # type: ignore[misc]
