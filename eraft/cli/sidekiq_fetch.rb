@@ -52,6 +52,7 @@ module Eraft
     end
 
     def retrieve_work
+      @lists.release # before any step can fail, or Throttling would take the last job for a throttled one
       queues = queues_cmd # Gems patch this method to pause or add queues.
       without_repeats do |conn|
         @lists.hold(queues) { (take(conn, queues) if queues.size > 1) || wait(conn, queues) }
@@ -297,7 +298,6 @@ module Eraft
 
     # Return the work that the block fetches from `queues`. The thread holds it until it fetches again, or ends.
     def hold(queues)
-      LOCK.synchronize { @held.delete(Thread.current) }
       # A registration lasts for GRACE_CHECKS at least, so no job enters a list that others have forgotten.
       register if (Time.now.to_f - @registered_s).abs > (GRACE_CHECKS - 1) * CHECK_S
       add(queues.reject { |queue| @keys.key?(queue) })
@@ -306,6 +306,10 @@ module Eraft
         @unheld.delete(work.job)
         @held[Thread.current] = work
       end
+    end
+
+    def release
+      LOCK.synchronize { @held.delete(Thread.current) }
     end
 
     # Return the work that this thread holds, if any.

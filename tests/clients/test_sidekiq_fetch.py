@@ -78,6 +78,24 @@ class Work
   sidekiq_throttle concurrency: {limit: 1}
 end
 """
+SHORT_OUTAGE = """
+Sidekiq::Throttled.singleton_class.prepend(Module.new do
+  def requeue_throttled(*)
+    return super unless once?("outage")
+    Thread.current[:is_cut_off] = true
+    raise RedisClient::ConnectionError
+  end
+end)
+RedisClient.prepend(Module.new do
+  def disable_reconnection
+    return super unless Thread.current[:is_cut_off]
+    Thread.current[:is_cut_off] = false
+    note("thread", "reconnects")
+    raise RedisClient::CannotConnectError
+  end
+end)
+"""
+"""Fails the push of a throttled job, and the next attempt of that thread to connect."""
 
 
 def payload(job: str, queue: str = "default", **more: object) -> str:
@@ -473,6 +491,18 @@ def test_a_throttled_job_survives_a_refused_push_and_a_crash(app: App) -> None:
     app.kill(victim)
     app.resume()
     app.start()
+    app.await_end("a", "b")
+
+
+@on_sidekiq_8
+def test_a_throttled_job_survives_a_short_outage(app: App) -> None:
+    app.install_plugins()
+    app.load(THROTTLE + SHORT_OUTAGE)
+    app.start_stalled()
+    app.touch("outage")
+    app.push("b")
+    app.await_events("reconnects", 1)
+    app.resume()
     app.await_end("a", "b")
 
 
