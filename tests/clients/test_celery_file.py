@@ -102,6 +102,7 @@ def test_the_lines_of_djangos_guide_work_inside_a_package(app: App) -> None:
     (lines,) = [it for it in blocks("guides/django.md", "python") if "eraft_celery" in it]
     package = app.directory / "shop"
     package.mkdir()
+    (app.directory / "ca.crt").touch()
     (app.directory / "eraft_celery.py").rename(package / "eraft_celery.py")
     (package / "settings.py").write_text("CELERY_TASK_ACKS_LATE = False")
     start = "import os\nfrom celery import Celery\napp = Celery()\n"
@@ -116,9 +117,29 @@ def test_the_lines_of_djangos_guide_work_inside_a_package(app: App) -> None:
 
 
 def test_a_result_backend_elsewhere_gets_no_settings_of_eraft(app: App) -> None:
+    (app.directory / "ca.crt").touch()
     code = "app.conf.result_backend = 'redis://other'\neraft_celery.configure(app, ca='ca.crt')"
     names = ("broker_url", "result_backend", "redis_backend_use_ssl")
     assert settings_of(app, code, *names) == ["rediss://127.0.0.1:6379/0", "redis://other", None]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error"),
+    [
+        ("nodes=[]", "give either nodes"),
+        ("nodes=['a:1'], address='b:2'", "give either nodes"),
+        ("nodes=['']", "'' is not HOST:PORT"),
+        ("address=''", "'' is not HOST:PORT"),
+        ("address='redis://a:1'", "'redis://a:1' is not HOST:PORT"),
+        ("ca='none.crt'", "ca: there is no file 'none.crt'"),
+        ("ca=''", "ca: there is no file ''"),
+        ("database='x'", "database: 'x' is not the number"),
+    ],
+)
+def test_a_wrong_argument_is_named(app: App, arguments: str, error: str) -> None:
+    start = "import eraft_celery\nfrom celery import Celery\n"
+    result = app.run(f"{start}eraft_celery.configure(Celery(), {arguments})")
+    assert f"ValueError: {error}" in result.stderr
 
 
 def test_a_broker_url_that_overrides_the_nodes_is_pointed_out(app: App) -> None:

@@ -24,6 +24,8 @@ import hashlib
 import itertools
 import json
 import logging
+import os
+import re
 import socket
 import threading
 import time
@@ -79,11 +81,11 @@ logger = logging.getLogger("eraft_celery")
 def configure(
     app: Any,
     *,
-    nodes: Sequence[str] = (),
-    address: str = "",
+    nodes: Sequence[str] | None = None,
+    address: str | None = None,
     username: str = "",
     password: str = "",
-    ca: str = "",
+    ca: str | None = None,
     database: int = 0,
     timeout_s: float = 70,
     lease_s: float = 60,
@@ -99,12 +101,15 @@ def configure(
         lease_s: How long a worker may be silent before it loses its tasks. Give all workers
             the same value.
     """
-    if isinstance(nodes, str) or (nodes and address):
-        raise ValueError("give either nodes=[HOST:PORT, ...] or address=HOST:PORT")
+    _check_addresses(nodes, address)
+    if ca is not None and not os.path.isfile(ca):
+        raise ValueError(f"ca: there is no file {ca!r}")
+    if not isinstance(database, int) or database < 0:
+        raise ValueError(f"database: {database!r} is not the number of a database")
     if lease_s <= 0:
         raise ValueError("lease_s must be positive")
     _warn_of_untested_versions()
-    server = _Server(nodes, address, username, password, ca, database)
+    server = _Server(nodes or (), address or "", username, password, ca or "", database)
 
     def add_settings(source: Any, **_: Any) -> None:
         _add_settings(source, server, timeout_s)
@@ -116,6 +121,15 @@ def configure(
     app.eraft_lease_s = lease_s
     app.steps["consumer"].add(LeaseStep)
     signals.task_prerun.connect(_record_start)
+
+
+def _check_addresses(nodes: Sequence[str] | None, address: str | None) -> None:
+    """Refuse an empty setting too, which would otherwise send the tasks to a local Redis."""
+    if nodes is not None and (isinstance(nodes, str) or not nodes or address is not None):
+        raise ValueError("give either nodes=[HOST:PORT, ...] or address=HOST:PORT")
+    for each in (nodes or ()) if address is None else [address]:
+        if not re.fullmatch(r"[^\s/@;]+:\d+", each):
+            raise ValueError(f"{each!r} is not HOST:PORT")
 
 
 def _warn_of_untested_versions() -> None:
