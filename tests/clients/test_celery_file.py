@@ -435,7 +435,7 @@ def test_the_lease_holds_after_a_failover_among_the_sentinels(tmp_path: Path) ->
     with running(tmp_path / "cluster", *flags) as cluster:
         nodes = {cluster.node(it)["client"]: it for it in cluster.names()}
         with App(tmp_path, cluster.node("n1")["client"]) as app:
-            app.arguments |= {"address": "", "nodes": list(nodes), "lease_s": 4 * LEASE_S}
+            app.arguments |= {"address": None, "nodes": list(nodes), "lease_s": 4 * LEASE_S}
             worker = app.start_stalled(concurrency=2)
             master = "{}:{}".format(*app.client.sentinel_get_master_addr_by_name("mymaster"))
             cluster.do("kill", nodes[master])
