@@ -8,6 +8,9 @@ A worker's connections can be at different nodes. So a node tells all others of 
 did not expect. A NOTED frame has a u8 database, and then a line for each note: its tag and its key.
 If a frame is lost, its tasks may run twice.
 
+A requeued task keeps its tag, so late news of its earlier note must not confirm it. Only a command
+that began after its delivery counts. A frame cannot prove that, so the front reads the note itself.
+
 Some consumers write no notes. So a front waits for a note only if an earlier task of the connection
 got one. It also *presumes* one if the connection pops as a worker does, but then returns the task
 only if another node may have failed that note.
@@ -20,19 +23,23 @@ from collections.abc import Callable, Sequence
 from math import inf
 from typing import Any, Final
 
-from eraft import features, limits
+from eraft import databases, features, limits
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
+from eraft.node.relay.relay_frames import READS
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.router import Router
 from eraft.node.tickets.graces import Grace, Verdict
+from eraft.node.turn import Turn
 from eraft.shardkv.transactions import split
 
 PRESUMED_RETURNS = 10
 """How often one front returns a task for a presumed note."""
 RETURNED_TASKS = 4096
 """For so many tasks, a front remembers those returns."""
+NOTE_READS = 16
+"""How often a front reads the note of one delivery, however many frames name its tag."""
 LINGER_S = 10.0
 """For so long after the upgrade, a node still looks for the notes of tasks from before it."""
 NOTE_KEY_BYTES: Final = 4096
@@ -56,6 +63,8 @@ class Note:
     def __init__(self, notes: FrontNotes, grace: Grace, tag: bytes, reply: list[bytes]) -> None:
         self._notes = notes
         self.grace = grace
+        self.replies = grace.connection().replies
+        """The relay counts a read of the note as a command of this worker."""
         self.name = grace.database, tag
         self.task = self.name, reply[0]
         """An exchange puts the same tag into each of its queues, so this has the queue too."""
@@ -66,6 +75,7 @@ class Note:
         """How often the task had returned for a presumed note when it was delivered."""
         self.is_presumed = False
         self.is_stored = False
+        self.reads = 0
 
     def judge(self) -> Verdict:
         """Return the verdict on a task that has arrived, and whose worker was not turned away."""
@@ -75,6 +85,26 @@ class Note:
         """Called when the grace of the task ends."""
         if not self.is_stored:
             self._notes.remove(self)
+
+
+class _Read:
+    """The waiter for the HEXISTS by which a front looks for the note of a requeued task."""
+
+    count = 1
+
+    def __init__(self, notes: FrontNotes, note: Note, turn: Turn) -> None:
+        self.queue = note.replies
+        self.deadline_s = turn.now_s + turn.answer_s
+        self._notes = notes
+        self._name = note.name
+        self._began_s = turn.now_s
+
+    def resolve(self, replies: list[Any], start: int) -> None:
+        if replies[start] == 1:
+            self._notes.on_stored(self._name, self._began_s)
+
+    def fail(self, _error: resp.ReplyError) -> None:
+        """Leave the note missing, as after a lost frame."""
 
 
 class FrontNotes:
@@ -183,7 +213,7 @@ class FrontNotes:
         unexpected = [
             tag + key
             for key, tag in _NOTE.findall(commands)
-            if not self._on_stored((database, tag), began_s)
+            if not self.on_stored((database, tag), began_s)
         ]
         if unexpected:
             self._share(bytes([database]) + b"\n".join(unexpected))
@@ -199,14 +229,20 @@ class FrontNotes:
         for line in body[1:].split(b"\n"):
             if not 0 <= len(line) - TAG_BYTES <= NOTE_KEY_BYTES:
                 raise ProtocolError(f"a line in a frame of notes cannot have {len(line)} bytes")
-            self._on_stored((body[0], line[:TAG_BYTES]), -inf)
+            name = body[0], line[:TAG_BYTES]
+            if name in self.awaited and not self.on_stored(name, -inf):
+                self._read(self.awaited[name][0], line[TAG_BYTES:])
 
-    def _on_stored(self, name: tuple[int, bytes], since_s: float) -> bool:
-        """Take a note that existed at `since_s` or later; return whether a task here awaited it.
+    def _read(self, note: Note, key: bytes) -> None:
+        note.reads += 1
+        if note.reads <= NOTE_READS:
+            database, tag = note.name
+            prefix = databases.TAGS[database]  # text in a value can look like a note of any key
+            command = [b"HEXISTS", prefix + key.removeprefix(prefix), tag]
+            self._relays.queue(database, READS).add(command, _Read(self, note, self._turn))
 
-        Late news of its earlier note must not confirm a requeued task. A frame has no time, so such
-        a task stays unconfirmed until its worker pops again.
-        """
+    def on_stored(self, name: tuple[int, bytes], since_s: float) -> bool:
+        """Take a note that existed at `since_s` or later; return whether a task here awaited it."""
         for note in self.awaited.get(name, ()):
             note.grace.client.notes_jobs = True
             if note.delivered_s <= since_s or not note.is_requeued:

@@ -113,6 +113,10 @@ class Grace:
         """Whether the kernel has the reply."""
         return self.end_bytes >= 0
 
+    def connection(self) -> ConnectedClient:
+        """Return the connection of the client, which must not have hung up."""
+        return self._graces.clients[self._client_id]
+
     def on_receipt(self, is_sent: bool) -> None:
         """Called with True when the kernel has the reply, or with False if it never will."""
         if self._is_closed:

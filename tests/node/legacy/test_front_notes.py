@@ -7,7 +7,7 @@ import pytest
 from eraft import features, limits
 from eraft._impl import frames, resp
 from eraft.errors import ProtocolError
-from eraft.node.legacy.front_notes import LINGER_S, NOTE_KEY_BYTES
+from eraft.node.legacy.front_notes import LINGER_S, NOTE_KEY_BYTES, NOTE_READS
 from eraft.types import PROTOCOL
 from tests.jobs.payloads import tag, tagged_celery
 from tests.node.relay.fronts import (
@@ -201,8 +201,19 @@ def test_late_news_of_a_note_does_not_confirm_its_requeued_job(
     pass_time(world, 1)
     worker.pops.hang_up()
     until_returned(world)
-    is_confirmed = is_noted_again and is_here  # a frame cannot say which note it means
-    assert ask("LRANGE q 0 -1") == replies([] if is_confirmed else [job])
+    assert ask("LRANGE q 0 -1") == replies([] if is_noted_again else [job])
+
+
+@pytest.mark.parametrize("key", [b"unacked", b"{app}:taken", b"{db0}unacked"])
+@pytest.mark.parametrize("database", [0, 13])
+def test_the_note_of_a_requeued_job_is_read_where_it_was_written(world, database, key):
+    worker = Worker(world, PRODUCER)
+    for it in (worker.pops, worker.writes):
+        answer(world, it, f"SELECT {database}")
+    worker.take(1), worker.note(1), worker.take(2, redelivered=True)
+    answer(world, worker.writes, "MULTI", note(2, key), "EXEC")
+    pass_time(world, 1)
+    assert not world.nodes[FRONT].service.tickets.graces
 
 
 def test_a_note_within_a_value_does_not_confirm_a_requeued_job(world, split):
@@ -213,10 +224,21 @@ def test_a_note_within_a_value_does_not_confirm_a_requeued_job(world, split):
     assert counts(world) == (0, 1)
 
 
-def test_news_of_a_requeued_jobs_note_lets_the_next_job_be_awaited(world):
+@pytest.mark.parametrize(("redelivered", "reads"), [(False, 0), (True, NOTE_READS)])
+def test_only_requeued_jobs_cost_reads_and_only_so_many(world, split, redelivered, reads):
+    split.take(3, redelivered=redelivered)
+    sent = intercept(world, FRONT, frames.RELAY)
+    answer(world, split.writes, encoded(b"SET", b"comment", note(3) * 2 * NOTE_READS))
+    world.settle()
+    assert sum(body.count(b"HEXISTS") for _, body in sent) == reads
+
+
+def test_the_next_job_is_awaited_before_the_first_note_is_read(world):
     worker = Worker(world, PRODUCER)
     worker.take(1, redelivered=True)
+    intercept(world, FRONT, frames.RELAY)
     worker.note(1), worker.take(2)
+    release(world, FRONT)
     pass_time(world, STALL_S)
     assert counts(world) == (0, 1)
 
@@ -262,6 +284,40 @@ def test_a_note_that_is_awaited_here_is_not_told_with_the_rest_of_its_batch(worl
 def test_a_malformed_frame_of_notes_is_refused(world, body):
     with pytest.raises(ProtocolError, match="notes"):
         world.inbounds[FRONT].take(PRODUCER, frames.NOTED, body)
+
+
+def test_a_late_read_does_not_confirm_the_next_delivery(world, split):
+    split.note(3), split.take(3, redelivered=True)
+    late = intercept(world, leader_of(world), frames.RELAYED)
+    deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + tag(3) + b"unacked")
+    world.until(lambda: FRONT in dict(late))
+    release(world, leader_of(world))
+    world.tick()
+    split.take(3, redelivered=True)
+    deliver(world, leader_of(world), frames.RELAYED, FRONT, dict(late)[FRONT])
+    pass_time(world, 1)
+    assert counts(world) == (0, 1)
+
+
+@pytest.mark.parametrize(("keys", "held"), [([b"text"], 1), ([b"none", b"unacked"], 0)])
+def test_each_read_goes_by_its_own_reply(world, split, keys, held):
+    answer(world, split.writes, "SET text a", note(3))
+    split.take(3, redelivered=True)
+    deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + b"\n".join(tag(3) + it for it in keys))
+    pass_time(world, 1)
+    assert counts(world) == (0, held)
+
+
+def test_a_failed_read_confirms_no_job(world, ask, split):
+    split.take(3, redelivered=True)
+    pass_time(world, 1)  # from now on, a stall alone does not return the job
+    intercept(world, FRONT, frames.RELAY)
+    deliver(world, PRODUCER, frames.NOTED, FRONT, b"\0" + tag(3) + b"unacked")
+    pass_time(world, world.nodes[FRONT].relays.turn.answer_s + 2)
+    release(world, FRONT)
+    split.pops.hang_up()
+    until_returned(world)
+    assert ask("LLEN q") == replies(1)
 
 
 def test_a_note_with_the_longest_key_is_shared(world, split):
