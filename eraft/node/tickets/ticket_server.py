@@ -13,6 +13,7 @@ from typing import Any
 
 from eraft import features, quoting
 from eraft._impl import resp
+from eraft.jobs.dead_jobs import in_words
 from eraft.node.commands.context import TicketCounts
 from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
@@ -22,7 +23,6 @@ from eraft.node.tickets.evictions import Evictions
 from eraft.node.tickets.ticket_frames import Head, Notice, TicketChannel
 from eraft.node.turn import Turn
 from eraft.shardkv.tickets import calls
-from eraft.shardkv.tickets.dead_lists import Reason
 from eraft.shardkv.tickets.messages import BACK_AT, CALLS_AT, LEAVE_AT, Answer, Cause
 from eraft.shardkv.tickets.return_counts import DeadJob
 from eraft.shardkv.transactions import ERROR
@@ -32,10 +32,6 @@ logger = logging.getLogger("eraft.node")
 
 LINGERING_CALLS = 32  # a message with more different calls is worth an entry of its own
 _ANSWER = Notice.ANSWER
-_REASONS = {
-    Reason.UNREAD: "its workers did not finish reading it",
-    Reason.UNNOTED: "its workers did not write it to `unacked`",
-}
 
 
 class _Led:
@@ -142,7 +138,7 @@ def _log_dead_job(job: DeadJob) -> None:
         job.database,
         quoting.shown(job.queue),
         quoting.counted(job.record.returns, "return"),
-        _REASONS[job.record.reason],
+        in_words([job.record.reason]),
     )
 
 

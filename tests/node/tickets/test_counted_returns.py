@@ -60,7 +60,7 @@ def test_a_task_that_is_never_noted_is_set_aside_after_ten_returns(world, ask, c
     record = json.loads(ask("HVALS eraft:reasons:q").splitlines()[-1])
     assert (record["reason"], record["returns"], record["command"]) == ("unnoted", 10, "RPUSH")
     [line] = [it for it in caplog.messages if "set aside" in it]
-    assert '"q" is set aside after 10 returns: its workers did not write it to `unacked`' in line
+    assert '"q" is set aside after 10 returns: workers of Celery popped the job, but never' in line
 
 
 def test_the_count_outlasts_leaders_and_fronts(world, ask):
