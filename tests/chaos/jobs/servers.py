@@ -76,7 +76,7 @@ class Harm(NamedTuple):
     context: AbstractContextManager[None]
     victim: str
     hits_clients: bool
-    """Whether the application has connections to the victim."""
+    """Whether the application has connections to the victim, or opens its new ones there."""
 
 
 class Nodes(ExitStack):
@@ -123,11 +123,23 @@ class Nodes(ExitStack):
         return Harm(FAULTS[fault](Target(cluster, victim, rng)), role, victim in own)
 
     def _own_nodes(self) -> list[ChaosNode]:
-        """Return the nodes that get the application's commands, the busiest one first."""
+        """Return the nodes that get the application's commands, the busiest one first.
+
+        The master is one of them even while it has no connection. RQ opens one there for each job,
+        and its worker can stay with an earlier master.
+        """
         counts = Counter(
             node for node, it in self.connections().values() if not it.startswith("sentinel")
         )
+        if counts and not self._is_balanced:
+            counts.setdefault(self._master(), 0)
         return [node for node, _ in counts.most_common()]
+
+    def _master(self) -> ChaosNode:
+        with self.connect() as client:
+            address = client.sentinel_master("mymaster", return_responses=True)["ip"]
+        addresses = self.network.addresses
+        return next(it for it in self._cluster.nodes if addresses[it.name] == address)
 
     def connections(self) -> dict[str, tuple[ChaosNode, str]]:
         """Return the node and the last command of each connection from the workers' host."""
