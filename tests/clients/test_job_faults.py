@@ -42,7 +42,8 @@ PLANNED = ("move", "rolling_restart")
 RECIPES = [(name, route) for name, it in GUIDED.items() for route in it.routes]
 REFUSING = ("cut_off", "lose_majority")
 """The faults in which a command fails although the guide's settings repeat it."""
-BEFORE_A_PUSH = ("failed as planned", "ran a task before its last one")
+WITHIN_A_CHAIN = "ran a task before its last one"
+BEFORE_A_PUSH = ("failed as planned", WITHIN_A_CHAIN)
 
 pytestmark = [pytest.mark.downloads, real]
 
@@ -68,11 +69,11 @@ def checked(report: Report) -> Report:
 
 
 def check_losses(report: Report) -> None:
-    """Allow only the loss that README names: a job has run, and its retry cannot be enqueued."""
+    """Allow only the loss that Celery's guide names: the next task of a chain cannot be sent."""
     refused = [it.batch for it in report.rounds if it.fault in REFUSING]
     for job in report.lost:
         assert report.scenario.library == "celery", job
-        assert last_event(report, job) in BEFORE_A_PUSH, job
+        assert last_event(report, job) == WITHIN_A_CHAIN, job
         assert any(job in report.journal.acknowledged[it] for it in refused), job
 
 
@@ -135,6 +136,12 @@ def test_only_the_library_can_recover_the_job_of_a_dead_worker(tmp_path: Path, n
     assert (len(report.lost), len(report.late)) == (0, 1)
 
 
+def test_huey_without_acks_loses_the_job_of_a_dead_worker_with_redis_too(tmp_path: Path) -> None:
+    scenario = Scenario("huey-without-acks", "redis", False)
+    report = tried_on_workers(tmp_path, scenario, Trial.kill_busy_workers)
+    assert [last_event(report, it) for it in report.lost] == ["stalled"]
+
+
 def test_huey_loses_no_task_when_consumers_die_during_faults(tmp_path: Path) -> None:
     plan = [it._replace(kills_worker=True) for it in (*PLAN[:2], *OUTAGES)]
     report = tried(tmp_path, guided("huey"), plan, 300)
@@ -154,6 +161,8 @@ def test_only_tokens_give_dramatiq_the_jobs_of_a_lost_reply(tmp_path: Path, rout
         ("celery-stock", "retried", "break_connections"),
         ("celery-native-chords", "chord", "break_connections"),
         ("dramatiq", "retried", "refuse_pushes"),
+        ("huey-without-acks", "retried", "lose_majority"),
+        ("huey-without-acks", "retried", "refuse_pushes"),
     ],
 )
 def test_a_job_whose_next_step_fails_is_lost_with_redis_too(tmp_path, name, kind, fault) -> None:

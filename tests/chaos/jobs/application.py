@@ -78,8 +78,10 @@ class Application(ExitStack):
     ) -> None:
         """`text` is the guide. The `prefixes` come before the commands of producer and workers."""
         super().__init__()
-        assert library.edit[0] in text, f"the guide has no {library.edit[0]!r}"
-        text = guide.with_addresses(text.replace(*library.edit), hosts)
+        for old, new in library.edits.items():
+            assert old in text, f"the guide has no {old!r}"
+            text = text.replace(old, new)
+        text = guide.with_addresses(text, hosts)
         shutil.copytree(PROGRAMS, directory, dirs_exist_ok=True)
         (directory / "failed").mkdir()
         guide.write_files(text, directory)

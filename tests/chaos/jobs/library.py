@@ -24,8 +24,8 @@ class Library:
     guide: str
     install: Callable[[Path], Mapping[str, str]]
     """Prepares an application's directory and returns its variables, or raises `Missing`."""
-    edit: tuple[str, str]
-    """A text of the guide and its replacement, with which the worker runs the jobs of a run."""
+    edits: Mapping[str, str]
+    """Texts of the guide and their replacements, with which the worker runs the jobs of a run."""
     producer: str
     kinds: tuple[str, ...]
     errors: str

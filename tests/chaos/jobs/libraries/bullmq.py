@@ -6,7 +6,7 @@ from tests.clients.guide import install_node
 LIBRARY = Library(
     guide="bullmq",
     install=install_node,
-    edit=("job.data.x + job.data.y", 'require("./journal.js").work(job.id)'),
+    edits={"job.data.x + job.data.y": 'require("./journal.js").work(job.id)'},
     producer="node bullmq_jobs.js",
     kinds=("plain", "scheduled", "retried", "flow"),
     errors=r"^\w*Error\b",

@@ -28,7 +28,7 @@ def _results(client: Redis, jobs: Sequence[str]) -> list[object]:
 STOCK = Library(
     guide="celery-stock",
     install=install_python,
-    edit=("--app tasks worker", "--app tasks worker --include celery_jobs"),
+    edits={"--app tasks worker": "--app tasks worker --include celery_jobs"},
     producer="python celery_jobs.py",
     kinds=("plain", "chained", "chord", "retried"),
     errors=r": (ERROR|CRITICAL)/|Connection to broker lost",
@@ -47,7 +47,7 @@ LIBRARY = replace(
 """With eraft's file. The run waits until the lease of a killed worker has really ended."""
 NATIVE_CHORDS = replace(
     STOCK,
-    edit=('f"{__name__}.PolledChords+{url}"', 'url\nimports = ["celery_jobs"]'),
+    edits={'f"{__name__}.PolledChords+{url}"': 'url\nimports = ["celery_jobs"]'},
     kinds=("chord",),
 )
 """With the chords that the guide advises against."""

@@ -20,7 +20,7 @@ def _message(client: Redis, key: str, message_id: bytes) -> bytes:
 LIBRARY = Library(
     guide="dramatiq",
     install=install_python,
-    edit=("$ dramatiq actors", "$ dramatiq dramatiq_jobs"),
+    edits={"$ dramatiq actors": "$ dramatiq dramatiq_jobs"},
     producer="python dramatiq_jobs.py",
     kinds=("plain", "scheduled", "retried"),
     errors=r"\[CRITICAL\]|due to a connection error",

@@ -1,5 +1,7 @@
 """huey in the runs of job libraries."""
 
+from dataclasses import replace
+
 from redis import Redis
 
 from tests.chaos.jobs.library import Library, backdate
@@ -13,7 +15,7 @@ def _end_leases(client: Redis) -> None:
 LIBRARY = Library(
     guide="huey",
     install=install_python,
-    edit=("tasks.huey", "huey_jobs.huey"),
+    edits={"tasks.huey": "huey_jobs.huey"},
     producer="python huey_jobs.py",
     kinds=("plain", "scheduled", "retried"),
     errors=r"^redis\.exceptions\.",
@@ -22,3 +24,9 @@ LIBRARY = Library(
     routes=("balancer",),
     pass_time=_end_leases,
 )
+WITHOUT_ACKS = replace(
+    LIBRARY,
+    edits={**LIBRARY.edits, ", acks=True": ""},
+    recovered=(),
+)
+"""With huey's default, in which a consumer pops a task and keeps no copy."""

@@ -21,7 +21,7 @@ def _pass_maintenance_interval(client: Redis) -> None:
 LIBRARY = Library(
     guide="rq",
     install=install_python,
-    edit=("$ rq worker", f"{_WORKER} default"),
+    edits={"$ rq worker": f"{_WORKER} default"},
     producer="python rq_jobs.py",
     kinds=("plain", "retried"),
     errors=r"^redis\.exceptions\.|could not connect to Redis|Redis connection timeout",
@@ -30,5 +30,5 @@ LIBRARY = Library(
     failed=("rq:failed:default",),
     pass_time=_pass_maintenance_interval,
 )
-TWO_QUEUES = replace(LIBRARY, edit=("$ rq worker", f"{_WORKER} high default"))
+TWO_QUEUES = replace(LIBRARY, edits={"$ rq worker": f"{_WORKER} high default"})
 """With several queues, RQ pops with BLPOP instead of BLMOVE."""

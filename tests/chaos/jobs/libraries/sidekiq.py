@@ -14,7 +14,7 @@ def _expire_heartbeats(client: Redis) -> None:
 LIBRARY = Library(
     guide="sidekiq",
     install=sidekiq.install,
-    edit=("--require ./jobs.rb", "--require ./sidekiq_jobs.rb"),
+    edits={"--require ./jobs.rb": "--require ./sidekiq_jobs.rb"},
     producer="ruby sidekiq_jobs.rb",
     kinds=("plain", "scheduled", "retried"),
     errors=r"RedisClient::\w+Error",
