@@ -12,10 +12,10 @@ from pathlib import Path
 from eraft.cli.arguments import Commands, add_command, add_json, add_value, positive
 from eraft.cli.flags.cluster_flags import runnable
 from eraft.cli.table.meta_operations import joined
+from eraft.metaserver.replica_placement import new_group
 from eraft.tools.failures import CommandFailed, if_interrupted
 from eraft.tools.supervisor.lifecycle import move_progress
 from eraft.tools.supervisor.lifecycle.member_changes import LEADER_S
-from eraft.tools.supervisor.lifecycle.replica_placement import new_group
 from eraft.tools.supervisor.local_cluster import cluster_file
 from eraft.tools.supervisor.local_cluster.cluster_file import Cluster
 from eraft.tools.supervisor.local_cluster.local_members import LocalMembers

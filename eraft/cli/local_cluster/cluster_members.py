@@ -9,9 +9,9 @@ from functools import partial
 from pathlib import Path
 
 from eraft.cli.arguments import Commands, add_command, add_json, add_timeout, add_value
+from eraft.metaserver.replica_placement import successor
 from eraft.tools.failures import CommandFailed, if_interrupted
 from eraft.tools.supervisor.lifecycle.member_changes import NEW_NODE
-from eraft.tools.supervisor.lifecycle.replica_placement import successor
 from eraft.tools.supervisor.local_cluster import cluster_file
 from eraft.tools.supervisor.local_cluster.local_members import LocalMembers
 

@@ -14,6 +14,7 @@ from eraft._impl import hashing
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.diagnosis.advice import buckets_to_move
 from eraft.errors import ConfigError, EraftError
+from eraft.metaserver.replica_placement import in_turn, wanted_replicas
 from eraft.net.ports.advertised import is_certified
 from eraft.node.disk.disk_budget import DiskBudget
 from eraft.node.options import NodeOptions
@@ -25,7 +26,6 @@ from eraft.tools.cluster_client.config_table import Table, databases, unregister
 from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.settings import node_settings
 from eraft.tools.supervisor.lifecycle import bootstrap, processes
-from eraft.tools.supervisor.lifecycle.replica_placement import in_turn, wanted_replicas
 from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes, free_ports
 from eraft.tools.supervisor.local_cluster.cluster_file import Cluster, GroupEntry, NodeEntry
 from eraft.tools.supervisor.local_cluster.free_ports import PORTS_BELOW

@@ -16,8 +16,8 @@ from typing import Annotated, TypeAlias, TypeVar
 from eraft import limits, schema
 from eraft.databases import CLUSTER
 from eraft.metaserver.parts import read_mode
+from eraft.metaserver.replica_placement import first_metaserver
 from eraft.schema import Codec, Reader, array, optional, whole
-from eraft.tools.supervisor.lifecycle.replica_placement import first_metaserver
 
 _K = TypeVar("_K")
 _V = TypeVar("_V")

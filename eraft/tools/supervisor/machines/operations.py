@@ -7,17 +7,17 @@ from itertools import chain
 from typing import Any
 
 from eraft.errors import ProtocolError
-from eraft.tools.cluster_client import config_table, credentials
-from eraft.tools.failures import CommandFailed
-from eraft.tools.supervisor.lifecycle import move_progress, processes
-from eraft.tools.supervisor.lifecycle.member_changes import Members, Target
-from eraft.tools.supervisor.lifecycle.replica_placement import (
+from eraft.metaserver.replica_placement import (
     Change,
     new_group,
     next_changes,
     successor,
     surplus,
 )
+from eraft.tools.cluster_client import config_table, credentials
+from eraft.tools.failures import CommandFailed
+from eraft.tools.supervisor.lifecycle import move_progress, processes
+from eraft.tools.supervisor.lifecycle.member_changes import Members, Target
 from eraft.tools.supervisor.machines import port
 from eraft.tools.supervisor.machines.up_settings import supervisor_of
 

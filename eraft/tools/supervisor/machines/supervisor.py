@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING, Any
 from eraft import limits
 from eraft.databases import CLUSTER
 from eraft.errors import ConfigError, EraftError, ProtocolError
+from eraft.metaserver.replica_placement import first_groups
 from eraft.quoting import counted
 from eraft.storage.directory import format_directory
 from eraft.tools.cluster_client import admin, config_table, credentials
 from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle import bootstrap
-from eraft.tools.supervisor.lifecycle.replica_placement import first_groups
 from eraft.tools.supervisor.machines import capacity, port, record
 from eraft.tools.supervisor.machines.agreement import (
     PLAN,

@@ -3,7 +3,7 @@
 from functools import partial
 
 from eraft.metaserver.operations import Join
-from eraft.tools.supervisor.lifecycle.replica_placement import Change, next_changes, successor
+from eraft.metaserver.replica_placement import Change, next_changes, successor
 from tests.tools.supervisor.machines.fake_cluster import Cluster
 
 

@@ -7,11 +7,10 @@ from typing import Any
 
 import orjson
 
-from eraft.metaserver import operations
+from eraft.metaserver import operations, replica_placement
 from eraft.metaserver.operations import Join, Open, Replicas, Settle
 from eraft.metaserver.table import ConfigTable
 from eraft.tools.failures import CommandFailed
-from eraft.tools.supervisor.lifecycle import replica_placement
 from eraft.tools.supervisor.lifecycle.member_changes import Members
 from tests.metaserver.conftest import Metaserver, register
 

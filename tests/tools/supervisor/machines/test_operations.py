@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from eraft.cli.machines import machine_command
-from eraft.tools.supervisor.lifecycle import member_changes, move_progress, replica_placement
+from eraft.metaserver import replica_placement
+from eraft.tools.supervisor.lifecycle import member_changes, move_progress
 from eraft.tools.supervisor.machines import operations
 from tests.tools.supervisor.machines.fake_cluster import Cluster
 

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from eraft.diagnosis.advice import vital
-from eraft.tools.supervisor.lifecycle import replica_placement
+from eraft.metaserver import replica_placement
 
 machines = st.lists(st.integers(1, 4), min_size=1, max_size=6)
 
