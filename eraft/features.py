@@ -57,3 +57,4 @@ SCANNED_SCORES: Final = 6  # ZSCAN prints them as Redis 7.4; a token may cache t
 SHARED_NOTES: Final = 6  # nodes tell of Celery's notes for jobs that others have delivered
 
 COUNTED_RETURNS: Final = 7  # groups see Celery's notes, count returns, and set jobs aside
+DRAINS: Final = 7  # the table has the drained machines, and the replicas that groups lack

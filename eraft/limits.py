@@ -342,6 +342,8 @@ MOVE_RANGES = 4 * 1024  # of buckets in one request of an operator
 LOAD_RANGES = 1024  # of buckets, for which an operator's request gives statistics
 GROUP_REPLICAS = 7
 GROUP_LEAVING = 2 * GROUP_REPLICAS  # all others after a recovery, and again after a second one
+# A machine has to be up for so long before it gets the replicas that groups lack since a drain.
+REPLENISH_AFTER_S = 30.0
 GROUP_WEIGHT = 1_000_000
 NAME_CHARS = 64
 HOST_CHARS = 255

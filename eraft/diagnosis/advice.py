@@ -8,6 +8,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from eraft.diagnosis.faults import Code, code_of
+from eraft.quoting import counted
 from eraft.types import METASERVER_GID
 
 BALANCE = "eraft machine balance"
@@ -60,6 +61,8 @@ class NodeState(NamedTuple):
     quarantined: tuple[tuple[int, str], ...] = ()
     """The groups whose replicas are quarantined there, each with the reason."""
     zone: str = ""
+    drained: bool = False
+    """Whether its machine is to have no replicas."""
 
     # Only `eraft status`, which asks every node, knows the rest.
     error: str = ""
@@ -181,6 +184,18 @@ def is_alone(node_ids: Collection[int], machines: Mapping[int, str]) -> bool:
 def more_replicas(gid: int, machines: Iterable[str]) -> str:
     """Return the command that gives a group more replicas."""
     return BALANCE if any(machines) else f"eraft meta replicas {gid} --add NODE_ID NODE_ID"
+
+
+def fewer_replicas(counts: Mapping[int, tuple[int, int]]) -> list[str]:
+    """Return a clause for the groups with equal `counts`: their replicas, and the wanted number."""
+    alike: dict[tuple[int, int], list[int]] = {}
+    for gid, both in sorted(counts.items()):
+        alike.setdefault(both, []).append(gid)
+    return [
+        f"{named_groups(gids)} {'has' if len(gids) == 1 else 'have'}"
+        f" {counted(count, 'replica')} instead of {wanted}"
+        for (count, wanted), gids in alike.items()
+    ]
 
 
 def count_buckets(ranges: Iterable[tuple[int, int]]) -> int:

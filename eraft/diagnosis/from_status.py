@@ -134,6 +134,7 @@ def node_state(node: Status) -> NodeState:
         bool(damage),
         quarantined,
         node.get("zone", ""),
+        drained=node.get("drained", False),
         error=node.get("error", ""),
         reached_by=tuple(node.get("connected_to", ())),
     )
@@ -178,5 +179,6 @@ def _group_state(group: Status) -> GroupState:
         in_use=not group["empty"],
         awaits_buckets=group["awaits_buckets"],
         serving=is_sound or group["serving"],
+        wanted_replicas=group.get("wanted_replicas", 0),
         vital={"zone": group["vital_zones"], "machine": group["vital_machines"]},
     )

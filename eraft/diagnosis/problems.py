@@ -31,6 +31,7 @@ CUT_OFF = ("cut off",)
 ALL_SERVED = "Everything is served"
 
 _ONLY_READ = "can only be read"
+_MORE_MACHINES = "No other machine is up to take replicas. Start one, or add one."
 
 ELECTION_S = 5.0
 """Within this time a group with a majority has elected a leader."""
@@ -91,6 +92,8 @@ class GroupState(NamedTuple):
     """Whether its leader, if it has one, serves already."""
     vital: Mapping[str, list[str]] | None = None
     """The zones and machines that it needs, if `voters` includes replicas that leave."""
+    wanted_replicas: int = 0
+    """How many replicas it should have; 0 stands for as many as it has."""
 
 
 class HangingMove(NamedTuple):
@@ -151,7 +154,9 @@ class Problem:
 
 def find(state: State) -> list[Problem]:
     """Return all problems, the worst first."""
-    silent = {node_id for node_id, node in state.nodes.items() if not node.up}
+    # An operator has drained a machine in order to switch it off.
+    off = {it for it, node in state.nodes.items() if node.drained and not node.up} - _used(state)
+    silent = {node_id for node_id, node in state.nodes.items() if not node.up} - off
     causes = _causes(state)
     told = causes[Cause.MISSING].node_ids if Cause.MISSING in causes else set()
     found = [
@@ -164,6 +169,8 @@ def find(state: State) -> list[Problem]:
         *_faulty(state),
         *_warned(state),
         *_moves(state),
+        *_drained(state),
+        *_lacking(state),
         *_badly_placed(state),
         *_at_stake(state, "zone", {it: node.zone for it, node in state.nodes.items()}),
         *_at_stake(state, "machine", _machines(state)),
@@ -447,6 +454,41 @@ def _moves(state: State) -> Iterator[Problem]:
         )
 
 
+def _drained(state: State) -> Iterator[Problem]:
+    """Yield the drained machines, each with the step that fits its state."""
+    used = _used(state)
+    for name in sorted({it.machine for it in state.nodes.values() if it.drained}):
+        nodes = {it: node for it, node in state.nodes.items() if node.machine == name}
+        if used & {*nodes}:
+            what = f"Machine {name} is drained, but groups still use it."
+            step = "If no drain is running, finish it", f"eraft machine drain {name}"
+        elif any(it.up for it in nodes.values()):
+            what = f"Machine {name} is drained."
+            step = "To give it replicas again", advice.BALANCE
+        else:
+            what = f"Machine {name} is drained, and does not answer."
+            step = "", ""
+        past = f"Machine {name} was drained"
+        yield Problem(Level.NOTE, what, "", *step, past=past, key=("drained", name))
+
+
+def _lacking(state: State) -> Iterator[Problem]:
+    """Yield the groups that drains have left with fewer replicas."""
+    counts = {
+        gid: (len(it.voters), it.wanted_replicas)
+        for gid, it in state.groups.items()
+        if not it.changing and len(it.voters) < it.wanted_replicas
+    }
+    for clause in advice.fewer_replicas(counts):
+        yield Problem(
+            Level.NOTE,
+            sentence(clause),
+            "eraft restores the number once a machine that is not drained has room.",
+            key=("lacking", clause),
+            shown=Shown.ON_REQUEST,
+        )
+
+
 def _badly_placed(state: State) -> Iterator[Problem]:
     """Yield the groups that a single failure could stop for good."""
     machines = _machines(state)
@@ -455,6 +497,7 @@ def _badly_placed(state: State) -> Iterator[Problem]:
     crowded = [gid for gid in stable if shared[gid]]
     alone = [gid for gid, it in stable.items() if len(it.voters) == 1 and len(machines) > 2]
     names = {*machines.values()} - {""}
+    running = {it: name for it, name in machines.items() if state.nodes[it].up}
     if crowded:
         name = capital(named_groups(crowded))
         where = listed("machine", {it for gid in crowded for it in shared[gid]})
@@ -462,8 +505,7 @@ def _badly_placed(state: State) -> Iterator[Problem]:
             Level.RISK,
             f"{name} {_verb(crowded, 'has', 'have')} several replicas on {where}.",
             "Replicas on one machine fail together.",
-            "Spread them" if len(names) > 1 else "Add machines, then spread them",
-            advice.BALANCE,
+            *_spreading(state, crowded, running),
             past=f"{name} had several replicas on one machine",
             key=("crowded",),
         )
@@ -473,11 +515,25 @@ def _badly_placed(state: State) -> Iterator[Problem]:
             Level.RISK,
             f"{name} {_verb(alone, 'has', 'have')} a single replica.",
             "If its node is lost, the data is lost.",
-            "Add replicas",
-            advice.more_replicas(alone[0], names),
+            *(
+                ("Add replicas", advice.more_replicas(alone[0], names))
+                if len({name or it for it, name in running.items()}) > 1
+                else (_MORE_MACHINES, "")
+            ),
             past=f"{name} had a single replica",
             key=("alone",),
         )
+
+
+def _spreading(state: State, gids: Sequence[int], running: Mapping[int, str]) -> tuple[str, str]:
+    """Return the step and the command for groups that have several replicas on one machine."""
+    machines = _machines(state)
+    used = [{machines.get(it) for it in state.groups[gid].voters} for gid in gids]
+    if any({*running.values()} - it for it in used):
+        return "Spread them", advice.BALANCE
+    if {*running.values()} < {*machines.values()}:
+        return _MORE_MACHINES, ""
+    return "Add machines, then spread them", advice.BALANCE
 
 
 def _at_stake(state: State, kind: str, places: Mapping[int, str]) -> Iterator[Problem]:
@@ -492,8 +548,13 @@ def _at_stake(state: State, kind: str, places: Mapping[int, str]) -> Iterator[Pr
         if not (group.changing or (kind == "machine" and is_told)):
             for name in group.vital[kind] if group.vital else advice.vital(voters, places):
                 stopped.setdefault(name, []).append(gid)
-    if kind == "machine":  # one that has no replicas yet is about to get its share
-        places = {it: places.get(it, "") for group in state.groups.values() for it in group.voters}
+    # A machine that has no replicas yet is about to get its share, and one that is off is no help.
+    used = _used(state)
+    places = {
+        it: name
+        for it, name in places.items()
+        if it in used or (kind == "zone" and state.nodes[it].up)
+    }
     for name, gids in sorted(stopped.items()):
         what = f"The loss of {kind} {name} would stop {named_groups(gids)}."
         if advice.has_three(places):
@@ -507,6 +568,11 @@ def _at_stake(state: State, kind: str, places: Mapping[int, str]) -> Iterator[Pr
 
 def _parts(state: State) -> str:
     return parts_of(STANDALONE if state.standalone else CLUSTER)
+
+
+def _used(state: State) -> set[int]:
+    """Return the nodes that have replicas."""
+    return {it for group in state.groups.values() for it in group.voters}
 
 
 def _machines(state: State) -> dict[int, str]:

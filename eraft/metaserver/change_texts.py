@@ -22,6 +22,9 @@ def _nodes(before: ConfigTable, after: ConfigTable) -> Iterator[str]:
             yield f"node {node_id} registers"
         elif old != new:
             yield f"node {node_id} has new addresses"
+    for machine in sorted({*before.drained} ^ {*after.drained}):
+        state = "drained" if machine in after.drained else "no longer drained"
+        yield f"machine {machine} is {state}"
 
 
 def _groups(before: ConfigTable, after: ConfigTable) -> Iterator[str]:
@@ -42,6 +45,8 @@ def _group(old: Group, new: Group) -> Iterator[str]:
     if new.origin and new.origin != old.origin:
         how = f"goes on from replica {new.origin} alone"
         yield "begins anew, without data" if new.begins_anew else how
+    if new.wanted_replicas and not old.wanted_replicas:
+        yield f"should have {new.wanted_replicas} replicas"
     known = {replica.replica_id for replica in old.members}
     yield from (f"{_named(it)} joins" for it in new.replicas if it.replica_id not in known)
     yield from (f"replica {it} has joined" for it in old.joining if it not in new.joining)

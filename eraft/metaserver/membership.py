@@ -9,7 +9,7 @@ from typing import Any, TypeAlias
 
 from eraft import limits
 from eraft.metaserver.operations import Forget, Replicas, Settle
-from eraft.metaserver.parts import Group
+from eraft.metaserver.parts import Group, Nodes
 from eraft.metaserver.table import ConfigTable
 from eraft.types import ReplicaAddress
 
@@ -46,7 +46,11 @@ def change(table: ConfigTable, wanted: Replicas) -> Outcome:
     dropped_ids = {replica.replica_id for replica in dropped}
     joining = tuple(replica_id for replica_id in group.joining if replica_id not in dropped_ids)
     group = replace(
-        group, replicas=kept + new, joining=joining + new_ids, leaving=group.leaving + dropped
+        group,
+        replicas=kept + new,
+        joining=joining + new_ids,
+        leaving=group.leaving + dropped,
+        wanted_replicas=_wanted_replicas(table, group, wanted),
     )
     changed = replace(
         table,
@@ -60,6 +64,18 @@ def change(table: ConfigTable, wanted: Replicas) -> Outcome:
         "joining": list(new_ids),
         "leaving": sorted(dropped_ids),
     }
+
+
+def _wanted_replicas(table: ConfigTable, group: Group, change: Replicas) -> int:
+    """Return `Group.wanted_replicas` after a change.
+
+    A group that shrinks for a drain keeps its number. If it shrinks for any other reason, an
+    operator has chosen the new one.
+    """
+    count = len(group.replicas) + len(change.add) - len(change.remove)
+    is_chosen = count < len(group.replicas) and not all(map(table.is_drained, change.remove))
+    wanted = group.wanted_replicas or len(group.replicas)
+    return 0 if is_chosen or count >= wanted else wanted
 
 
 def _rejection_reason(table: ConfigTable, group: Group, wanted: Replicas) -> str:
@@ -135,4 +151,10 @@ def forget(table: ConfigTable, wanted: Forget) -> Outcome:
         return table, f"no more than {limits.TABLE_REMOVED_NODES} nodes can be removed"
     nodes = {key: node for key, node in table.nodes.items() if key != node_id}
     removed = tuple(sorted((*table.removed_nodes, node_id)))
-    return next_version(table, nodes=nodes, removed_nodes=removed)
+    return next_version(table, removed_nodes=removed, **with_nodes(table, nodes))
+
+
+def with_nodes(table: ConfigTable, nodes: Nodes) -> dict[str, Any]:
+    """Return the fields for other nodes. A machine without any node is no longer drained."""
+    machines = {node.machine for node in nodes.values()}
+    return {"nodes": nodes, "drained": tuple(it for it in table.drained if it in machines)}

@@ -8,7 +8,15 @@ from typing import Any
 from eraft import limits
 from eraft.databases import STANDALONE
 from eraft.errors import InvariantViolation, ProtocolError
-from eraft.metaserver import bucket_moves, formats, membership, modes, operations, table_recovery
+from eraft.metaserver import (
+    bucket_moves,
+    drains,
+    formats,
+    membership,
+    modes,
+    operations,
+    table_recovery,
+)
 from eraft.metaserver.balance import first_assignment
 from eraft.metaserver.change_texts import changes
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
@@ -174,6 +182,12 @@ def _outcome(table: ConfigTable, operation: Change, time_ms: int) -> Outcome:
             return table_recovery.recovered(table, operation)
         case operations.Forget():
             return membership.forget(table, operation)
+        case operations.Drain():
+            return drains.drain(table, operation.machine)
+        case operations.Undrain():
+            return drains.undrain(table, operation.machine)
+        case operations.Replenish():
+            return drains.replenish(table, operation)
         case operations.Upgrade():
             return _upgrade(table, operation.protocol)
         case _:
@@ -198,7 +212,7 @@ def _register(table: ConfigTable, wanted: operations.Register) -> Outcome:
     if known is not None and known.store_id == "":
         groups = {gid: _bound(group, node_id, store_id) for gid, group in groups.items()}
     nodes = dict(sorted({**table.nodes, node_id: node}.items()))
-    return next_version(table, groups=groups, nodes=nodes)
+    return next_version(table, groups=groups, **membership.with_nodes(table, nodes))
 
 
 def never_registers(table: ConfigTable, node: NodeAddress) -> str:

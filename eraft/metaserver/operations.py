@@ -182,6 +182,54 @@ class Upgrade(Change):
     protocol: Annotated[int, whole(1, U32)]
 
 
+# Drained machines
+
+
+def _read_machine(value: object, where: str) -> str:
+    return schema.name(value, where, minimum=1)
+
+
+@dataclass(frozen=True)
+class MachineChange(Change):
+    """An operation on all nodes of a machine."""
+
+    machine: Annotated[str, _read_machine]
+
+    @classmethod
+    def from_words(cls, words: Sequence[bytes]) -> Self:
+        if len(words) != 1:
+            raise ProtocolError("needs the name of a machine")
+        return cls(_read_machine(words[0].decode("latin-1"), "machine"))
+
+
+@operation("DRAIN machine")
+class Drain(MachineChange):
+    """Record that a machine is to have no replicas."""
+
+
+@operation("UNDRAIN machine")
+class Undrain(MachineChange):
+    """Let a machine have replicas again."""
+
+
+@operation("REPLENISH gid node_id [node_id ...]")
+class Replenish(Change):
+    """Give a group replicas on these nodes, if it still lacks so many since a drain."""
+
+    gid: _AnyGid
+    nodes: _Nodes
+
+    @classmethod
+    def from_words(cls, words: Sequence[bytes]) -> Self:
+        if len(words) < 2:
+            raise ProtocolError("needs a gid and at least one node id")
+        nodes = tuple(number(word, "node id", 1) for word in words[1:])
+        return cls(number(words[0], "gid", 0), nodes)
+
+    def check(self) -> None:
+        _check_nodes(self.nodes, minimum=1)
+
+
 # Operators' requests about buckets
 
 MEASURES = ("buckets", "bytes", "load")

@@ -10,7 +10,7 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 
 import orjson
 
-from eraft import limits, schema
+from eraft import features, limits, schema
 from eraft.databases import CLUSTER, MODES
 from eraft.errors import ProtocolError
 from eraft.schema import U32, U63, Codec, Gid, NodeId, Since, array, whole
@@ -104,6 +104,8 @@ class Group:
     """Set from a recovery until the new leader reports, otherwise 0: the replica whose state the
     only initial member takes over, on the same node. If no state has survived, that member
     itself."""
+    wanted_replicas: Annotated[int, whole(0, limits.GROUP_REPLICAS), Since(features.DRAINS)] = 0
+    """How many replicas it should have, if drains have left it with fewer; otherwise 0."""
 
     @staticmethod
     def bootstrapped(weight: int, replicas: tuple[ReplicaAddress, ...]) -> "Group":
@@ -279,6 +281,10 @@ class TableFields:
     """The end of a backup's lease, which holds new moves. The backup renews the lease."""
     mode: Annotated[str, read_mode, Since(3)] = CLUSTER
     """One of `MODES`. It is chosen before the cluster is opened."""
+    drained: Annotated[
+        tuple[str, ...], array(schema.name, limits.TABLE_NODES), Since(features.DRAINS)
+    ] = ()
+    """The machines that are to have no replicas, sorted."""
 
     def to_json(self, version: int = schema.VERSION) -> bytes:
         """Return the JSON form; equal values give equal bytes."""

@@ -68,11 +68,18 @@ class _Topology(NamedTuple):
         has_three = len({*zones, *(self.zone(it) for it, name in self.zone_of.items() if name)}) > 2
         return wanted_replicas(gid, spread if has_three else zones.total())
 
+    def survives_a_zone(self, nodes: Sequence[int]) -> bool:
+        """Return whether replicas on these nodes keep their majority if any one zone is lost."""
+        return 2 * max(Counter(map(self.zone, nodes)).values()) < len(nodes)
+
+    def free(self, nodes: Sequence[int]) -> list[int]:
+        """Return the nodes on the machines that have none of these nodes."""
+        used = {*map(self.machine, nodes)}
+        return [it for it in self.machine_of if self.machine(it) not in used]
+
     def further(self, nodes: Sequence[int], load: Mapping[int, int]) -> int | None:
         """Return the best node for one more replica, None if all machines have one."""
-        free = [
-            it for it in self.machine_of if it not in nodes and not self.neighbours(it, nodes)[0]
-        ]
+        free = self.free(nodes)
         return min(free, key=lambda it: (self.neighbours(it, nodes), load[it], it), default=None)
 
 
@@ -149,6 +156,22 @@ def additions(
     return found
 
 
+def regrown(
+    groups: Mapping[int, Sequence[int]], gid: int, wanted: int, machine_of: Names, zone_of: Names
+) -> list[int]:
+    """Return the nodes for the replicas that bring a group nearer to a `wanted` number.
+
+    A group that survives the loss of any zone gets only as many as keep it that way.
+    """
+    topology, load = _Topology(machine_of, zone_of), Counter(chain(*groups.values()))
+    nodes = [*groups[gid]]
+    while len(nodes) < wanted and (node := topology.further(nodes, load)) is not None:
+        nodes.append(node)
+    while topology.survives_a_zone(groups[gid]) and not topology.survives_a_zone(nodes):
+        nodes.pop()
+    return nodes[len(groups[gid]) :]
+
+
 def surplus(groups: Mapping[int, Sequence[int]], machine_of: Names, zone_of: Names) -> list[Change]:
     """Return the removal of a replica of the metaserver, if only that spreads it over the zones."""
     topology, nodes = _Topology(machine_of, zone_of), groups.get(METASERVER_GID, ())
@@ -170,13 +193,14 @@ def successor(
 ) -> int | None:
     """Return the node to which a replica moves from `leaving`, None if there is none.
 
-    The `spared` machines get replicas only if the others are too few to keep a group's replicas
-    apart. Two replicas share a machine only as a last resort.
+    Two replicas never share a machine: they could be a majority, and so a write would be
+    acknowledged with a single copy. The `spared` machines get replicas only if the others are too
+    few to keep a group's replicas apart.
     """
     topology, load = _Topology(machine_of, zone_of), Counter(chain(*groups.values()))
     staying = [node for node in groups[gid] if node != leaving]
     return min(
-        (node for node in machine_of if node not in groups[gid]),
+        (node for node in topology.free(staying) if node != leaving),
         key=lambda it: (topology.neighbours(it, staying), machine_of[it] in spared, load[it], it),
         default=None,
     )

@@ -72,6 +72,10 @@ class ConfigTable(TableFields):
         named = any(member.replica_id == replica_id for member in members)
         return not named and replica_id < self.next_replica_id
 
+    def is_drained(self, node_id: int) -> bool:
+        """Return whether a node is on a drained machine."""
+        return node_id in self.nodes and self.nodes[node_id].machine in self.drained
+
     def same_members(self, other: "ConfigTable") -> bool:
         """Whether both have the same nodes, groups, members and protocol, and are opened."""
         return self._members == other._members

@@ -37,6 +37,7 @@ from eraft.node.peers.outbox import Outbox
 from eraft.node.placement.leadership import Leadership
 from eraft.node.placement.placement import Placement
 from eraft.node.placement.reconcile import Reconcilers
+from eraft.node.placement.replenisher import Replenisher
 from eraft.node.relay.relays import Relays
 from eraft.node.relay.starts import Start
 from eraft.node.relay_leader.batch_server import BatchServer
@@ -164,6 +165,7 @@ def _add_control_plane(node: Node, initial_table: ConfigTable) -> None:
     node.router.set_table(node.table)
     node.reconcilers = Reconcilers(node.peers, node.meta)
     node.planner = Planner(node.turn, node.router, node.meta)
+    node.replenisher = Replenisher(node.turn, node.peers, node.availability, node.meta)
 
 
 def _add_authenticator(node: Node) -> None:

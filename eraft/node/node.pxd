@@ -16,7 +16,8 @@ cdef class Node:
     cdef public object listener, peers, router, gossip, links, availability, master_choice
     cdef public object handshakes, expiry, disk_space, disk_speed, throttle, flushing, log_space
     cdef public object pins, generations, prefetching, leadership, ticking, meta, catalog, table
-    cdef public object reconcilers, planner, authenticator, lease_switch, leasing, relays, service
+    cdef public object reconcilers, planner, replenisher
+    cdef public object authenticator, lease_switch, leasing, relays, service
     cdef public object events, batch_server, forwarding, load, mover, sending
     cdef public object receiving, placement
     cdef public bint peers_changed

@@ -45,6 +45,7 @@ from eraft.node.placement.leadership import Leadership
 from eraft.node.placement.member_setup import MemberSetup
 from eraft.node.placement.placement import Placement
 from eraft.node.placement.reconcile import Reconcilers
+from eraft.node.placement.replenisher import Replenisher
 from eraft.node.relay.relays import Relays
 from eraft.node.relay_leader.batch_server import BatchServer
 from eraft.node.replica.disk_space import DiskSpace
@@ -115,6 +116,7 @@ class Node:
     """The version of the config table that this node acts on."""
     reconcilers: Reconcilers
     planner: Planner
+    replenisher: Replenisher
     authenticator: Authenticator
     lease_switch: LeaseSwitch
     leasing: Leasing

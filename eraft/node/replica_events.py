@@ -31,11 +31,14 @@ class ReplicaEvents:
         node.reconcilers.of(replica).tick()
         if isinstance(replica, MetaReplica):
             node.planner.tick(replica)
+            node.replenisher.tick(node.table)
 
     def on_lead_changed(self, gid: int) -> None:
         node = self._node
         if node.replicas[gid].led:
             node.counters["elections_won"] += 1
+        if isinstance(node.replicas[gid], MetaReplica):
+            node.replenisher.on_lead_changed()
         node.on_leadership()
         node.gossip.announce_soon()
 

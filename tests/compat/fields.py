@@ -19,6 +19,7 @@ REQUESTS = (
     *("META LEAVE", "META MOVE", "META REBALANCE", "META WEIGHT", "META CANCEL", "META PAUSE"),
     *("META RESUME", "META RATE", "META HOLD", "META UPGRADE", "META RESERVE"),
     *("META USERS", "META SETUSER", "META DELUSER"),
+    *("META DRAIN", "META UNDRAIN", "META REPLENISH"),
 )
 RARE = {"connections_refused", "messages_refused", "snapshot_chunks_refused", "writes_rejected"}
 """Counters that are there once they have counted something."""

@@ -27,6 +27,7 @@ from eraft.metaserver.operations import (
     DeleteLibrary,
     DeleteUsers,
     Done,
+    Drain,
     Emptied,
     Forget,
     Hold,
@@ -42,11 +43,13 @@ from eraft.metaserver.operations import (
     Rebalance,
     Recover,
     Register,
+    Replenish,
     Replicas,
     Reserve,
     Resume,
     Settle,
     SetUser,
+    Undrain,
     Upgrade,
     Weight,
     encode,
@@ -175,10 +178,21 @@ def standalone_mode(table: Callable[[], ConfigTable]) -> Iterator[Operation]:
     yield from map(SETTERS[b"cache-databases"], ("1=2gb 3=64mb", ""))
 
 
+def drains(table: Callable[[], ConfigTable]) -> Iterator[Operation]:
+    """A group shrinks for a drain, and gets its replica back."""
+    for node_id in (1, 2, 3, 4, 5):
+        yield Register(replace(node(node_id).address, machine=f"m{node_id}", protocol=PROTOCOL))
+    yield from (Join(1, (1, 2, 3)), Open(), Drain("m3"), Drain("m9"), Drain("m5"))
+    yield from (Replicas(1, (), (3,)), Replenish(1, (4,)), Settle(1, (), (6,)))
+    yield from (Replenish(1, (3,)), Replenish(1, (4,)), Undrain("m3"), Forget(5))
+
+
 def metaservers() -> list[Entry]:
-    return metaserver("metaserver", cluster_mode) + metaserver(
-        "standalone metaserver", standalone_mode
-    )
+    return [
+        *metaserver("metaserver", cluster_mode),
+        *metaserver("standalone metaserver", standalone_mode),
+        *metaserver("drained metaserver", drains),
+    ]
 
 
 def metaserver(name: str, operations: Callable[..., Iterator[Operation]]) -> list[Entry]:

@@ -202,3 +202,44 @@ def test_the_console_shows_the_loss_of_a_zone_only_if_that_can_be_mended(
     what = "The loss of zone a would stop the metaserver and groups 1 and 2."
     assert [it.what for it in problems.find(state)] == [what]
     assert bool(shown(state)) == is_risk
+
+
+def drained(state: State, *node_ids: int) -> State:
+    """Return the state after drains that have found no other machine."""
+    nodes = {it: state.nodes[it]._replace(drained=True) for it in node_ids}
+    voters = tuple(it for it in state.nodes if it not in node_ids)
+    groups = {
+        gid: it._replace(voters=voters, wanted_replicas=3) for gid, it in state.groups.items()
+    }
+    return replace(state, nodes={**state.nodes, **nodes}, groups=groups)
+
+
+@pytest.mark.parametrize("node_ids", [(3,), (2, 3)])
+@pytest.mark.parametrize("has_zones", [False, True])
+def test_balance_is_advised_only_once_a_drained_machine_is_back(node_ids, has_zones) -> None:
+    nodes = {it: NodeState(f"m{it}", zone=f"z{it}" * has_zones) for it in HEALTHY.nodes}
+    state = drained(replace(HEALTHY, nodes=nodes), *node_ids)
+    assert "eraft machine balance" in told(state)
+    assert "balance" not in str(problems.find(down(state, *node_ids)))
+
+
+def test_a_drained_machine_that_is_off_is_no_alarm() -> None:
+    found = problems.find(down(drained(HEALTHY, 3), 3))
+    assert {it.level for it in found} == {Level.NOTE}
+    assert [it.what for it in found[:2]] == [
+        "Machine m3 is drained, and does not answer.",
+        "The metaserver and groups 1 and 2 have 2 replicas instead of 3.",
+    ]
+
+
+def test_an_unfinished_drain_is_named_and_its_machine_is_still_missed() -> None:
+    text = told(down(replace(drained(HEALTHY, 3), groups=HEALTHY.groups), 3))
+    assert "Node 3 on m3 cannot be reached." in text
+    assert "finish it eraft machine drain m3" in text
+
+
+def test_shared_replicas_are_not_to_be_spread_to_a_machine_that_is_off() -> None:
+    nodes = {**HEALTHY.nodes, 3: NodeState("m1"), 4: NodeState("m3", drained=True)}
+    state = replace(HEALTHY, nodes=nodes)
+    assert "Spread them eraft machine balance" in told(state)
+    assert "balance" not in told(down(state, 4))

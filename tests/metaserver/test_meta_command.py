@@ -73,7 +73,7 @@ def test_commands(line: str, operation: Operation) -> None:
 @pytest.mark.parametrize(
     ("line", "complaint"),
     [
-        ("", "META needs a subcommand: JOIN, REPLICAS, FORGET, OPEN, MODE, UPGRADE, LEAVE, "),
+        ("", "META needs a subcommand: JOIN, REPLICAS, FORGET, OPEN, MODE, UPGRADE, DRAIN, "),
         ("JOYN 1 1", "unknown subcommand META 'JOYN'"),
         ("JOIN", "META JOIN: needs a gid and at least one node id; usage: META JOIN gid"),
         ("JOIN 1", "needs a gid and at least one node id"),

@@ -81,7 +81,7 @@ def test_replicas_leave_for_another_machine_if_there_is_one() -> None:
     groups = {1: [1, 3, 5], 2: [2, 3]}
     assert replica_placement.successor(groups, 1, 5, {**machine_of, 6: "d"}) == 6
     without_c = {node: name for node, name in machine_of.items() if name != "c"}
-    assert replica_placement.successor(groups, 1, 5, without_c) == 4  # beside another one
+    assert replica_placement.successor(groups, 1, 5, without_c) is None  # not beside another one
     assert replica_placement.successor(groups, 1, 5, {1: "a", 3: "b"}) is None
 
 
@@ -162,3 +162,10 @@ def test_the_metaserver_does_not_shrink_while_a_member_is_down() -> None:
     assert replica_placement.surplus(groups, machine_of, zone_of)
     machine_of.popitem()
     assert not replica_placement.surplus(groups, machine_of, zone_of)
+
+
+@pytest.mark.parametrize(("zones", "added"), [("abca", []), ("abcab", [4, 5]), ("aaaa", [4])])
+def test_a_group_that_grows_again_keeps_surviving_the_loss_of_a_zone(zones, added) -> None:
+    zone_of = dict(enumerate(zones, 1))
+    machine_of = {it: f"m{it}" for it in zone_of}
+    assert replica_placement.regrown({0: [1, 2, 3]}, 0, 5, machine_of, zone_of) == added

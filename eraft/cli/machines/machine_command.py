@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from collections import Counter
 from functools import partial
 from typing import Any, Final
@@ -15,14 +16,17 @@ from eraft.cli.arguments import (
     add_count,
     add_json,
     add_operations,
+    add_switch,
     add_timeout,
 )
 from eraft.cli.flags import cluster_flags
-from eraft.cli.flags.cluster_flags import add_nodes, named_nodes
-from eraft.tools.cluster_client import status_report
-from eraft.tools.failures import if_interrupted
+from eraft.cli.flags.cluster_flags import add_nodes, named_nodes, runnable
+from eraft.diagnosis.advice import BALANCE, listed
+from eraft.tools.cluster_client import config_table, status_report
+from eraft.tools.cluster_client.config_table import Table
+from eraft.tools.failures import CommandFailed, if_interrupted
 from eraft.tools.supervisor.lifecycle.member_changes import Members
-from eraft.tools.supervisor.machines import operations
+from eraft.tools.supervisor.machines import copies, operations
 from eraft.tools.terminal import layout
 from eraft.types import METASERVER_GID
 
@@ -45,17 +49,21 @@ BALANCE_TEXT = f"""
 Spreads the data evenly over the machines. The command adds groups until there is one per
 node, and divides the buckets (hash slots) between them. Each group gets three replicas, on
 different machines and in different zones if there are enough of them. In standalone mode,
-each database stays in its group.
+each database stays in its group. A drained machine that is up gets replicas again.
 
 A new machine is included once its nodes have registered. Without --wait-for, the command
 runs for at least {_REGISTRATION_S:g} s, so that it finds a machine that you have just started.
 """
 DRAIN_TEXT = """
-Moves all replicas from a machine to the other machines. The machine stays in the cluster. It
-gets replicas again when you run `eraft machine balance`, or if too few other machines remain.
+Moves all replicas from a machine to the other machines. The machine stays in the cluster, but
+gets no replicas until you run `eraft machine balance` while it is up.
+
+A group that finds no other machine goes on with fewer replicas, and gets them back once there
+is room. Before the command leaves a single copy of any data, it warns. At a terminal, it also
+asks whether to go on.
 """
 REMOVE_TEXT = """
-Drains a machine and removes its nodes from the cluster. The machine may be down. Stop
+Drains a machine as `drain` does, and removes its nodes from the cluster. It may be down. Stop
 `eraft up` on it before or after this command. Its data directory is useless afterwards.
 """
 REPLACE_TEXT = """
@@ -80,6 +88,8 @@ def add_parser(commands: Commands) -> None:
         operation = add_command(inner, name, run, summary, text)
         if name in ("drain", "replace", "remove"):
             operation.add_argument("machine", metavar="NAME", help="the machine's name")
+        if name in ("drain", "remove"):
+            add_switch(operation, "--yes", "do not ask before leaving a single copy of the data")
         if name == "balance":
             add_count(operation, "--wait-for", "wait until N nodes are serving before balancing")
         if name != "list":
@@ -111,10 +121,11 @@ def run_list(args: argparse.Namespace) -> int:
             " ".join(map(str, row["down"])) or "-",
             str(row["replicas"]),
             str(row["leads"]),
+            "yes" if row["drained"] else "-",
         )
         for row in rows
     ]
-    titles = ("machine", "zone", "nodes", "down", "replicas", "leads")
+    titles = ("machine", "zone", "nodes", "down", "replicas", "leads", "drained")
     print("\n".join(layout.columns(titles, cells)))
     return 0
 
@@ -138,6 +149,7 @@ def machine_rows(report: status_report.Status) -> list[dict[str, Any]]:
                     len(node.get("groups", ())) or silent[node["node_id"]] for node in nodes
                 ),
                 "leads": sum(leads[node_id] for node_id in ids),
+                "drained": nodes[0].get("drained", False),
             }
         )
     return rows
@@ -149,24 +161,31 @@ def run_balance(args: argparse.Namespace) -> int:
         if args.wait_for:
             members.wait(partial(operations.too_few, members, args.wait_for))
         operations.balance(members, 0 if args.wait_for else min(_REGISTRATION_S, args.timeout_s))
-    every = {it["machine"] for it in members.table()["nodes"].values()}
-    if silent := sorted(every - {*operations.serving_machines(members).values()} - {""}):
-        names = ", ".join(silent)
-        print(f"balanced the machines that answer; {names} got no replicas: see `eraft status`")
+    table = members.table()
+    every = {*config_table.machines(table).values()} - {""}
+    silent = every - {*operations.serving_machines(members).values()}
+    drained = config_table.drained(table)
+    if missing := sorted(silent - {*drained}):
         print(
-            f"if its data is lost: eraft machine replace {silent[0]}; if it is gone for good:"
-            f" eraft machine remove {silent[0]}"
+            f"balanced the machines that answer, but not {', '.join(missing)}: see `eraft status`"
+        )
+        print(
+            f"if its data is lost: eraft machine replace {missing[0]}; if it is gone for good:"
+            f" eraft machine remove {missing[0]}"
         )
     else:
-        names = ", ".join(sorted(every - {""}))
+        names = ", ".join(sorted(every - {*drained}))
         print("the machines are balanced" + (names and f": {names}"))
+    for name in drained:
+        print(f"{name} stays drained" + (", as it does not serve" if name in silent else ""))
+    _tell_shortfalls(table, table)
     return 0
 
 
 def run_drain(args: argparse.Namespace) -> int:
     with _resumable(f"drain {args.machine}", args):
         members = access(args)
-        undone = members.wait_deleted(operations.drain(members, args.machine))
+        undone = members.wait_deleted(_drain(members, args))
     if undone:
         # This is no failure, as a drain is the cure for a machine that is cut off from the others.
         print(f"no group needs {args.machine} any more, but {undone}: see `eraft status`")
@@ -178,16 +197,59 @@ def run_drain(args: argparse.Namespace) -> int:
 def run_remove(args: argparse.Namespace) -> int:
     with _resumable(f"remove {args.machine}", args):
         members = access(args)
-        for node_id in operations.drain(members, args.machine):
+        for node_id in _drain(members, args):
             members.forget(node_id)
     print(f"{args.machine} is no longer in the cluster")
     return 0
 
 
+def _drain(members: Members, args: argparse.Namespace) -> list[int]:
+    """Drain a machine, say which replicas that has cost, and return its nodes."""
+    drain = operations.Drain(members, args.machine)
+    before = members.table()
+    if warning := copies.single_copies(before, drain.forecast()):
+        print(warning, file=sys.stderr)
+        if spare := sorted({*operations.idle_drained_machines(members)} - {args.machine}):
+            hint = f"to use the drained {listed('machine', spare)} instead, first run: {BALANCE}"
+            print(runnable(hint, args), file=sys.stderr)
+        if not args.yes:
+            _confirm_at_terminal(args.machine)
+        # The answer may have taken long, and machines may have come or gone meanwhile.
+        drain = operations.Drain(members, args.machine)
+    drain.run()
+    _tell_shortfalls(before, members.table())
+    return drain.nodes
+
+
+def _confirm_at_terminal(machine: str) -> None:
+    """Ask whether to go on. A script cannot answer, so it goes on after the warning."""
+    if sys.stdin is None or not (sys.stdin.isatty() and sys.stdout.isatty()):
+        return
+    print(f"Move the replicas off {machine} anyway? [y/N] ", end="", file=sys.stderr, flush=True)
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise CommandFailed(f"nothing was changed: {machine} keeps its replicas")
+
+
+def _tell_shortfalls(before: Table, after: Table) -> None:
+    lines = copies.shortfalls(before, after)
+    if config_table.lacking_groups(after):
+        lines.append("eraft restores the number once a machine that is not drained has room")
+    elif lines and not operations.records_drains(after):
+        lines.append("before `eraft upgrade finish`, eraft does not restore the number by itself")
+    for line in lines:
+        print(line)
+
+
 def run_replace(args: argparse.Namespace) -> int:
     with _resumable(f"replace {args.machine}", args):
-        new = operations.replace(access(args), args.machine)
+        members = access(args)
+        before = members.table()
+        new = operations.replace(members, args.machine)
+        after = members.table()
+    _tell_shortfalls(before, after)
     print(f"{args.machine} has new nodes: {', '.join(map(str, new))}")
+    if args.machine in config_table.drained(after):
+        print(runnable(f"{args.machine} stays drained; to give it replicas: {BALANCE}", args))
     return 0
 
 

@@ -13,7 +13,7 @@ from eraft.cli.flags.cluster_flags import add_nodes, find_status, runnable
 from eraft.cli.status import usage_status
 from eraft.databases import STANDALONE
 from eraft.diagnosis import from_status, problems, usage_problems
-from eraft.diagnosis.advice import duration, listed
+from eraft.diagnosis.advice import BALANCE, duration, listed
 from eraft.diagnosis.problems import Level, Shown
 from eraft.tools.cluster_client import move_status, redundancy, status_report
 from eraft.tools.cluster_client.nodes import is_hosted
@@ -95,10 +95,7 @@ def describe(report: Status) -> list[str]:
     state = "the groups run a program's own state machine" if hosted else opened
     lines.append(f"config table version {report['table_version']}, {state}")
     lines += _mixed_versions(report["nodes"])
-    lines += [
-        f"machine {name} has no replicas; to give it its share: eraft machine balance"
-        for name in report.get("unused_machines", ())
-    ]
+    lines += _unused_machines(report)
     for titles, rows, of_cluster_mode in (
         (NODE_TITLES, map(node_cells, report["nodes"]), "role"),
         (GROUP_TITLES, map(group_cells, report["groups"]), "buckets"),
@@ -136,6 +133,16 @@ def describe(report: Status) -> list[str]:
 def _table(titles: tuple[str, ...], rows: Iterable[tuple[str, ...]], without: str) -> list[str]:
     kept = [title != without for title in titles]
     return columns(tuple(compress(titles, kept)), [tuple(compress(row, kept)) for row in rows])
+
+
+def _unused_machines(report: Status) -> list[str]:
+    """Return a line for each machine that is up, and waits for its first replicas."""
+    ready = {it["machine"] for it in report["nodes"] if "error" not in it and not it.get("drained")}
+    return [
+        f"machine {name} has no replicas; to give it its share: {BALANCE}"
+        for name in report.get("unused_machines", ())
+        if name in ready
+    ]
 
 
 def _mixed_versions(nodes: list[Status]) -> list[str]:

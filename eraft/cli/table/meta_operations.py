@@ -278,12 +278,15 @@ def describe(table: dict[str, Any]) -> list[str]:
         share = f"weight {group['weight']}" if group["weight"] else "leaving"
         what = "metaserver" if gid == "0" else f"{share}, {count} buckets {shown}"
         lines.append(f"group {gid}: nodes {nodes}; {what.strip()}")
+        if wanted := group.get("wanted_replicas"):
+            lines.append(f"group {gid}: should have {wanted} replicas")
         if group["joining"]:
             joining = " ".join(map(str, group["joining"]))
             lines.append(f"group {gid}: joining: replica {joining}")
         for replica in group["leaving"]:
             old, node = replica["replica_id"], replica["node_id"]
             lines.append(f"group {gid}: leaving: replica {old} on node {node}")
+    lines += [f"machine {name} is drained" for name in config_table.drained(table)]
     for epoch, start, end, src, dst, cancelling in table["moves"]:
         state = "is being cancelled" if cancelling else "is under way"
         lines.append(f"move {epoch}: buckets {start}-{end} from group {src} to {dst} {state}")

@@ -348,6 +348,7 @@ class Watch:
                         ),
                         ranges=tuple(ranges.get(gid, ())),
                         changing=group.changing,
+                        wanted_replicas=group.wanted_replicas,
                     )
                     for gid, group in table.groups.items()
                 },
@@ -357,6 +358,7 @@ class Watch:
     def _node_state(self, node_id: int) -> NodeState:
         address = self._node.table.nodes[node_id]
         machine, zone = address.machine, address.zone
+        drained = self._node.table.is_drained(node_id)
         up = self.is_up(node_id)
         peer = self._node.peers.get(node_id)
         refusal = peer.refusal if peer and not up else ""
@@ -364,7 +366,7 @@ class Watch:
         if report is None:  # a node of an earlier release tells only that its disk is full
             full = Fault("no writes are taken: free disk space is low", Code.DISK_FULL)
             faults = (full,) if up and peer and peer.full else ()
-            return NodeState(machine, up, refusal, faults, zone=zone)
+            return NodeState(machine, up, refusal, faults, zone=zone, drained=drained)
         return NodeState(
             machine,
             up,
@@ -374,6 +376,7 @@ class Watch:
             report.damaged,
             report.quarantined,
             zone,
+            drained,
         )
 
     def _hanging(self, table: ConfigTable) -> list[HangingMove]:

@@ -102,9 +102,12 @@ class MetaReplica(Replica):
         if isinstance(operation, Mode):
             # Replicas of an earlier release would not cache the reply, and so would diverge.
             return modes.refusal(self.state_machine.table(self.rows))
-        is_older = self.state_machine.table(self.rows).protocol < features.WATCHED_QUEUES
-        if isinstance(operation, operations.WatchQueue) and is_older:
+        protocol = self.state_machine.table(self.rows).protocol
+        if isinstance(operation, operations.WatchQueue) and protocol < features.WATCHED_QUEUES:
             return "there are no named queues before `eraft upgrade finish`"
+        is_of_drains = isinstance(operation, operations.MachineChange | operations.Replenish)
+        if is_of_drains and protocol < features.DRAINS:
+            return "the config table records no drains before `eraft upgrade finish`"
         return ""
 
     def check_row(self, key: bytes, row: bytes) -> None:

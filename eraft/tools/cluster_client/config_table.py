@@ -38,11 +38,32 @@ def zones(table: Table) -> dict[int, str]:
     return {int(node_id): node.get("zone", "") for node_id, node in table["nodes"].items()}
 
 
+def machines(table: Table) -> dict[int, str]:
+    """Return the machine of each node, "" if it has none."""
+    return {int(node_id): node.get("machine", "") for node_id, node in table["nodes"].items()}
+
+
+def drained(table: Table) -> list[str]:
+    """Return the machines that are to have no replicas. The JSON form leaves out an empty list."""
+    return [*table.get("drained", ())]
+
+
 def unused_machines(table: Table) -> list[str]:
-    """Return the machines of an open cluster that have no replica."""
-    machines = {int(node_id): node.get("machine", "") for node_id, node in table["nodes"].items()}
-    used = {machines[node_id] for nodes in placement(table).values() for node_id in nodes}
-    return sorted({*machines.values()} - used - {""}) if table["opened"] else []
+    """Return the machines of an open cluster that no group needs."""
+    machine_of = machines(table)
+    used = {machine_of[node_id] for nodes in placement(table).values() for node_id in nodes}
+    return sorted({*machine_of.values()} - used - {""}) if table["opened"] else []
+
+
+def lacking_groups(table: Table) -> dict[int, int]:
+    """Return how many replicas those groups should have that drains have left with fewer."""
+    groups = table["groups"].items()
+    return {int(gid): it["wanted_replicas"] for gid, it in groups if "wanted_replicas" in it}
+
+
+def wanted_replicas(table: Table) -> dict[int, int]:
+    """Return how many replicas each group should have."""
+    return {gid: len(nodes) for gid, nodes in placement(table).items()} | lacking_groups(table)
 
 
 def unregistered(table: Table, node_ids: list[int]) -> list[int]:

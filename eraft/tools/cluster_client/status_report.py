@@ -106,9 +106,14 @@ def known_table(node: Status) -> Status:
 
 
 def _where(table: Status, node_id: int) -> Status:
-    """Return the machine and zone of a node, which it cannot tell itself if it is down."""
+    """Return the machine and zone of a node, which it cannot tell itself if it is down.
+
+    Only the table says whether it is drained.
+    """
     known = table["nodes"].get(str(node_id), {})
-    return {"machine": known.get("machine", ""), "zone": known.get("zone", "")}
+    machine = known.get("machine", "")
+    is_drained = machine in config_table.drained(table)
+    return {"machine": machine, "zone": known.get("zone", ""), "drained": is_drained}
 
 
 def refuse_formatted_again(nodes: dict[int, Status], table: Status) -> None:
@@ -201,10 +206,8 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
         gid: {it["node_id"] for it in (*group["replicas"], *group["leaving"])}
         for gid, group in groups.items()
     }
-    machines = {
-        int(node_id): node.get("machine", "")
-        for node_id, node in (table["nodes"] if table else {}).items()
-    }
+    machines = config_table.machines(table) if table else {}
+    wanted = config_table.wanted_replicas(table) if table else {}
     zones = config_table.zones(table) if table else {}
     owners = {gid for _, _, gid in table["buckets"]} if table else set()
     awaiting = move_status.awaiting(table) if table else set()
@@ -238,6 +241,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
                 "awaits_buckets": gid in awaiting,
                 "leaving": gid in groups and gid > 0 and not groups[gid]["weight"],
                 "replicas": reported,
+                "wanted_replicas": wanted.get(gid, 0),
                 **from_status.of_group(gid, reported, hosts, unreached),
                 "crowded": shared_machines(node_ids, machines),
                 "vital_machines": vital(voters, machines),

@@ -1,5 +1,5 @@
 """Cluster bootstrap and membership changes, shared by `eraft cluster` and `eraft machine`.
 
-`replica_placement.py` chooses the nodes of replicas, `bootstrap.py` makes the groups of a new
-cluster and opens it, and `member_changes.py` adds, moves and removes replicas and nodes.
+`bootstrap.py` makes the groups of a new cluster and opens it, and `member_changes.py` adds, moves
+and removes replicas and nodes. `eraft.metaserver.replica_placement` chooses the nodes for them.
 """

@@ -7,11 +7,13 @@ each method can be called again, and resumes from the present state.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any
 
 from eraft.diagnosis.advice import name_of
 from eraft.errors import EraftError
+from eraft.metaserver.drains import replenishments
+from eraft.metaserver.table import ConfigTable
 from eraft.tools.cluster_client import config_table, status_report
 from eraft.tools.cluster_client.config_table import Table
 from eraft.tools.cluster_client.nodes import Nodes
@@ -104,6 +106,19 @@ class Members:
             if not ("error" in answer or answer["quarantined"] or answer.get("formatted_again"))
         }
 
+    def usable(self) -> dict[int, str]:
+        """Return the machine of each node that may get replicas: it serves, and is not drained.
+
+        A node without a machine is one of its own.
+        """
+        serving, table = self.serving(), self.table()
+        drained = config_table.drained(table)
+        return {
+            node_id: machine or str(node_id)
+            for node_id, machine in config_table.machines(table).items()
+            if node_id in serving and machine not in drained
+        }
+
     # Checks
 
     def wait_led(self, gid: int) -> status_report.Status:
@@ -158,20 +173,26 @@ class Members:
 
     # Changes
 
-    def plan_move(self, remove: int, target: Target) -> list[tuple[int, int | None]]:
-        """Return where each replica of node `remove` moves, by group; refuse impossible moves."""
-        placement = self.placement()
+    def plan_move(
+        self, remove: int, target: Target, placement: dict[int, list[int]]
+    ) -> list[tuple[int, int | None]]:
+        """Return where each replica of node `remove` moves, by group; refuse impossible moves.
+
+        The moves are entered in `placement`.
+        """
         plan = []
         for gid in [gid for gid, nodes in sorted(placement.items()) if remove in nodes]:
             add = target(placement, gid)
             self.check(gid, add, remove)
             placement[gid] = [it for it in (*placement[gid], add) if it not in (remove, None)]
+            if not placement[gid]:
+                raise CommandFailed(f"node {remove} has the last replica of group {gid}")
             plan.append((gid, add))
         return plan
 
     def move(self, remove: int, target: Target) -> None:
         """Move all replicas away from node `remove`."""
-        for gid, add in self.plan_move(remove, target):
+        for gid, add in self.plan_move(remove, target, self.placement()):
             self.change(gid, add, remove)
         self.wait_completed()
 
@@ -197,6 +218,30 @@ class Members:
             self.ask("REPLICAS", gid, "ADD", node_id)
         self.wait_completed()
 
+    def replenish(self) -> None:
+        """Give the groups back the replicas that drains have cost, as far as there is room."""
+        while config_table.lacking_groups(table := self.table()):
+            found = replenishments(ConfigTable.from_dict(table), self.serving())
+            if not found:
+                return
+            for request in found:
+                if "joining" in self.ask("REPLENISH", request.gid, *request.nodes):
+                    self.say(
+                        f"group {request.gid}: adding a replica on node {_list(request.nodes)}"
+                    )
+            self.wait_completed()
+
+    def wait_for_earlier_changes(self, sound: Collection[int]) -> None:
+        """Wait for the changes that are under way, if only `sound` nodes have to join."""
+        joining = {
+            replica["node_id"]
+            for group in self.table()["groups"].values()
+            for replica in group["replicas"]
+            if replica["replica_id"] in group["joining"]
+        }
+        if joining and joining <= {*sound}:
+            self.wait_completed()
+
     def wait_completed(self) -> None:
         """Wait until every group has the members that the config table wants."""
 
@@ -212,17 +257,19 @@ class Members:
         """Wait until drained nodes have deleted their replicas, and return what is still undone."""
 
         def kept() -> str:
-            late = self.having_replicas(node_ids)
+            late = {it for it, answer in self.statuses(node_ids).items() if answer.get("groups")}
             return f"node {_list(late)} has not deleted its old replicas yet" if late else ""
 
-        return self._wait(kept, min(time.monotonic() + DELETION_S, self._deadline_s), self.say)
+        until_s = min(time.monotonic() + DELETION_S, self._deadline_s)
+        undone = self._wait(kept, until_s, self.say)
+        silent = {it for it, answer in self.statuses(node_ids).items() if "error" in answer}
+        if silent and not undone:
+            return f"node {_list(silent)} does not answer, and keeps any replicas until it is back"
+        return undone
 
-    def having_replicas(self, node_ids: list[int]) -> set[int]:
-        """Return those of these nodes that answer, and list a replica."""
-        addresses = {it: where for it, where in self.nodes.addresses.items() if it in node_ids}
-        return {
-            it for it, answer in status_report.ask_all(addresses).items() if answer.get("groups")
-        }
+    def statuses(self, node_ids: list[int]) -> dict[int, status_report.Status]:
+        """Return the STATUS of these nodes, with an "error" for each one that does not answer."""
+        return status_report.ask_all({it: self.nodes.addresses.get(it, "") for it in node_ids})
 
     def _progress(self, gid: int, group: Table) -> str:
         report = status_report.gather(self.nodes.addresses)
@@ -243,5 +290,5 @@ class Members:
             self.say(f"node {node_id} was removed from the config table; its id is never reused")
 
 
-def _list(ids: set[Any]) -> str:
+def _list(ids: Collection[Any]) -> str:
     return " ".join(map(str, sorted(ids)))

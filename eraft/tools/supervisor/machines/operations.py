@@ -3,9 +3,9 @@
 import asyncio
 import time
 from functools import partial
-from itertools import chain
 from typing import Any
 
+from eraft import features
 from eraft.errors import ProtocolError
 from eraft.metaserver.replica_placement import (
     Change,
@@ -15,6 +15,7 @@ from eraft.metaserver.replica_placement import (
     surplus,
 )
 from eraft.tools.cluster_client import config_table, credentials
+from eraft.tools.cluster_client.config_table import Table
 from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle import move_progress, processes
 from eraft.tools.supervisor.lifecycle.member_changes import Members, Target
@@ -49,23 +50,54 @@ def _carry_out(members: Members, changes: list[Change]) -> None:
     members.wait_completed()
 
 
-def drain(members: Members, machine: str) -> list[int]:
-    """Move all replicas off a machine, and return its nodes.
+class Drain:
+    """The move of all replicas off a machine. Nothing changes before `run`."""
 
-    Other machines without replicas have been drained, or wait for their share: they are spared.
-    """
-    leaving = [*_nodes_on(members, machine)]
-    machine_of = {
-        node: where for node, where in serving_machines(members).items() if node not in leaving
-    }
-    used = {machine_of.get(node) for node in chain(*members.placement().values())}
-    spared = {*machine_of.values()} - used
-    choose = partial(successor, machine_of=machine_of, spared=spared, zone_of=_zones(members))
-    for node_id in leaving:
-        members.move(node_id, partial(choose, leaving=node_id))
-    while changes := surplus(members.placement(), machine_of, _zones(members)):
-        _carry_out(members, changes)
-    return leaving
+    def __init__(self, members: Members, machine: str) -> None:
+        self.nodes = [*_nodes_on(members, machine)]
+        self._members = members
+        self._machine = machine
+        self._machine_of = {
+            node: where for node, where in members.usable().items() if node not in self.nodes
+        }
+        members.wait_for_earlier_changes(self._machine_of)
+        # An earlier release did not record its drains, so any machine without replicas may be one.
+        spared = config_table.unused_machines(members.table())
+        self._successor = partial(
+            successor, machine_of=self._machine_of, spared=spared, zone_of=_zones(members)
+        )
+
+    def forecast(self) -> dict[int, list[int]]:
+        """Return the nodes of each group after the drain; CommandFailed if it cannot begin."""
+        placement = self._members.placement()
+        for node_id in self.nodes:
+            self._members.plan_move(node_id, self._target(node_id), placement)
+        return placement
+
+    def run(self) -> None:
+        """Record the drain, and move the replicas. A group without room elsewhere shrinks."""
+        members = self._members
+        if records_drains(members.table()):
+            members.ask("DRAIN", self._machine)
+        for node_id in self.nodes:
+            members.move(node_id, self._target(node_id))
+        while changes := surplus(members.placement(), self._machine_of, _zones(members)):
+            _carry_out(members, changes)
+        members.replenish()
+
+    def _target(self, node_id: int) -> Target:
+        return partial(self._successor, leaving=node_id)
+
+
+def records_drains(table: Table) -> bool:
+    """Return whether a cluster remembers drains, which it does not during an upgrade."""
+    return bool(table["protocol"] >= features.DRAINS)
+
+
+def idle_drained_machines(members: Members) -> list[str]:
+    """Return the drained machines that serve, and so could have replicas again."""
+    serving = {*serving_machines(members).values()}
+    return [it for it in config_table.drained(members.table()) if it in serving]
 
 
 def balance(members: Members, patience_s: float) -> None:
@@ -78,10 +110,13 @@ def balance(members: Members, patience_s: float) -> None:
 
     while True:
         known |= _learn_nodes(members)
+        for machine in idle_drained_machines(members):
+            members.ask("UNDRAIN", machine)
+            members.say(f"{machine} was drained, and now gets replicas again")
+        members.wait_for_earlier_changes(known)
+        members.replenish()
         _add_groups(members)
-        while changes := next_changes(
-            members.placement(), serving_machines(members), _zones(members)
-        ):
+        while changes := next_changes(members.placement(), members.usable(), _zones(members)):
             _carry_out(members, changes)
         move_progress.rebalance(members.nodes, "balance")
         is_early = time.monotonic() < until_s
@@ -104,7 +139,7 @@ def too_few(members: Members, wanted: int) -> str:
 
 def _add_groups(members: Members) -> None:
     """Add groups until there are as many as nodes, each on the nodes with the fewest replicas."""
-    machine_of = serving_machines(members)
+    machine_of = members.usable()
     for _ in range(len(machine_of) - (len(members.placement()) - 1)):
         nodes = new_group(members.placement(), machine_of, zone_of=_zones(members))
         gid = members.join(nodes)
@@ -121,12 +156,15 @@ def replace(members: Members, machine: str) -> list[int]:
     if not new:
         _begin_anew(machine, old, members.table()["removed_nodes"])
         new = _wait_for_new(members, machine, old)
+    members.wait_for_earlier_changes(members.serving())
     zones = _zones(members)
-    anywhere = partial(successor, machine_of=serving_machines(members), zone_of=zones)
+    is_drained = machine in config_table.drained(members.table())
+    anywhere = partial(successor, machine_of=members.usable(), zone_of=zones)
     for index, node_id in enumerate(sorted(old)):
-        stays = zones[node_id] in ("", zones[new[0]])
+        stays = not is_drained and zones[node_id] in ("", zones[new[0]])
         members.move(node_id, _among(new, index) if stays else partial(anywhere, leaving=node_id))
         members.forget(node_id)
+    members.replenish()
     return new
 
 

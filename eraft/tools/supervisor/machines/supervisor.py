@@ -365,5 +365,7 @@ class Supervisor:
                 f"add {', '.join(sorted(unlisted))} to `machines` here: otherwise, if all listed"
                 " machines lost their data at once, they would create a second cluster"
             )
+        elif self._name in config_table.drained(self._table):
+            self._say(f"{self._name} is drained: `eraft machine balance` gives it replicas again")
         elif self._name in config_table.unused_machines(self._table):
             self._say(f"{self._name} has no replicas: `eraft machine balance` gives it its share")

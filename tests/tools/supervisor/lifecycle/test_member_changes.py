@@ -49,7 +49,8 @@ def test_all_moves_are_planned_before_the_first_one(cluster: Cluster) -> None:
         return 5 if gid == 0 else None  # the metaserver is on the same nodes as group 1
 
     groups = {gid: nodes for gid, nodes in cluster.placement().items() if 1 in nodes}
-    assert cluster.plan_move(1, target) == [(gid, 5 if gid == 0 else None) for gid in groups]
+    plan = cluster.plan_move(1, target, cluster.placement())
+    assert plan == [(gid, 5 if gid == 0 else None) for gid in groups]
     assert cluster.placement() | groups == cluster.placement()
 
 
@@ -70,8 +71,9 @@ def members(monkeypatch) -> Members:
     return Members({it: f"10.0.0.{it}:1" for it in answers}, print, 0.0)
 
 
-def test_only_drained_nodes_that_list_a_group_have_replicas(members: Members) -> None:
-    assert members.having_replicas([1, 2, 3]) == {1}
+def test_a_drained_node_has_deleted_its_replicas_only_if_it_says_so(members: Members) -> None:
+    assert members.wait_deleted([2]) == ""
+    assert members.wait_deleted([2, 3]).startswith("node 3 does not answer")
 
 
 def test_the_wait_for_deleted_replicas_ends_with_the_commands_timeout(monkeypatch, members) -> None:

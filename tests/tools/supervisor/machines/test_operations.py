@@ -2,40 +2,17 @@
 
 from __future__ import annotations
 
-from argparse import Namespace
-from collections.abc import Callable
 from random import Random
-from typing import Any
 
 import pytest
 
 from eraft.cli.machines import machine_command
 from eraft.metaserver import replica_placement
-from eraft.tools.supervisor.lifecycle import member_changes, move_progress
+from eraft.tools.supervisor.lifecycle import member_changes
 from eraft.tools.supervisor.machines import operations
-from tests.tools.supervisor.machines.fake_cluster import Cluster
+from tests.tools.supervisor.machines.fake_cluster import Cluster, Run
 
 pytestmark = pytest.mark.slow
-
-
-Run = Callable[..., None]
-
-
-@pytest.fixture
-def run(monkeypatch: pytest.MonkeyPatch) -> Run:
-    """Return a function that runs an operation of `eraft machine` on a cluster."""
-    monkeypatch.setattr(machine_command, "_REGISTRATION_S", 0)
-
-    def run(cluster: Cluster, operation: Callable[[Namespace], int], name: str = "") -> None:
-        def begin_anew(machine: str, old: dict[int, Any], removed: list[int]) -> None:
-            cluster.start(machine, len(old))
-
-        monkeypatch.setattr(machine_command, "access", lambda args: cluster)
-        monkeypatch.setattr(operations, "_begin_anew", begin_anew)
-        monkeypatch.setattr(move_progress, "rebalance", lambda *_: cluster.ask("REBALANCE"))
-        assert operation(Namespace(machine=name, node=None, wait_for=None, timeout_s=60)) == 0
-
-    return run
 
 
 @pytest.mark.parametrize("seed", range(60))
@@ -48,7 +25,6 @@ def test_replicas_stay_apart_whatever_is_done_to_machines(seed: int, run: Run) -
         names = sorted({node.machine for node in cluster.now.nodes.values()})
         name = random.choice(names)
         operation = random.choice(("join", "balance", "drain", "remove", "lose and replace"))
-        cluster.leaving = name if operation in ("drain", "remove") else ""
         if operation == "join" and len(names) < 7:
             count += 1
             cluster.start(f"m{count}", nodes)
@@ -58,7 +34,7 @@ def test_replicas_stay_apart_whatever_is_done_to_machines(seed: int, run: Run) -
         elif operation == "lose and replace":
             cluster.down |= {*cluster.nodes_of(name)}
             run(cluster, machine_command.run_replace, name)
-        elif operation in ("drain", "remove") and len(names) > 2:
+        elif operation in ("drain", "remove") and len({*names} - {*cluster.now.drained}) > 2:
             run(cluster, getattr(machine_command, f"run_{operation}"), name)
             assert not any(
                 node_id in cluster.nodes_of(name)
@@ -108,7 +84,7 @@ def test_balance_includes_a_registered_node_that_serves_late(run: Run, monkeypat
 
 def test_a_drain_waits_until_its_nodes_have_deleted_their_replicas(run: Run, capsys) -> None:
     cluster = Cluster({"m1": 1, "m2": 1, "m3": 1, "m4": 1})
-    cluster.leaving, cluster.cut_off = "m2", {2}
+    cluster.cut_off = {2}
     cluster.say = lambda line: "has not deleted" in line and cluster.cut_off.clear()
     run(cluster, machine_command.run_drain, "m2")
     assert not cluster.cut_off
@@ -117,7 +93,7 @@ def test_a_drain_waits_until_its_nodes_have_deleted_their_replicas(run: Run, cap
 
 def test_a_drain_names_a_node_that_keeps_its_replicas(run: Run, monkeypatch, capsys) -> None:
     cluster = Cluster({"m1": 1, "m2": 1, "m3": 1, "m4": 1})
-    cluster.leaving, cluster.cut_off = "m2", {2}
+    cluster.cut_off = {2}
     monkeypatch.setattr(member_changes, "DELETION_S", 0)
     run(cluster, machine_command.run_drain, "m2")
     assert capsys.readouterr().out == (

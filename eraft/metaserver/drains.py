@@ -1,0 +1,62 @@
+"""Drained machines, and the replicas that groups have lost with them.
+
+The table records what an operator meant by a drain: the machine is to have no replicas. A group
+that finds no other machine for its replica shrinks, and `Group.wanted_replicas` keeps its former
+number. Once there is room again, the group is *replenished*.
+"""
+
+from collections.abc import Collection
+
+from eraft.metaserver import membership, replica_placement
+from eraft.metaserver.membership import Outcome, next_version
+from eraft.metaserver.operations import Replenish, Replicas
+from eraft.metaserver.table import ConfigTable
+
+
+def drain(table: ConfigTable, machine: str) -> Outcome:
+    """Record that a machine is to have no replicas. This moves none of them."""
+    if all(node.machine != machine for node in table.nodes.values()):
+        return table, f"no node is on machine {machine}"
+    return next_version(table, drained=tuple(sorted({*table.drained, machine})))
+
+
+def undrain(table: ConfigTable, machine: str) -> Outcome:
+    """Let a machine have replicas again."""
+    return next_version(table, drained=tuple(it for it in table.drained if it != machine))
+
+
+def replenish(table: ConfigTable, request: Replenish) -> Outcome:
+    """Add replicas to a group, unless the table has changed so that it no longer lacks them.
+
+    The metaserver's leader and an operator's command may both ask for the same replicas.
+    """
+    group = table.groups.get(request.gid)
+    if group is None:
+        return table, f"there is no group {request.gid}"
+    has_lacked = len(group.replicas) + len(request.nodes) <= group.wanted_replicas
+    if group.changing or not has_lacked or any(map(table.is_drained, request.nodes)):
+        return table, {"version": table.version}
+    return membership.change(table, Replicas(request.gid, request.nodes, ()))
+
+
+def replenishments(table: ConfigTable, sound: Collection[int]) -> list[Replenish]:
+    """Return the replicas that groups can get back, if only the `sound` nodes work.
+
+    A group waits while it changes, or while one of its nodes is not sound. A new voter would then
+    raise its quorum when it is weakest.
+    """
+    machine_of = {
+        node_id: node.machine or str(node_id)
+        for node_id, node in table.nodes.items()
+        if node_id in sound and node.store_id and not table.is_drained(node_id)
+    }
+    zone_of = {node_id: node.zone for node_id, node in table.nodes.items()}
+    groups = {gid: [*group.node_ids] for gid, group in table.groups.items()}
+    found = []
+    for gid, group in sorted(table.groups.items()):
+        if group.wanted_replicas and not group.changing and {*groups[gid]} <= machine_of.keys():
+            wanted = group.wanted_replicas
+            if added := replica_placement.regrown(groups, gid, wanted, machine_of, zone_of):
+                groups[gid] += added
+                found.append(Replenish(gid, tuple(added)))
+    return found

@@ -1,0 +1,39 @@
+"""The sentences that tell an operator how many copies of its data each group has."""
+
+from collections.abc import Mapping, Sequence
+
+from eraft.diagnosis.advice import fewer_replicas, named_groups
+from eraft.tools.cluster_client import config_table
+from eraft.tools.cluster_client.config_table import Table
+
+Placement = Mapping[int, Sequence[int]]
+"""The nodes of each group."""
+
+
+def shortfalls(before: Table, after: Table) -> list[str]:
+    """Return a line for the groups that have fewer replicas than before, or than they should."""
+    wanted = config_table.wanted_replicas(before) | config_table.lacking_groups(after)
+    counts = {
+        gid: (len(nodes), wanted[gid])
+        for gid, nodes in config_table.placement(after).items()
+        if len(nodes) < wanted.get(gid, 0)
+    }
+    return fewer_replicas(counts)
+
+
+def single_copies(before: Table, after: Placement) -> str:
+    """Return the warning for the groups that are left on one machine, "" if there are none."""
+    machines = config_table.machines(before)
+    places = {it: name or f"node {it}" for it, name in machines.items()}
+    old, lacking = config_table.placement(before), config_table.lacking_groups(before)
+    left: dict[int, str] = {}
+    for gid, nodes in after.items():
+        had_more = gid in lacking or len({places[it] for it in old[gid]}) > 1
+        if had_more and len({places[it] for it in nodes}) == 1:
+            left[gid] = places[nodes[0]]
+    if not left:
+        return ""
+    return (
+        f"warning: this leaves a single copy of {named_groups([*left])}, on"
+        f" {', '.join(sorted({*left.values()}))}. If that disk is lost, the data is lost."
+    )

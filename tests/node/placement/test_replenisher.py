@@ -1,0 +1,83 @@
+"""A group gets back the replicas that a drain has cost, once a machine has room."""
+
+import pytest
+
+from eraft import features, limits
+from eraft.types import NodeAddress
+from tests.sim.conditions import Conditions
+from tests.sim.opening import opened, reopened
+
+pytestmark = pytest.mark.slow
+
+WAIT_TICKS = round(limits.REPLENISH_AFTER_S / limits.TICK_S)
+
+
+def order(world, command):
+    reply = world.meta(world.leader(0), *command.split())
+    assert reply.startswith(b"$"), reply
+    world.until(lambda: not any(it.changing for it in world.table.groups.values()))
+
+
+def nodes_of(world):
+    return sorted(world.table.groups[1].node_ids)
+
+
+@pytest.fixture
+def world(monkeypatch):
+    """Four machines. Group 1 has lost its replica on m3, which is drained, while m4 is off."""
+
+    def on_machine(node_id, *addresses, **rest):
+        return NodeAddress(node_id, *addresses, **rest, machine=f"m{node_id}")
+
+    opened(nodes=4, replicas=3)  # other tests get copies of this one, which has no machines
+    monkeypatch.setattr("tests.sim.world.NodeAddress", on_machine)
+    world = opened(nodes=4, replicas=3)
+    world.until(lambda: all(it.machine for it in world.table.nodes.values()))
+    world.stop(4)
+    world.until(lambda: world.ready(0))
+    order(world, "DRAIN m3")
+    order(world, "REPLICAS 1 REMOVE 3")
+    assert world.table.groups[1].wanted_replicas == 3
+    return world
+
+
+def test_a_machine_that_comes_back_gets_the_replica_and_a_drained_one_never(world):
+    world.tick(2 * WAIT_TICKS)
+    assert nodes_of(world) == [1, 2]
+    world.start(4)
+    world.tick(WAIT_TICKS + 100)
+    group = world.table.groups[1]
+    assert (nodes_of(world), group.changing, group.wanted_replicas) == ([1, 2, 4], False, 0)
+
+
+def test_a_machine_that_comes_and_goes_gets_nothing(world):
+    for _ in range(3):
+        world.start(4)
+        world.tick(WAIT_TICKS * 2 // 3)
+        world.crash(4)
+        world.tick(100)
+    assert nodes_of(world) == [1, 2]
+
+
+def test_a_machine_with_a_full_disk_gets_nothing(world):
+    world.start(4)
+    world.nodes[4].on_free_disk(1)
+    world.tick(2 * WAIT_TICKS)
+    assert nodes_of(world) == [1, 2]
+
+
+def test_the_next_leader_goes_on(world):
+    world.start(4)
+    world.tick(WAIT_TICKS // 2)
+    leader = world.leader(0)
+    world.crash(leader)
+    world.tick(100)
+    world.start(leader)
+    world.tick(WAIT_TICKS + 200)
+    assert nodes_of(world) == [1, 2, 4]
+
+
+@pytest.mark.parametrize("command", ["DRAIN m1", "UNDRAIN m1", "REPLENISH 1 1"])
+def test_no_drain_is_logged_during_an_upgrade(command):
+    world = reopened(1, 3, 2, Conditions(), protocol=features.DRAINS - 1)
+    assert b"before `eraft upgrade finish`" in world.meta(1, *command.split())
