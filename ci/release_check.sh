@@ -8,7 +8,7 @@ results=build/release-check
 # Go's own installer puts it here. The tests of go-redis need it.
 PATH=$PATH:/usr/local/go/bin
 
-steps=(system timed counts pure seeds clients restless servers lowest newest containers moves drain spec mutations sanitize fuzz)
+steps=(system timed counts pure seeds clients restless servers lowest newest containers moves operator drain spec mutations sanitize fuzz)
 
 # Install the servers once for all steps, and let the tests of this step find them.
 use_newer_servers() {
@@ -62,6 +62,8 @@ check_containers() {
 }
 
 check_moves() { make chaos ARGS="moves --seconds 20"; }
+
+check_operator() { make chaos ARGS="operator --steps 20"; }
 
 check_drain() {
     make chaos ARGS="drain --tmpfs --mib 1024 --tool stream --job-bytes 4096"

@@ -21,6 +21,7 @@ from tests.allowed_skips import report_skip
 from tests.chaos import catch_up, costly, draining, faults, measurements, moving
 from tests.chaos.disks import Disk, MemoryDisk
 from tests.chaos.jobs import command as jobs
+from tests.chaos.operating import run as operating
 from tests.chaos.run import Report, run
 
 Run = Callable[[Path, int, float, list[faults.Fault]], Report]
@@ -110,6 +111,7 @@ def parse() -> argparse.Namespace:
     drain.add_argument("--tmpfs", action="store_true", help="disks in memory, which are faster")
     drain.set_defaults(function=show_drain)
     jobs.add_arguments(parts.add_parser("jobs", help=jobs.HELP), new_seed())
+    operating.add_arguments(parts.add_parser("operator", help=operating.HELP), new_seed())
     costly_parser = parts.add_parser(
         "costly", help="how long ordinary clients wait during costly requests"
     )

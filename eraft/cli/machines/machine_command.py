@@ -157,6 +157,7 @@ def machine_rows(report: status_report.Status) -> list[dict[str, Any]]:
 
 def run_balance(args: argparse.Namespace) -> int:
     members = access(args)
+    before = members.table()
     with _resumable("balance", args):
         if args.wait_for:
             members.wait(partial(operations.too_few, members, args.wait_for))
@@ -178,7 +179,7 @@ def run_balance(args: argparse.Namespace) -> int:
         print("the machines are balanced" + (names and f": {names}"))
     for name in drained:
         print(f"{name} stays drained" + (", as it does not serve" if name in silent else ""))
-    _tell_shortfalls(table, table)
+    _tell_shortfalls(before, table)
     return 0
 
 
