@@ -326,7 +326,8 @@ def _refusing(state: State) -> Iterator[Problem]:
 
 def _unreachable(state: State, silent: set[int], told: set[int]) -> Iterator[Problem]:
     """Yield the nodes that do not answer, without those of which all is `told` already."""
-    if state.node_id and len(state.nodes) > 2 and len(silent) == len(state.nodes) - 1:
+    up = [it for it, node in state.nodes.items() if node.up]
+    if state.node_id and len(silent) > 1 and len(up) == 1:
         refusals = {it: state.nodes[it].refusal for it in silent}
         first = min(silent)
         refusal = refusals[first] if all(refusals.values()) else ""
@@ -464,7 +465,8 @@ def _drained(state: State) -> Iterator[Problem]:
             step = "If no drain is running, finish it", f"eraft machine drain {name}"
         elif any(it.up for it in nodes.values()):
             what = f"Machine {name} is drained."
-            step = "To give it replicas again", advice.BALANCE
+            serves = any(it.up and not (it.damaged or it.refusal) for it in nodes.values())
+            step = ("To give it replicas again", advice.BALANCE) if serves else ("", "")
         else:
             what = f"Machine {name} is drained, and does not answer."
             step = "", ""

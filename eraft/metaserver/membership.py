@@ -10,8 +10,9 @@ from typing import Any, TypeAlias
 from eraft import limits
 from eraft.metaserver.operations import Forget, Replicas, Settle
 from eraft.metaserver.parts import Group, Nodes
+from eraft.metaserver.replica_placement import REPLICAS
 from eraft.metaserver.table import ConfigTable
-from eraft.types import ReplicaAddress
+from eraft.types import METASERVER_GID, ReplicaAddress
 
 Reply: TypeAlias = dict[str, Any] | str
 """A JSON object, or the text of an error, in which case nothing was changed."""
@@ -70,11 +71,14 @@ def _wanted_replicas(table: ConfigTable, group: Group, change: Replicas) -> int:
     """Return `Group.wanted_replicas` after a change.
 
     A group that shrinks for a drain keeps its number. If it shrinks for any other reason, an
-    operator has chosen the new one.
+    operator has chosen the new one. Whether the metaserver should have more than the usual number
+    depends on the machines and zones that are left, which `eraft machine balance` looks at.
     """
     count = len(group.replicas) + len(change.add) - len(change.remove)
     is_chosen = count < len(group.replicas) and not all(map(table.is_drained, change.remove))
     wanted = group.wanted_replicas or len(group.replicas)
+    if change.gid == METASERVER_GID:
+        wanted = min(wanted, REPLICAS)
     return 0 if is_chosen or count >= wanted else wanted
 
 

@@ -1,7 +1,8 @@
 """Replica placement: a group's replicas on different machines and zones, equal counts per node.
 
-`machine_of` has the machine of each node that may get replicas. `zone_of` has the zone of each
-node that has one, also of those that are down; any other machine is a zone of its own.
+`machine_of` has the machine of each node that may get replicas. `all_machines` also has those of
+the other nodes, since a node that is down may share its machine with one that is up. `zone_of` has
+the zone of each node that has one; any other machine is a zone of its own.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ REPLICAS = 3
 """How many replicas a group has, if there are as many machines."""
 _METASERVERS = (1, 1, 3, 3, 5)
 """The number of metaserver replicas on 1, 2, ... machines."""
-_NO_ZONES: Names = MappingProxyType({})
+_NO_NAMES: Names = MappingProxyType({})
 
 
 def wanted_replicas(gid: int, machines: int) -> int:
@@ -45,9 +46,10 @@ class _Topology(NamedTuple):
 
     machine_of: Names
     zone_of: Names
+    all_machines: Names = _NO_NAMES
 
     def machine(self, node: int) -> str | int:
-        return self.machine_of.get(node, node)
+        return self.machine_of.get(node) or self.all_machines.get(node) or node
 
     def zone(self, node: int) -> tuple[str, str | int]:
         zone = self.zone_of.get(node, "")
@@ -97,7 +99,7 @@ def first_metaserver(machine_of: Names, zone_of: Names) -> list[int]:
 
 
 def first_groups(
-    machines: Mapping[str, Sequence[int]], zone_of: Names = _NO_ZONES, *, per_node: bool = True
+    machines: Mapping[str, Sequence[int]], zone_of: Names = _NO_NAMES, *, per_node: bool = True
 ) -> dict[int, list[int]]:
     """Return the nodes of as many groups as there are nodes, or else as there are machines."""
     machine_of = {node: machine for machine, nodes in machines.items() for node in nodes}
@@ -113,7 +115,7 @@ def new_group(
     groups: Mapping[int, Sequence[int]],
     machine_of: Names,
     replicas: int = REPLICAS,
-    zone_of: Names = _NO_ZONES,
+    zone_of: Names = _NO_NAMES,
 ) -> list[int]:
     """Return the nodes for one more group: far from each other, and with the fewest replicas."""
     topology, load = _Topology(machine_of, zone_of), Counter(chain(*groups.values()))
@@ -124,7 +126,10 @@ def new_group(
 
 
 def next_changes(
-    groups: dict[int, list[int]], machine_of: Names, zone_of: Names = _NO_ZONES
+    groups: dict[int, list[int]],
+    machine_of: Names,
+    zone_of: Names = _NO_NAMES,
+    all_machines: Names = _NO_NAMES,
 ) -> list[Change]:
     """Return changes that bring each machine nearer to its share, at most one for each group.
 
@@ -132,8 +137,8 @@ def next_changes(
     """
     found: dict[int, Change] = {}
     for change in (
-        additions(groups, machine_of, zone_of)
-        or even_out(groups, machine_of, zone_of)
+        additions(groups, machine_of, zone_of, all_machines)
+        or even_out(groups, machine_of, zone_of, all_machines)
         or surplus(groups, machine_of, zone_of)
     ):
         if change.gid in found:
@@ -143,10 +148,13 @@ def next_changes(
 
 
 def additions(
-    groups: Mapping[int, Sequence[int]], machine_of: Names, zone_of: Names = _NO_ZONES
+    groups: Mapping[int, Sequence[int]],
+    machine_of: Names,
+    zone_of: Names = _NO_NAMES,
+    all_machines: Names = _NO_NAMES,
 ) -> list[Change]:
     """Return a further replica for each group that has too few for the machines."""
-    topology, load = _Topology(machine_of, zone_of), Counter(chain(*groups.values()))
+    topology, load = _Topology(machine_of, zone_of, all_machines), Counter(chain(*groups.values()))
     found = []
     for gid, nodes in sorted(groups.items()):
         node = topology.further(nodes, load)
@@ -189,7 +197,8 @@ def successor(
     leaving: int,
     machine_of: Names,
     spared: Collection[str] = (),
-    zone_of: Names = _NO_ZONES,
+    zone_of: Names = _NO_NAMES,
+    all_machines: Names = _NO_NAMES,
 ) -> int | None:
     """Return the node to which a replica moves from `leaving`, None if there is none.
 
@@ -197,7 +206,7 @@ def successor(
     acknowledged with a single copy. The `spared` machines get replicas only if the others are too
     few to keep a group's replicas apart.
     """
-    topology, load = _Topology(machine_of, zone_of), Counter(chain(*groups.values()))
+    topology, load = _Topology(machine_of, zone_of, all_machines), Counter(chain(*groups.values()))
     staying = [node for node in groups[gid] if node != leaving]
     return min(
         (node for node in topology.free(staying) if node != leaving),
@@ -207,11 +216,14 @@ def successor(
 
 
 def even_out(
-    groups: dict[int, list[int]], machine_of: Names, zone_of: Names = _NO_ZONES
+    groups: dict[int, list[int]],
+    machine_of: Names,
+    zone_of: Names = _NO_NAMES,
+    all_machines: Names = _NO_NAMES,
 ) -> list[Change]:
     """Spread the replicas in `groups` over machines, zones and nodes; return the fewest moves."""
     found = []
-    while (move := _best_move(groups, _Topology(machine_of, zone_of))) is not None:
+    while (move := _best_move(groups, _Topology(machine_of, zone_of, all_machines))) is not None:
         gid, remove, add = move
         groups[gid] = [add if node == remove else node for node in groups[gid]]
         found.append(Change(gid, add, remove))

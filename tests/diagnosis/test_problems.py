@@ -243,3 +243,15 @@ def test_shared_replicas_are_not_to_be_spread_to_a_machine_that_is_off() -> None
     state = replace(HEALTHY, nodes=nodes)
     assert "Spread them eraft machine balance" in told(state)
     assert "balance" not in told(down(state, 4))
+
+
+def test_a_node_knows_that_it_is_cut_off_though_a_drained_machine_is_off_anyway() -> None:
+    state = replace(HEALTHY, nodes={**HEALTHY.nodes, 4: NodeState("m4", drained=True)})
+    assert "reaches no other node" in told(down(without_leader(state, 0, 1, 2), 2, 3, 4))
+
+
+def test_balance_is_not_advised_for_a_drained_machine_that_could_take_no_replica() -> None:
+    state = replace(
+        HEALTHY, nodes={**HEALTHY.nodes, 4: NodeState("m4", damaged=True, drained=True)}
+    )
+    assert "balance" not in told(state)

@@ -119,7 +119,7 @@ def run_list(args: argparse.Namespace) -> int:
             row["zone"] or "-",
             " ".join(map(str, row["nodes"])),
             " ".join(map(str, row["down"])) or "-",
-            str(row["replicas"]),
+            "?" if row["down"] and not row["replicas"] else str(row["replicas"]),
             str(row["leads"]),
             "yes" if row["drained"] else "-",
         )
@@ -206,29 +206,32 @@ def run_remove(args: argparse.Namespace) -> int:
 
 def _drain(members: Members, args: argparse.Namespace) -> list[int]:
     """Drain a machine, say which replicas that has cost, and return its nodes."""
-    drain = operations.Drain(members, args.machine)
+    warnings = {""}
+
+    def approve(table: Table, outcome: copies.Placement) -> None:
+        warning = copies.single_copies(table, outcome)
+        if warning not in warnings:
+            warnings.add(warning)
+            print(warning, file=sys.stderr)
+            if spare := sorted({*operations.idle_drained_machines(members)} - {args.machine}):
+                hint = f"to use the drained {listed('machine', spare)} too, first run: {BALANCE}"
+                print(runnable(hint, args), file=sys.stderr)
+            if not args.yes:
+                _confirm_at_terminal(args.machine)
+
     before = members.table()
-    if warning := copies.single_copies(before, drain.forecast()):
-        print(warning, file=sys.stderr)
-        if spare := sorted({*operations.idle_drained_machines(members)} - {args.machine}):
-            hint = f"to use the drained {listed('machine', spare)} instead, first run: {BALANCE}"
-            print(runnable(hint, args), file=sys.stderr)
-        if not args.yes:
-            _confirm_at_terminal(args.machine)
-        # The answer may have taken long, and machines may have come or gone meanwhile.
-        drain = operations.Drain(members, args.machine)
-    drain.run()
+    nodes = operations.drain(members, args.machine, approve)
     _tell_shortfalls(before, members.table())
-    return drain.nodes
+    return nodes
 
 
 def _confirm_at_terminal(machine: str) -> None:
     """Ask whether to go on. A script cannot answer, so it goes on after the warning."""
-    if sys.stdin is None or not (sys.stdin.isatty() and sys.stdout.isatty()):
+    if not all(it is not None and it.isatty() for it in (sys.stdin, sys.stdout, sys.stderr)):
         return
     print(f"Move the replicas off {machine} anyway? [y/N] ", end="", file=sys.stderr, flush=True)
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise CommandFailed(f"nothing was changed: {machine} keeps its replicas")
+        raise CommandFailed(f"{machine} keeps its replicas")
 
 
 def _tell_shortfalls(before: Table, after: Table) -> None:

@@ -173,26 +173,16 @@ class Members:
 
     # Changes
 
-    def plan_move(
-        self, remove: int, target: Target, placement: dict[int, list[int]]
-    ) -> list[tuple[int, int | None]]:
-        """Return where each replica of node `remove` moves, by group; refuse impossible moves.
-
-        The moves are entered in `placement`.
-        """
-        plan = []
-        for gid in [gid for gid, nodes in sorted(placement.items()) if remove in nodes]:
-            add = target(placement, gid)
+    def plan_move(self, remove: int, target: Target) -> list[tuple[int, int | None]]:
+        """Return where each replica of node `remove` moves, by group; refuse impossible moves."""
+        plan = moved_away(self.placement(), remove, target)
+        for gid, add in plan:
             self.check(gid, add, remove)
-            placement[gid] = [it for it in (*placement[gid], add) if it not in (remove, None)]
-            if not placement[gid]:
-                raise CommandFailed(f"node {remove} has the last replica of group {gid}")
-            plan.append((gid, add))
         return plan
 
     def move(self, remove: int, target: Target) -> None:
         """Move all replicas away from node `remove`."""
-        for gid, add in self.plan_move(remove, target, self.placement()):
+        for gid, add in self.plan_move(remove, target):
             self.change(gid, add, remove)
         self.wait_completed()
 
@@ -288,6 +278,20 @@ class Members:
         if str(node_id) in self.table()["nodes"]:
             self.ask("FORGET", node_id)
             self.say(f"node {node_id} was removed from the config table; its id is never reused")
+
+
+def moved_away(
+    placement: dict[int, list[int]], remove: int, target: Target
+) -> list[tuple[int, int | None]]:
+    """Move the replicas of node `remove` in `placement`; return each group with its new node."""
+    plan = []
+    for gid in [gid for gid, nodes in sorted(placement.items()) if remove in nodes]:
+        add = target(placement, gid)
+        placement[gid] = [it for it in (*placement[gid], add) if it not in (remove, None)]
+        if not placement[gid]:
+            raise CommandFailed(f"node {remove} has the only replica of group {gid}")
+        plan.append((gid, add))
+    return plan
 
 
 def _list(ids: Collection[Any]) -> str:

@@ -52,8 +52,7 @@ class LocalMembers(Members):
                 self._bring_up(begun)
                 self.check_serves(begun)
                 return begun
-        # An impossible move is refused before a node is made in vain.
-        self.plan_move(node.id, lambda *_: NEW_NODE, self.placement())
+        self.plan_move(node.id, lambda *_: NEW_NODE)  # refused before a node is made in vain
         return self.add_node(replaces=node.name)
 
     def check_serves(self, node: NodeEntry) -> None:

@@ -22,15 +22,19 @@ def shortfalls(before: Table, after: Table) -> list[str]:
 
 
 def single_copies(before: Table, after: Placement) -> str:
-    """Return the warning for the groups that are left on one machine, "" if there are none."""
+    """Return the warning for the groups that are left on one machine, "" if there are none.
+
+    Replicas on a drained machine do not count, as another drain may be removing them.
+    """
     machines = config_table.machines(before)
     places = {it: name or f"node {it}" for it, name in machines.items()}
     old, lacking = config_table.placement(before), config_table.lacking_groups(before)
     left: dict[int, str] = {}
     for gid, nodes in after.items():
         had_more = gid in lacking or len({places[it] for it in old[gid]}) > 1
-        if had_more and len({places[it] for it in nodes}) == 1:
-            left[gid] = places[nodes[0]]
+        staying = {places[it] for it in nodes} - {*config_table.drained(before)}
+        if had_more and len(staying) <= 1:
+            left[gid] = min(staying, default=places[nodes[0]])
     if not left:
         return ""
     return (

@@ -2,7 +2,9 @@
 
 import asyncio
 import time
+from collections.abc import Callable
 from functools import partial
+from itertools import chain
 from typing import Any
 
 from eraft import features
@@ -18,7 +20,7 @@ from eraft.tools.cluster_client import config_table, credentials
 from eraft.tools.cluster_client.config_table import Table
 from eraft.tools.failures import CommandFailed
 from eraft.tools.supervisor.lifecycle import move_progress, processes
-from eraft.tools.supervisor.lifecycle.member_changes import Members, Target
+from eraft.tools.supervisor.lifecycle.member_changes import Members, Target, moved_away
 from eraft.tools.supervisor.machines import port
 from eraft.tools.supervisor.machines.up_settings import supervisor_of
 
@@ -50,43 +52,56 @@ def _carry_out(members: Members, changes: list[Change]) -> None:
     members.wait_completed()
 
 
-class Drain:
-    """The move of all replicas off a machine. Nothing changes before `run`."""
+Approval = Callable[[Table, dict[int, list[int]]], None]
+"""Gets the table and the nodes of each group after a drain; raises CommandFailed to end it."""
 
-    def __init__(self, members: Members, machine: str) -> None:
-        self.nodes = [*_nodes_on(members, machine)]
-        self._members = members
-        self._machine = machine
-        self._machine_of = {
-            node: where for node, where in members.usable().items() if node not in self.nodes
-        }
-        members.wait_for_earlier_changes(self._machine_of)
+
+def drain(members: Members, machine: str, approve: Approval) -> list[int]:
+    """Move all replicas off a machine, and return its nodes. A group without room shrinks.
+
+    The first refusal comes before any change. The outcome is approved again before each node,
+    because machines can fail or be drained meanwhile.
+    """
+    leaving = [*_nodes_on(members, machine)]
+
+    def others() -> dict[int, str]:
+        return {node: where for node, where in members.usable().items() if node not in leaving}
+
+    def approved_targets() -> dict[int, Target]:
+        machine_of, table = others(), members.table()
+        targets = {it: _successor_of(it, machine_of, table) for it in leaving}
+        placement = config_table.placement(table)
+        for node_id, target in targets.items():
+            moved_away(placement, node_id, target)
+        approve(table, placement)
+        return targets
+
+    members.wait_for_earlier_changes(others())
+    for node_id, target in approved_targets().items():
+        members.plan_move(node_id, target)
+    if records_drains(members.table()):
+        members.ask("DRAIN", machine)
+    for node_id in leaving:
+        members.move(node_id, approved_targets()[node_id])
+    while changes := surplus(members.placement(), others(), _zones(members)):
+        _carry_out(members, changes)
+    members.replenish()
+    if {*leaving} & {*chain(*members.placement().values())}:
+        raise CommandFailed(f"another command has given {machine} replicas again")
+    return leaving
+
+
+def _successor_of(node_id: int, machine_of: dict[int, str], table: Table) -> Target:
+    """Return the chooser of new nodes for the replicas of a node."""
+    return partial(
+        successor,
+        leaving=node_id,
+        machine_of=machine_of,
         # An earlier release did not record its drains, so any machine without replicas may be one.
-        spared = config_table.unused_machines(members.table())
-        self._successor = partial(
-            successor, machine_of=self._machine_of, spared=spared, zone_of=_zones(members)
-        )
-
-    def forecast(self) -> dict[int, list[int]]:
-        """Return the nodes of each group after the drain; CommandFailed if it cannot begin."""
-        placement = self._members.placement()
-        for node_id in self.nodes:
-            self._members.plan_move(node_id, self._target(node_id), placement)
-        return placement
-
-    def run(self) -> None:
-        """Record the drain, and move the replicas. A group without room elsewhere shrinks."""
-        members = self._members
-        if records_drains(members.table()):
-            members.ask("DRAIN", self._machine)
-        for node_id in self.nodes:
-            members.move(node_id, self._target(node_id))
-        while changes := surplus(members.placement(), self._machine_of, _zones(members)):
-            _carry_out(members, changes)
-        members.replenish()
-
-    def _target(self, node_id: int) -> Target:
-        return partial(self._successor, leaving=node_id)
+        spared=config_table.unused_machines(table),
+        zone_of=config_table.zones(table),
+        all_machines=config_table.machines(table),
+    )
 
 
 def records_drains(table: Table) -> bool:
@@ -116,12 +131,18 @@ def balance(members: Members, patience_s: float) -> None:
         members.wait_for_earlier_changes(known)
         members.replenish()
         _add_groups(members)
-        while changes := next_changes(members.placement(), members.usable(), _zones(members)):
+        while changes := _next_changes(members):
             _carry_out(members, changes)
         move_progress.rebalance(members.nodes, "balance")
         is_early = time.monotonic() < until_s
         if processes.wait_while(none_new, until_s, members.say) if is_early else none_new():
             return
+
+
+def _next_changes(members: Members) -> list[Change]:
+    usable, table = members.usable(), members.table()
+    placement = config_table.placement(table)
+    return next_changes(placement, usable, config_table.zones(table), config_table.machines(table))
 
 
 def _learn_nodes(members: Members) -> set[int]:
@@ -159,10 +180,15 @@ def replace(members: Members, machine: str) -> list[int]:
     members.wait_for_earlier_changes(members.serving())
     zones = _zones(members)
     is_drained = machine in config_table.drained(members.table())
-    anywhere = partial(successor, machine_of=members.usable(), zone_of=zones)
     for index, node_id in enumerate(sorted(old)):
         stays = not is_drained and zones[node_id] in ("", zones[new[0]])
-        members.move(node_id, _among(new, index) if stays else partial(anywhere, leaving=node_id))
+        if stays:
+            members.move(node_id, _among(new, index))
+        else:
+            usable = members.usable()
+            machines = config_table.machines(members.table())
+            anywhere = partial(successor, machine_of=usable, zone_of=zones, all_machines=machines)
+            members.move(node_id, partial(anywhere, leaving=node_id))
         members.forget(node_id)
     members.replenish()
     return new

@@ -49,8 +49,7 @@ def test_all_moves_are_planned_before_the_first_one(cluster: Cluster) -> None:
         return 5 if gid == 0 else None  # the metaserver is on the same nodes as group 1
 
     groups = {gid: nodes for gid, nodes in cluster.placement().items() if 1 in nodes}
-    plan = cluster.plan_move(1, target, cluster.placement())
-    assert plan == [(gid, 5 if gid == 0 else None) for gid in groups]
+    assert cluster.plan_move(1, target) == [(gid, 5 if gid == 0 else None) for gid in groups]
     assert cluster.placement() | groups == cluster.placement()
 
 

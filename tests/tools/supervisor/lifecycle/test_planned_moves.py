@@ -16,8 +16,7 @@ def test_each_planned_move_counts_for_the_next_one() -> None:
     cluster.start("g", 1)
     cluster.start("h", 1)
     machine_of = {7: "g", 8: "h"}
-    target = partial(successor, leaving=1, machine_of=machine_of)
-    plan = dict(cluster.plan_move(1, target, cluster.placement()))
+    plan = dict(cluster.plan_move(1, partial(successor, leaving=1, machine_of=machine_of)))
     assert [plan[gid] for gid in new] in ([7, 8, 7, 8], [8, 7, 8, 7])
 
 

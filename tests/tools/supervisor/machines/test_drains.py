@@ -24,6 +24,12 @@ class Terminal(io.StringIO):
         return True
 
 
+def at_terminal(monkeypatch, answer):
+    monkeypatch.setattr(sys, "stdin", Terminal(answer))
+    monkeypatch.setattr(sys, "stdout", Terminal())
+    monkeypatch.setattr(sys, "stderr", Terminal())
+
+
 def machines(count, nodes=1, **options):
     return Cluster({f"m{number}": nodes for number in range(1, count + 1)}, **options)
 
@@ -72,18 +78,16 @@ def test_a_repeated_drain_warns_again(run, two, capsys):
 
 @pytest.mark.parametrize("answer", ["", "\n", "no\n"])
 def test_a_refusal_at_a_terminal_changes_nothing(run, two, monkeypatch, answer):
-    monkeypatch.setattr(sys, "stdin", Terminal(answer))
-    monkeypatch.setattr(sys, "stdout", Terminal())
+    at_terminal(monkeypatch, answer)
     before = two.now
-    with pytest.raises(CommandFailed, match="nothing was changed"):
+    with pytest.raises(CommandFailed, match="m2 keeps its replicas"):
         run(two, run_drain, "m2")
     assert two.now is before
 
 
 @pytest.mark.parametrize(("answer", "yes"), [("Y\n", False), ("", True)])
 def test_an_operator_can_accept_a_single_copy(run, two, monkeypatch, answer, yes):
-    monkeypatch.setattr(sys, "stdin", Terminal(answer))
-    monkeypatch.setattr(sys, "stdout", Terminal())
+    at_terminal(monkeypatch, answer)
     run(two, run_drain, "m2", yes=yes)
     assert places(two) == ["m1"]
 
@@ -92,7 +96,7 @@ def test_another_drain_does_not_use_a_drained_machine_that_is_up(run, two, capsy
     two.down.clear()
     run(two, run_drain, "m2")
     assert places(two) == ["m1"]
-    assert "to use the drained machine m3 instead, first run: eraft" in capsys.readouterr().err
+    assert "to use the drained machine m3 too, first run: eraft" in capsys.readouterr().err
 
 
 def test_a_refused_drain_is_not_recorded(run):
@@ -184,3 +188,62 @@ def test_a_drain_during_an_upgrade_warns_but_is_not_recorded(run, capsys):
     assert "before `eraft upgrade finish`, eraft does not restore the number" in out
     assert b"drained" not in cluster.now.to_json()
     assert b"wanted_replicas" not in cluster.now.to_json()
+
+
+def test_no_question_is_asked_where_nobody_would_see_it(run, two, monkeypatch):
+    at_terminal(monkeypatch, "no\n")
+    monkeypatch.setattr(sys, "stderr", io.StringIO())
+    run(two, run_drain, "m2")
+    assert places(two) == ["m1"]
+
+
+def test_a_node_that_is_down_still_occupies_its_machine(run):
+    cluster = machines(4, nodes=2)
+    cluster.down = {1}
+    run(cluster, run_drain, "m3")
+    run(cluster, run_balance)
+    assert all(len({*places(cluster, gid)}) == 3 for gid in cluster.now.groups if gid)
+
+
+def meanwhile(cluster, moment, *command):
+    """Let another operator send a command, just after the first one that begins with `moment`."""
+
+    def ask(*words):
+        reply = Cluster.ask(cluster, *words)
+        if words[0] == moment:
+            del cluster.ask
+            cluster.ask(*command)
+        return reply
+
+    cluster.ask = ask
+
+
+def test_a_drain_avoids_a_machine_that_is_drained_meanwhile(run):
+    cluster = machines(5, nodes=2)
+    meanwhile(cluster, "DRAIN", "DRAIN", "m5")
+    before = [gid for gid in cluster.now.groups if "m5" in places(cluster, gid)]
+    run(cluster, run_drain, "m4")
+    assert [gid for gid in cluster.now.groups if "m5" in places(cluster, gid)] == before
+
+
+def test_of_two_drains_at_once_one_warns_of_the_single_copy(run, capsys):
+    cluster = machines(3)
+    meanwhile(cluster, "DRAIN", "DRAIN", "m3")
+    run(cluster, run_drain, "m2")
+    assert capsys.readouterr().err.startswith(SINGLE)
+
+
+def test_a_drain_fails_if_another_command_undoes_it(run):
+    cluster = machines(4)
+    cluster._check = lambda change: None
+    meanwhile(cluster, "REPLICAS", "REPLICAS", 0, "ADD", 3)
+    with pytest.raises(CommandFailed, match="has given m3 replicas again"):
+        run(cluster, run_drain, "m3")
+
+
+def test_a_cluster_that_was_made_smaller_does_not_miss_five_metaserver_replicas(run):
+    cluster = machines(5)
+    run(cluster, run_balance)
+    run(cluster, run_remove, "m5")
+    run(cluster, run_remove, "m4")
+    assert (len(places(cluster, 0)), cluster.now.groups[0].wanted_replicas) == (3, 0)
