@@ -79,6 +79,7 @@ TRACED: Final = _CHOSEN[1]
 """Whether the compiled modules trace their lines, which is for coverage, never for speed."""
 
 
+@cache
 def load_twin(name: str, impl: str) -> ModuleType:
     """Return the module of that name in `_core` or `_pure`; AttributeError if there is none."""
     package = "_core" if impl == "cython" else "_pure"
@@ -95,6 +96,13 @@ if not TYPE_CHECKING:
         if name == "__path__":  # each import from here asks for it, and no error is cached
             raise AttributeError(name)
         return load_twin(name, IMPL)
+
+
+def preload_lua() -> None:
+    """Load all that `bind_lua` may need. By the first script, an upgrade may have replaced it."""
+    for impl in (IMPL, "python"):
+        load_twin("lua_guard", impl)
+        load_twin("lua_calls", impl)
 
 
 def bind_lua(lua: Any) -> tuple["lua_guard.Guard", "lua_calls.Calls"]:

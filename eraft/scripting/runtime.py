@@ -12,8 +12,10 @@ from hashlib import sha1
 from math import copysign, inf
 from typing import Any, Final, TypeVar
 
+import lupa.lua51  # type: ignore[import-untyped]
+
 from eraft import limits
-from eraft._impl import bind_lua, resp
+from eraft._impl import bind_lua, preload_lua, resp
 from eraft.errors import RequestError
 from eraft.scripting.bytecode import Bytecode, rewrite
 from eraft.scripting.library import Function, Library
@@ -23,6 +25,8 @@ from eraft.scripting.script import Exceeded, Script, ScriptError, Stopped
 from eraft.scripting.values import flatten, integer, unflatten
 
 __all__ = ["Lua"]
+
+preload_lua()
 
 SCRIPTS_COMPILED = 512  # cached as compiled Lua functions
 LIBRARIES_LOADED = 64  # cached by Lua; others are loaded again when they are called
@@ -197,13 +201,11 @@ class Runtime:
     """A Lua runtime with its sandbox."""
 
     def __init__(self, pace: Pace | None) -> None:
-        from lupa.lua51 import LuaError, LuaRuntime  # type: ignore[import-untyped]
-
-        self._error: Final = LuaError
+        self._error: Final = lupa.lua51.LuaError
         self._pace = pace
         self.memory_bytes = limits.LONG_SCRIPT_MEMORY_BYTES if pace else limits.SCRIPT_MEMORY_BYTES
         self._reply_items = limits.LONG_SCRIPT_REPLY_ITEMS if pace else limits.SCRIPT_REPLY_ITEMS
-        self._lua: Any = LuaRuntime(
+        self._lua: Any = lupa.lua51.LuaRuntime(
             encoding=None,
             attribute_handlers=(_no_attribute, _no_attribute),
             register_eval=False,

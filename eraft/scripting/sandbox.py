@@ -1,11 +1,16 @@
 """Loading of `sandbox.lua` and the libraries beside it into a new runtime."""
 
 from importlib.resources import files
-from typing import Any
+from typing import Any, Final
 
 from eraft import limits
 from eraft.scripting.bytecode import SELECT
 from eraft.scripting.script import FLAGS
+
+_SOURCES: Final = {
+    it.name: it.read_bytes() for it in files(__package__).iterdir() if it.name.endswith(".lua")
+}
+"""They are read at the start, because an upgrade replaces the files under a running node."""
 
 
 def load_sandbox(
@@ -14,8 +19,7 @@ def load_sandbox(
     """Return the table of the sandbox's functions; `callbacks` are its ways to Python."""
 
     def load(name: str, *args: Any) -> Any:
-        source = files(__package__).joinpath(f"{name}.lua").read_bytes()
-        return lua.execute(source, *args, name=b"=[sandbox]")
+        return lua.execute(_SOURCES[f"{name}.lua"], *args, name=b"=[sandbox]")
 
     locations = load("locations")
     scanning = load("scanning", limits.SCRIPT_PATTERN_STEPS)

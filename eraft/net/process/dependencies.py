@@ -1,7 +1,7 @@
 """Check of the installed packages at the start of a node.
 
-Some dependencies are imported at their first use. Without this check a node that lacks one would
-look healthy until, for example, the first script arrives. This module imports only the standard
+Some dependencies are imported only with certain settings. Without this check a node that lacks one
+would look healthy until, for example, TLS is turned on. This module imports only the standard
 library, so it also works when the others cannot be imported.
 """
 
