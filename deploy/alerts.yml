@@ -326,6 +326,18 @@ groups:
           description: No moment in the gap can be restored.
           runbook: docs/runbooks/archive-behind.md
 
+      - alert: EraftArchiverOutdated
+        expr: |
+          max by (cluster, exported_cluster) (
+            eraft_archiver_outdated * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          ) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the archiver of cluster {{ $labels.cluster }} is older than the cluster"
+          description: It may miss changes of users, functions and settings. Restart it with the new eraft.
+          runbook: docs/runbooks/archive-behind.md
+
       - alert: EraftRestoreUnfinished
         expr: |
           sum by (cluster, exported_cluster) (

@@ -268,6 +268,8 @@ tests:
       - {series: 'eraft_archived_seconds{job="eraft", instance="d"}', values: 0x90}
       - {series: 'eraft_archive_gap_seconds{job="eraft", instance="c"}', values: 0x9 600x80}
       - {series: 'eraft_archive_gap_seconds{job="eraft", instance="d"}', values: 0x90}
+      - {series: 'eraft_archiver_outdated{job="eraft", instance="b"}', values: 0x90}
+      - {series: 'eraft_archiver_outdated{job="eraft", instance="c"}', values: 1x30 0x59}
       - {series: 'eraft_databases_restoring{job="eraft", instance="a"}', values: 0x14 1x9 0x66}
       - {series: 'eraft_databases_restoring{job="eraft", instance="d"}', values: 1x30 0x59}
     promql_expr_test:
@@ -276,6 +278,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="EraftArchiveBehind", cluster="dead"}', value: 1}
           - {labels: '{alertname="EraftArchiveGap", cluster="gap"}', value: 1}
+          - {labels: '{alertname="EraftArchiverOutdated", cluster="gap"}', value: 1}
           - {labels: '{alertname="EraftRestoreUnfinished", cluster="none"}', value: 1}
       - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
         eval_time: 80m

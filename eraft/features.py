@@ -45,6 +45,7 @@ SCRIPT_TICKETS: Final = 5  # `_TAKE` is logged: the pop of a script can have a t
 WATCHED_QUEUES: Final = 5  # the setting `watched-queues`
 FENCES: Final = 5  # `_REPLAY` can fence a database for a restore
 FLUSH_SENDERS: Final = 5  # a logged flush names its user and address
+ARCHIVES: Final = 5  # the first release with an archiver knows this version
 
 WEIGHED_REPLIES: Final = 6  # replicas begin no command once the room for replies is used
 SCHEDULE_TICKETS: Final = 6  # schedules take tickets by default; `_TAKE` has ZREMRANGEBYSCORE

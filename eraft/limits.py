@@ -429,6 +429,7 @@ ARCHIVE_REPLAYED_BYTES = (
 )  # of a group's entries, below which their size calls for no base
 ARCHIVE_READS_AHEAD = 16  # objects
 ARCHIVE_LAG_S = 30  # from which the status and the console warn
+ARCHIVER_SILENT_S = 10  # after which a node takes the archiver for stopped
 ARCHIVE_GAP_SHOWN_S = 3600  # for which they tell of a gap
 ADMIN_REPLY_BYTES = 64 * MIB
 REPLAY_COMMANDS = 1024  # of one ERAFT.REPLAY: their checks take 20 ms

@@ -69,6 +69,9 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
         yield from _of_cache(database)
     if usage["archive"] is not None:
         yield from _of_archive(usage["archive"])
+    if why := usage.get("usage_error"):  # only `eraft status` has to ask for the usage
+        what = "No node has told the state of the queues, the disks and the archive."
+        yield Problem(Level.RISK, what, sentence(why), "Run this command again."), 0
 
 
 def _count_dead(usage: Json) -> int:
@@ -125,6 +128,11 @@ def _of_archive(archive: Json) -> Iterator[tuple[Problem, int]]:
             todo = "Start `eraft archive run`. If you want no archive: `eraft archive forget`."
         else:
             what, todo = "The archive is behind.", "Read the archiver's log, and check its store."
+        yield Problem(Level.RISK, what, why, todo), 0
+    if archive.get("outdated"):  # earlier releases do not tell
+        what = "The archiver is older than the cluster."
+        why = f"It runs eraft {archive['version']}, and may miss users, functions and settings."
+        todo = "Install the new eraft on its machine, and restart it."
         yield Problem(Level.RISK, what, why, todo), 0
     if gap_ago_s is not None and gap_ago_s < limits.ARCHIVE_GAP_SHOWN_S:
         why = f"It has ended {duration(gap_ago_s)} ago. No moment in it can be restored."

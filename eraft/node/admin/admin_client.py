@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import orjson
@@ -12,7 +13,7 @@ from eraft._impl import resp
 from eraft.databases import DATABASES
 from eraft.errors import ProtocolError
 from eraft.metaserver import operations
-from eraft.metaserver.operations import SetUser
+from eraft.metaserver.operations import SetUser, Upgrade
 from eraft.node.admin.archive_commands import Archiving
 from eraft.node.admin.copy_command import Copying
 from eraft.node.admin.recover_command import recover
@@ -29,7 +30,8 @@ from eraft.shardkv.permissions import check_command_rules
 from eraft.types import BUCKETS
 
 COMMANDS = (
-    "STATUS, META, COPY, BACKED-UP, LOG, BASE, ARCHIVED, COMPACT, JOBS, ADOPT, RECOVER or PING"
+    "STATUS, META, COPY, BACKED-UP, LOG, BASE, ARCHIVER, ARCHIVED, COMPACT, JOBS, ADOPT, RECOVER"
+    " or PING"
 )
 ACCEPTED = (b"ACCEPT-DATA-LOSS", b"ACCEPT-TOTAL-LOSS")
 """The arguments by which an operator accepts the loss of RECOVER; the second begins anew."""
@@ -208,10 +210,10 @@ class AdminClient:
             self._archiving.begin_base(int(args[1]), answer)
         elif name == b"LOG" and _are_numbers(args[1:], 2) and int(args[2]):
             self._archiving.read_log(int(args[1]), int(args[2]), answer, reply)
+        elif name == b"ARCHIVER" and len(args) == 3 and _are_numbers(args[1:2], 1):
+            answer(self._archiving.introduce(int(args[1]), args[2]))
         elif name == b"ARCHIVED" and _are_numbers(args[1:], 3, 5):
-            node.catalog.archive.take(*map(int, args[1:]))
-            known = {"table_version": node.table.version, "identity": node.catalog.archive.identity}
-            succeed(known | {"users_revision": node.authenticator.revision})
+            succeed(self._archiving.note_progress(*map(int, args[1:])))
         elif name == b"BACKED-UP" and len(args) == 2 and args[1].isdigit() and len(args[1]) < 16:
             node.catalog.note_backup(int(args[1]))
             succeed(None)
@@ -222,20 +224,27 @@ class AdminClient:
         elif name == b"RECOVER" and len(args) == 3 and _is_gid(args[1]) and args[2] in ACCEPTED:
             recover(node, int(args[1]), answer, self._gone, anew=args[2] == ACCEPTED[1])
         elif name == b"META":
-            try:
-                operation = operations.parse(args[1:])
-                if isinstance(operation, SetUser):
-                    check_command_rules(operation.rules)
-            except ProtocolError as error:
-                answer({"error": str(error)})
-                return
-            node.meta.request(operation, answer, self._gone)
+            self._ask_metaserver(args[1:], pending)
         elif name == b"ADOPT" and len(args) == 2:
             why = node.catalog.import_update(args[1])
             answer({"error": why} if why else {"ok": {"version": node.catalog.newest.version}})
         else:
             shown = args[0][:64].decode("ascii", "backslashreplace")
             answer({"error": f"unknown command '{shown}': try {COMMANDS}"})
+
+    def _ask_metaserver(self, words: list[bytes], pending: PendingReply) -> None:
+        try:
+            operation = operations.parse(words)
+            if isinstance(operation, SetUser):
+                check_command_rules(operation.rules)
+        except ProtocolError as error:
+            self._answer(pending, {"error": str(error)})
+            return
+        archive = self._node.catalog.archive
+        if isinstance(operation, Upgrade) and (why := archive.obstacle(operation.protocol)):
+            self._resolve(pending, resp.ReplyError(b"TRYAGAIN " + why.encode()))
+        else:
+            self._node.meta.request(operation, partial(self._answer, pending), self._gone)
 
     def _log_in(self, name: bytes, password: bytes) -> resp.ReplyError | resp.Simple:
         authenticator = self._node.authenticator

@@ -1,4 +1,7 @@
-"""LOG and BASE: the applied entries and a snapshot of any replica, for `eraft archive run`.
+"""The commands of `eraft archive run`.
+
+LOG and BASE read the applied entries and a snapshot of any replica. ARCHIVER tells the archiver's
+release, and ARCHIVED its progress.
 
 A node retains no entry for the archiver, and never waits for it.
 """
@@ -10,7 +13,7 @@ from typing import Any, Final
 
 import orjson
 
-from eraft import limits
+from eraft import limits, schema
 from eraft._impl import resp
 from eraft.errors import LogCompacted, ProtocolError, StoreStalled
 from eraft.node.admin.copy_command import HOSTED, LATE
@@ -18,6 +21,7 @@ from eraft.node.node import Node
 from eraft.node.replica.read_request import AnsweredRead
 from eraft.node.replica.snapshots.sending import SNAPSHOT_SLICE_ROWS
 from eraft.node.shards.shard_replica import ShardReplica
+from eraft.node.table.archive_note import Release
 from eraft.node.table.meta_client import OnAnswer
 from eraft.node.turn import Job
 from eraft.storage import rows as layout
@@ -30,13 +34,32 @@ _RELEASED: Final = resp.ReplyError(
 
 
 class Archiving:
-    """The entries and the base that one archiver's connection reads."""
+    """One connection of an archiver, with the entries and the base that it reads."""
 
     def __init__(self, node: Node, gone: Callable[[], bool]) -> None:
         self._node = node
         self._gone = gone
         self._source: SnapshotSource | None = None
         self._is_released = False
+        self._introduced: Release | None = None
+
+    def introduce(self, protocol: int, version: bytes) -> dict[str, Any]:
+        """Answer ARCHIVER, which holds for the later notes of this connection."""
+        try:
+            self._introduced = Release(protocol, schema.name(version.decode("latin-1"), "version"))
+        except ProtocolError as error:
+            return {"error": str(error)}
+        return {"ok": None}
+
+    def note_progress(self, *numbers: int) -> dict[str, Any]:
+        """Take ARCHIVED; return what tells the archiver whether it lacks anything."""
+        node = self._node
+        node.catalog.archive.take(*numbers, release=self._introduced)
+        return {
+            "table_version": node.table.version,
+            "identity": node.catalog.archive.identity,
+            "users_revision": node.authenticator.revision,
+        }
 
     def read_log(
         self, gid: int, first: int, answer: OnAnswer, reply: Callable[[list[bytes]], None]

@@ -397,6 +397,11 @@ def _cluster(node: Node, watch: Watch) -> Iterator[_Family]:
         node.catalog.archive.gap_ms / 1000,
     )
     yield _Family(
+        "archiver_outdated",
+        "1 if the running archiver does not know the cluster's version of formats and protocols.",
+        int(node.catalog.archive.is_outdated),
+    )
+    yield _Family(
         "databases_restoring",
         "Databases that this node leads, and that refuse clients until a restore is complete.",
         len(node_reports.restoring(node)),

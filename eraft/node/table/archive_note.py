@@ -1,16 +1,22 @@
 """How far the cluster's archive has come, as its archiver tells each node with ARCHIVED.
 
-The nodes compute the lag themselves, so they notice an archiver that has died.
+The nodes compute the lag themselves, so they notice an archiver that has died. They also notice
+one that is older than the cluster: those of 0.18.0 and 0.24.0 silently go on without the records
+that they cannot read.
 """
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from math import inf
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
+from eraft import features, limits
 from eraft.node.turn import Turn
 from eraft.storage.replica_rows import ReplicaRows
+
+logger = logging.getLogger("eraft.node")
 
 _ROW: Final = b"archive"
 _IDENTITY_ROW: Final = b"archive identity"
@@ -18,10 +24,26 @@ KEPT_MS: Final = 3600 * 1000
 """A note is flushed this often. After a restart the archiver corrects it within a second."""
 
 
+class Release(NamedTuple):
+    """The eraft that an archiver runs."""
+
+    protocol: int
+    """The newest version of formats and protocols that it knows."""
+    version: str
+
+
+# These two do not introduce themselves with ARCHIVER. Only the later one tells an identity.
+_WITHOUT_IDENTITY: Final = Release(features.ARCHIVES, "0.18.0")
+_WITH_IDENTITY: Final = Release(features.ARCHIVED_REPLICAS, "0.24.0 or earlier")
+
+
 class ArchiveNote:
     """The last note of the archiver. Times are Unix ms, and 0 for none."""
 
-    def __init__(self, rows: ReplicaRows, turn: Turn, flush: Callable[[], None]) -> None:
+    def __init__(
+        self, rows: ReplicaRows, turn: Turn, flush: Callable[[], None], protocol: Callable[[], int]
+    ) -> None:
+        """`protocol` returns the version of formats and protocols that the cluster uses."""
         self.archived_ms, self.gap_ms = map(int, (rows.meta(_ROW) or b"0 0").split())
         """The moment up to which the store has all groups, and the end of the last gap."""
         self.identity = [*map(int, (rows.meta(_IDENTITY_ROW) or b"").split())]
@@ -29,11 +51,45 @@ class ArchiveNote:
         self._rows = rows
         self._turn = turn
         self._flush = flush
+        self._protocol = protocol
         self._kept = self.archived_ms, self.gap_ms
         self._archiver, self._heard_s = 0, -inf
+        self._began_s = turn.now_s
+        self._release: Release | None = None
+        """That of the last archiver since this node's start."""
+        self._was_outdated = False
 
-    def take(self, archiver: int, archived_ms: int, gap_ms: int, *identity: int) -> None:
-        """Keep a note; with `archived_ms` 0, forget that there is an archive."""
+    @property
+    def is_outdated(self) -> bool:
+        """Whether a running archiver may be unable to read the cluster's records."""
+        return self._release is not None and bool(self.obstacle(self._protocol()))
+
+    def obstacle(self, protocol: int) -> str:
+        """Return why the archiver keeps the cluster from using a version, "" if it does not."""
+        silent_s = self._turn.now_s - max(self._heard_s, self._began_s)
+        if not self.archived_ms or silent_s >= limits.ARCHIVER_SILENT_S:
+            return ""
+        if self._release is None:
+            return "this node has not heard from the archiver yet"
+        if self._release.protocol >= protocol:
+            return ""
+        return (
+            f"the archiver runs eraft {self._release.version}, which does not know version"
+            f" {protocol} of formats and protocols: restart it with the new eraft"
+        )
+
+    def take(
+        self,
+        archiver: int,
+        archived_ms: int,
+        gap_ms: int,
+        *identity: int,
+        release: Release | None = None,
+    ) -> None:
+        """Keep a note; with `archived_ms` 0, forget that there is an archive.
+
+        `archiver` is 0 if another tool sends the note, and `release` None if it has named none.
+        """
         self.archived_ms, self.gap_ms = archived_ms, gap_ms
         self._archiver, self._heard_s = archiver, self._turn.now_s
         if abs(archived_ms - self._kept[0]) >= KEPT_MS or gap_ms != self._kept[1]:
@@ -44,6 +100,11 @@ class ArchiveNote:
             self.identity = [*identity]
             self._rows.set_meta(_IDENTITY_ROW, b" ".join(b"%d" % it for it in identity))
             self._flush()
+        unnamed = _WITH_IDENTITY if self.identity else _WITHOUT_IDENTITY
+        self._release = (release or unnamed) if archiver else None
+        if self.is_outdated and not self._was_outdated:
+            logger.warning("%s", self.obstacle(self._protocol()))
+        self._was_outdated = self.is_outdated
 
     def described(self) -> dict[str, Any] | None:
         """Return the JSON of the archive's state, None without an archive."""
@@ -57,4 +118,7 @@ class ArchiveNote:
             "gap_ago_s": max(turn.wall_ms - self.gap_ms, 0) // 1000 if self.gap_ms else None,
             "archiver": self._archiver if is_heard else None,
             "silent_s": round(turn.now_s - self._heard_s, 3) if is_heard else None,
+            "version": self._release and self._release.version,
+            "protocol": self._release and self._release.protocol,
+            "outdated": self.is_outdated,
         }

@@ -82,7 +82,7 @@ class Catalog:
         """Called if the metaserver will never register this node, which thus can never serve."""
         self._copy = "", -inf
         """The peer address at which a copy of this node has last registered, and when."""
-        self.archive = ArchiveNote(rows, host.turn, self.flush_soon)
+        self.archive = ArchiveNote(rows, host.turn, self.flush_soon, lambda: self.table.protocol)
         self._address = address
         self._on_table = on_table
         self._turn = host.turn

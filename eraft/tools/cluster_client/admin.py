@@ -288,6 +288,11 @@ def ask(where: str, *command: str | bytes | int, answer_s: float = ANSWER_S) -> 
         return connection.json(*command)
 
 
+def is_unknown_command(error: EraftError) -> bool:
+    """Return whether a node lacks a command, or this form of it. That error has no code."""
+    return isinstance(error, Unsupported) or str(error).startswith("unknown command")
+
+
 def whose_port(where: str) -> str:
     """Return the intended users of a port, "" if it does not answer."""
     try:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from typing import Any, Final
 
 from eraft.databases import CLUSTER, STANDALONE, parts_of
@@ -339,15 +338,23 @@ NO_USAGE: Final[Status] = {
     "restoring": [],
     "stopped_scripts": [],
     "archive": None,
+    "usage_error": None,
 }
 """The usage of a cluster whose nodes tell none."""
 
 
 def ask_usage(report: Status) -> Status:
-    """Return the usage as the node with the most peers sees it; earlier releases tell none."""
+    """Return the usage as the node with the most peers sees it; earlier releases tell none.
+
+    If the nodes fail to tell it, `usage_error` says why: silence would look like health.
+    """
+    why = None
     nodes = [it for it in report["nodes"] if "error" not in it]
     for node in sorted(nodes, key=lambda it: (len(it.get("unconnected", ())), -it["uptime_s"])):
-        with suppress(EraftError):
+        try:
             found: Status = admin.ask(node["asked"], "STATUS", "USAGE", answer_s=STATUS_S)
             return NO_USAGE | found
-    return NO_USAGE
+        except EraftError as error:
+            if not admin.is_unknown_command(error):
+                why = str(error)
+    return NO_USAGE | {"usage_error": why}

@@ -85,8 +85,12 @@ def test_groups_name_the_nodes_whose_replicas_join_and_leave() -> None:
     assert (group["joining"], group["leaving"]) == ([3], [3])
 
 
-def test_a_lagging_archive_and_its_gap_are_problems() -> None:
+def test_a_lagging_archive_its_old_archiver_and_its_gap_are_problems() -> None:
     cluster = Watched(1)
     earlier_ms = str(cluster.world.nodes[1].turn.wall_ms - 600_000)
     cluster.world.admin(1, "ARCHIVED", "1", earlier_ms, earlier_ms)
-    assert overview(cluster)["alarms"] == ["The archive is behind.", "The archive has a gap."]
+    assert overview(cluster)["alarms"] == [
+        "The archive is behind.",
+        "The archiver is older than the cluster.",
+        "The archive has a gap.",
+    ]
