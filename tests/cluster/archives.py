@@ -7,7 +7,7 @@ import json
 import os
 import signal
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -21,8 +21,7 @@ from eraft.tools.archive.stores import open_store
 from eraft.tools.backup import replay_request
 from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from eraft.tools.times import now_ms
-from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
-from tests.cluster.nodes import Cluster
+from tests.cli.local import ERAFT, WAIT_S, Local, eraft, wait_until
 
 WEED = Path(os.environ.get("ERAFT_NEWER_SERVERS", "/nowhere"), "seaweedfs/bin/weed")
 BUCKET = "archives"
@@ -58,10 +57,17 @@ def interrupt_at(monkeypatch: pytest.MonkeyPatch, step: int, then: Callable[[], 
 class Archiver:
     """`eraft archive run`, which ends with its cluster."""
 
-    def __init__(self, cluster: Cluster, url: object, *flags: str, node: str = "") -> None:
+    def __init__(
+        self,
+        cluster: Local,
+        url: object,
+        *flags: str,
+        node: str = "",
+        program: Sequence[str] = ERAFT,
+    ) -> None:
         self.url, self.log = str(url), cluster.directory.with_name("archiver.log")
         where = ("--node", node) if node else ("--dir", str(cluster.directory))
-        command = [*ERAFT, "archive", "run", self.url, *where, *flags]
+        command = [*program, "archive", "run", self.url, *where, *flags]
         self.process = cluster.serve(command, self.log)
 
     def archived_ms(self) -> int:

@@ -6,6 +6,7 @@ import json
 import signal
 import socket
 import subprocess
+import sys
 from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -32,6 +33,7 @@ FLAGS = (
     *("--check-ticks", 1_000_000),
 )
 ANSWER_S = 10.0
+NEXT = [sys.executable, "-P", str(Path(__file__).with_name("next_version.py"))]
 
 
 class Cluster(Local):
@@ -312,3 +314,19 @@ def command(*args: bytes | str | int) -> bytes:
 def segments(data_dir: Path | str) -> list[Path]:
     """Return the segments of a log, sorted by name."""
     return sorted(Path(data_dir, "log").glob("*.log"))
+
+
+class Versioned(Node):
+    """A node that runs either version."""
+
+    is_next = False
+
+    @property
+    def command(self) -> list[str]:
+        words = super().command
+        return NEXT + words[len(ERAFT) :] if self.is_next else words
+
+    def change(self, *, is_next: bool) -> None:
+        self.stop(signal.SIGTERM)
+        self.is_next = is_next
+        self.start()

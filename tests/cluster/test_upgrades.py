@@ -1,7 +1,6 @@
 """A cluster goes to the next version of eraft node by node, and back again while it can."""
 
 import signal
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,29 +9,10 @@ from redis.cluster import RedisCluster
 
 from eraft.tools.cluster_client import admin
 from eraft.types import PROTOCOL
-from tests.cli.local import ERAFT, eraft, wait_until
-from tests.cluster.nodes import Node
+from tests.cli.local import eraft, wait_until
+from tests.cluster.nodes import Versioned
 
 pytestmark = pytest.mark.system
-
-
-NEXT = [sys.executable, "-P", str(Path(__file__).with_name("next_version.py"))]
-
-
-class Versioned(Node):
-    """A node that runs either version."""
-
-    is_next = False
-
-    @property
-    def command(self) -> list[str]:
-        words = super().command
-        return NEXT + words[len(ERAFT) :] if self.is_next else words
-
-    def change(self, *, is_next: bool) -> None:
-        self.stop(signal.SIGTERM)
-        self.is_next = is_next
-        self.start()
 
 
 @pytest.fixture

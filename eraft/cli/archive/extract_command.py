@@ -91,6 +91,8 @@ def _extract(directory: Path, args: argparse.Namespace) -> None:
             time_ms = backup_parts.complete_ms(moment, shares)
         elif (accounts := archive.accounts(time_ms)) is None:
             warnings.append("the archive has no users and functions of that moment")
+        else:
+            warnings += backup_parts.caveats_of_accounts(archive, moment)
         with restated(OSError, CommandFailed, str(directory)):
             parts = tuple(backup_parts.write_parts(directory, shares))
             backup_format.check_buckets({part.gid: part.buckets for part in parts}, only)

@@ -2,6 +2,9 @@
 
 So a group, a node or a store that hangs delays nothing else. A lock guards the recorder and the
 tailers, and nobody waits for the network while holding it.
+
+The archiver retries what can pass, and logs that. It ends at a record that it cannot read, because
+the keys alone would look like a complete archive.
 """
 
 from __future__ import annotations
@@ -16,14 +19,14 @@ from dataclasses import dataclass
 from math import inf
 from typing import Final, TypeVar
 
-from eraft import features, limits
-from eraft.errors import ConfigError, EraftError
-from eraft.metaserver.table import ConfigTable
-from eraft.metaserver.users import Accounts
+from eraft import __version__, features, limits
+from eraft.errors import ConfigError, EraftError, TooOld
 from eraft.node.replica.snapshots.rate import Rate
+from eraft.node.table import catalog
 from eraft.tools import times
 from eraft.tools.archive import objects, report, resuming
 from eraft.tools.archive.contents import Archive, first_needed
+from eraft.tools.archive.faults import REPEAT_S, Fault
 from eraft.tools.archive.objects import Header
 from eraft.tools.archive.recording import retention
 from eraft.tools.archive.recording.recorder import Recorder, Written
@@ -31,9 +34,10 @@ from eraft.tools.archive.recording.tailer import Conversation, Diverged, Tailer
 from eraft.tools.archive.spool import Spool
 from eraft.tools.archive.stores.listing import Listing
 from eraft.tools.archive.stores.store import StaleKeys, Store, StoreFailed
-from eraft.tools.cluster_client import admin, credentials
+from eraft.tools.cluster_client import admin, credentials, records
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed, restated
+from eraft.types import PROTOCOL, NodeAddress
 
 logger = logging.getLogger("eraft.archive")
 
@@ -53,9 +57,6 @@ _FINISH_S: Final = 10.0
 """For the last entries, and again for the store."""
 _EXPIRE_S: Final = 600.0
 _SCRUB_S: Final = 3600.0
-_QUIET_S: Final = 5.0
-"""A fault is logged once it has lasted so long, and then each minute."""
-_REPEAT_S: Final = 60.0
 _NOTED_GAP_MS: Final = 3000
 """The nodes do not warn of a shorter gap, such as any group may leave when it is removed."""
 _T = TypeVar("_T")
@@ -71,28 +72,6 @@ class Policy:
     take_over: int | None
 
 
-class _Fault:
-    """The log lines of something that fails for a while."""
-
-    def __init__(self, what: str) -> None:
-        self._what = what
-        self._due_s: float | None = None
-        self._is_logged = False
-
-    def note(self, why: object) -> None:
-        now_s = time.monotonic()
-        if self._due_s is None:
-            self._due_s = now_s + _QUIET_S
-        elif now_s >= self._due_s:
-            self._due_s, self._is_logged = now_s + _REPEAT_S, True
-            logger.warning("cannot %s: %s", self._what, why)
-
-    def end(self) -> None:
-        if self._is_logged:
-            logger.info("can %s again", self._what)
-        self._due_s, self._is_logged = None, False
-
-
 class Archiver:
     """Call `start`, `record` until it is interrupted, and `finish`."""
 
@@ -103,8 +82,12 @@ class Archiver:
         self._id = 1 + secrets.randbits(52)
         with restated(OSError, ConfigError, f"--spool {policy.spool}"):
             self._spool = Spool(policy.spool)
-        self._table = ConfigTable.from_dict(nodes.ask("STATUS", "TABLE"))
+        self._table = catalog.known(records.read_table(nodes.ask("STATUS", "TABLE")))
         self._users_revision = -1
+        self._users_due_ms: int | None = None
+        """Since when a node has newer users than the recorder."""
+        self._learned_s = -inf
+        """When a node was last asked that had no newer table or users, or has given them."""
         self._began_ms, self._began_s = int(time.time() * 1000), time.monotonic()
         self._lock = threading.Lock()
         self._threads: dict[tuple[object, ...], threading.Thread] = {}
@@ -154,10 +137,10 @@ class Archiver:
         raise self._failures[0]
 
     def finish(self) -> None:
-        """Store the entries up to now; CommandFailed if a group or the store is too late."""
+        """Store the entries up to now; CommandFailed if anything is too late for that."""
         is_scrubbed = self._is_scrubbed.wait(_FINISH_S)
         asked_s = time.monotonic() + _RETRY_S  # a group's clock is rounded down
-        while (late := self._fetched_before(asked_s)) and time.monotonic() < asked_s + _FINISH_S:
+        while (late := self._unread_since(asked_s)) and time.monotonic() < asked_s + _FINISH_S:
             time.sleep(_RETRY_S)
         self._is_uploading.wait(0 if late else _FINISH_S)  # its start needs the lock
         self._lock.acquire()  # for good: the other threads record nothing more
@@ -167,16 +150,21 @@ class Archiver:
             raise self._failures[0]
         until = f"up to {times.shown(self._stored[0])}" if self._stored[0] else "no moment yet"
         if late or not (is_stored and is_scrubbed):
-            why = f"group {late[0]} was not read" if late else "the store was not checked"
+            why = late or "the store was not checked"
             why = why if is_stored else "the store lacks the last objects"
             raise CommandFailed(f"stopped, but {why}: the archive has {until}")
         logger.info("stopped: the archive has %s", until)
 
-    def _fetched_before(self, time_s: float) -> list[int]:
-        """Return the groups with buckets whose later entries may be missing."""
+    def _unread_since(self, time_s: float) -> str:
+        """Return which changes before a time may be missing, "" if none."""
         with self._lock:
             gids = sorted(self._recorder.in_use)
-        return [it for it in gids if self._caught_up_s.get(it, -inf) < time_s]
+        for gid in gids:
+            if self._caught_up_s.get(gid, -inf) < time_s:
+                return f"group {gid} was not read"
+        if self._learned_s < time_s or self._users_due_ms is not None:
+            return "the users, functions and settings were not read"
+        return ""
 
     # The clock
 
@@ -209,7 +197,7 @@ class Archiver:
             if gids <= self._compared or time.monotonic() > until_s:
                 return
             time.sleep(_POLL_S)
-            with suppress(EraftError):
+            with suppress(admin.Unreachable, admin.Refused):  # the groups' threads log these
                 self._on_table(self._nodes.ask("STATUS", "TABLE"))
         raise self._failures[0]
 
@@ -241,7 +229,7 @@ class Archiver:
         self, what: str, work: Callable[[], None], pause_s: float, first_s: float = 0
     ) -> None:
         def repeated() -> None:
-            fault, wait_s = _Fault(what), first_s
+            fault, wait_s = Fault(what), first_s
             while True:
                 time.sleep(wait_s)
                 try:
@@ -249,7 +237,7 @@ class Archiver:
                     wait_s = pause_s
                     fault.end()
                 except EraftError as error:
-                    wait_s = min(pause_s, _REPEAT_S)
+                    wait_s = min(pause_s, REPEAT_S)
                     fault.note(error)
 
         self._keep_running(repeated)
@@ -257,7 +245,7 @@ class Archiver:
     # The store
 
     def _upload(self) -> None:
-        fault = _Fault("write to the store")
+        fault = Fault("write to the store")
         while True:
             written = self._spool.first()
             try:
@@ -319,40 +307,54 @@ class Archiver:
     # Nodes
 
     def _on_table(self, described: dict[str, object]) -> None:
-        table = ConfigTable.from_dict(described)
+        table = catalog.known(records.read_table(described))
         with self._lock:
             self._table = max(self._table, table, key=lambda it: it.version)
             self._recorder.on_table(table)
 
     def _tell(self, node_id: int) -> None:
         """Tell a node how far the store has come, and learn the table and the users from it."""
+        fault = Fault(f"exchange news with node {node_id}")
         while (node := self._table.nodes.get(node_id)) is not None:
-            with (
-                suppress(EraftError),
-                admin.Connection(node.admin, answer_s=_ANSWER_S) as connection,
-            ):
-                if connection.json("STATUS")["store_id"] == node.store_id:
+            try:
+                with admin.Connection(node.admin, answer_s=_ANSWER_S) as connection:
+                    _introduce(connection, node)
                     while self._table.nodes.get(node_id) == node:
                         self._learn(connection)
+                        fault.end()
                         time.sleep(_TICK_S)
+            except TooOld:
+                raise
+            except EraftError as error:
+                fault.note(error)
             time.sleep(_TICK_S)
 
     def _learn(self, connection: admin.Connection) -> None:
+        asked_s = time.monotonic()
         archived_ms, gap_ms = self._stored
         # The first bases count as a lag, or nobody would notice that they never end.
-        archived_ms = min(archived_ms or self._began_ms, self._now_ms())
+        # So do users that cannot be fetched.
+        archived_ms = min(archived_ms or self._began_ms, self._users_due_ms or self._now_ms())
         known = connection.json("ARCHIVED", self._id, archived_ms, gap_ms)
         identity = resuming.identity(self._store.url, self._last_stored)
         if self._last_stored.sequence and known.get("identity", identity) != identity:
             connection.json("ARCHIVED", self._id, archived_ms, gap_ms, *identity)
         if known["table_version"] > self._table.version:
             self._on_table(connection.json("STATUS", "TABLE"))
-        if known["users_revision"] > self._users_revision:
-            accounts = Accounts.from_dict(connection.json("META", "USERS"))
-            with self._lock:
-                if accounts.revision > self._users_revision and not accounts.only:
-                    self._recorder.on_users(accounts.to_json())
-                self._users_revision = max(self._users_revision, accounts.revision)
+        self._learn_users(connection, known["users_revision"])
+        self._learned_s = max(self._learned_s, asked_s)
+
+    def _learn_users(self, connection: admin.Connection, revision: int) -> None:
+        with self._lock:
+            if revision <= self._users_revision:
+                return
+            self._users_due_ms = self._users_due_ms or self._now_ms()
+        accounts = records.read_accounts(connection.json("META", "USERS"))
+        with self._lock:
+            if accounts.revision > self._users_revision and not accounts.only:
+                self._recorder.on_users(accounts.to_json())
+            self._users_revision = max(self._users_revision, accounts.revision)
+            self._users_due_ms = None
 
     # Groups
 
@@ -360,7 +362,7 @@ class Archiver:
         with self._lock:
             tailer = Tailer(gid, self._recorder, self._policy.base_every_ms, self._now_ms)
         tailer.takes_over = self._policy.take_over == self._last_stored.sequence
-        fault, turn, answer_s = _Fault(f"read group {gid}"), gid, _ANSWER_S
+        fault, turn, answer_s = Fault(f"read group {gid}"), gid, _ANSWER_S
         while (group := self._table.groups.get(gid)) is not None:
             nodes = self._table.nodes
             members = [nodes[it].admin for it in group.node_ids if it in nodes]
@@ -436,3 +438,11 @@ class Archiver:
                     result: _T = end.value
                     return result
             reply = connection.call(*command)
+
+
+def _introduce(connection: admin.Connection, node: NodeAddress) -> None:
+    """Tell a node the release of this archiver, for `eraft upgrade finish`."""
+    if connection.json("STATUS")["store_id"] != node.store_id:
+        raise CommandFailed(f"another node answers at {node.admin}")
+    with suppress(admin.Unsupported):  # an earlier node, with which no upgrade can be finished
+        connection.json("ARCHIVER", PROTOCOL, __version__)

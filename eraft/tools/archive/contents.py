@@ -159,8 +159,15 @@ class Archive:
 
     def accounts(self, time_ms: int) -> Accounts | None:
         """Return the users, functions and settings as of about a second after a moment."""
-        header = self.first_with(lambda it: it.archived_ms >= time_ms) or self.newest
-        return Accounts.from_json(self.read(header.users).sections()[1]) if header.users else None
+        sequence = self._users_at(time_ms)
+        return Accounts.from_json(self.read(sequence).sections()[1]) if sequence else None
+
+    def writer_of_accounts(self, time_ms: int) -> str:
+        """Return the version of the archiver that has stored `accounts`, which must exist."""
+        return objects.writer_of(self._fetch(objects.log_name(self._users_at(time_ms))))
+
+    def _users_at(self, time_ms: int) -> int:
+        return (self.first_with(lambda it: it.archived_ms >= time_ms) or self.newest).users
 
     # Searches
 

@@ -235,6 +235,12 @@ def decode_log(data: bytes, sequence: int, url: str) -> LogObject:
     return LogObject(header, data[-HASH_BYTES:].hex(), packed)
 
 
+def writer_of(data: bytes) -> str:
+    """Return the version of the eraft that has written an object which has passed its checks."""
+    line = data.removeprefix(MAGIC).partition(b"\n")[0]
+    return str(orjson.loads(line)["eraft"])
+
+
 def encode_piece(name: str, chunks: list[bytes]) -> bytes:
     """Return a piece of a base."""
     return _seal(name, {}, b"".join(_SIZE.pack(len(it)) + it for it in chunks))

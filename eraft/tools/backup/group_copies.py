@@ -20,7 +20,7 @@ from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.users import Accounts
 from eraft.tools.backup import markers
 from eraft.tools.backup.format import Part, private
-from eraft.tools.cluster_client import admin, status_report
+from eraft.tools.cluster_client import admin, records, status_report
 from eraft.tools.cluster_client.elections import through_elections
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.cluster_client.status_report import why_silent
@@ -54,7 +54,7 @@ def ask_metaserver(nodes: Nodes, *words: str | bytes | int) -> Any:
 
 
 def current_table(nodes: Nodes) -> ConfigTable:
-    return ConfigTable.from_dict(ask_metaserver(nodes, "QUERY"))
+    return records.read_table(ask_metaserver(nodes, "QUERY"))
 
 
 @contextmanager
@@ -102,7 +102,7 @@ def _release_moves(nodes: Nodes, timeout_s: float) -> None:
 
 def copy_accounts(nodes: Nodes) -> Accounts:
     """Return the users and function libraries, which the metaserver stores."""
-    return Accounts.from_dict(ask_metaserver(nodes, "USERS"))
+    return records.read_accounts(ask_metaserver(nodes, "USERS"))
 
 
 def leaders(nodes: Nodes) -> dict[int, str]:

@@ -4,7 +4,9 @@ import hashlib
 from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Final
 
+from eraft import features
 from eraft._impl import row_codec as codec
 from eraft.databases import BY_BUCKET
 from eraft.quoting import shown
@@ -19,6 +21,9 @@ from eraft.tools.backup.format import Part
 from eraft.tools.files.replacing import replaced
 from eraft.tools.terminal import progress_line
 from eraft.tools.terminal.progress_bar import ProgressBar
+
+_UNCHECKED_ARCHIVERS: Final = {"0.18.0": features.ARCHIVES, "0.24.0": features.ARCHIVED_REPLICAS}
+"""The releases that go on without the users if they cannot read them, with their protocols."""
 
 
 def write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
@@ -48,6 +53,18 @@ def caveats(moment: Moment) -> Iterator[str]:
             yield f"the archive has no base of group {gid}"
         elif moment.time_ms - end_ms > BEHIND_MS:
             yield f"the archive has group {gid} only up to {times.shown(end_ms)}"
+
+
+def caveats_of_accounts(archive: Archive, moment: Moment) -> Iterator[str]:
+    """Yield a sentence if the moment's users are from an archiver that the cluster had outgrown."""
+    writer = archive.writer_of_accounts(moment.time_ms)
+    protocol = max(it.rows.protocol for it in moment.replays.values())
+    if protocol > _UNCHECKED_ARCHIVERS.get(writer, protocol):
+        yield (
+            f"the users, functions and settings may be out of date: eraft {writer} has archived"
+            " them, and could miss their changes after `eraft upgrade finish`. Check them after"
+            " the restore"
+        )
 
 
 def complete_ms(moment: Moment, shares: list[Share]) -> int:
