@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import secrets
 import stat
@@ -39,8 +40,16 @@ def replaced(path: Path, mode: int = 0o666) -> Iterator[BinaryIO]:
     except BaseException:
         temporary.unlink(missing_ok=True)
         raise
-    with contextlib.suppress(OSError):  # Windows shares refuse this; the data is safe
-        sync_directory(str(target.parent))
+    _sync_rename(str(target.parent))
+
+
+def _sync_rename(directory: str) -> None:
+    """Make a rename durable, if the file system can: Windows shares refuse that."""
+    try:
+        sync_directory(directory)
+    except OSError as error:
+        if error.errno in (errno.EIO, errno.ENOSPC, errno.EDQUOT):
+            raise
 
 
 def replace_file(path: Path, data: bytes, mode: int = 0o666) -> None:

@@ -30,6 +30,8 @@ from eraft.tools.terminal.progress_bar import ProgressBar
 _WRONG_TYPE: Final = "WRONGTYPE"
 _NAMES: Final = 500
 """The keys that `copy_keys` reads with one pipeline."""
+_NOT_NOW: Final = ("BUSY", "LOADING", "MASTERDOWN")
+"""The codes of a source that has a command, but cannot run it at the moment."""
 _GONE: Final = -2
 """The answer to PTTL for a key that does not exist."""
 _FIELDS_EXPIRE: Final = ("subexpiry", "keys_with_volatile_items")
@@ -99,6 +101,8 @@ def _ask(connection: admin.Connection, left: LeftBehind, *words: str) -> Any:
     except admin.Refused as error:
         if words[0] == "INFO" or str(error).startswith("NOPERM"):  # before Redis 7: no functions
             left.notes.add(f"possibly more, because the source refuses {' '.join(words)}: allow it")
+        elif str(error).startswith(_NOT_NOW):
+            left.notes.add(f"possibly more, because {' '.join(words)} has failed: {error}")
         return None
 
 

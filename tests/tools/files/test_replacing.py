@@ -1,10 +1,12 @@
 """Atomic replacement of files."""
 
+import errno
 import os
 from pathlib import Path
 
 import pytest
 
+from eraft.tools.files import replacing
 from eraft.tools.files.replacing import replaced
 
 
@@ -53,3 +55,15 @@ def test_what_is_no_file_is_written_in_place(tmp_path):
     os.close(writer)
     assert os.read(reader, 10) == b"new"
     os.close(reader)
+
+
+def test_a_failing_disk_is_reported_but_not_a_file_system_without_syncs(file, monkeypatch):
+    def fail(_path):
+        raise OSError(number, os.strerror(number))
+
+    monkeypatch.setattr(replacing, "sync_directory", fail)
+    number = errno.EINVAL
+    replacing.replace_file(file, b"new")
+    number = errno.EIO
+    with pytest.raises(OSError, match="Input/output error"):
+        replacing.replace_file(file, b"newer")

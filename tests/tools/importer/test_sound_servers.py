@@ -170,3 +170,14 @@ def test_a_server_that_is_loading_is_not_read(tmp_path) -> None:
 def test_a_default_user_is_left_out_only_if_it_may_do_everything(redis, rules, is_read) -> None:
     run(redis, f"ACL SETUSER default {rules}")
     assert (b"default" in users.read(source.parse(url_of(redis)))) == is_read
+
+
+def test_functions_that_a_busy_source_does_not_list_are_named(redis) -> None:
+    run(redis, "CONFIG SET busy-reply-threshold 1")
+    left = Destination(Target(), "cluster").left
+    with source.parse(url_of(redis)).connect() as connection:
+        redis.send(b"EVAL", b"while true do end", b"0")
+        wait_until(lambda: redis_import._ask(connection, left, "PING") is None, "it is busy")
+        assert redis_import._ask(connection, left, "FUNCTION", "LIST") is None
+        connection.call("SCRIPT", "KILL")
+    assert "FUNCTION LIST has failed: BUSY" in "\n".join(left.lines())
