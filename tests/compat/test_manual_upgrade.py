@@ -1,7 +1,6 @@
 """The commands of docs/operate/upgrades.md upgrade a running cluster of an earlier release."""
 
 import gc
-import os
 import re
 import shutil
 import subprocess
@@ -17,9 +16,12 @@ from redis import Redis
 
 import eraft
 from eraft import databases
+from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.tools.cluster_client import admin
 from eraft.types import PROTOCOL
 from tests.cli.local import SEGMENT_SIZE_BYTES, WAIT_S, Local, await_no_alarms, wait_until
+from tests.cli.local import eraft as local_eraft
+from tests.cluster.archives import Archiver, ok
 from tests.docs.pages import blocks, script
 
 from .workers import BACKLOG, BlockedWorkers, Workers
@@ -40,6 +42,22 @@ RELEASES = (
     Release("83fff8b4", "0.18.0", "blocking"),
     Release("b3035a2c", "0.24.0", "blocking"),
 )
+WITH_ARCHIVER = RELEASES[2:]
+LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 1 end)"
+SETTINGS = {"cache-databases": "1=64mb", "max-returns": "3", "lease-reads": "yes"}
+"""Each of the releases with an archiver lacks some of these."""
+STANDALONE = ("--mode", "standalone", "--groups", 2, "--segment-size-bytes", SEGMENT_SIZE_BYTES)
+READS = {
+    b"string": ("GET",),
+    b"list": ("LRANGE", 0, -1),
+    b"hash": ("HGETALL",),
+    b"set": ("SMEMBERS",),
+    b"zset": ("ZRANGE", 0, -1, "WITHSCORES"),
+    b"stream": ("XRANGE", "-", "+"),
+}
+"""By type, the command that returns a whole key."""
+PURE = ("env", "ERAFT_ONLY=none", "ERAFT_IMPL=python", "PYTHONPATH=")
+"""Runs a command for an eraft without compiled modules."""
 ROOT = Path(__file__).parents[2]
 SOURCES = ("eraft", "pyproject.toml", "setup.py", "README.md", "LICENSE")
 PREFIX = "/opt/eraft"
@@ -49,8 +67,7 @@ PREFIX = "/opt/eraft"
 def attempt(*words: object) -> subprocess.CompletedProcess[str]:
     """Run a command for an eraft without compiled modules."""
     return subprocess.run(
-        [*map(str, words)],
-        env={**os.environ, "ERAFT_ONLY": "none", "ERAFT_IMPL": "python", "PYTHONPATH": ""},
+        [*PURE, *map(str, words)],
         cwd="/",
         capture_output=True,
         text=True,
@@ -169,6 +186,103 @@ def test_the_manual_upgrades_the_previous_release_under_writes(
     with Redis.from_url(f"redis://{local.node('n1')['client']}") as client:
         assert client.config_get("redeliver") == {"redeliver": previous.redeliver}
     gc.collect()  # a connection that is left open fails this test, not the next one
+
+
+@pytest.mark.downloads
+@pytest.mark.parametrize("previous", WITH_ARCHIVER, ids=lambda it: it.commit, indirect=True)
+def test_the_manual_upgrades_the_archiver_so_that_a_restore_has_everything(
+    previous: Release, prefix: Path, present_wheel: Path, local: Local, tmp_path: Path
+) -> None:
+    program, where, url = prefix / "bin/eraft", ("--dir", local.directory), tmp_path / "archive"
+    start_archiver = partial(Archiver, local, url, program=[*PURE, str(program)])
+    run(program, "cluster", "start", *where, *STANDALONE)
+    change(local, "before")
+    archiver = start_archiver()
+    archiver.wait_for()
+    workers = Workers(local, databases.STANDALONE)
+    with workers.running():
+        workers.wait_for_rounds(BACKLOG)  # these releases load Lua at their first script
+        run(*install_command(prefix, present_wheel))
+        for name in ("n1", "n2", "n3"):
+            run(program, "cluster", "restart", name, *where)
+            workers.wait_for_rounds()
+        assert "The archiver is older" not in run(program, "status", *where)
+        forgetful = attempt(program, "upgrade", "finish", *where)
+        assert forgetful.returncode == 1
+        assert f"the archiver runs eraft {previous.version}" in forgetful.stderr
+
+        restart, finish = (script(it) for it in blocks("operate/upgrades.md", "console")[1:3])
+        assert restart == "systemctl restart eraft-archive\n"
+        archiver.stop()
+        archiver = start_archiver()
+        run(program, *finish.split()[1:], *where)
+        change(local, "after")
+        with client_of(local) as client:
+            client.acl_deluser("before")
+            client.config_set(*(it for pair in SETTINGS.items() for it in pair))
+        workers.wait_for_rounds()
+    wait_until(lambda: "archiving to" in archiver.log.read_text(), "the new archiver runs")
+    archiver.stop()
+    wanted = contents(local)
+    assert (wanted["users"].keys(), len(wanted["functions"])) == ({"default", "after"}, 2)
+    local.end()
+
+    extracted = attempt(program, "archive", "extract", url, tmp_path / "backup", "--latest")
+    assert (extracted.returncode, extracted.stderr) == (0, "")
+    fresh = Local(tmp_path / "fresh")
+    try:
+        run(program, "cluster", "start", "--dir", fresh.directory, *STANDALONE)
+        run(program, "backup", "restore", tmp_path / "backup", "--dir", fresh.directory)
+        assert contents(fresh) == wanted
+    finally:
+        fresh.end()
+
+
+@pytest.mark.downloads
+@pytest.mark.parametrize("previous", WITH_ARCHIVER, ids=lambda it: it.commit, indirect=True)
+def test_a_released_archiver_of_a_newer_cluster_is_named_by_the_status_and_by_an_extract(
+    previous: Release, prefix: Path, local: Local, tmp_path: Path
+) -> None:
+    assert local.start(*STANDALONE).returncode == 0
+    archiver = Archiver(local, tmp_path / "archive", program=[*PURE, str(prefix / "bin/eraft")])
+    archiver.wait_for()
+    status = partial(ok, "status", "--dir", local.directory)
+    wait_until(lambda: f"It runs eraft {previous.version}" in status(), "the status names it")
+    assert "!! The archiver is older than the cluster" in status()
+    archiver.process.kill()
+    extracted = local_eraft("archive", "extract", archiver.url, tmp_path / "backup", "--latest")
+    assert extracted.returncode == 0
+    assert f"may be out of date: eraft {previous.version} has archived" in extracted.stderr
+
+
+def client_of(local: Local, database: int = 0) -> Redis:
+    url = f"redis://{local.node('n1')['client']}/{database}"
+    return Redis.from_url(url, protocol=2)
+
+
+def change(local: Local, name: str) -> None:
+    """Add a key, a user and a function of this name."""
+    with client_of(local) as client:
+        client.set(name, "value")
+        client.execute_command("ACL", "SETUSER", name, "on", f">{name}", "+get", "~*")
+        client.function_load(LIBRARY % (name, name))
+
+
+def contents(local: Local) -> dict[str, Any]:
+    """Return all that a restore has to bring back."""
+    keys = {}
+    for database in range(databases.DATABASES):
+        with client_of(local, database) as client:
+            for key in client.keys("*"):
+                name, *args = READS[client.type(key)]
+                keys[database, key] = client.execute_command(name, key, *args)
+    with client_of(local) as client:
+        return {
+            "keys": keys,
+            "users": {it: client.acl_getuser(it) for it in client.acl_users()},
+            "functions": client.function_list(withcode=True),
+            "settings": client.config_get(*(it.decode() for it in CLUSTER_SETTINGS)),
+        }
 
 
 def check_replicas(local: Local, workers: Workers) -> None:
