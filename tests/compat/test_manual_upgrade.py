@@ -201,7 +201,7 @@ def test_the_manual_upgrades_the_archiver_so_that_a_restore_has_everything(
     archiver.wait_for()
     workers = Workers(local, databases.STANDALONE)
     with workers.running():
-        workers.wait_for_rounds(BACKLOG)  # these releases load Lua at their first script
+        load_lua(local)
         run(*install_command(prefix, present_wheel))
         for name in ("n1", "n2", "n3"):
             run(program, "cluster", "restart", name, *where)
@@ -253,6 +253,16 @@ def test_a_released_archiver_of_a_newer_cluster_is_named_by_the_status_and_by_an
     extracted = local_eraft("archive", "extract", archiver.url, tmp_path / "backup", "--latest")
     assert extracted.returncode == 0
     assert f"may be out of date: eraft {previous.version} has archived" in extracted.stderr
+
+
+def load_lua(local: Local) -> None:
+    """Let each node run a script while it has its own files, as on a machine of its own.
+
+    These nodes share one installation, and up to 0.24.0 they load Lua at their first script.
+    """
+    for node in local.file()["nodes"]:
+        with Redis.from_url(f"redis://{node['client']}") as client:
+            client.script_load(f"return '{node['name']}'")
 
 
 def client_of(local: Local, database: int = 0) -> Redis:
