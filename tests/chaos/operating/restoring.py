@@ -64,8 +64,9 @@ def _extract(site: Site, application: Application) -> dict[str, Any] | None:
     They can, as a job returns seconds after the death of its node.
     """
     before = application.served(contents)
-    asked_ms = now_ms() + 2000
-    wait_until(lambda: _archived_ms(site) >= asked_ms, "the archive has this moment")
+    asked_ms = now_ms()
+    revision = max(it.get("users_revision", 0) for it in site.status()["nodes"])
+    wait_until(lambda: _has(site, asked_ms, revision), "the archive has this moment and its users")
     backup = site.directory / "restored/backup"
     shutil.rmtree(backup, ignore_errors=True)
     runs = application.runs
@@ -74,8 +75,12 @@ def _extract(site: Site, application: Application) -> dict[str, Any] | None:
     return before if is_same else None
 
 
-def _archived_ms(site: Site) -> int:
+def _has(site: Site, time_ms: int, revision: int) -> bool:
+    """Return whether the archive has a moment, and a revision of the users, which may lag."""
     assert site.archiver.is_running, "the archiver has exited"
     with suppress(Unrestorable):
-        return Archive(open_store(str(site.archive))).newest.archived_ms
-    return 0
+        archive = Archive(open_store(str(site.archive)))
+        latest_ms = archive.newest.archived_ms
+        accounts = archive.accounts(latest_ms)
+        return latest_ms >= time_ms and accounts is not None and accounts.revision >= revision
+    return False

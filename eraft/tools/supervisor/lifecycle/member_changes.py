@@ -13,8 +13,7 @@ from typing import Any
 from eraft.diagnosis.advice import name_of
 from eraft.errors import EraftError
 from eraft.metaserver.drains import replenishments
-from eraft.metaserver.table import ConfigTable
-from eraft.tools.cluster_client import config_table, status_report
+from eraft.tools.cluster_client import config_table, records, status_report
 from eraft.tools.cluster_client.config_table import Table
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed
@@ -211,7 +210,7 @@ class Members:
     def replenish(self) -> None:
         """Give the groups back the replicas that drains have cost, as far as there is room."""
         while config_table.lacking_groups(table := self.table()):
-            found = replenishments(ConfigTable.from_dict(table), self.serving())
+            found = replenishments(records.read_table(table), self.serving())
             if not found:
                 return
             for request in found:

@@ -11,7 +11,7 @@ from eraft.databases import STANDALONE
 from eraft.errors import EraftError
 from eraft.metaserver.bucket_moves import ON_REQUEST
 from eraft.metaserver.table import ConfigTable
-from eraft.tools.cluster_client import admin, move_status, status_report
+from eraft.tools.cluster_client import admin, move_status, records, status_report
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal import progress_line
@@ -30,9 +30,7 @@ Left = Callable[[ConfigTable], int]
 
 def read_table(nodes: Nodes, version: int | None = None) -> ConfigTable:
     """Return the newest config table, or another version."""
-    return ConfigTable.from_dict(
-        nodes.ask("META", "QUERY", *([] if version is None else [version]))
-    )
+    return records.read_table(nodes.ask("META", "QUERY", *([] if version is None else [version])))
 
 
 def arrival(nodes: Nodes, version: int, buckets: Iterable[int] = range(BUCKETS)) -> Left:

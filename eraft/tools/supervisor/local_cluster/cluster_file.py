@@ -174,7 +174,8 @@ def _parse(path: Path, values: Any) -> Cluster:
 def discard(directory: Path, cluster: Cluster) -> None:
     """Remove everything that belongs to a cluster whose nodes are stopped."""
     for node in cluster.nodes:
-        shutil.rmtree(node.data_dir, ignore_errors=True)
+        if Path(node.data_dir).exists():
+            shutil.rmtree(node.data_dir)
         Path(node.log).unlink(missing_ok=True)
     (directory / FILE).unlink()
 
