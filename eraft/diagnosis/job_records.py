@@ -44,6 +44,20 @@ class Figures(NamedTuple):
     out_per_minute: Number = None
     failed_per_minute: Number = None
 
+    @property
+    def has_jobs(self) -> bool:
+        """Whether jobs wait, are overdue, or are in progress."""
+        return bool(self.waiting or self.oldest_s or self.active)
+
+    def stuck_s(self, abandoned: Abandoned, max_age_s: int | None) -> int | None:
+        """See `JobQueue.stuck_s`."""
+        stuck_s = max(self.unattended_s or 0, abandoned.age_s or 0)
+        return stuck_s if max_age_s and stuck_s >= limits.QUEUE_STUCK_S else None
+
+    def is_old(self, max_age_s: int | None) -> bool:
+        """See `JobQueue.is_old`."""
+        return max_age_s is not None and not self.paused and (self.oldest_s or 0) > max_age_s
+
 
 class Cohort(NamedTuple):
     """At least so many jobs in one key of a queue have at least this age."""
@@ -87,14 +101,12 @@ class JobQueue(NamedTuple):
     @property
     def stuck_s(self) -> int | None:
         """For how long jobs have been unattended or abandoned, None if that is not long."""
-        stuck_s = max(self.figures.unattended_s or 0, self.abandoned.age_s or 0)
-        return stuck_s if self.max_age_s and stuck_s >= limits.QUEUE_STUCK_S else None
+        return self.figures.stuck_s(self.abandoned, self.max_age_s)
 
     @property
     def is_old(self) -> bool:
         """Whether a job has waited for too long, although the queue is not paused."""
-        max_age_s, figures = self.max_age_s, self.figures
-        return max_age_s is not None and not figures.paused and (figures.oldest_s or 0) > max_age_s
+        return self.figures.is_old(self.max_age_s)
 
 
 class DeadList(NamedTuple):

@@ -274,7 +274,8 @@ def test_among_many_queues_the_series_are_bounded_and_a_named_one_has_room(site:
     assert part(queues["29-99"], "library", "waiting") == ("rq", 1)
     assert site.page()["omitted_queues"] == 0  # none of them has jobs
     assert len(site.metrics()["eraft_queue_oldest_seconds"]) == limits.QUEUES_WATCHED
-    assert len(shard_of(site.world).rows.arrivals) <= 2 * limits.QUEUES_WATCHED
+    known = limits.QUEUES_WATCHED + limits.QUEUES_OMITTED
+    assert len(shard_of(site.world).rows.arrivals) <= 2 * known
 
 
 @pytest.mark.ci

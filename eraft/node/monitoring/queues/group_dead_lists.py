@@ -7,13 +7,11 @@ if their queue is empty, gone, forgotten, or one of too many.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import closing
 from dataclasses import dataclass
 from math import inf
 from typing import Final
 
 from eraft import limits
-from eraft._impl import row_slices
 from eraft.diagnosis.job_records import DeadList
 from eraft.jobs import dead_jobs, libraries
 from eraft.jobs.dead_jobs import Recorded
@@ -21,11 +19,10 @@ from eraft.jobs.declaration import QueueId
 from eraft.jobs.libraries import unknown
 from eraft.jobs.reader import first_element, or_unknown
 from eraft.node.monitoring.queues import view
+from eraft.node.monitoring.queues.key_scan import KeyScan
 from eraft.node.monitoring.queues.replica_reader import Readers, ReplicaReader, split_row_key
 from eraft.node.monitoring.queues.watch_list import WatchList
-from eraft.node.shards.shard_base import matched_keys
 from eraft.shardkv.tickets import dead_lists
-from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
 _EXAMINED_AGAIN_S: Final = 30.0
@@ -53,18 +50,10 @@ class GroupDeadLists:
     """At most limits.DEAD_LISTS_KNOWN dead lists. A scan finds the others once there is room."""
 
     def __init__(self, rows: ReplicaRows, queues: WatchList) -> None:
-        self._rows = rows
+        self.scan = KeyScan(rows, (dead_jobs.PATTERN,))
         self._queues = queues
         self._known: dict[bytes, _Known] = {}
         """By the keys of their rows."""
-        self._has_missed = False
-        """Whether a dead list may be unknown, which the present scan does not find either."""
-        self._cursor: bytes | None = None
-        """The next row of the scan, None without one."""
-
-    def note_missed(self) -> None:
-        """Called when the rows had no room for the key of a dead list."""
-        self._has_missed = True
 
     def offer(self, row_key: bytes, standalone: bool) -> None:
         """Take the key of a row that may be a dead list."""
@@ -78,11 +67,11 @@ class GroupDeadLists:
         elif len(self._known) < limits.DEAD_LISTS_KNOWN:
             self._known[row_key] = _Known(database, origin)
         else:
-            self._has_missed = True
+            self.scan.note_missed()
 
     def sample(self, readers: Readers, standalone: bool, now_s: float) -> Iterator[None]:
         """Read all dead lists, in steps between which entries may be applied."""
-        yield from self._scan(standalone)
+        yield from self._find_missed(standalone)
         for row_key, known in list(self._known.items()):
             read = readers(known.database)
             key = dead_lists.dead_key(known.origin, standalone=standalone)
@@ -120,26 +109,12 @@ class GroupDeadLists:
             return queue
         return _owner(_revealed(read, origin, standalone), origin, standalone)
 
-    def _scan(self, standalone: bool) -> Iterator[None]:
+    def _find_missed(self, standalone: bool) -> Iterator[None]:
         """Look for the dead lists that were missed, while there is room for them."""
-        rows = self._rows
-        end = layout.prefix_end(rows.data_prefix)
         for _ in range(_SCAN_STEPS):
-            if len(self._known) >= limits.DEAD_LISTS_KNOWN:
+            if len(self._known) >= limits.DEAD_LISTS_KNOWN or not self.scan.is_due:
                 return
-            if self._cursor is None:
-                if not self._has_missed:
-                    return
-                self._cursor = rows.data_prefix
-                self._has_missed = False
-            with closing(rows.sliced_scan(self._cursor, end, verify=False)) as scan:
-                keys, found, _, pause = row_slices.take(
-                    scan, limits.KEYS_MATCHED, limits.ROWS_FETCHED_BYTES
-                )
-            self._cursor = pause or (keys[-1] + b"\0" if keys else None)
-            matched = matched_keys(rows.data_prefix, (dead_jobs.PATTERN,))
-            matched.note(dict(zip(keys, found, strict=True)))
-            for row_key in matched.take():
+            for row_key in self.scan.step():
                 self.offer(row_key, standalone)
             yield
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterator
 from itertools import chain, islice
 from math import inf
-from typing import Final
+from typing import Final, TypeVar
 
 from eraft import limits
 from eraft.jobs import dead_jobs, libraries
@@ -14,18 +15,23 @@ from eraft.jobs.libraries import unknown
 from eraft.jobs.reader import or_unknown
 from eraft.metaserver.watched_queues import Watched
 from eraft.node.monitoring.queues.group_dead_lists import GroupDeadLists
+from eraft.node.monitoring.queues.key_scan import KeyScan
 from eraft.node.monitoring.queues.replica_reader import Readers, ReplicaReader, split_row_key
-from eraft.node.monitoring.queues.watch_list import WatchList
+from eraft.node.monitoring.queues.watch_list import Identity, WatchList
+from eraft.node.monitoring.queues.watched_queue import WatchedQueue
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.waits import Elements
 from eraft.storage.rows import NAME_OFFSET
 
+_T = TypeVar("_T")
 _KINDS_TRIED: Final = 8
 """So many prefixes of libraries are tried for a name."""
+_SCAN_STEPS: Final = 4
+"""In each sample. A step reads limits.KEYS_MATCHED rows."""
 
 
 class GroupQueues:
-    """Finds the queues of a replica, and forgets them."""
+    """Finds the queues of a replica, samples them, and forgets them."""
 
     def __init__(self, shard: ShardStateMachine, now_s: float) -> None:
         self.shard = shard
@@ -34,10 +40,17 @@ class GroupQueues:
         self._version = shard.ownership.version
         self.led_s = -inf
         """When the replica was the serving leader last."""
-        self.queues = WatchList()
+        self._scan = KeyScan(shard.rows, libraries.PATTERNS)
+        self.queues = WatchList(self._scan.note_missed)
         self.dead_lists = GroupDeadLists(shard.rows, self.queues)
         self._offered: set[bytes] = set()
         """Those of the longest collections that the libraries have been asked about."""
+        self._scanned = deque[bytes]()
+        """The row keys that the scan has found, and the libraries have yet to be asked about."""
+        self._round = deque[Identity]()
+        """The omitted queues that have yet to be sampled before any gets another turn."""
+        self._row_keys: set[bytes] = set()
+        """Those of all known queues, as the round began."""
 
     def find(
         self, readers: Readers, standalone: bool, named: Watched, now_s: float
@@ -47,11 +60,20 @@ class GroupQueues:
         assert rows.matched is not None, "a node's replicas have that"
         if self._version != self.shard.ownership.version:
             self._version, self.changed_s = self.shard.ownership.version, now_s
-        self.queues.begin(readers, named, now_s)
-        self._forget(readers, now_s)
+        self.queues.begin(named)
+        for identity, queue in list(self.queues.watched.items()):
+            if self._is_over(readers(identity[0]), queue, now_s):
+                self.queues.drop(identity)
+        yield from self._sample_omitted(readers, now_s)
+        if rows.matched.is_full:
+            self._scan.note_missed()
         if rows.matched.is_full_for(dead_jobs.PATTERN.text):
-            self.dead_lists.note_missed()
-        for row_key in dict.fromkeys((*rows.matched.take(limits.KEYS_EXAMINED), *self._longest())):
+            self.dead_lists.scan.note_missed()
+        yield from self._find_missed()
+        # The scanned keys wait for room and come first, or busy queues would always take it.
+        scanned = _take(self._scanned, min(self.queues.room, limits.KEYS_EXAMINED))
+        matched = rows.matched.take(limits.KEYS_EXAMINED)
+        for row_key in dict.fromkeys((*scanned, *matched, *self._longest())):
             database, key = split_row_key(row_key, standalone)
             read = readers(database)
             if read.serves(key) and not read.is_fenced(key):
@@ -67,7 +89,49 @@ class GroupQueues:
                 self.queues.add(read, unknown.popped(key, pop), key, now_s)
             yield
         yield from self._add_named(readers, standalone, now_s)
-        self._drop_claimed(readers)
+        self._drop_claimed()
+        if not self._round:
+            yield from self._begin_round(readers)
+
+    def sample(self, read: ReplicaReader, queue: WatchedQueue, now_s: float) -> None:
+        """Read a queue, watched or not."""
+        name = self.queues.name_of(read.database, queue)
+        queue.max_age_s = self.queues.named[name] if name else limits.QUEUE_MAX_AGE_S
+        queue.sample(read, now_s, self.shard.rows.applied()[0])
+
+    def _sample_omitted(self, readers: Readers, now_s: float) -> Iterator[None]:
+        """Sample the next omitted queues, and give each another chance to be watched."""
+        for identity in _take(self._round, limits.KEYS_EXAMINED):
+            if (queue := self.queues.omitted.get(identity)) is None:
+                continue
+            read = readers(identity[0])
+            if self._is_over(read, queue, now_s):
+                self.queues.drop(identity)
+            else:
+                self.sample(read, queue, now_s)
+                self.queues.place(identity, queue)
+            yield
+
+    def _begin_round(self, readers: Readers) -> Iterator[None]:
+        """Line the omitted queues up, and drop the counters of the queues that are forgotten."""
+        self._round.extend(self.queues.omitted)
+        self._row_keys = set()
+        for number, ((database, _, _), queue) in enumerate(self.queues.known(), 1):
+            keys = (queue.origin or queue.layout.key, *(it.key for it in queue.layout.sources))
+            self._row_keys.update(map(readers(database).row_key, keys))
+            if number % limits.QUEUES_WATCHED == 0:
+                yield
+        for row_key in self.shard.rows.arrivals.keys() - self._row_keys:
+            del self.shard.rows.arrivals[row_key]
+
+    def _find_missed(self) -> Iterator[None]:
+        """Scan for the keys of further queues. A group that watches all it knows is spared that."""
+        for _ in range(_SCAN_STEPS):
+            has_room = len(self._scanned) < limits.KEYS_EXAMINED
+            if not (self.queues.omitted and self._scan.is_due and has_room):
+                return
+            self._scanned.extend(it for it in self._scan.step() if it not in self._row_keys)
+            yield
 
     def _longest(self) -> list[bytes]:
         """Return some new ones of the longest collections, which many other matches could hide."""
@@ -120,20 +184,19 @@ class GroupQueues:
                 self.queues.add(read, queue, None, now_s)
             yield
 
-    def _forget(self, readers: Readers, now_s: float) -> None:
-        """Drop the queues that have moved away, are no longer named, or were unused for long."""
-        for identity, queue in list(self.queues.watched.items()):
-            read, origin = readers(identity[0]), queue.origin
-            is_unused = now_s - queue.used_s > limits.QUEUE_KEPT_S
-            if is_unused and origin and queue.id in libraries.queues_of(read, origin):
-                queue.used_s, is_unused = now_s, False
-            is_named = self.queues.name_of(identity[0], queue)
-            is_over = not is_named and (is_unused or origin is None)
-            if is_over or not read.serves(queue.layout.key):
-                self.queues.drop(identity)
+    def _is_over(self, read: ReplicaReader, queue: WatchedQueue, now_s: float) -> bool:
+        """Return whether a queue has moved away, is no longer named, or was unused for long."""
+        origin = queue.origin
+        is_unused = now_s - queue.used_s > limits.QUEUE_KEPT_S
+        if is_unused and origin and queue.id in libraries.queues_of(read, origin):
+            queue.used_s = now_s
+            is_unused = False
+        is_named = self.queues.name_of(read.database, queue)
+        is_over = not is_named and (is_unused or origin is None)
+        return is_over or not read.serves(queue.layout.key)
 
-    def _drop_claimed(self, readers: Readers) -> None:
-        """Drop the unknown queues whose keys are a library's, and all unused counters."""
+    def _drop_claimed(self) -> None:
+        """Drop the unknown queues whose keys are a library's."""
         claimed = {
             (database, key)
             for (database, library, _), queue in self.queues.watched.items()
@@ -142,13 +205,11 @@ class GroupQueues:
         }
         for database, key in claimed:
             self.queues.drop((database, unknown.UNKNOWN, key or b""))
-        counted = {
-            readers(database).row_key(source.key)
-            for (database, _, _), queue in self.queues.watched.items()
-            for source in queue.layout.sources
-        }
-        for row_key in self.shard.rows.arrivals.keys() - counted:
-            del self.shard.rows.arrivals[row_key]
+
+
+def _take(line: deque[_T], count: int) -> list[_T]:
+    """Remove and return the first items, at most `count`."""
+    return [line.popleft() for _ in range(min(len(line), count))]
 
 
 def _with_name(read: ReplicaReader, kind: QueueId, name: bytes) -> QueueId | None:

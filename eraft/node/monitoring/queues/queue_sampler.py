@@ -46,9 +46,7 @@ class QueueSampler:
         """Return the queues that any node reports or a replica here knows, with their databases."""
         found = [(it.record.database, it.id) for it in view.merged(self._reported())]
         for group, _ in self._groups.values():
-            watched, omitted = group.queues.watched.items(), group.queues.omitted.items()
-            found += ((at[0], it.id) for at, it in watched if not it.is_doubtful)
-            found += ((at[0], it.id) for at, it in omitted)
+            found += ((at[0], it.id) for at, it in group.queues.known() if not it.is_doubtful)
         return found
 
     def tick(self) -> None:
@@ -89,8 +87,8 @@ class QueueSampler:
             if replica.caches.by_bucket and index is not None:
                 replica.caches.search(self._known(), partial(self._queues_of, group), index)
             if not (replica.serving or replica.following):
-                for watched in group.queues.watched.values():
-                    watched.on_cut_off()
+                for _, queue in group.queues.known():
+                    queue.on_cut_off()
             group.led_s = node.turn.now_s if replica.serving else group.led_s
             is_recent = node.turn.now_s - group.led_s < limits.QUEUE_REPORT_S
             if replica.serving or (replica.following and is_recent):
@@ -165,12 +163,10 @@ class QueueSampler:
                 group.queues.add(read, row.id, row.layout.key, turn.now_s)
         yield from group.find(readers, self._node.router.standalone, self._named, turn.now_s)
         for (database, _, _), watched in group.queues.watched.items():
-            name = group.queues.name_of(database, watched)
-            watched.max_age_s = group.queues.named[name] if name else limits.QUEUE_MAX_AGE_S
-            watched.sample(readers(database), turn.now_s, rows.applied()[0])
+            group.sample(readers(database), watched, turn.now_s)
             yield
         for row in reported:
-            if row.record.gid == gid and (known := group.queues.watched.get(row.identity)):
+            if row.record.gid == gid and (known := group.queues.get(row.identity)):
                 known.inherit(row.record, turn.now_s)
         yield from group.dead_lists.sample(readers, self._node.router.standalone, turn.now_s)
 
@@ -197,8 +193,8 @@ class QueueSampler:
         return found
 
     def _publish(self, queues: list[JobQueue], omitted: int, keys: list[Queue], more: bool) -> None:
-        queues.sort(key=lambda it: (not it.is_named, it.stuck_s is None, not it.is_old))
-        omitted += len(queues[limits.QUEUES_REPORTED :])
+        queues.sort(key=_urgency, reverse=True)
+        omitted += sum(it.figures.has_jobs for it in queues[limits.QUEUES_REPORTED :])
         self.jobs = Jobs(tuple(queues[: limits.QUEUES_REPORTED]), omitted, self.jobs.refusal)
         self.keys = sorted(keys, key=lambda it: (it.stuck_s is None, -it.length))
         self.has_more_keys = more or len(keys) > limits.KEYS_REPORTED
@@ -209,3 +205,8 @@ class QueueSampler:
         reported = nlargest(limits.DEAD_LISTS_REPORTED, fitting, key=lambda it: it.jobs)
         omitted = sum(it.jobs for it in found) - sum(it.jobs for it in reported)
         self.jobs = self.jobs._replace(dead_lists=tuple(reported), omitted_dead=omitted)
+
+
+def _urgency(queue: JobQueue) -> tuple[bool, ...]:
+    """Return the claim of a queue to a place in the node's report."""
+    return queue.is_named, queue.stuck_s is not None, queue.is_old, queue.figures.has_jobs

@@ -3,45 +3,70 @@
 from __future__ import annotations
 
 from collections import Counter
-from itertools import islice
-from typing import NamedTuple, TypeAlias
+from collections.abc import Callable, Iterator
+from itertools import chain
+from typing import Final, NamedTuple, TypeAlias
 
 from eraft import limits
 from eraft.jobs import dead_jobs
 from eraft.jobs.declaration import QueueId
 from eraft.jobs.libraries.unknown import UNKNOWN
 from eraft.metaserver.watched_queues import Watched
-from eraft.node.monitoring.queues.replica_reader import Readers, ReplicaReader
+from eraft.node.monitoring.queues.replica_reader import ReplicaReader
 from eraft.node.monitoring.queues.watched_queue import WatchedQueue
 
 Identity: TypeAlias = tuple[int, str, bytes]
 """The database, the library and the shown name of a queue."""
-_Priority: TypeAlias = tuple[bool, bool, bool, int]
+_BACKLOG_JOBS: Final = 1000
+"""Shorter queues count as equally long, so that they do not keep displacing each other."""
 
 
-class Omitted(NamedTuple):
-    """A queue that is not watched."""
+class _Priority(NamedTuple):
+    """The claim of a queue to be watched. The first field that differs decides."""
 
-    id: QueueId
-    origin: bytes | None
+    is_named: bool
+    is_in_trouble: bool
     has_jobs: bool
+    """Keys that several queues share always count as having jobs."""
+    has_had_jobs: bool
+    is_of_library: bool
+    fairness: int
+    """Lower in a database with more watched queues, which must not hide those of another one."""
+    backlog: int
+    """It rises each time that the number of waiting jobs doubles."""
 
 
 class WatchList:
-    """At most limits.QUEUES_WATCHED queues.
+    """At most limits.QUEUES_WATCHED queues, and limits.QUEUES_OMITTED that wait for a place.
 
-    Named ones come first, then those with jobs, then those of known libraries. Among equals, the
-    database with the most queues gives way, so that it cannot hide those of another one.
+    An omitted queue is sampled like a watched one, only less often, and is not reported. So it has
+    a history, which shows when it is in trouble.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, on_missed: Callable[[], None]) -> None:
+        """`on_missed` is called if a queue with jobs cannot even be remembered."""
         self.watched: dict[Identity, WatchedQueue] = {}
-        self.omitted: dict[Identity, Omitted] = {}
-        """The one that was looked at last comes last."""
+        self.omitted: dict[Identity, WatchedQueue] = {}
         self.named: Watched = {}
+        self._on_missed = on_missed
+        self._dispensable: dict[Identity, None] = {}
+        """The omitted queues that are empty, or from which workers take jobs."""
         self._counts = Counter[int]()
         self._last: Identity | None = None
         """The watched queue with the lowest priority, None if that has to be found."""
+
+    @property
+    def room(self) -> int:
+        """The number of further queues with jobs that can be remembered."""
+        return limits.QUEUES_OMITTED - len(self.omitted) + len(self._dispensable)
+
+    def get(self, identity: Identity) -> WatchedQueue | None:
+        """Return a queue, watched or not."""
+        return self.watched.get(identity) or self.omitted.get(identity)
+
+    def known(self) -> Iterator[tuple[Identity, WatchedQueue]]:
+        """Return all queues, watched or not."""
+        return chain(self.watched.items(), self.omitted.items())
 
     def name_of(self, database: int, queue: WatchedQueue) -> tuple[int, bytes] | None:
         """Return the entry by which an operator has named a queue: by its name, or by its key."""
@@ -58,52 +83,68 @@ class WatchList:
 
     def ids_in(self, database: int) -> list[QueueId]:
         """Return the queues of a database, watched or not."""
-        watched = [it.id for identity, it in self.watched.items() if identity[0] == database]
-        return watched + [it.id for identity, it in self.omitted.items() if identity[0] == database]
+        return [it.id for identity, it in self.known() if identity[0] == database]
 
     def count_omitted(self) -> int:
         """Return how many of the omitted queues had jobs when they were looked at."""
         return sum(it.has_jobs for it in self.omitted.values())
 
-    def begin(self, readers: Readers, named: Watched, now_s: float) -> None:
-        """Begin a sample, and give the next omitted queues another chance."""
-        self.named, self._last = named, None
-        for identity, it in list(islice(self.omitted.items(), limits.KEYS_EXAMINED)):
-            self.omitted.pop(identity, None)
-            self.add(readers(identity[0]), it.id, it.origin, now_s)
+    def begin(self, named: Watched) -> None:
+        """Begin a sample. The last one has changed the priorities."""
+        self.named = named
+        self._last = None
 
     def add(self, read: ReplicaReader, queue: QueueId, origin: bytes | None, now_s: float) -> None:
-        """Watch a queue of this group if there is room, or a less important one to give up."""
+        """Take a queue, if it is one of this group."""
         found = WatchedQueue(queue, origin, now_s)
         keys = found.layout
         if not read.serves(keys.key) or dead_jobs.is_own_key(keys.key):
             return
         identity = read.database, queue.library, keys.name
-        known = self.watched.get(identity)
+        known = self.get(identity)
         if known and (known.id == queue or not _fits_better(read, found, known)):
-            known.used_s, known.origin = now_s, origin or known.origin
-            return
-        found.peek(read)
+            known.used_s = now_s
+            known.origin = origin or known.origin
+            if identity in self.watched:
+                return
+            found = known
+        if not found.has_jobs:
+            found.peek(read)
+        self.place(identity, found)
+
+    def place(self, identity: Identity, queue: WatchedQueue) -> None:
+        """Watch a queue if there is room, or a less important one to give up. Else omit it."""
         self.drop(identity)
+        keys = queue.layout
         if max(len(keys.key), len(keys.name)) > limits.QUEUE_NAME_BYTES:
-            if found.has_jobs and len(self.omitted) * len(keys.key) <= limits.QUEUES_OMITTED_BYTES:
-                self._omit(identity, found)
-        elif len(self.watched) < limits.QUEUES_WATCHED or self._make_room(identity, found):
-            self.watched[identity], self._last = found, None
-            self._counts[read.database] += 1
-            self.omitted.pop(identity, None)
+            if queue.has_jobs and len(self.omitted) * len(keys.key) <= limits.QUEUES_OMITTED_BYTES:
+                self._omit(identity, queue)
+        elif len(self.watched) < limits.QUEUES_WATCHED or self._make_room(identity, queue):
+            self.watched[identity] = queue
+            self._counts[identity[0]] += 1
+            self._last = None
         else:
-            self._omit(identity, found)
+            self._omit(identity, queue)
 
     def drop(self, identity: Identity) -> None:
-        """Stop watching a queue, if it is watched."""
+        """Forget a queue, if it is known."""
+        self.omitted.pop(identity, None)
+        self._dispensable.pop(identity, None)
         if self.watched.pop(identity, None) is not None:
             self._counts[identity[0]] -= 1
             self._last = None
 
     def _priority(self, identity: Identity, queue: WatchedQueue, others: int) -> _Priority:
-        is_named, is_known = bool(self.name_of(identity[0], queue)), identity[1] != UNKNOWN
-        return is_named, queue.is_busy, is_known, -others
+        has_jobs = queue.has_jobs or queue.id.name is None
+        return _Priority(
+            is_named=bool(self.name_of(identity[0], queue)),
+            is_in_trouble=queue.is_in_trouble,
+            has_jobs=has_jobs,
+            has_had_jobs=has_jobs or queue.has_had_jobs,
+            is_of_library=identity[1] != UNKNOWN,
+            fairness=-others,
+            backlog=((queue.figures.waiting or 0) // _BACKLOG_JOBS).bit_length(),
+        )
 
     def _priority_of_watched(self, identity: Identity) -> _Priority:
         return self._priority(identity, self.watched[identity], self._counts[identity[0]] - 1)
@@ -113,18 +154,28 @@ class WatchList:
         others = self._counts[identity[0]] - (last[0] == identity[0])
         if self._priority(identity, queue, others) <= self._priority_of_watched(last):
             return False
-        self._omit(last, self.watched[last])
+        displaced = self.watched[last]
         self.drop(last)
+        self._omit(last, displaced)
         return True
 
     def _omit(self, identity: Identity, queue: WatchedQueue) -> None:
-        if not queue.is_doubtful:
-            self.omitted[identity] = Omitted(queue.id, queue.origin, queue.has_jobs)
-        if len(self.omitted) > limits.QUEUES_OMITTED:
-            del self.omitted[next(iter(self.omitted))]
+        """Remember a queue. If there is no room, one with jobs replaces a dispensable one."""
+        if queue.is_doubtful:
+            return
+        if len(self.omitted) >= limits.QUEUES_OMITTED:
+            if not queue.has_jobs:
+                return
+            self._on_missed()
+            if not self._dispensable:
+                return
+            self.drop(next(iter(self._dispensable)))
+        self.omitted[identity] = queue
+        if not queue.has_jobs or queue.figures.out_per_minute:
+            self._dispensable[identity] = None
 
 
 def _fits_better(read: ReplicaReader, found: WatchedQueue, known: WatchedQueue) -> bool:
-    """Return whether another variant should replace that of a watched queue."""
+    """Return whether another variant should replace that of a known queue."""
     has_more = found.count_now(read) > known.count_now(read)
     return has_more or known.is_doubtful or known.has_other_type(read)

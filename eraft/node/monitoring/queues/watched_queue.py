@@ -60,23 +60,28 @@ class WatchedQueue:
     @property
     def is_doubtful(self) -> bool:
         """Whether it may be a key on which a client waits for a single reply."""
-        arrived = sum(it.arrived for it in self._backlogs.values()) or self.figures.waiting or 0
-        return self.id.library == UNKNOWN and self.id.variant != REGISTERED and arrived < 2
+        if self.id.library != UNKNOWN or self.id.variant == REGISTERED:
+            return False
+        return (sum(it.arrived for it in self._backlogs.values()) or self.figures.waiting or 0) < 2
 
     @property
     def has_jobs(self) -> bool:
-        """Whether jobs wait, are overdue, or are in progress."""
-        figures = self.figures
-        return bool(figures.waiting or figures.oldest_s or figures.active) and not self.is_doubtful
+        """Whether it has jobs, and they are not just a reply."""
+        return self.figures.has_jobs and not self.is_doubtful
 
     @property
-    def is_busy(self) -> bool:
-        """Whether it has had jobs in the last minute. Shared keys count as busy."""
-        has_had_jobs = bool(self.figures.in_per_minute) and not self.is_doubtful
-        return self.has_jobs or has_had_jobs or self.id.name is None
+    def has_had_jobs(self) -> bool:
+        """Whether jobs have arrived in the last minute."""
+        return bool(self.figures.in_per_minute) and not self.is_doubtful
+
+    @property
+    def is_in_trouble(self) -> bool:
+        """Whether its record would show it as stuck, or with an old job."""
+        is_stuck = self.figures.stuck_s(self.abandoned, self.max_age_s) is not None
+        return (is_stuck or self.figures.is_old(self.max_age_s)) and not self.is_doubtful
 
     def peek(self, read: Reader) -> None:
-        """Count the jobs of a queue that has no sample yet."""
+        """Count the jobs of a queue that has no sample yet, or was empty in its last one."""
         self.figures = Figures(self.count_now(read), self.count_now(read, State.ACTIVE))
 
     def count_now(self, read: Reader, state: State = State.WAITING) -> int:
