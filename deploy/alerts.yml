@@ -218,7 +218,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "cluster {{ $labels.cluster }} has more queues with jobs than it can watch"
-          description: The others raise no alerts. Name those that matter with `eraft queues watch`, and shorten keys of over 256 bytes.
+          description: The others have no metrics until they are in trouble, which is then noticed later. Name those that matter with `eraft queues watch`, and shorten keys of over 256 bytes.
           runbook: docs/runbooks/job-old.md
 
       - alert: EraftUnnamedQueueStuck
@@ -390,17 +390,26 @@ groups:
           runbook: docs/runbooks/broken-link.md
 
       - alert: EraftCertificateExpires
-        expr: 0 < eraft_certificate_expires_seconds < time() + 14 * 86400
+        # The second part is for nodes of releases that do not tell when a renewal is due.
+        expr: |
+          eraft_certificate_renewal_due_seconds < time()
+          or (
+            0 < eraft_certificate_expires_seconds < time() + 14 * 86400
+            unless on (job, instance) eraft_certificate_renewal_due_seconds
+          )
         labels: {severity: warning}
         annotations:
-          summary: "the certificate of {{ $labels.instance }} expires in less than 14 days"
+          summary: "{{ or $labels.setting \"the certificate\" }} of {{ $labels.instance }} expires soon"
           description: After that, other nodes or clients refuse it. `eraft status` says which one it is. `eraft certs` renews a machine's, and your company's issuer renews client_tls_cert. If that has been done, the log of the node says what is wrong with them.
           runbook: docs/runbooks/certificates.md
 
       - alert: EraftAuthorityExpires
         expr: |
           min by (cluster, exported_cluster) (
-            eraft_authority_expires_seconds * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info > 0
+            (
+              eraft_authority_expires_seconds
+              unless eraft_authority_expires_seconds - eraft_authority_lifetime_seconds / 4 > time()
+            ) * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info > 0
           ) < time() + 90 * 86400
         labels: {severity: warning}
         annotations:

@@ -90,6 +90,29 @@ tests:
           - {labels: '{alertname="EraftAuthorityExpires"}', value: 1}
           - {labels: '{alertname="EraftClientsRefused"}', value: 1}
 
+  - name: certificates are judged by their lifetimes
+    interval: 15s
+    input_series:
+      # On a, only the machine's certificate is due. Everything on b is fresh, and short-lived.
+      - {series: 'eraft_certificate_expires_seconds{job="eraft", instance="a"}', values: 500000x80}
+      - {series: 'eraft_certificate_renewal_due_seconds{job="eraft", instance="a", setting="client_tls_cert"}', values: 370000x80}
+      - {series: 'eraft_certificate_renewal_due_seconds{job="eraft", instance="a", setting="tls_cert"}', values: 600x80}
+      - {series: 'eraft_certificate_expires_seconds{job="eraft", instance="b"}', values: 500000x80}
+      - {series: 'eraft_certificate_renewal_due_seconds{job="eraft", instance="b", setting="tls_cert"}', values: 370000x80}
+      - {series: 'eraft_build_info{job="eraft", instance="a", cluster="old"}', values: 1x80}
+      - {series: 'eraft_authority_expires_seconds{job="eraft", instance="a"}', values: 5000000x80}
+      - {series: 'eraft_authority_lifetime_seconds{job="eraft", instance="a"}', values: 300000000x80}
+      - {series: 'eraft_build_info{job="eraft", instance="b", cluster="fresh"}', values: 1x80}
+      - {series: 'eraft_authority_expires_seconds{job="eraft", instance="b"}', values: 5000000x80}
+      - {series: 'eraft_authority_lifetime_seconds{job="eraft", instance="b"}', values: 5000000x80}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="EraftCertificateExpires"}', eval_time: 5m, exp_samples: []}
+      - expr: count by (instance, setting, cluster) (ALERTS{alertname=~"Eraft(Certificate|Authority)Expires"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{instance="a", setting="tls_cert"}', value: 1}
+          - {labels: '{cluster="old"}', value: 1}
+
   - name: a stuck queue while a node dies, and a disk that fills by its own estimate
     interval: 15s
     input_series:

@@ -316,6 +316,7 @@ TLS_ROUND_BYTES = 1 * MIB  # decrypted in one round of the event loop, in equal 
 TLS_HANDSHAKE_S = 10.0
 CERTIFICATE_WARN_S = 14 * 86400.0  # before a certificate expires
 CA_WARN_S = 30 * 86400.0  # before its CA expires
+CERTIFICATE_WARN_SHARE = 0.25  # of a lifetime, if that is less; most issuers renew at a third
 ACCEPTED_AT_ONCE = 8  # new connections to a port in one round of the event loop
 CLIENTS_ACCEPTED_AT_ONCE = 64  # the kernel drops those that wait; they try again a second later
 CLIENTS_BEGUN_AT_ONCE = 8  # of these are served from that round on

@@ -1,62 +1,85 @@
-"""The certificate chain up to a CA, and its expiry."""
+"""The chains from a certificate up to a CA, and their dates."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
-from datetime import UTC, datetime
+from typing import NamedTuple, TypeAlias
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 
-from eraft import limits
-from eraft.node.auth.tls_expiry import Expiry
+Chain: TypeAlias = tuple[x509.Certificate, ...]
+"""A certificate, followed by its issuers."""
 
 
-def with_warnings(chain: Expiry, clients_s: float, now_s: float) -> Expiry:
-    """Return the dates of a machine's chain and of `client_tls_cert`, with warnings if near."""
-    warnings = []
-    if chain.ca_expires_s < now_s + limits.CA_WARN_S:
-        warnings.append(
-            f"the cluster's CA {_when(chain.ca_expires_s, now_s)}, and TLS fails without it:"
-            " see `eraft certs --renew-authority`"
-        )
-    if chain.certificate_s < min(now_s + limits.CERTIFICATE_WARN_S, chain.ca_expires_s):
-        warnings.append(
-            f"the certificate {_when(chain.certificate_s, now_s)}, after which others refuse it:"
-            " `eraft certs` makes a new one"
-        )
-    if clients_s < now_s + limits.CERTIFICATE_WARN_S:
-        warnings.append(
-            f"client_tls_cert {_when(clients_s, now_s)}, after which clients refuse it:"
-            " have its issuer renew it"
-        )
-    return Expiry(min(chain.certificate_s, clients_s), chain.ca_expires_s, tuple(warnings))
+class Validity(NamedTuple):
+    """The dates of one certificate, in Unix time."""
+
+    start_s: float
+    end_s: float
+
+    @property
+    def lifetime_s(self) -> float:
+        """The time between its dates."""
+        return self.end_s - self.start_s
 
 
-def longest(
+class Dates(NamedTuple):
+    """The dates of a certificate and its issuers."""
+
+    start_s: float
+    """From when on one of its chains is valid."""
+    chain: tuple[Validity, ...]
+    """The chain that expires last."""
+
+    @property
+    def end_s(self) -> float:
+        """The earliest expiry in that chain."""
+        return min(it.end_s for it in self.chain)
+
+
+def chains(
     certificate: x509.Certificate,
     known: Collection[x509.Certificate],
     cas: Collection[x509.Certificate],
-) -> Expiry | None:
-    """Return the chain that expires last, None if no CA has signed the certificate.
+) -> list[Chain]:
+    """Return all chains up to a CA, which are none if no CA has signed the certificate.
 
-    `known` are the certificates that may be in the chain, CAs included.
+    `known` are the certificates that may be in a chain, CAs included.
     """
-    expires_s = certificate.not_valid_after_utc.timestamp()
     others = [it for it in known if it != certificate]
     issuers = [it for it in others if has_signed(it, certificate)]
-    found = [it for issuer in issuers if (it := longest(issuer, others, cas))]
+    found = [(certificate, *it) for issuer in issuers for it in chains(issuer, others, cas)]
     if certificate in cas and (not found or has_signed(certificate, certificate)):
-        return Expiry(expires_s, expires_s)
-    if not found:
-        return None
-    best = max(found)
-    return Expiry(min(expires_s, best.certificate_s), best.ca_expires_s)
+        return [(certificate,)]
+    return found
 
 
-def _when(end_s: float, now_s: float) -> str:
-    verb = "expires" if end_s > now_s else "HAS EXPIRED"
-    return f"{verb} on {datetime.fromtimestamp(end_s, UTC):%Y-%m-%d at %H:%M} UTC"
+def dates_of(found: list[Chain]) -> Dates:
+    """Return the dates of a certificate that has these chains, at least one."""
+    dated = [tuple(map(_validity, it)) for it in found]
+    start_s = min(max(it.start_s for it in chain) for chain in dated)
+    longest = max(dated, key=lambda chain: (min(it.end_s for it in chain), chain[-1].end_s))
+    return Dates(start_s, longest)
+
+
+def without_outdated_root(chain: Chain) -> Chain:
+    """Return a chain without a root at its end that expired before the certificate was issued.
+
+    Issuers append a cross-signed copy of their root for old clients, even after it has expired.
+    Other clients have the root itself. Only an intermediate limits the length of its chains.
+    """
+    last = chain[-1]
+    is_outdated = last.not_valid_after_utc < chain[0].not_valid_before_utc
+    values = (it.value for it in last.extensions)
+    limits = (it.path_length for it in values if isinstance(it, x509.BasicConstraints))
+    may_be_root = len(chain) > 1 and next(limits, None) is None
+    return chain[:-1] if is_outdated and may_be_root else chain
+
+
+def _validity(certificate: x509.Certificate) -> Validity:
+    start = certificate.not_valid_before_utc
+    return Validity(start.timestamp(), certificate.not_valid_after_utc.timestamp())
 
 
 def has_signed(ca: x509.Certificate, certificate: x509.Certificate) -> bool:

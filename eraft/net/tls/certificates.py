@@ -6,7 +6,6 @@ import logging
 import ssl
 import time
 from datetime import UTC, datetime
-from math import inf
 from pathlib import Path
 
 from cryptography import x509
@@ -14,7 +13,8 @@ from cryptography.x509 import SubjectAlternativeName
 from cryptography.x509.oid import NameOID
 
 from eraft.errors import ConfigError
-from eraft.net.tls.certificate_chain import longest, with_warnings
+from eraft.net.tls.certificate_chain import Dates, chains, dates_of, without_outdated_root
+from eraft.net.tls.expiry_warnings import judge
 from eraft.net.tls.tls_files import TlsFiles, read
 from eraft.node.auth.tls_expiry import Expiry
 from eraft.node.options import NodeOptions
@@ -43,8 +43,8 @@ class Certificates:
         self._verify_clients = ssl.CERT_REQUIRED if options.tls_client_certs else ssl.CERT_NONE
         self._cas: list[x509.Certificate] = []
         """The trusted CAs."""
-        self._chain: Expiry
-        """The chain of the certificate in use."""
+        self._dates: Dates
+        """Those of the certificate in use."""
         self.expiry = Expiry()
         """When the certificates expire, with warnings; `refresh` updates it."""
         self._warn_at_s = 0.0
@@ -76,8 +76,10 @@ class Certificates:
     def _check_expiry(self) -> None:
         """Update `expiry`, and log its warnings once a day."""
         now_s = time.time()
-        clients_s = self._company.expires_s if self._company else inf
-        self.expiry = with_warnings(self._chain, clients_s, now_s)
+        company = self._company
+        files = {"tls_cert": self._files} | ({"client_tls_cert": company.files} if company else {})
+        postponed_s = {name: it.postponed_s for name, it in files.items() if it.postponed_s}
+        self.expiry = judge(self._dates, company.dates if company else None, postponed_s, now_s)
         if now_s >= self._warn_at_s:
             self._warn_at_s = now_s + EXPIRY_AGAIN_S
             for warning in self.expiry.warnings:
@@ -88,16 +90,17 @@ class Certificates:
         certificate, *intermediates = files.chain()
         self._check(certificate)
         cas = files.cas()
-        chain = self._check_ca(certificate, intermediates, cas)
+        dates = self._check_ca(certificate, intermediates, cas)
         peers = files.context(ssl.PROTOCOL_TLS_SERVER, ssl.CERT_REQUIRED)
         operators = files.context(ssl.PROTOCOL_TLS_SERVER, ssl.CERT_OPTIONAL)
         tools = files.context(ssl.PROTOCOL_TLS_SERVER, self._verify_clients)
         dialling = files.context(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED)
+        files.check_start(dates.start_s)
         self.peers, self.operators = peers, operators
         self.tools, self.dialling = tools, dialling
         self._owner = _named(certificate, NameOID.COMMON_NAME)
         self._cas = cas
-        self._chain = chain
+        self._dates = dates
 
     def _check(self, found: x509.Certificate) -> None:
         """Refuse a certificate that is not one of this cluster."""
@@ -120,23 +123,23 @@ class Certificates:
         certificate: x509.Certificate,
         intermediates: list[x509.Certificate],
         cas: list[x509.Certificate],
-    ) -> Expiry:
-        """Return the chain of a certificate; ConfigError if none of the CAs has signed it.
+    ) -> Dates:
+        """Return the dates of a certificate; ConfigError if none of the CAs has signed it.
 
         A file with only new CAs is refused too: other nodes may still have older certificates.
         """
         cert, _, path = self._files.paths.values()
-        chain = longest(certificate, [*intermediates, *cas], cas)
-        if chain is None:
+        found = chains(certificate, [*intermediates, *cas], cas)
+        if not found:
             raise ConfigError(f"tls_cert: {cert}: it is not signed by {path}")
         in_use = [it for it in self._cas if it.not_valid_after_utc > datetime.now(UTC)]
-        known = longest(certificate, [*intermediates, *in_use], in_use)
-        if in_use and known is None and not any(it in cas for it in in_use):
+        known = chains(certificate, [*intermediates, *in_use], in_use)
+        if in_use and not known and not any(it in cas for it in in_use):
             raise ConfigError(
                 f"tls_ca: {path}: it has only new CAs: keep the old one in the file too, until all"
                 " nodes have both"
             )
-        return chain
+        return dates_of(found)
 
 
 class _Company:
@@ -147,18 +150,26 @@ class _Company:
         self.files = TlsFiles(options, "client_tls_cert", "client_tls_key", ca)
         self._verify = verify
         self.context: ssl.SSLContext
-        self.expires_s: float
-        """The earliest expiry of the certificate and its known issuers, in Unix time."""
+        self.dates: Dates
+        """Those of the certificate and its known issuers."""
         self._names: set[str] = set()
         self.load()
 
     def load(self) -> None:
         """Take the files. The node need not know the CA that has signed the certificate."""
         known = [*self.files.chain(), *self.files.cas()]
-        chain = longest(known[0], known, known)
-        assert chain is not None, "a chain may end at any of them"
-        self.context = self.files.context(ssl.PROTOCOL_TLS_SERVER, self._verify)
-        self.expires_s = chain.certificate_s
+        found = chains(known[0], known, known)
+        needed = [without_outdated_root(it) for it in found]
+        dates = dates_of(needed)
+        context = self.files.context(ssl.PROTOCOL_TLS_SERVER, self._verify)
+        self.files.check_start(dates.start_s)
+        self.context = context
+        self.dates = dates
+        if needed != found:
+            logger.warning(
+                "the chain of client_tls_cert ends in an expired issuer: clients have to trust"
+                " that issuer as a root"
+            )
         extensions = (it.value for it in known[0].extensions)
         names = (name for it in extensions if isinstance(it, SubjectAlternativeName) for name in it)
         before, self._names = self._names, {str(it.value) for it in names}

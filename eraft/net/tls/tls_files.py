@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import ssl
+import time
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -40,14 +41,21 @@ class TlsFiles:
         """The state of the files when they were read last."""
         self._changing: tuple[object, ...] = ()
         """A newer state, which may be one of several files that are being replaced."""
+        self._is_in_use = False
+        """Whether files have been loaded before."""
+        self.postponed_s: float | None = None
+        """When the files become valid, if the previous ones stay in use until then."""
 
     def reload(self, load: Callable[[], None]) -> bool:
         """Call `load` once changed files have settled; return whether it has taken them."""
+        self._is_in_use = True
         seen = self._state()
-        if seen == self._seen or seen != self._changing:
+        has_begun = self.postponed_s is not None and self.postponed_s <= time.time()
+        if (seen == self._seen and not has_begun) or seen != self._changing:
             self._changing = seen
             return False
         self._seen = seen
+        self.postponed_s = None
         try:
             load()
         except ConfigError as error:
@@ -55,6 +63,14 @@ class TlsFiles:
             return False
         logger.info("loaded a new certificate: %s", self.paths[self._cert])
         return True
+
+    def check_start(self, start_s: float) -> None:
+        """Postpone new files that are not valid yet. A node that starts has no better ones."""
+        if self._is_in_use and start_s > time.time():
+            self.postponed_s = start_s
+            start = datetime.fromtimestamp(start_s, UTC)
+            path = self.paths[self._cert]
+            raise ConfigError(f"{self._cert}: {path}: it is not valid before {start}")
 
     def _state(self) -> tuple[object, ...]:
         found: list[object] = []

@@ -13,4 +13,7 @@ class Expiry(NamedTuple):
     ca_expires_s: float = 0.0
     """The expiry of the cluster's CA."""
     warnings: tuple[str, ...] = ()
-    """Certificates that expire soon or have expired, each with advice."""
+    """Certificates that expire soon, have expired or are not valid yet, each with advice."""
+    due_s: tuple[tuple[str, float], ...] = ()
+    """The setting of each certificate in use, and the time from which its renewal is overdue."""
+    ca_lifetime_s: float = 0.0

@@ -197,6 +197,17 @@ def _process(node: Node) -> Iterator[_Family]:
         "Expiry of the CA certificate, in Unix time. 0 without a certificate.",
         node.expiry.ca_expires_s,
     )
+    yield _Family(
+        "certificate_renewal_due_seconds",
+        "From when on the renewal of tls_cert or client_tls_cert is overdue, in Unix time.",
+        dict(node.expiry.due_s),
+        "setting",
+    )
+    yield _Family(
+        "authority_lifetime_seconds",
+        "Time between the two dates of the CA certificate. 0 without a certificate.",
+        node.expiry.ca_lifetime_s,
+    )
     yield _Family("process_cpu_seconds_total", "CPU time.", usage.cpu_user_s + usage.cpu_system_s)
     yield _Family(
         "busy_seconds_total",

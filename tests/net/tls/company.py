@@ -37,7 +37,15 @@ class _Signed(NamedTuple):
         return self.certificate.public_bytes(Encoding.PEM)
 
 
-def _sign(issuer: _Signed | None, subject: str, key: Key, days: int, host: str = "") -> _Signed:
+def _sign(
+    issuer: _Signed | None,
+    subject: str,
+    key: Key,
+    days: float,
+    host: str = "",
+    age_days: float = 300,
+    path_length: int | None = None,
+) -> _Signed:
     """Return a certificate for a host, or else for a CA."""
     # cryptography 42 does not parse an empty name.
     name = x509.Name.from_rfc4514_string(subject) if subject else x509.Name([])
@@ -48,11 +56,11 @@ def _sign(issuer: _Signed | None, subject: str, key: Key, days: int, host: str =
         name,
         key.public_key(),
         x509.random_serial_number(),
-        now - timedelta(days=30),
+        now - timedelta(days=age_days),
         now + timedelta(days=days),
     )
     extensions = [
-        (x509.BasicConstraints(not host, None), True),
+        (x509.BasicConstraints(not host, path_length), True),
         (x509.SubjectKeyIdentifier.from_public_key(key.public_key()), False),
         (x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), False),
     ]
@@ -85,13 +93,14 @@ class Company:
     def issue(
         self,
         subject: str = "",
-        days: int = 90,
+        days: float = 90,
         host: str = HOST,
         key: Key | None = None,
         form: PrivateFormat = PrivateFormat.PKCS8,
+        age_days: float = 30,
     ) -> bytes:
         """Swap the files as a kubelet does; return the new certificate as a client sees it."""
-        signed = _sign(self._issuer, subject, key or ec_key(), days, host)
+        signed = _sign(self._issuer, subject, key or ec_key(), days, host, age_days)
         version = Path(tempfile.mkdtemp(dir=self.directory, prefix=".."))
         (version / "tls.crt").write_bytes(signed.pem + self._issuer.pem)
         private = signed.key.private_bytes(Encoding.PEM, form, serialization.NoEncryption())
@@ -99,6 +108,12 @@ class Company:
         (self.directory / "..next").symlink_to(version.name)
         (self.directory / "..next").replace(self.directory / "..data")
         return signed.certificate.public_bytes(Encoding.DER)
+
+    def append_cross_signed_root(self, days: float, path_length: int | None = None) -> None:
+        """Let the chain end in a copy of the root that an older CA has signed."""
+        older = _sign(None, "CN=Older Root", ec_key(), days)
+        copy = _sign(older, "CN=Company Root", self._root.key, days, path_length=path_length)
+        self.cert.write_bytes(self.cert.read_bytes() + copy.pem)
 
     def trusting(self) -> ssl.SSLContext:
         """Return the context of an application, which knows only the company's root."""

@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
-from eraft.net.tls.certificate_chain import longest
-from eraft.node.auth.tls_expiry import Expiry
+from eraft.net.tls.certificate_chain import Chain, chains, dates_of
 from eraft.tools.certificates import ca
 
 
@@ -24,15 +23,16 @@ def read(file: Path) -> list[x509.Certificate]:
     return x509.load_pem_x509_certificates(file.read_bytes())
 
 
-def days(chain: Expiry | None) -> list[int]:
-    assert chain is not None
-    return [round((end_s - datetime.now(UTC).timestamp()) / 86400) for end_s in chain[:2]]
+def days(found: list[Chain]) -> list[int]:
+    dates = dates_of(found)
+    ends_s = dates.end_s, dates.chain[-1].end_s
+    return [round((end_s - datetime.now(UTC).timestamp()) / 86400) for end_s in ends_s]
 
 
 def test_the_earliest_end_counts(made: ca.CertificateAuthority, tmp_path: Path) -> None:
     made.issue("m1", ["::1"], 5)
     certificate, *rest = read(tmp_path / "m1.crt")
-    assert days(longest(certificate, [*rest, made.certificate], [made.certificate])) == [5, 20]
+    assert days(chains(certificate, [*rest, made.certificate], [made.certificate])) == [5, 20]
 
 
 def test_the_new_ca_counts_for_renewed_certificates_alone(
@@ -45,7 +45,7 @@ def test_the_new_ca_counts_for_renewed_certificates_alone(
     for name, ends in (("m1", [20, 20]), ("m2", [30, 3650])):
         certificate, *rest = read(tmp_path / f"{name}.crt")
         for known in ([*rest, *both], [*both, *rest]):
-            assert days(longest(certificate, known, both)) == ends
+            assert days(chains(certificate, known, both)) == ends
         old = [made.certificate]
-        assert days(longest(certificate, [*rest, *old], old)) == [20, 20]
-    assert longest(certificate, old, old) is None
+        assert days(chains(certificate, [*rest, *old], old)) == [20, 20]
+    assert not chains(certificate, old, old)

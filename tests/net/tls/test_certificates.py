@@ -219,8 +219,14 @@ async def test_a_machine_answers_only_machines_of_its_cluster(certs: Path) -> No
 async def test_a_node_warns_of_the_end_of_its_certificate_and_of_its_ca(
     certs: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(ca, "DAYS", 20)
-    ca.make(certs, "test").issue("m1", HOSTS, 5)
+    class Earlier(datetime):
+        @classmethod
+        def now(cls, tz: tzinfo | None = None) -> Self:
+            return super().now(tz) - timedelta(days=100)
+
+    monkeypatch.setattr(ca, "datetime", Earlier)
+    monkeypatch.setattr(ca, "DAYS", 120)
+    ca.make(certs, "test").issue("m1", HOSTS, 105)
     warnings = ("the cluster's CA expires on 20", "the certificate expires on 20")
     async with serving_tls_only(certs) as server:
         stream = await Stream.to(server.listeners.advertised["http"], context(certs, ""))
@@ -235,6 +241,13 @@ async def test_a_node_warns_of_the_end_of_its_certificate_and_of_its_ca(
             assert text in answer
         ends = [round((it - time.time()) / 86400) for it in server.node.expiry[:2]]
         assert ends == [5, 20]
+        stream = await Stream.to(server.listeners.advertised["http"], context(certs, ""))
+        stream.writer.write(b"GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+        lines = (await stream.rest()).decode().splitlines()
+        metrics = dict(it.rsplit(" ", 1) for it in lines if it.startswith("eraft_"))
+        due_s = float(metrics['eraft_certificate_renewal_due_seconds{setting="tls_cert"}'])
+        assert round((due_s - time.time()) / 86400) == 5 - 14
+        assert round(float(metrics["eraft_authority_lifetime_seconds"]) / 86400) == 120
 
 
 def test_files_of_a_mounted_secret_are_read_and_taken_over(certs: Path) -> None:

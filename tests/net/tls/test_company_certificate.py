@@ -212,7 +212,7 @@ def test_a_renewal_that_drops_a_name_is_warned_of(company: Company, caplog) -> N
 
 def test_an_intermediate_that_expires_first_is_warned_of(company: Company, tmp_path: Path) -> None:
     (warning,) = certificates_of(Company(tmp_path / "other", intermediate_days=3)).expiry.warnings
-    assert warning.startswith("client_tls_cert expires on 20")
+    assert warning.startswith("client_tls_cert has an issuer that expires on 20")
 
 
 def _keep_old_key(company: Company, **new: Any) -> None:
