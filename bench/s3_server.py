@@ -3,17 +3,25 @@
 import os
 import threading
 import time
+from base64 import b64encode
 from bisect import bisect_right, insort
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from hashlib import md5
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
+from zlib import crc32
 
 CUT = (200, "cut")
 """The fault that executes a request, and ends the connection after the headers of the answer."""
 SLOW_DOWN = (503, "SlowDown")
+_SESSION = (
+    "<Result><Credentials><AccessKeyId>{}</AccessKeyId><SecretAccessKey>s</SecretAccessKey>"
+    "<SessionToken>t</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration>"
+    "</Credentials></Result>"
+)
 _FIELDS = (
     "<LastModified>2030-01-31T14:05:00.000Z</LastModified><ETag>0</ETag><Size>900</Size>"
     "<StorageClass>STANDARD</StorageClass>"
@@ -90,8 +98,10 @@ class _Request(BaseHTTPRequestHandler):
         name = unquote(url.path)[1:].partition("/")[2]
         if f"Credential={server.key_id}/" not in self.headers["Authorization"]:
             return 403, "InvalidAccessKeyId"
-        if any("checksum" in it.lower() for it in self.headers):
-            return 400, "XAmzContentSHA256Mismatch"
+        if url.query == "session":
+            return 200, _SESSION.format(server.key_id).encode()
+        if refusal := self._check_sums(data):
+            return refusal
         if self.command == "DELETE":
             server.delete(name)
         elif self.command == "PUT":
@@ -105,6 +115,19 @@ class _Request(BaseHTTPRequestHandler):
         else:
             return 404, "NoSuchKey"
         return 200, b""
+
+    def _check_sums(self, data: bytes) -> tuple[int, str] | None:
+        """Take only MD5, as the strictest services do, but in a directory bucket only CRC32."""
+        sums = {"Content-MD5": md5(data, usedforsecurity=False).digest()}
+        if self.path.split("/")[1].partition("?")[0].endswith(("--x-s3", "--xa-s3")):
+            sums = {"x-amz-checksum-crc32": crc32(data).to_bytes(4)}
+            if "Content-MD5" in self.headers:
+                return 501, "NotImplemented"
+        elif any("checksum" in it.lower() for it in self.headers):
+            return 400, "XAmzContentSHA256Mismatch"
+        is_right = all(self.headers[name] == b64encode(it).decode() for name, it in sums.items())
+        # A bucket with Object Lock takes no object without a checksum.
+        return None if is_right or self.command != "PUT" else (400, "InvalidRequest")
 
     def _page(self, query: dict[str, str]) -> bytes:
         after = unquote(query.get("continuation-token", "")) or query.get("start-after")

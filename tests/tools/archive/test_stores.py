@@ -1,5 +1,6 @@
 """The URLs of stores, their listings, their faults and their keys."""
 
+import json
 import random
 import ssl
 
@@ -146,6 +147,49 @@ def test_keys_that_change_right_after_the_start_are_renewed(bucket, monkeypatch,
     for bucket.key_id in ("second", "third"):
         file.write_text(text.format(bucket.key_id))
         assert store.create(f"log/{bucket.key_id}", b"")
+
+
+@pytest.mark.parametrize("name", ["locked", "jobs--use1-az4--x-s3", "jobs--use1-az4--xa-s3"])
+def test_each_kind_of_bucket_gets_the_checksum_that_it_takes(name, bucket):
+    store = open_store(f"s3://{name}/prod")
+    assert [store.create(f"log/{it}", b"an object") for it in "121"] == [True, True, False]
+    assert store.read("log/2") == b"an object"
+    assert store.list("log", "1", 9).names == ["2"]
+
+
+def test_expired_keys_in_the_environment_are_named_in_one_line(bucket, cli, monkeypatch, caplog):
+    monkeypatch.setenv("AWS_SESSION_TOKEN", "hush")
+    monkeypatch.setenv("AWS_CREDENTIAL_EXPIRATION", "2020-01-01T00:00:00Z")
+    with pytest.raises(StaleKeys):
+        open_store(URL).read("log/1")
+    result = cli("archive", "status", URL)
+    assert (result.status, result.err.count("\n"), caplog.text) == (1, 1, "")
+    assert "the temporary keys (env) have expired" in result.err
+
+
+def test_expired_keys_of_a_program_are_named_until_it_renews_them(bucket, monkeypatch, tmp_path):
+    def hand_out(year):
+        keys = {"Version": 1, "AccessKeyId": "first", "SecretAccessKey": "s", "SessionToken": "t"}
+        (tmp_path / "keys").write_text(json.dumps(keys | {"Expiration": f"{year}-01-01T00:00:00Z"}))
+
+    (tmp_path / "config").write_text("[default]\ncredential_process=cat keys")
+    monkeypatch.setenv("AWS_CONFIG_FILE", "config")
+    monkeypatch.delenv("AWS_ACCESS_KEY_ID")
+    hand_out(2020)
+    store = open_store(URL)
+    with pytest.raises(StoreRefused, match=r"keys \(custom-process\) have expired"):
+        store.read("log/1")
+    hand_out(2999)
+    assert store.create("log/1", b"")
+
+
+def test_a_missing_token_of_a_service_account_is_named(bucket, monkeypatch, caplog):
+    monkeypatch.delenv("AWS_ACCESS_KEY_ID")
+    monkeypatch.setenv("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/archiver")
+    monkeypatch.setenv("AWS_WEB_IDENTITY_TOKEN_FILE", "lost-token")
+    with pytest.raises(StoreRefused, match=r"cannot be renewed: .*lost-token"):
+        open_store(URL).read("log/1")
+    assert "Traceback" not in caplog.text
 
 
 def test_the_ca_of_a_store_is_renewed_from_the_config_file(bucket, monkeypatch, tmp_path):

@@ -2,9 +2,11 @@
 
 import base64
 import hashlib
+import logging
 import re
 import threading
 import time
+import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any, Final
@@ -12,6 +14,7 @@ from typing import Any, Final
 import botocore.session
 from botocore import exceptions
 from botocore.config import Config
+from botocore.credentials import RefreshableCredentials
 from botocore.exceptions import BotoCoreError, ClientError, SSLError
 from botocore.parsers import ResponseParserError
 from urllib3.exceptions import HTTPError
@@ -35,10 +38,16 @@ wait that long, as it is retried only a few times."""
 _BAD_KEYS: Final = ("InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken")
 _PASSING: Final = (408, 409, 429, "RequestTimeout", "BadDigest", "IncompleteBody")
 _MISCONFIGURED: Final = (exceptions.NoCredentialsError, exceptions.ParamValidationError)
+_FAULTS: Final = (ClientError, BotoCoreError, HTTPError, ResponseParserError)
+_DIRECTORY_ENDS: Final = ("--x-s3", "--xa-s3")
+"""Those of the names of Amazon's directory buckets, and of their access points."""
 _ADVICE: Final = {
     "NotImplemented": "the archive needs a store with conditional writes (If-None-Match)",
     "InvalidObjectState": "restore the archive's objects to a storage class with instant access",
 }
+
+# Its warnings have tracebacks. Once the keys are of no more use, the request says why.
+logging.getLogger("botocore.credentials").setLevel(logging.ERROR)
 
 
 class _Expected(StoreFailed):
@@ -60,6 +69,7 @@ class S3Store:
         self.url = shown.rstrip("/")
         self._bucket, _, prefix = url.rstrip("/").removeprefix("s3://").partition("/")
         self._prefix = f"{prefix}/" if prefix else ""
+        self._is_directory = self._bucket.endswith(_DIRECTORY_ENDS)
         self._renewal = threading.Lock()
         self._log_in(ConfigError)
 
@@ -69,20 +79,27 @@ class S3Store:
         session.register("before-parse.s3", _before_parsing)
         try:
             self._client = session.create_client("s3", config=_CONFIG)
-            self._keys_from = keys.method if (keys := session.get_credentials()) else "none"
-        except (BotoCoreError, ValueError) as error:
+            self._keys = session.get_credentials()
+            self._keys_from = self._keys.method if self._keys else "none"
+        except (BotoCoreError, ValueError, OSError) as error:
             raise raised(f"{self.url}: cannot log in: {redacted(str(error))}") from error
 
     def prepare(self, folders: tuple[str, ...]) -> None:
         """Do nothing: a bucket has no folders."""
 
     def create(self, name: str, data: bytes) -> bool:
-        # A bucket with Object Lock requires a checksum, and every service knows this one.
-        md5 = base64.b64encode(hashlib.md5(data, usedforsecurity=False).digest()).decode()
+        checksum = self._checksum(data)
         with suppress(_Expected), self._restated(name, "PreconditionFailed"):
-            self._client.put_object(**self._where(name), Body=data, IfNoneMatch="*", ContentMD5=md5)
+            self._client.put_object(**self._where(name), Body=data, IfNoneMatch="*", **checksum)
             return True
         return False
+
+    def _checksum(self, data: bytes) -> dict[str, str]:
+        """Return a checksum that the bucket takes. One with Object Lock requires it."""
+        if self._is_directory:  # these refuse MD5, which is the only one that all others know
+            return {"ChecksumCRC32": base64.b64encode(zlib.crc32(data).to_bytes(4)).decode()}
+        md5 = hashlib.md5(data, usedforsecurity=False).digest()
+        return {"ContentMD5": base64.b64encode(md5).decode()}
 
     def read(self, name: str, tail_bytes: int = 0) -> bytes | None:
         tail = {"Range": f"bytes=-{tail_bytes}"} if tail_bytes else {}
@@ -93,7 +110,7 @@ class S3Store:
 
     def list(self, folder: str, after: str, count: int) -> Page:
         prefix, pages = f"{self._prefix}{folder}/", self._client.get_paginator("list_objects_v2")
-        can_seek = not self._bucket.endswith("--x-s3")  # Amazon's directory buckets have no order
+        can_seek = not self._is_directory  # its names have no order
         start = {"StartAfter": prefix + after, "MaxKeys": count} if can_seek else {}
         names = list[str]()
         with self._restated(folder):
@@ -114,13 +131,22 @@ class S3Store:
     @contextmanager
     def _restated(self, name: str, expected: str | None = None) -> Iterator[None]:
         began_s = time.monotonic()
+        keys = self._keys
         try:
             yield
-        except (ClientError, BotoCoreError, HTTPError, ResponseParserError) as error:
+        except Exception as error:
             kind = StoreRefused if isinstance(error, _MISCONFIGURED) else StoreFailed
             advice = ""
             if isinstance(error, ClientError):
                 kind, advice = self._classify(error.response, expected)
+            elif not isinstance(error, _FAULTS):
+                # The sources of keys raise built-in exceptions, such as RuntimeError.
+                if not (isinstance(keys, RefreshableCredentials) and keys.refresh_needed()):
+                    raise
+                kind = StaleKeys if self._keys_from == "env" else StoreRefused
+                advice = (
+                    f"the temporary keys ({self._keys_from}) have expired, or cannot be renewed"
+                )
             is_tls = isinstance(error, SSLError)
             with self._renewal:  # concurrent requests share one new client
                 is_due = began_s >= self._renewed_s + _RENEW_S * is_tls
