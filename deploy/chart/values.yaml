@@ -87,12 +87,25 @@ serviceMonitor:
   labels: {}
 
 archive:
-  # With one such as s3://bucket/prod, a Deployment archives every write there.
+  # With one such as s3://bucket/prod, a Deployment archives every write there. A path has to be
+  # on one of the volumes below.
   url: ""
   keep: 7d
   # A Secret with the archiver's environment: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and
   # perhaps AWS_ENDPOINT_URL.
   secretName: ""
+  # For a cloud that gives keys to a service account, so that the Secret needs none.
+  serviceAccount:
+    # With `false`, `name` is that of an existing one.
+    create: false
+    # A created one has the archiver's name by default.
+    name: ""
+    # Of a created one, such as eks.amazonaws.com/role-arn.
+    annotations: {}
+  # Further ones, as in a pod: for the store's CA, or for keys that are renewed. A volume with the
+  # name `spool` replaces the emptyDir at /spool, and needs no mount.
+  volumes: []
+  volumeMounts: []
 
 backup:
   # An existing PersistentVolumeClaim. With one, a CronJob makes backups there.

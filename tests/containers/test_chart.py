@@ -26,6 +26,7 @@ pytestmark = pytest.mark.slow
 
 CHART = ROOT / "deploy/chart"
 UPGRADE = "helm upgrade eraft deploy/chart --reuse-values --wait --set "
+ARCHIVE = "insecure=true,archive.url=s3://bucket/prod"
 CLAIM = """kubectl create -f - <<END
 {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"},
  "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}
@@ -36,6 +37,12 @@ END
 def helm(*words: str) -> subprocess.CompletedProcess[str]:
     need("helm")
     return subprocess.run(["helm", *words, CHART], capture_output=True, text=True, check=False)
+
+
+def rendered(values: str, *flags: str) -> str:
+    done = helm("template", "eraft", "--set", values, *flags)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
 
 
 @pytest.mark.parametrize(
@@ -61,6 +68,11 @@ def test_it_passes_the_linter(values: str) -> None:
         ("insecure=true,clientTls.secretName=a", "needs tls.secretName"),
         ("insecure=true,mode=single", "mode"),
         ("insecure=true,archive.url=/archive", "url"),
+        (
+            f"{ARCHIVE},archive.serviceAccount.annotations.a=b",
+            "needs archive.serviceAccount.create",
+        ),
+        (f"{ARCHIVE},archive.volumeMounts[0].name=a", "mountPath"),
         ("insecure=true,replica=5", "replica"),
         ("insecure=true,backup.restore=a", "backup.restore needs backup.claimName"),
     ],
@@ -92,6 +104,40 @@ def test_the_archiver_gets_its_store_and_is_no_machine() -> None:
     text = helm("template", "--set", values, "--show-only", "templates/archiver.yaml").stdout
     assert '"archive","run","s3://bucket/prod","--keep=7d","--spool=/spool"]' in text
     assert 'secretRef: {name: "s3"}' in text and "component: machine" not in text
+
+
+@pytest.mark.parametrize(
+    ("values", "name", "is_created"),
+    [
+        ("archive.serviceAccount=null", None, False),
+        ("archive.serviceAccount.name=ours", "ours", False),
+        ("archive.serviceAccount.create=true", "eraft-archiver", True),
+        ("archive.serviceAccount.create=true,archive.serviceAccount.name=ours", "ours", True),
+    ],
+)
+@pytest.mark.containers
+def test_only_the_archiver_gets_its_service_account(values: str, name, is_created: bool) -> None:
+    values += ",archive.serviceAccount.annotations.role=writer" * is_created
+    text = rendered(f"{ARCHIVE},backup.claimName=c,zones.enabled=false,{values}")
+    assert re.findall('serviceAccountName: "(.*)"', text) == [name] * bool(name)
+    created = re.findall(r'kind: ServiceAccount\nmetadata:\n  name: "(.*)"', text)
+    assert created == [name] * is_created
+    assert ('annotations: {"role":"writer"}' in text) == is_created
+
+
+@pytest.mark.parametrize("volume", ["store", "spool"])
+@pytest.mark.containers
+def test_the_archiver_gets_further_volumes(volume: str) -> None:
+    values = (
+        "insecure=true,archive.url=/store/prod",
+        f"archive.volumes[0].name={volume},archive.volumes[0].persistentVolumeClaim.claimName=c",
+        f"archive.volumeMounts[0].name={volume},archive.volumeMounts[0].mountPath=/store",
+    )
+    text = rendered(",".join(values), "--show-only", "templates/archiver.yaml")
+    mounts, volumes = text.split("volumeMounts:")[1].split("volumes:")
+    assert f'- {{"mountPath":"/store","name":"{volume}"}}' in mounts
+    assert f'- {{"name":"{volume}","persistentVolumeClaim":{{"claimName":"c"}}}}' in volumes
+    assert ("emptyDir" in volumes) == (volume != "spool")
 
 
 @pytest.mark.parametrize("verifies", ["true", "false"])

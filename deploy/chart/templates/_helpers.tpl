@@ -85,6 +85,16 @@ tolerations: {{ toJson .Values.tolerations }}
 {{- end }}
 {{- end -}}
 
+{{/* Empty for the default one. With --reuse-values, an older release lacks these values. */}}
+{{- define "eraft.archiverAccount" -}}
+{{- $account := .Values.archive.serviceAccount | default dict -}}
+{{- if $account.name -}}
+{{ $account.name }}
+{{- else if $account.create -}}
+{{ include "eraft.name" . }}-archiver
+{{- end -}}
+{{- end -}}
+
 {{/* The pod of a job or the `archiver` that runs `command` as an operator; with `backups` it has their volume. */}}
 {{- define "eraft.operatorPod" -}}
 {{- $name := include "eraft.name" .root }}
@@ -98,6 +108,11 @@ metadata:
     app.kubernetes.io/component: {{ if .archiver }}archiver{{ else }}job{{ end }}
 spec:
   {{- include "eraft.pod" .root | nindent 2 }}
+  {{- if .archiver }}
+  {{- with include "eraft.archiverAccount" .root }}
+  serviceAccountName: {{ quote . }}
+  {{- end }}
+  {{- end }}
   restartPolicy: {{ if .archiver }}Always{{ else }}Never{{ end }}
   containers:
     - name: eraft
@@ -118,6 +133,9 @@ spec:
         {{- include "eraft.secretMounts" .root | indent 8 }}
         {{- if .archiver }}
         - {name: spool, mountPath: /spool}
+        {{- range .root.Values.archive.volumeMounts }}
+        - {{ toJson . }}
+        {{- end }}
         {{- end }}
         {{- if .backups }}
         - {name: backups, mountPath: /backups}
@@ -125,7 +143,14 @@ spec:
   volumes:
     {{- include "eraft.secretVolumes" .root | indent 4 }}
     {{- if .archiver }}
+    {{- $hasSpool := false }}
+    {{- range .root.Values.archive.volumes }}
+    {{- $hasSpool = or $hasSpool (eq .name "spool") }}
+    - {{ toJson . }}
+    {{- end }}
+    {{- if not $hasSpool }}
     - {name: spool, emptyDir: {}}
+    {{- end }}
     {{- end }}
     {{- if .backups }}
     - name: backups
