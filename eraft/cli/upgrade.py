@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 import time
+from math import inf
 from typing import Final
 
 from eraft import features, limits
@@ -97,6 +98,7 @@ def run_finish(args: argparse.Namespace) -> int:
     newest = max(node["protocol"] for node in table["nodes"].values())
     if newest == table["protocol"]:
         raise CommandFailed(f"the cluster already uses version {newest}, the newest that it knows")
+    nodes = _by_news_of_the_archiver(cluster_flags.find_status(args))
     _upgrade(nodes, newest)
     print(f"the cluster uses version {newest} of formats and protocols")
     if table["protocol"] < features.TICKETS <= newest:
@@ -105,6 +107,21 @@ def run_finish(args: argparse.Namespace) -> int:
     if archive and not _knows_archiver(archive):
         print("warning: the archiver is silent: start it with the new version", file=sys.stderr)
     return 0
+
+
+def _by_news_of_the_archiver(report: status_report.Status) -> Nodes:
+    """Return the nodes that answer, first the one that has heard from the archiver last.
+
+    The node that is asked decides whether the archiver is too old, and some may not hear it.
+    """
+
+    def silence_s(node: status_report.Status) -> tuple[bool, float]:
+        archive = node.get("archive") or {}
+        silent_s = archive.get("silent_s")
+        return not archive, inf if silent_s is None else silent_s
+
+    answering = sorted((it for it in report["nodes"] if "error" not in it), key=silence_s)
+    return Nodes({it["node_id"]: it["asked"] for it in answering})
 
 
 def _upgrade(nodes: Nodes, protocol: int) -> None:

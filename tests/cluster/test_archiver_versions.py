@@ -38,6 +38,16 @@ def json(connection, *words, json=Connection.json):
 Connection.json = json
 sys.exit(main())
 """
+WITH_A_STALE_NODE = """
+import sys
+from eraft.cli.main import main
+from eraft.tools.cluster_client.admin import Connection
+def json(connection, *words, json=Connection.json):
+    reply = json(connection, *words)
+    return reply | {"users_revision": 0} if words[0] == "ARCHIVED" else reply
+Connection.json = json
+sys.exit(main())
+"""
 
 
 @pytest.fixture
@@ -102,7 +112,8 @@ def test_users_that_cannot_be_fetched_count_as_a_lag(site: Cluster, tmp_path: Pa
 
 
 def test_a_stopping_archiver_stores_the_last_change_of_users(site: Cluster, tmp_path: Path) -> None:
-    archiver = Archiver(site, tmp_path / "archive")
+    program = [sys.executable, "-P", "-c", WITH_A_STALE_NODE]
+    archiver = Archiver(site, tmp_path / "archive", program=program)
     archiver.wait_for()
     with Redis.from_url(site.url()) as client:
         client.execute_command("ACL", "SETUSER", "late")

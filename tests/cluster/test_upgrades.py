@@ -1,6 +1,7 @@
 """A cluster goes to the next version of eraft node by node, and back again while it can."""
 
 import signal
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -8,8 +9,9 @@ import pytest
 from redis.cluster import RedisCluster
 
 from eraft.tools.cluster_client import admin
+from eraft.tools.times import now_ms
 from eraft.types import PROTOCOL
-from tests.cli.local import eraft, wait_until
+from tests.cli.local import ERAFT, eraft, wait_until
 from tests.cluster.nodes import Versioned
 
 pytestmark = pytest.mark.system
@@ -64,6 +66,24 @@ def test_nodes_can_go_back_until_the_upgrade_is_finished(nodes: list[Versioned])
     nodes[2].is_next = True
     nodes[2].start()
     wait_until(lambda: equal(nodes), "all replicas have applied everything")
+
+
+def test_an_old_archiver_counts_though_the_named_node_does_not_hear_it(nodes) -> None:
+    for node in nodes:
+        node.change(is_next=True)
+    where = ("--node", nodes[0].admin)
+    wait_until(lambda: "once all" in eraft("upgrade", "status", *where).stdout, "they are known")
+    admin.ask(nodes[2].admin, "ARCHIVED", 1, now_ms(), 0)
+    command = [*ERAFT, "upgrade", "finish", *where]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as finishing:
+
+        def has_ended() -> bool:
+            admin.ask(nodes[2].admin, "ARCHIVED", 1, now_ms(), 0)
+            return finishing.poll() is not None
+
+        wait_until(has_ended, "the command ends")
+        assert "the archiver runs eraft 0.18.0" in finishing.stderr.read()
+    assert admin.ask(nodes[0].admin, "META", "QUERY")["protocol"] == PROTOCOL
 
 
 def equal(nodes: list[Versioned]) -> bool:

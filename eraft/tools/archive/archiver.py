@@ -86,8 +86,9 @@ class Archiver:
         self._users_revision = -1
         self._users_due_ms: int | None = None
         """Since when a node has newer users than the recorder."""
-        self._learned_s = -inf
-        """When a node was last asked that had no newer table or users, or has given them."""
+        self._users_read_s = -inf
+        """When the metaserver was last asked for the users, and has given them."""
+        self._is_finishing = False
         self._began_ms, self._began_s = int(time.time() * 1000), time.monotonic()
         self._lock = threading.Lock()
         self._threads: dict[tuple[object, ...], threading.Thread] = {}
@@ -138,6 +139,7 @@ class Archiver:
 
     def finish(self) -> None:
         """Store the entries up to now; CommandFailed if anything is too late for that."""
+        self._is_finishing = True
         is_scrubbed = self._is_scrubbed.wait(_FINISH_S)
         asked_s = time.monotonic() + _RETRY_S  # a group's clock is rounded down
         while (late := self._unread_since(asked_s)) and time.monotonic() < asked_s + _FINISH_S:
@@ -162,7 +164,7 @@ class Archiver:
         for gid in gids:
             if self._caught_up_s.get(gid, -inf) < time_s:
                 return f"group {gid} was not read"
-        if self._learned_s < time_s or self._users_due_ms is not None:
+        if self._users_read_s < time_s:
             return "the users, functions and settings were not read"
         return ""
 
@@ -330,7 +332,6 @@ class Archiver:
             time.sleep(_TICK_S)
 
     def _learn(self, connection: admin.Connection) -> None:
-        asked_s = time.monotonic()
         archived_ms, gap_ms = self._stored
         # The first bases count as a lag, or nobody would notice that they never end.
         # So do users that cannot be fetched.
@@ -342,11 +343,12 @@ class Archiver:
         if known["table_version"] > self._table.version:
             self._on_table(connection.json("STATUS", "TABLE"))
         self._learn_users(connection, known["users_revision"])
-        self._learned_s = max(self._learned_s, asked_s)
 
     def _learn_users(self, connection: admin.Connection, revision: int) -> None:
+        asked_s = time.monotonic()
         with self._lock:
-            if revision <= self._users_revision:
+            # A node's revision can be out of date, so in the end only the metaserver counts.
+            if revision <= self._users_revision and not self._is_finishing:
                 return
             self._users_due_ms = self._users_due_ms or self._now_ms()
         accounts = records.read_accounts(connection.json("META", "USERS"))
@@ -355,6 +357,7 @@ class Archiver:
                 self._recorder.on_users(accounts.to_json())
             self._users_revision = max(self._users_revision, accounts.revision)
             self._users_due_ms = None
+            self._users_read_s = max(self._users_read_s, asked_s)
 
     # Groups
 
