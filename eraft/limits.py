@@ -230,6 +230,7 @@ LOST_LEADER_S = 2.25  # without a leader that other nodes reach, after which cli
 SENTINEL_CLAIM_S = 1.0  # without a claim, for which a node keeps its own choice of the master
 SENTINEL_SUBSCRIPTIONS = 128  # of a connection to the sentinel port
 SENTINEL_NAMES = 64  # of the master, under which a switch is published
+SENTINEL_REPEAT_S = 5.0  # between the events of a master, while other nodes may have another one
 SENTINEL_YIELD_S = 60.0  # that a node in `leader-zones` is up, before a master outside yields to it
 STRANGER_SHARE = (
     0.25  # of connections and patterns, for the sentinel port's clients without a login

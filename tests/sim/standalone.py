@@ -23,6 +23,7 @@ from tests.sim.portable_random import PortableRandom
 from tests.sim.pubsub_clients import PubSubClients
 from tests.sim.relay_faults import RelayFaults
 from tests.sim.run import CALM_TICKS, Outcome, Profile, Simulation
+from tests.sim.sentinel_clients import SentinelClients, SwitchCheck
 from tests.sim.task_clients import TaskClients
 from tests.sim.with_types import SHORT, MovingTypesSimulation, TypesSimulation
 from tests.sim.world import TICK_US
@@ -32,6 +33,7 @@ APPLICATIONS: tuple[type[Application], ...] = (
     PubSubClients,
     CachingClients,
     TaskClients,
+    SentinelClients,
 )
 MOVING = (0, 0, 0, 1, 2, 3, 4)
 """The databases at which moves aim."""
@@ -122,7 +124,9 @@ class StandaloneSimulation(Simulation):
             check_tags(node_id, self.world.nodes[node_id].replicas[gid])
 
     def _check_last_faults(self) -> None:
-        """Leave this to the seeds of cluster mode."""
+        """Let faults last until Sentinel's client is served. Cluster mode has the other ones."""
+        [client] = (it for it in self.applications if isinstance(it, SentinelClients))
+        SwitchCheck(self.world, self._relay_rng, self.nemesis.good()).run(client)
 
 
 class MovingStandaloneSimulation(StandaloneSimulation, MovingSimulation):

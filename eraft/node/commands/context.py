@@ -141,7 +141,7 @@ class ServerContext:
         self.client_broadcast = ClientBroadcast(self.turn, Channel(self.router.node_id, outbox))
         self.command_times = CommandTimes(self.turn.timings, self.statistics, self.router)
         self.sizes = DatabaseSizes(self.router)
-        self.master = SentinelMaster(self.router, self.master_choice)
+        self.master = SentinelMaster(self.turn, self.router, self.master_choice, self.availability)
 
     def waives_login(self, session: Session) -> bool:
         """Return whether a client needs no login for Sentinel's discovery."""

@@ -159,7 +159,7 @@ def _sentinel_addresses(context: ServerContext, session: Session) -> dict[int, s
 
 
 def _describe_master(context: ServerContext, session: Session, name: bytes) -> dict[bytes, bytes]:
-    """Return the fields of the master, none if no node is up."""
+    """Return the fields of the master, none if this node knows no master."""
     master = _find(context, session, name)
     if master is None:
         return {}

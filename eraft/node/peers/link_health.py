@@ -38,6 +38,15 @@ class LinkHealth:
         """Return whether the announcements of a node arrive."""
         return self._turn.now_s - self._peers[node_id].heard_s <= limits.LINK_SILENT_S
 
+    def heard(self) -> set[int]:
+        """Return the nodes that this one has a connection to, and whose announcements arrive."""
+        return {it for it, peer in self._peers.items() if peer.connected and self.hears(it)}
+
+    def all_miss(self, node_id: int) -> bool:
+        """Return whether none of the nodes that this one hears says that it reaches a node."""
+        told = (self._peers[it].reach for it in self.heard() - {node_id})
+        return all(it is None or node_id in it.unreached for it in told)
+
     def worse(self) -> set[int]:
         """Return the nodes that would hand a group back to this one, because of their links."""
         return {
@@ -55,7 +64,8 @@ class LinkHealth:
     def tick(self) -> None:
         """Look at the links, and at the last announcements."""
         now_s, peers = self._turn.now_s, self._peers
-        self.unreached = tuple(it for it in peers if not (peers[it].connected and self.hears(it)))
+        heard = self.heard()
+        self.unreached = tuple(it for it in peers if it not in heard)
         told = {it: peer.reach for it, peer in peers.items() if peer.reach is not None}
         self.broken = {*self.unreached, *(it for it in told if self._node_id in told[it].unreached)}
         self._broken_s |= dict.fromkeys(self.broken, now_s)

@@ -84,15 +84,27 @@ class Availability:
         return self.refuses_clients and (self.stopping or self.fault_s >= self._patience_s)
 
     @property
-    def may_be_cut_off(self) -> bool:
-        """Whether it is or will be `cut_off`, unless its silent links recover."""
+    def is_in_touch(self) -> bool:
+        """Whether this node hears the leader, or a majority of the voters, of a data group.
+
+        Unlike `cut_off`, this has no delay. A leader does not count by hearing itself: it steps
+        down only some time after it has lost its followers.
+        """
         router, now_s = self._router, self._turn.now_s
-        heard = {router.node_id, *filter(self._links.hears, self._peers)}
-        return router.table.opened and not any(
-            router.leader(gid, now_s) in heard or self._is_majority(gid, heard)
-            for gid in router.table.groups
-            if gid != METASERVER_GID
+        if not router.table.opened or router.node_id in router.table.removed_nodes:
+            return False
+        others = self._links.heard()
+        return any(
+            router.leader(gid, now_s) in others or self._is_majority(gid, {router.node_id, *others})
+            for gid in self._data_gids
         )
+
+    @property
+    def may_be_split(self) -> bool:
+        """Whether the nodes that this one does not hear could serve a data group by themselves."""
+        router = self._router
+        unheard = router.table.nodes.keys() - {router.node_id, *self._links.heard()}
+        return bool(unheard) and any(self._is_majority(gid, unheard) for gid in self._data_gids)
 
     def is_up(self, node_id: int) -> bool:
         """Return whether a node runs, can be reached, and takes clients."""
@@ -111,8 +123,7 @@ class Availability:
     def tick(self) -> None:
         """Find out whether this node is cut off from all groups, or from some."""
         router, links, now_s = self._router, self._links, self._turn.now_s
-        gids = (gid for gid in router.table.groups if gid != METASERVER_GID)
-        leaders = {gid: router.leader(gid, now_s) for gid in gids}
+        leaders = {gid: router.leader(gid, now_s) for gid in self._data_gids}
         missing = [gid for gid, it in leaders.items() if not it or it in links.broken]
         reach = Reach(links.unreached, links.announced_count, len(leaders) - len(missing))
         if router.table.protocol >= features.LINK_HEALTH and reach != self.reach:
@@ -155,9 +166,17 @@ class Availability:
         self._lost_ticks = self._lost_ticks + 1 if is_late else 0
         self.lost = missing if self._lost_ticks > limits.CUT_OFF_TICKS else []
 
-    def _is_majority(self, gid: int, heard: set[int]) -> bool:
-        node_ids = self._router.table.groups[gid].node_ids
-        return 2 * len(heard.intersection(node_ids)) > len(node_ids)
+    @property
+    def _data_gids(self) -> list[int]:
+        return [gid for gid in self._router.table.groups if gid != METASERVER_GID]
+
+    def _is_majority(self, gid: int, node_ids: set[int]) -> bool:
+        """Return whether these nodes have most voters of a group. The table only lists members."""
+        replica = self._router.groups.get(gid)
+        voters = (replica and replica.members.voter_nodes) or self._router.table.groups[
+            gid
+        ].node_ids
+        return 2 * len(node_ids.intersection(voters)) > len(voters)
 
     def _hears(self, node_id: int) -> bool:
         if node_id == self._router.node_id:

@@ -9,7 +9,7 @@ commands under way, which then take effect twice.
   master that returns causes no switch.
 - Without a claim, each node chooses by itself. A node that chooses itself makes the next claim,
   unless the others reach a node that it does not: that one may be the master.
-- A node that may be cut off follows only claims: the master may be silent only to it.
+- A node that is not in touch with a data group names no master, and makes no new claim.
 - A node gives up its claim if it refuses clients, or has more broken links than another one.
 - Nodes in `leader-zones` are chosen first. A master outside gives up its claim once one of them has
   been fit for limits.SENTINEL_YIELD_S, so a node that keeps failing causes no switches.
@@ -86,12 +86,23 @@ class MasterChoice:
 
     def name(self) -> int:
         """Return the master for a client, 0 if this node knows none."""
+        if not self._availability.is_in_touch:
+            return 0
         master = self._choose(self.up)
-        is_guess = master not in (0, self._named) and not self.standing(master).claim
-        if is_guess and self._named and self._availability.may_be_cut_off:
-            return 0 if self._availability.cut_off else self._named
         self._named = master or self._named
         return master
+
+    def is_confirmed(self, master: int, before: int) -> bool:
+        """Return whether other nodes bear out a switch from `before`, which is 0 if unknown.
+
+        They do if the new master has made a claim, or if the old one is down for them too.
+        """
+        if self.standing(master).claim:
+            return True
+        down = self._router.table.nodes.keys() - self.up
+        if not before:
+            return all(map(self._is_gone, down))
+        return before not in self.up and self._is_gone(before)
 
     def tick(self) -> None:
         """Make, keep or give up the claim."""
@@ -112,6 +123,12 @@ class MasterChoice:
         if own != self.own:
             self.own = own
             self._gossip.announce_soon()
+
+    def _is_gone(self, node_id: int) -> bool:
+        """Return whether a node that is not up says so itself, or no other node reaches it."""
+        links = self._links
+        is_own_word = node_id == self._router.node_id or node_id in links.heard()
+        return is_own_word or node_id not in self._router.table.nodes or links.all_miss(node_id)
 
     @property
     def _yields(self) -> bool:
@@ -137,7 +154,8 @@ class MasterChoice:
 
     def _next_claim(self) -> int:
         """Return the term of a new claim, 0 if it is too early. The first one is the leader's."""
-        if not self._links.reaches_all_living() or not (self._term or self._leader()):
+        is_informed = self._availability.is_in_touch and self._links.reaches_all_living()
+        if not is_informed or not (self._term or self._leader()):
             return 0
         self._term += 1
         return self._term

@@ -1,4 +1,12 @@
-"""The master as Sentinel's clients are told of it: its address, and the events of a switch."""
+"""The master as Sentinel's clients are told of it: its address, and the events of a switch.
+
+Jedis listens at all nodes, and stays with the master of the last event. A node that is being cut
+off could not take an event back. So it answers a question with its own choice at once, but
+publishes a switch only when other nodes confirm it.
+
+A partition can leave a data group on each side, and each side with a master. Neither side would
+learn that the other one has died. So such a master repeats its event, as a switch to itself.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +17,11 @@ from typing import Final
 
 from eraft import features, limits, schema
 from eraft.errors import ProtocolError
+from eraft.node.routing.availability import Availability
 from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.session.session import Session
+from eraft.node.turn import Turn
 from eraft.types import NodeAddress, split_address
 
 USUAL_NAME: Final = b"mymaster"
@@ -20,14 +30,22 @@ USUAL_NAME: Final = b"mymaster"
 class SentinelMaster:
     """The master that this node names."""
 
-    def __init__(self, router: Router, choice: MasterChoice) -> None:
+    def __init__(
+        self, turn: Turn, router: Router, choice: MasterChoice, availability: Availability
+    ) -> None:
         self.announcers: list[Callable[[bytes, Callable[[Session], bytes]], None]] = []
         """Each publishes on a channel, to some subscribers of this node."""
         self.names: dict[bytes, None] = {}
         """The names by which clients have asked for it, the most recent one last."""
+        self._turn = turn
         self._router = router
         self._choice = choice
-        self._chosen: NodeAddress | None = None
+        self._availability = availability
+        self._told: dict[int, NodeAddress] = {}
+        """The last confirmed master, and then those that clients were told of since."""
+        self._owes_event = False
+        """Whether a client has asked in vain before this node knew any master."""
+        self._repeat_s = turn.now_s + limits.SENTINEL_REPEAT_S
 
     @property
     def quorum(self) -> int:
@@ -57,26 +75,47 @@ class SentinelMaster:
             del self.names[next(iter(self.names))]
 
     def find(self) -> NodeAddress | None:
-        """Return the master, None if this node knows none."""
-        old, new = self._chosen, self._router.table.nodes.get(self._choice.name())
-        self._chosen = new or old
-        if old is not None and new is not None and old.node_id != new.node_id:
-            # Also if the claim of the next master is the first sign: node-redis hears only these.
-            self._publish(b"+sdown", partial(self._down, old, new, b""))
-            quorum = b" #quorum %d/%d" % (self.quorum, self.quorum)
-            self._publish(b"+odown", partial(self._down, old, new, quorum))
-            self._publish(b"+switch-master", partial(self._switch, old, new))
+        """Return the master, None if this node knows none. Publish a switch that is confirmed."""
+        new = self._router.table.nodes.get(self._choice.name())
+        if new is None:
+            return None
+        old = next((it for it in self._told.values() if it.node_id != new.node_id), None)
+        is_news = old is not None or self._owes_event or not self._told
+        if is_news and self._choice.is_confirmed(new.node_id, old.node_id if old else 0):
+            if old is not None or self._owes_event:
+                self._announce(old or new, new)
+            self._told = {new.node_id: new}
+            self._owes_event = False
         return new
 
     def tick(self) -> None:
         """Replace a master that is down, once a client has asked for one."""
-        if self.names:
-            self.find()
+        if not self.names:
+            return
+        master, now_s = self.find(), self._turn.now_s
+        is_own = master is not None and master.node_id == self._router.node_id
+        if master is None or not (is_own and self._availability.may_be_split):
+            self._repeat_s = now_s + limits.SENTINEL_REPEAT_S
+        elif now_s >= self._repeat_s:
+            self._repeat_s = now_s + limits.SENTINEL_REPEAT_S
+            self._announce(master, master)
 
     def find_for(self, session: Session) -> NodeAddress | None:
         """Return the master as it is named to a client."""
         master = self.find()
-        return master and self._for_client(master, session)
+        if master is None:
+            self._owes_event |= not self._told
+            return None
+        self._told[master.node_id] = master
+        return self._for_client(master, session)
+
+    def _announce(self, old: NodeAddress, new: NodeAddress) -> None:
+        if old is not new:
+            # Also if the claim of the next master is the first sign: node-redis hears only these.
+            self._publish(b"+sdown", partial(self._down, old, new, b""))
+            quorum = b" #quorum %d/%d" % (self.quorum, self.quorum)
+            self._publish(b"+odown", partial(self._down, old, new, quorum))
+        self._publish(b"+switch-master", partial(self._switch, old, new))
 
     def _for_client(self, master: NodeAddress, session: Session) -> NodeAddress | None:
         """Return the master, or this node if only it has the client's kind of port."""
@@ -99,7 +138,7 @@ class SentinelMaster:
     def _switch(self, old: NodeAddress, new: NodeAddress, name: bytes, session: Session) -> bytes:
         """Return the message for a subscriber, empty if it has no other master to go to."""
         before, after = self._for_client(old, session), self._for_client(new, session)
-        if before is None or after is None or before == after:
+        if before is None or after is None or (before == after and old is not new):
             return b""
         tls = session.encrypted
         return b" ".join((name, *client_address(before, tls), *client_address(after, tls)))

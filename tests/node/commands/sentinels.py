@@ -5,7 +5,11 @@ from tests.sim.conversation import Conversation
 
 
 def master(client: Conversation, name: str = "jobs") -> int:
-    host, port = decoded(client.ask(f"SENTINEL GET-MASTER-ADDR-BY-NAME {name}"))
+    """Return the master that a node names, 0 if it names none."""
+    reply = client.ask(f"SENTINEL GET-MASTER-ADDR-BY-NAME {name}")
+    if reply == b"*-1\r\n":
+        return 0
+    host, port = decoded(reply)
     assert port == b"6379"
     return int(host.removeprefix(b"10.0.0."))
 

@@ -6,10 +6,13 @@ from itertools import product
 
 import pytest
 
-from eraft import features
+from eraft import features, limits
 from eraft.node.session.session import Port
+from tests.node.clients.steering import transfer
 from tests.node.commands.sentinels import master
+from tests.sim.conversation import Conversation
 from tests.sim.opening import opened
+from tests.sim.sentinel_clients import Follower
 from tests.sim.world import World
 
 pytestmark = pytest.mark.slow
@@ -86,24 +89,119 @@ def test_a_minority_that_is_being_cut_off_names_no_other_master(nodes: int, tick
     world.tick(ticks)
     silence(world, *minority)
     availability = world.nodes[minority[0]].availability
-    world.until(lambda: availability.cut_off or master(client) != old, FIVE_S)
+    world.until(lambda: availability.cut_off or master(client) not in (0, old), FIVE_S)
     assert availability.cut_off
     world.tick(20)
     assert b"jobs" not in subscriber.received
 
 
-def test_a_node_that_is_cut_off_still_follows_a_claim() -> None:
+def listening(world: World, node_id: int) -> Conversation:
+    """Return a subscriber that has asked for the master, and has received nothing else."""
+    subscriber = world.connect(node_id, Port.SENTINEL)
+    master(subscriber)
+    subscriber.ask("SUBSCRIBE +switch-master")
+    subscriber.received = b""
+    return subscriber
+
+
+def following(world: World) -> Follower:
+    follower = Follower(world)
+    follower.connect()
+    world.until(lambda: follower.is_served)
+    return follower
+
+
+@pytest.mark.parametrize("gap_ticks", [0, 4])
+@pytest.mark.parametrize("leads", [False, True])
+def test_a_node_whose_links_are_reset_announces_nothing(leads: bool, gap_ticks: int) -> None:
+    world = opened(mode="standalone")
+    old = agreed(world)
+    away = world.others(old)[0]
+    if leads:
+        transfer(world, 1, away)
+    subscriber, client = listening(world, away), world.connect(away)
+    world.cut_link(away, old)
+    world.tick(gap_ticks)
+    world.isolate(away)
+    assert not master(client)
+    world.tick(FIVE_S)
+    assert not subscriber.received
+
+
+def test_a_removed_node_announces_nothing() -> None:
+    world = opened(mode="standalone")
+    old, new = agreed(world), world.add(world.metaserver)
+    world.until(lambda: world.nodes[new].master_choice.name() == old)
+    subscriber, client = listening(world, new), world.connect(new)
+    assert not world.meta(old, "FORGET", str(new)).startswith(b"-")
+    world.until(lambda: not master(client), FIVE_S)
+    world.tick(FIVE_S)
+    assert not subscriber.received
+
+
+def test_a_node_that_hears_only_a_node_without_a_vote_names_no_master() -> None:
     world = opened(nodes=5, replicas=3, mode="standalone")
     away, heard = world.others(*world.table.groups[1].node_ids)
-    old, choice = agreed(world), world.nodes[away].master_choice
-    assert choice.name() == old != heard
+    agreed(world)
+    subscriber = listening(world, away)
     for other in world.others(away, heard):
-        world.silence_link(away, other)
-    world.until(lambda: choice.name() != old, FIVE_S)
-    assert choice.name() == heard
-    world.until(lambda: world.nodes[away].availability.cut_off and claims(world) == [heard])
+        world.cut_link(away, other)
+    assert not master(world.connect(away))
+    world.until(lambda: claims(world) == [heard])
     world.tick(2)
-    assert choice.name() == heard
+    assert not subscriber.received
+
+
+def test_a_client_that_has_asked_too_early_hears_of_the_master() -> None:
+    world = opened(mode="standalone")
+    old = agreed(world)
+    first, second = world.others(old)
+    follower = following(world)
+    for it in world.ids:
+        world.crash(it)
+    world.cut_link(first, second)
+    for it in first, second:
+        world.start(it)
+    follower.connect()
+    world.tick(2)
+    assert follower.master == old
+    world.heal()
+    world.until(lambda: follower.is_served, FIVE_S)
+
+
+def test_a_client_that_was_told_of_another_node_is_led_back_to_the_master() -> None:
+    world = opened(mode="standalone")
+    old = agreed(world)
+    end = world.others(old)[0]
+    world.cut_link(old, end)
+    follower = Follower(world)
+    world.paused = set(world.others(end))  # only one node answers
+    follower.connect()
+    world.settle()
+    assert follower.master == end
+    world.paused = set()
+    world.heal()
+    world.until(lambda: follower.master == old, FIVE_S)
+
+
+def test_a_client_returns_when_the_other_side_of_a_partition_dies() -> None:
+    world = opened(groups=3, replicas=1, mode="standalone")
+    old = agreed(world)
+    away = world.others(old)[0]
+    follower = following(world)
+    world.isolate(away)
+    world.until(lambda: follower.master == away, FIVE_S)
+    world.crash(away)
+    world.until(lambda: follower.master == old, round(limits.SENTINEL_REPEAT_S / limits.TICK_S) + 1)
+
+
+def test_no_event_is_repeated_while_a_minority_is_down() -> None:
+    world = opened(mode="standalone")
+    old = agreed(world)
+    subscriber = listening(world, old)
+    world.crash(world.others(old)[0])
+    world.tick(round(2 * limits.SENTINEL_REPEAT_S / limits.TICK_S))
+    assert not subscriber.received
 
 
 @pytest.mark.parametrize("is_changing", [False, True])
