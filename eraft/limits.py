@@ -231,7 +231,6 @@ SENTINEL_CLAIM_S = 1.0  # without a claim, for which a node keeps its own choice
 SENTINEL_SUBSCRIPTIONS = 128  # of a connection to the sentinel port
 SENTINEL_NAMES = 64  # of the master, under which a switch is published
 SENTINEL_REPEAT_S = 5.0  # between the events of a master, while other nodes may have another one
-SENTINEL_YIELD_S = 60.0  # that a node in `leader-zones` is up, before a master outside yields to it
 STRANGER_SHARE = (
     0.25  # of connections and patterns, for the sentinel port's clients without a login
 )
@@ -473,6 +472,8 @@ LEASE_PROMISE_S = 0.45  # from its arrival, in which a replica does not vote; pe
 CLOCKS_AGREE_MS = 1000  # difference between wall clocks that are still trusted
 CLOCK_OFF_MS = 5000  # between a group's clock and the wall clocks, from which a node warns
 LEADS_INTERVAL_S = 1.0
+ZONE_STEADY_S = 60.0  # without a failure, after which a node in `leader-zones` is preferred again
+ZONE_CONTACT_S = 3.0  # in which a node that starts or returns hears from all sound nodes
 ZONE_RETRY_S = 10.0  # after which a replica in `leader-zones` is asked again to take over
 BALANCE_INTERVAL_S = 10.0  # a node transfers the leadership of at most one group in this time
 STOP_TRANSFER_S = 2.0  # a stop waits this long for leadership transfers and for pipelines

@@ -13,6 +13,7 @@ from eraft import features, schema
 from eraft.errors import ProtocolError
 from eraft.metaserver import cache_databases as caches
 from eraft.metaserver import watched_queues as watched
+from eraft.metaserver import zone_choices
 from eraft.metaserver.libraries import read_text
 from eraft.metaserver.setting_values import InvalidValue, Read, names, number, one_of, yes_or_no
 
@@ -144,8 +145,9 @@ class ClusterSettings:
         "",
         b"leader-zones",
         features.LEADER_ZONES,
-        "[zones](../deploy/zones.md) that are preferred for leaders and for Sentinel's master",
-        takes=names,
+        "[zones](../deploy/zones.md) that are preferred for leaders and for Sentinel's master,"
+        " as in `east,west`, or with a second choice `east/west`",
+        takes=zone_choices.read,
         lacking=b"preferred zones",
     )
     sentinel_names: str = _setting(

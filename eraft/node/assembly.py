@@ -50,7 +50,7 @@ from eraft.node.replica.snapshots.receiving import SnapshotReceiver
 from eraft.node.replica.snapshots.sending import SnapshotSender
 from eraft.node.replica_events import ReplicaEvents
 from eraft.node.routing.availability import Availability
-from eraft.node.routing.leader_zones import preferred_nodes
+from eraft.node.routing.leader_zones import LeaderZones
 from eraft.node.routing.master_choice import MasterChoice
 from eraft.node.routing.router import Router
 from eraft.node.shards.forwarding import Forwarding
@@ -91,9 +91,10 @@ def assemble(
     node.listener = ReplicaEvents(node)
     initial_table = bootstrap_table(identity.metaserver)
     # Each step uses parts of the steps before it.
-    _add_peers(node, partial(_preferred_nodes, node))
+    _add_peers(node)
+    zones = _add_master_choice(node)
     _add_disk(node, log, corrupt, disk_budget or DiskBudget.of(options))
-    _add_control_plane(node, initial_table)
+    _add_control_plane(node, initial_table, zones)
     _add_authenticator(node)
     _add_leases(node, clock_s)
     _add_clients(node, pid)
@@ -104,7 +105,7 @@ def assemble(
     return node
 
 
-def _add_peers(node: Node, preferred: Callable[[], set[int]]) -> None:
+def _add_peers(node: Node) -> None:
     node.peers = Peers(node.node_id)
     node.router = Router(node.node_id)
     node.outbox = Outbox(node.peers)
@@ -113,11 +114,16 @@ def _add_peers(node: Node, preferred: Callable[[], set[int]]) -> None:
     node.availability = Availability(
         node.turn, node.router, node.peers, node.links, node.gossip, node.options.patience_s
     )
-    node.master_choice = MasterChoice(
-        node.turn, node.router, node.peers, node.links, node.availability, node.gossip, preferred
-    )
     node.handshakes = Handshakes()
     node.expiry = Expiry()
+
+
+def _add_master_choice(node: Node) -> LeaderZones:
+    """Return the zones, by which the leaders go too."""
+    parts = node.turn, node.router, node.peers, node.links, node.availability
+    zones = LeaderZones(*parts, partial(_leader_zones, node), node.options.election_s)
+    node.master_choice = MasterChoice(*parts, node.gossip, zones)
+    return zones
 
 
 def _add_disk(node: Node, log: WriteAheadLog | None, corrupt: str, disk_budget: DiskBudget) -> None:
@@ -144,10 +150,10 @@ def _add_disk(node: Node, log: WriteAheadLog | None, corrupt: str, disk_budget: 
     node.prefetching = Prefetching(turn, node.store)
 
 
-def _add_control_plane(node: Node, initial_table: ConfigTable) -> None:
-    space, speed, preferred = node.disk_space, node.disk_speed, partial(_preferred_nodes, node)
+def _add_control_plane(node: Node, initial_table: ConfigTable, zones: LeaderZones) -> None:
+    space, speed = node.disk_space, node.disk_speed
     node.leadership = Leadership(
-        node, node.router, node.gossip, node.links, space, speed, node.replicas, preferred
+        node, node.router, node.gossip, node.links, space, speed, node.replicas, zones
     )
     node.ticking = Ticking(node, node.leadership, node.disk_speed, node.replicas)
     node.meta = MetaClient(node.turn, node.router, node.outbox, node.random, node.request_meta)
@@ -272,8 +278,8 @@ def _quarantine_all(node: Node, why: str) -> None:
 # Callbacks by which a part reaches those that are made after it
 
 
-def _preferred_nodes(node: Node) -> set[int]:
-    return preferred_nodes(node.table, node.authenticator.copy)
+def _leader_zones(node: Node) -> str:
+    return node.authenticator.copy.leader_zones
 
 
 def _on_users(node: Node) -> None:

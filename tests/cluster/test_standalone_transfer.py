@@ -186,6 +186,25 @@ def test_a_restore_declares_just_the_caches_of_its_backup(
 
 
 @pytest.mark.ci
+def test_a_restore_says_that_it_replaces_the_zones(standalone, front, tmp_path, capsys) -> None:
+    name, said = "leader-zones", 'the backup changes leader-zones from "north" to "east/west"'
+    with Redis.from_url(f"redis://{front}") as client:
+        client.flushall()
+        assert run(standalone, "backup", "create", tmp_path / "without") == 0
+        client.config_set(name, "east/west")
+        assert run(standalone, "backup", "create", tmp_path / "with") == 0
+        client.config_set(name, "north")
+    for words in ["without"], ["with", "--dry-run"], ["with"]:
+        assert run(standalone, "backup", "restore", tmp_path / words[0], *words[1:]) == 0
+        changes = [it for it in capsys.readouterr().err.splitlines() if "changes" in it]
+        assert changes == ([f"eraft: {said}"] if "with" in words else [])
+    with Redis.from_url(f"redis://{front}") as client:
+        restored = client.config_get(name)
+        client.config_set(name, "")
+    assert restored == {name: "east/west"}
+
+
+@pytest.mark.ci
 def test_a_load_into_a_cache_says_that_keys_may_not_stay(standalone, front, tmp_path, capsys):
     with Redis.from_url(f"redis://{front}/2") as client:
         client.set("session", "v")

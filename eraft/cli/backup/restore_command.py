@@ -140,7 +140,7 @@ def _restore(
         if backup.accounts is None:  # without settings, so the cluster keeps its caches
             warn_of_caches(nodes, None)
         elif args.dry_run:
-            restoring.announce_caches(nodes, backup.accounts)
+            restoring.announce_settings(nodes, backup.accounts)
     verbs = ("key would be", "keys would be") if args.dry_run else ("key was", "keys were")
     rate = layout.size(tally.size_bytes) if is_partial else bar.rate()
     print(f"{counted(tally.keys, *verbs)} restored, {rate}")

@@ -4,16 +4,17 @@ A node should not lead while it is about to stop, or while its disk is full: its
 no writes, although other replicas could. Nor should it while its disk is much slower than theirs,
 or while it has more broken links: the nodes behind these could not use its groups.
 
-A node outside `leader-zones` should not lead either, but that reason ranks below all others: a
-preferred node that is unfit would hand the group back. Elections know no zones, so such a node may
-win one, and then hands over.
+A node also hands over to a steady node in a better one of the `leader-zones`. That reason ranks
+below all others: a preferred node that is unfit would hand the group back. Elections know no zones,
+so any node may win one, and then hands over.
 """
 
 from __future__ import annotations
 
 import logging
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from math import inf
 
 from eraft import limits
 from eraft.errors import NotApplied
@@ -23,6 +24,7 @@ from eraft.node.peers.link_health import LinkHealth
 from eraft.node.replica.disk_space import DiskSpace
 from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost
+from eraft.node.routing.leader_zones import LeaderZones
 from eraft.node.routing.router import Router
 from eraft.raft.ready import PeerStatus
 from eraft.types import METASERVER_GID
@@ -77,7 +79,7 @@ class Leadership:
         disk_space: DiskSpace,
         disk_speed: DiskSpeed,
         replicas: Mapping[int, Replica],
-        preferred: Callable[[], Collection[int]],
+        zones: LeaderZones,
     ) -> None:
         self.leaving = False
         """Whether the node is about to stop: it transfers its groups away and accepts none."""
@@ -90,8 +92,7 @@ class Leadership:
         self._disk_space = disk_space
         self._disk_speed = disk_speed
         self._replicas = replicas
-        self._preferred = preferred
-        """Returns the nodes in `leader-zones`."""
+        self._zones = zones
         self._interval_s = host.options.balance_interval_s
         self._tried: dict[int, set[int]] = {}
         """By group: replicas that were already asked to take over."""
@@ -105,6 +106,7 @@ class Leadership:
     def tick(self) -> None:
         """Start the transfers that are due."""
         now_s = self._turn.now_s
+        self._zones.tick()
         if self.leaving:
             self._transfer_all()
         elif self._disk_space.full:
@@ -118,7 +120,7 @@ class Leadership:
         elif self._links.better and now_s >= self._try_s:
             self._try_s = now_s + limits.LEADS_INTERVAL_S
             self._transfer_to_better_links()
-        elif now_s >= self._try_s and self._is_outside:
+        elif now_s >= self._try_s and self._zones.better:
             self._try_s = now_s + limits.LEADS_INTERVAL_S
             self._transfer_to_preferred()
         elif now_s >= self._due_s:
@@ -145,12 +147,6 @@ class Leadership:
         )
 
     @property
-    def _is_outside(self) -> bool:
-        """Whether other nodes are preferred to this one."""
-        preferred = self._preferred()
-        return bool(preferred) and self._router.node_id not in preferred
-
-    @property
     def _unfit(self) -> set[int]:
         """The nodes that would hand a group back, because of their disks or their links."""
         return self._disk_speed.slow | self._links.worse()
@@ -168,9 +164,7 @@ class Leadership:
         if unled - before:
             return  # elections, unless these groups still have no leader the next time
         leads = {gid: node_id for gid, node_id in leads.items() if node_id}
-        unfit, preferred = self._unfit, self._preferred()
-        if router.node_id in preferred:
-            unfit |= self._peers.keys() - preferred
+        unfit = self._unfit | self._zones.worse
         successors = {
             gid: self._successors(self._replicas[gid], but=unfit)
             for gid, node_id in leads.items()
@@ -191,9 +185,10 @@ class Leadership:
         if self._turn.now_s >= self._retry_s:
             self._retry_s = self._turn.now_s + limits.ZONE_RETRY_S
             self._tried.clear()
-        for replica, successor in self._handovers(but=self._unfit):
+        no_better = self._peers.keys() - self._zones.better
+        for replica, successor in self._handovers(but=self._unfit | no_better):
             is_new = successor not in self._tried.get(replica.gid, ())
-            if is_new and successor in self._preferred_successors(replica):
+            if is_new and successor in self._current(replica):
                 self._try(replica, successor)
         self._committed = {gid: it.raft.commit for gid, it in self._replicas.items()}
 
@@ -235,32 +230,32 @@ class Leadership:
                     candidates.append(status)
         return candidates
 
-    def _preferred_successors(self, replica: Replica) -> set[int]:
-        """Return the replicas in `leader-zones` that are not catching up.
+    def _current(self, replica: Replica) -> set[int]:
+        """Return the candidates that are not catching up.
 
         Under load, a distant one never has the newest commit. So an earlier one is enough.
         """
-        preferred = self._preferred()
         committed = self._committed.get(replica.gid, replica.raft.commit)
-        return {
-            it.replica_id
-            for it in self._candidates(replica)
-            if replica.members.nodes[it.replica_id] in preferred and it.match_index >= committed
-        }
+        return {it.replica_id for it in self._candidates(replica) if it.match_index >= committed}
 
     def _successors(self, replica: Replica, but: Collection[int] = ()) -> dict[int, int]:
         """Return the voters that could lead instead now, the best one first: node -> replica.
 
         The nodes in `but` are left out.
         """
-        tried, preferred = self._tried.get(replica.gid, ()), self._preferred_successors(replica)
-        candidates = {it.replica_id: it for it in self._candidates(replica)}
-        ranked = sorted(
-            (it in tried, not status.active, it not in preferred, -status.match_index, it)
-            for it, status in candidates.items()
-            if status.state == "replicate" and replica.members.nodes[it] not in but
-        )
-        return {replica.members.nodes[replica_id]: replica_id for *_, replica_id in ranked}
+        tried, current = self._tried.get(replica.gid, ()), self._current(replica)
+        nodes = replica.members.nodes
+
+        def rank(status: PeerStatus) -> tuple[float, ...]:
+            it = status.replica_id
+            zone = self._zones.rank(nodes[it]) if it in current else inf
+            return it in tried, not status.active, zone, -status.match_index, it
+
+        return {
+            nodes[it.replica_id]: it.replica_id
+            for it in sorted(self._candidates(replica), key=rank)
+            if it.state == "replicate" and nodes[it.replica_id] not in but
+        }
 
     def _try(self, replica: Replica, successor: int) -> None:
         self._tried.setdefault(replica.gid, set()).add(successor)

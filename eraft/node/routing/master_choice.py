@@ -11,13 +11,11 @@ commands under way, which then take effect twice.
   unless the others reach a node that it does not: that one may be the master.
 - A node that is not in touch with a data group names no master, and makes no new claim.
 - A node gives up its claim if it refuses clients, or has more broken links than another one.
-- Nodes in `leader-zones` are chosen first. A master outside gives up its claim once one of them has
-  been fit for limits.SENTINEL_YIELD_S, so a node that keeps failing causes no switches.
+- Nodes in the best of the `leader-zones` are chosen first. A master gives up its claim for a node
+  in a better zone only if that node is steady, see `LeaderZones`.
 """
 
 from __future__ import annotations
-
-from collections.abc import Callable, Collection
 
 from eraft import features, limits
 from eraft.databases import BUCKET_OF
@@ -25,6 +23,7 @@ from eraft.node.peers.gossip import Gossip
 from eraft.node.peers.known import Peers, Standing
 from eraft.node.peers.link_health import LinkHealth
 from eraft.node.routing.availability import Availability
+from eraft.node.routing.leader_zones import LeaderZones
 from eraft.node.routing.router import Router
 from eraft.node.turn import Turn
 
@@ -42,7 +41,7 @@ class MasterChoice:
         links: LinkHealth,
         availability: Availability,
         gossip: Gossip,
-        preferred: Callable[[], Collection[int]],
+        zones: LeaderZones,
     ) -> None:
         self.own = Standing()
         self._turn = turn
@@ -51,10 +50,7 @@ class MasterChoice:
         self._links = links
         self._availability = availability
         self._gossip = gossip
-        self._preferred = preferred
-        """Returns the nodes in `leader-zones`."""
-        self._fit_s: dict[int, float] = {}
-        """By preferred node: since when it has been up and fit."""
+        self._zones = zones
         self._named = 0
         """The last result of `name`."""
         self._term = 0
@@ -114,10 +110,8 @@ class MasterChoice:
         is_claimed = any(self.standing(it).claim for it in up)
         if is_claimed:
             self._claimed_s = self._turn.now_s
-        fit = (it for it in self._preferred() if it in up and not self.standing(it).is_unfit)
-        self._fit_s = {it: self._fit_s.get(it, self._turn.now_s) for it in fit}
         claim, is_unfit = 0, bool(self._links.better)
-        if not (is_unfit or self._yields) and self._choose(up) == self._router.node_id:
+        if not (is_unfit or self._zones.better) and self._choose(up) == self._router.node_id:
             claim = self.own.claim if is_claimed else self._next_claim()
         own = self.own._replace(claim=claim, refuses=refuses, is_unfit=is_unfit)
         if own != self.own:
@@ -130,25 +124,17 @@ class MasterChoice:
         is_own_word = node_id == self._router.node_id or node_id in links.heard()
         return is_own_word or node_id not in self._router.table.nodes or links.all_miss(node_id)
 
-    @property
-    def _yields(self) -> bool:
-        """Whether this node leaves the claim to a preferred one."""
-        due_s = self._turn.now_s - limits.SENTINEL_YIELD_S
-        is_due = any(it <= due_s for it in self._fit_s.values())
-        return is_due and self._router.node_id not in self._preferred()
-
     def _choose(self, up: list[int]) -> int:
         """Return the best node. Earlier choices may differ, so they do not count for long."""
         is_recent = self._turn.now_s - self._claimed_s < limits.SENTINEL_CLAIM_S
         kept, leader = self._named if is_recent else 0, self._leader()
-        preferred = self._preferred()
 
         def rank(node_id: int) -> tuple[int, ...]:
             told = self.standing(node_id)
             if told.claim:
                 return -told.claim, node_id
-            is_outside = node_id not in preferred
-            return 0, told.is_unfit, is_outside, node_id != kept, node_id != leader, node_id
+            zone = self._zones.rank(node_id)
+            return 0, told.is_unfit, zone, node_id != kept, node_id != leader, node_id
 
         return min(up, key=rank, default=0)
 

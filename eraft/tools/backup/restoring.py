@@ -36,6 +36,7 @@ _USER: Final = "eraft-restore-"
 """Name prefix of the only user allowed during a restore. Each run has its own user."""
 _MATCH_USER: Final = "eraft-match-"
 """The same for some keys. Their pattern and its hash follow, so no other run deletes them."""
+_CACHES: Final = b"cache-databases"
 _CHECK_USER: Final = "eraft-look-"
 """Name prefix of the only user allowed while the cluster is checked for keys."""
 
@@ -291,7 +292,8 @@ def restore(
         for commands in batches:
             sender.send(commands)
         if (accounts := users()) is not None:
-            if announce_caches(nodes, accounts):  # the old ones would evict keys of the backup
+            # The old caches would evict keys of the backup.
+            if _CACHES in announce_settings(nodes, accounts):
                 through_elections(partial(sender.call, "CONFIG", "SET", "cache-databases", ""))
             _restore_accounts(accounts, sender, operator)
 
@@ -308,14 +310,17 @@ def abandon_matching(nodes: Nodes, selection: Selection) -> bool:
         return not only.startswith(_CHECK_USER)
 
 
-def announce_caches(nodes: Nodes, restored: Accounts) -> bool:
-    """Say and return whether a backup replaces the cluster's own declaration of caches."""
-    own = group_copies.copy_accounts(nodes).cache_databases
-    if is_replaced := own not in ("", restored.cache_databases):
-        change = f'"{own}" to "{restored.cache_databases}"'
-        progress_line.clear()
-        print(f"eraft: the backup changes cache-databases from {change}", file=sys.stderr)
-    return is_replaced
+def announce_settings(nodes: Nodes, restored: Accounts) -> list[bytes]:
+    """Say which of the cluster's own settings a backup replaces, and return their names."""
+    own, replaced = group_copies.copy_accounts(nodes), []
+    for name, it in CLUSTER_SETTINGS.items():
+        old, new = getattr(own, it.attribute), getattr(restored, it.attribute)
+        if old not in (it.default, new) and (new != it.default or name == _CACHES):
+            replaced.append(name)
+            change = f'{name.decode()} from "{shown(old)}" to "{shown(new)}"'
+            progress_line.clear()
+            print(f"eraft: the backup changes {change}", file=sys.stderr)
+    return replaced
 
 
 def _restore_accounts(
