@@ -1,6 +1,6 @@
 """Stock client libraries as processes that execute commands.
 
-They are redis-py, go-redis, ioredis and node-redis.
+They are redis-py, go-redis, ioredis and node-redis, and for Sentinel also Jedis and Lettuce.
 
 The programs are built with the toolchains of their languages. What these download and build stays
 outside the tree, in the user's cache. An entry of the cache is complete, or does not exist.
@@ -93,6 +93,11 @@ LIBRARIES: dict[str, Callable[[], list[str]]] = {
     "ioredis": partial(build_node, "ioredis"),
     "node-redis": partial(build_node, "node_redis"),
 }
+SENTINEL_LIBRARIES: dict[str, Callable[[], list[str]]] = {
+    "jedis": lambda: [*build_java("java_clients"), "jedis"],
+    "lettuce": lambda: [*build_java("java_clients"), "lettuce"],
+}
+"""Their programs work only with sentinels."""
 
 
 def build(name: str) -> list[str]:
@@ -101,7 +106,7 @@ def build(name: str) -> list[str]:
     Raises:
         Missing: the toolchain is not installed, or its registry cannot be reached.
     """
-    return LIBRARIES[name]()
+    return (LIBRARIES | SENTINEL_LIBRARIES)[name]()
 
 
 def install_packages(name: str = "python_libraries") -> str:
