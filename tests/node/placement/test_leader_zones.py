@@ -8,7 +8,7 @@ import pytest
 from eraft import features, limits
 from eraft.node.monitoring import health
 from eraft.types import NodeAddress
-from tests.node.clients.steering import transfer
+from tests.node.clients.steering import begin_transfer, transfer
 from tests.node.commands.decoding import decoded
 from tests.node.commands.sentinels import master
 from tests.node.commands.shared_settings import configure
@@ -140,8 +140,8 @@ def test_a_node_that_has_just_started_hands_over_at_once(world: World) -> None:
     world.crash(FAR)
     world.start(FAR)
     world.tick(ticks(1))
-    transfer(world, 1, FAR)
-    world.until(lambda: FAR not in leaders(world), ticks(3))
+    begin_transfer(world, 1, FAR)
+    world.until(lambda: world.leader(1) == WEST, ticks(3))
 
 
 def test_the_choices_are_checked() -> None:
