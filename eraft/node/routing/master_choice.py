@@ -91,14 +91,14 @@ class MasterChoice:
     def is_confirmed(self, master: int, before: int) -> bool:
         """Return whether other nodes bear out a switch from `before`, which is 0 if unknown.
 
-        They do if the new master has made a claim, or if the old one is down for them too.
+        They do if the new master has made a claim, or if the old one is down for them too. Without
+        an old one, no node may be left that could have a claim of which this one has not heard.
         """
         if self.standing(master).claim:
             return True
-        down = self._router.table.nodes.keys() - self.up
         if not before:
-            return all(map(self._is_gone, down))
-        return before not in self.up and self._is_gone(before)
+            return all(map(self._is_known, self._router.table.nodes))
+        return before not in self.up and self._is_known(before)
 
     def tick(self) -> None:
         """Make, keep or give up the claim."""
@@ -118,8 +118,8 @@ class MasterChoice:
             self.own = own
             self._gossip.announce_soon()
 
-    def _is_gone(self, node_id: int) -> bool:
-        """Return whether a node that is not up says so itself, or no other node reaches it."""
+    def _is_known(self, node_id: int) -> bool:
+        """Return whether a node's state is no guess: it tells it, or no other node reaches it."""
         links = self._links
         is_own_word = node_id == self._router.node_id or node_id in links.heard()
         return is_own_word or node_id not in self._router.table.nodes or links.all_miss(node_id)

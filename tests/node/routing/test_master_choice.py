@@ -9,6 +9,7 @@ import pytest
 from eraft import features, limits
 from eraft.node.session.session import Port
 from tests.node.clients.steering import transfer
+from tests.node.commands.decoding import decoded
 from tests.node.commands.sentinels import master
 from tests.sim.conversation import Conversation
 from tests.sim.opening import opened
@@ -155,18 +156,16 @@ def test_a_node_that_hears_only_a_node_without_a_vote_names_no_master() -> None:
 def test_a_client_that_has_asked_too_early_hears_of_the_master() -> None:
     world = opened(mode="standalone")
     old = agreed(world)
-    first, second = world.others(old)
-    follower = following(world)
-    for it in world.ids:
-        world.crash(it)
-    world.cut_link(first, second)
-    for it in first, second:
-        world.start(it)
-    follower.connect()
-    world.tick(2)
-    assert follower.master == old
+    late = world.others(old)[0]
+    world.crash(late)
+    world.isolate(late)
+    world.start(late)
+    world.until(lambda: not world.nodes[late].authenticator.behind)
+    subscriber = listening(world, late)
     world.heal()
-    world.until(lambda: follower.is_served, FIVE_S)
+    world.until(lambda: bool(subscriber.received), FIVE_S)
+    world.tick(20)
+    assert decoded(subscriber.received)[2] == b"jobs 10.0.0.%d 6379 10.0.0.%d 6379" % (old, old)
 
 
 def test_a_client_that_was_told_of_another_node_is_led_back_to_the_master() -> None:
