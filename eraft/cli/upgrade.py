@@ -91,14 +91,13 @@ def _knows_archiver(archive: status_report.Status) -> bool:
 
 
 def run_finish(args: argparse.Namespace) -> int:
-    nodes = named_nodes(args)
+    nodes = _by_news_of_the_archiver(cluster_flags.find_status(args))
     table = nodes.ask("META", "QUERY")
     if "protocol" not in table:
         raise CommandFailed(f"{nodes.first}: {admin.EARLIER}")
     newest = max(node["protocol"] for node in table["nodes"].values())
     if newest == table["protocol"]:
         raise CommandFailed(f"the cluster already uses version {newest}, the newest that it knows")
-    nodes = _by_news_of_the_archiver(cluster_flags.find_status(args))
     _upgrade(nodes, newest)
     print(f"the cluster uses version {newest} of formats and protocols")
     if table["protocol"] < features.TICKETS <= newest:
@@ -120,7 +119,8 @@ def _by_news_of_the_archiver(report: status_report.Status) -> Nodes:
         silent_s = archive.get("silent_s")
         return not archive, inf if silent_s is None else silent_s
 
-    answering = sorted((it for it in report["nodes"] if "error" not in it), key=silence_s)
+    answering = [it for it in report["nodes"] if "error" not in it]
+    answering.sort(key=lambda it: (it.get("removed", False), silence_s(it)))
     return Nodes({it["node_id"]: it["asked"] for it in answering})
 
 

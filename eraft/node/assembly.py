@@ -171,7 +171,9 @@ def _add_control_plane(node: Node, initial_table: ConfigTable, zones: LeaderZone
     node.router.set_table(node.table)
     node.reconcilers = Reconcilers(node.peers, node.meta)
     node.planner = Planner(node.turn, node.router, node.meta)
-    node.replenisher = Replenisher(node.turn, node.peers, node.availability, node.meta)
+    node.replenisher = Replenisher(
+        node.turn, node.peers, node.availability, node.meta, partial(_is_unfit, node)
+    )
 
 
 def _add_authenticator(node: Node) -> None:
@@ -276,6 +278,10 @@ def _quarantine_all(node: Node, why: str) -> None:
 
 
 # Callbacks by which a part reaches those that are made after it
+
+
+def _is_unfit(node: Node) -> bool:
+    return bool(node.disk_space.full) or node.has_quarantine
 
 
 def _leader_zones(node: Node) -> str:

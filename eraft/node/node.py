@@ -184,6 +184,11 @@ class Node:
         return self.journal.quarantined
 
     @property
+    def has_quarantine(self) -> bool:
+        """Whether the whole node, or any of its replicas, is quarantined."""
+        return bool(self.quarantined or self.quarantines)
+
+    @property
     def log(self) -> WriteAheadLog:
         """The write-ahead log, for all but a quarantined node."""
         return self.journal.log
@@ -469,6 +474,7 @@ class Node:
                 counts=counts.announced(self.table.protocol) if tells_counts else None,
                 stores="" if self.state_machine is None else stores_digest(self.table),
                 master_names=self.service.context.master.shared_names,
+                quarantined=self.has_quarantine and self.table.protocol >= features.DRAINS,
             )
         )
         self.on_leads(self.node_id, leads)

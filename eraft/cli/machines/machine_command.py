@@ -20,7 +20,7 @@ from eraft.cli.arguments import (
     add_timeout,
 )
 from eraft.cli.flags import cluster_flags
-from eraft.cli.flags.cluster_flags import add_nodes, named_nodes, runnable
+from eraft.cli.flags.cluster_flags import add_nodes, runnable
 from eraft.diagnosis.advice import BALANCE, listed
 from eraft.tools.cluster_client import config_table, status_report
 from eraft.tools.cluster_client.config_table import Table
@@ -100,9 +100,18 @@ def add_parser(commands: Commands) -> None:
 
 
 def access(args: argparse.Namespace) -> Members:
-    """Return access to a running cluster."""
-    known = named_nodes(args).ask("STATUS", "TABLE")["nodes"]
-    addresses = {int(node_id): node["admin"] for node_id, node in known.items()}
+    """Return access to a running cluster, first through the nodes that reach most others.
+
+    The named node may be the one that is to be drained because it is cut off, or a removed one.
+    """
+    nodes = [it for it in cluster_flags.find_status(args)["nodes"] if not it.get("removed")]
+    answering = [it for it in nodes if "error" not in it]
+    if not answering:
+        raise CommandFailed("only removed nodes answer: name another one with --node")
+    known = status_report.known_table(max(answering, key=lambda it: it["table_version"]))["nodes"]
+    nodes.sort(key=lambda it: ("error" in it, len(it.get("unconnected", ()))))
+    ids = [it["node_id"] for it in nodes if str(it["node_id"]) in known]
+    addresses = {it: known[str(it)]["admin"] for it in ids}
     members = Members(addresses, lambda line: print(line, flush=True), args.timeout_s)
     members.wait_led(METASERVER_GID)
     return members

@@ -107,6 +107,8 @@ class Announcement:
         tuple[str, ...], array(schema.name, limits.SENTINEL_NAMES), Since(features.MASTER_NAMES)
     ] = ()
     """See `SentinelMaster.shared_names`."""
+    quarantined: Annotated[bool, Since(features.DRAINS)] = False
+    """Whether the sender, or one of its replicas, is quarantined."""
 
 
 _ANNOUNCEMENT = schema.Codec(Announcement)
@@ -150,4 +152,5 @@ class Gossip:
         peer.stats, peer.full, peer.leaving = told.figures, told.full, told.leaving
         peer.refused_urgency = None if told.refused_rank < 0 else told.refused_rank
         peer.reach, peer.standing, peer.stores = told.reach, told.standing, told.stores
+        peer.quarantined = told.quarantined
         return told

@@ -47,6 +47,8 @@ class Peer:
     """Whether its disk is full."""
     refused_urgency: int | None = None
     """The highest urgency of writes for which its disk has no room, None if it does not tell."""
+    quarantined: bool = False
+    """Whether it, or one of its replicas, is quarantined; False before features.DRAINS."""
     leaving: bool = False
     """Whether it is about to stop."""
     reach: Reach | None = None

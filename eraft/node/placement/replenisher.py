@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from math import inf
 from typing import Any
 
@@ -30,12 +31,19 @@ class Replenisher:
     """
 
     def __init__(
-        self, turn: Turn, peers: Peers, availability: Availability, meta: MetaClient
+        self,
+        turn: Turn,
+        peers: Peers,
+        availability: Availability,
+        meta: MetaClient,
+        is_unfit: Callable[[], bool],
     ) -> None:
+        """`is_unfit` returns whether this node has a full disk or a quarantine."""
         self._turn = turn
         self._peers = peers
         self._availability = availability
         self._meta = meta
+        self._is_unfit = is_unfit
         self._sound_since_s: dict[int, float] = {}
         """By node: since when it has been sound at each look."""
         self._looked_s = -inf
@@ -66,7 +74,8 @@ class Replenisher:
 
     def _is_sound(self, node_id: int) -> bool:
         peer = self._peers.get(node_id)
-        return self._availability.is_up(node_id) and not (peer and peer.full)
+        is_unfit = self._is_unfit() if peer is None else peer.full or peer.quarantined
+        return self._availability.is_up(node_id) and not is_unfit
 
     def _ask(self, request: Replenish) -> None:
         def on_answer(answer: dict[str, Any]) -> None:

@@ -41,8 +41,6 @@ class Operator:
         self._application = application
         self._rng = rng
         self._has_zones = rng.random() < 0.5
-        self._removed: list[Machine] = []
-        """The removed machines that the operator has not stopped yet."""
         self._changes = 0
 
     def deploy(self) -> None:
@@ -97,7 +95,7 @@ class Operator:
         if machine is None:
             return None
         self._run("machine", "remove", machine.name)
-        self._removed.append(self._site.machines.pop(machine.name))
+        self._site.removed.append(self._site.machines.pop(machine.name))
         self.told.drained.discard(machine.name)
         return f"remove {machine.name}"
 
@@ -148,7 +146,8 @@ class Operator:
         return f"restart {machine.name} in zone {machine.zone}, {self.balance()}"
 
     def prefer_zones(self) -> str:
-        zones = " ".join(self._rng.sample(ZONES, self._rng.randint(0, 2)))
+        separator = self._rng.choice(" /") if self.is_upgraded else " "
+        zones = separator.join(self._rng.sample(ZONES, self._rng.randint(0, 2)))
         self._application.served(lambda it: it.config_set("leader-zones", zones))
         return f"set leader-zones to {zones!r}"
 
@@ -185,8 +184,8 @@ class Operator:
     def stop_removed(self) -> None:
         """Stop the machines that were removed, but not always at once."""
         if self._coin():
-            while self._removed:
-                self._removed.pop().end(signal.SIGTERM)
+            while self._site.removed:
+                self._site.removed.pop().end(signal.SIGTERM)
 
     def _run(self, *words: object) -> None:
         result = self._site.command(*words)

@@ -67,6 +67,8 @@ class Site(ExitStack):
         self.archive = directory / "archive"
         self.machines: dict[str, Machine] = {}
         """Those that belong to the cluster."""
+        self.removed: list[Machine] = []
+        """The removed machines that the operator has not stopped yet."""
         self.archiver = Program(is_old=False)
         self.unused_names = [*NAMES]
         self._old_environment = {**os.environ, "PYTHONPATH": str(old_tree), "ERAFT_IMPL": "python"}
@@ -146,8 +148,8 @@ class Site(ExitStack):
             )
 
     def command(self, *words: object) -> subprocess.CompletedProcess[str]:
-        """Run a command of this eraft on the cluster, as a script does."""
-        nodes = [f"--node={it.admin}" for it in self.running]
+        """Run a command of this eraft on the cluster, as a script with an old list of nodes does."""
+        nodes = [f"--node={it.admin}" for it in (*self.removed, *self.running)]
         result = subprocess.run(
             [*ERAFT, *map(str, words), *nodes],
             stdin=subprocess.DEVNULL,

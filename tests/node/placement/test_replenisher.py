@@ -66,6 +66,13 @@ def test_a_machine_with_a_full_disk_gets_nothing(world):
     assert nodes_of(world) == [1, 2]
 
 
+def test_a_quarantined_node_gets_nothing(world):
+    world.start(4)
+    world.nodes[4].journal.quarantined = "the log is damaged"
+    world.tick(WAIT_TICKS + 100)
+    assert nodes_of(world) == [1, 2]
+
+
 def test_the_next_leader_goes_on(world):
     world.start(4)
     world.tick(WAIT_TICKS // 2)
