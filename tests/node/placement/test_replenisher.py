@@ -1,8 +1,11 @@
 """A group gets back the replicas that a drain has cost, once a machine has room."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from eraft import features, limits
+from eraft.errors import LogCorrupt
 from eraft.types import NodeAddress
 from tests.sim.conditions import Conditions
 from tests.sim.opening import opened, reopened
@@ -66,9 +69,13 @@ def test_a_machine_with_a_full_disk_gets_nothing(world):
     assert nodes_of(world) == [1, 2]
 
 
-def test_a_quarantined_node_gets_nothing(world):
+def test_a_quarantined_node_gets_nothing(world, monkeypatch):
+    def damaged(*_):
+        raise LogCorrupt("the log is damaged")
+
+    monkeypatch.setattr("tests.sim.world.WriteAheadLog", SimpleNamespace(open=damaged))
+    world.checks.destroyed.add(4)
     world.start(4)
-    world.nodes[4].journal.quarantined = "the log is damaged"
     world.tick(WAIT_TICKS + 100)
     assert nodes_of(world) == [1, 2]
 
