@@ -103,6 +103,9 @@ def _restore(
 ) -> None:
     backup, needs, now_ms = reopen(), Needs(), times.now_ms()
     _check_backup(nodes, backup, selection)
+    # A stream has its settings at its end.
+    if isinstance(backup, backup_format.Reader) and backup.accounts and not is_partial:
+        restoring.check_settings(nodes, backup.accounts)
     if isinstance(backup, backup_format.Reader) or is_partial or args.shift_ttls:
         for commands in selection.of(backup.commands(readers.progress_bar("verify", backup).add)):
             if is_partial:

@@ -107,6 +107,8 @@ class Leadership:
         """Start the transfers that are due."""
         now_s = self._turn.now_s
         self._zones.tick()
+        if not self._zones.better:
+            self._committed.clear()
         if self.leaving:
             self._transfer_all()
         elif self._disk_space.full:

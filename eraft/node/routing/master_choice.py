@@ -9,7 +9,7 @@ commands under way, which then take effect twice.
   master that returns causes no switch.
 - Without a claim, each node chooses by itself. A node that chooses itself makes the next claim,
   unless the others reach a node that it does not: that one may be the master.
-- A node that is not in touch with a data group names no master, and makes no new claim.
+- A node that is not in touch with a data group names no new master, and makes no new claim.
 - A node gives up its claim if it refuses clients, or has more broken links than another one.
 - Nodes in the best of the `leader-zones` are chosen first. A master gives up its claim for a node
   in a better zone only if that node is steady, see `LeaderZones`.
@@ -83,10 +83,22 @@ class MasterChoice:
     def name(self) -> int:
         """Return the master for a client, 0 if this node knows none."""
         if not self._availability.is_in_touch:
-            return 0
+            return self._named if self._is_still_master() else 0
         master = self._choose(self.up)
         self._named = master or self._named
         return master
+
+    def _is_still_master(self) -> bool:
+        """Return whether the last master is sure to be the only one, while out of touch.
+
+        So it is if the silent nodes are too few for a master of their own, as when one of two
+        replicas restarts. A client then waits at the master, instead of getting an error.
+        """
+        availability = self._availability
+        is_removed = self._router.node_id in self._router.table.removed_nodes
+        if availability.cut_off or availability.may_be_split or is_removed:
+            return False
+        return self._named in self.up and bool(self.standing(self._named).claim)
 
     def is_confirmed(self, master: int, before: int) -> bool:
         """Return whether other nodes bear out a switch from `before`, which is 0 if unknown.
@@ -111,12 +123,21 @@ class MasterChoice:
         if is_claimed:
             self._claimed_s = self._turn.now_s
         claim, is_unfit = 0, bool(self._links.better)
-        if not (is_unfit or self._zones.better) and self._choose(up) == self._router.node_id:
+        if not (is_unfit or self._yields(up)) and self._choose(up) == self._router.node_id:
             claim = self.own.claim if is_claimed else self._next_claim()
         own = self.own._replace(claim=claim, refuses=refuses, is_unfit=is_unfit)
         if own != self.own:
             self.own = own
             self._gossip.announce_soon()
+
+    def _yields(self, up: list[int]) -> bool:
+        """Return whether the nodes that would take over from this one are better, and steady."""
+        zones = self._zones
+        if not zones.better:
+            return False
+        fit = [it for it in up if not self.standing(it).is_unfit]
+        best = min(map(zones.rank, fit), default=0)
+        return all(it in zones.better for it in fit if zones.rank(it) == best)
 
     def _is_known(self, node_id: int) -> bool:
         """Return whether a node's state is no guess: it tells it, or no other node reaches it."""

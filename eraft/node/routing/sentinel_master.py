@@ -94,7 +94,8 @@ class SentinelMaster:
             return
         master, now_s = self.find(), self._turn.now_s
         is_own = master is not None and master.node_id == self._router.node_id
-        if master is None or not (is_own and self._availability.may_be_split):
+        has_claim = is_own and self._choice.own.claim
+        if master is None or not (has_claim and self._availability.may_be_split):
             self._repeat_s = now_s + limits.SENTINEL_REPEAT_S
         elif now_s >= self._repeat_s:
             self._repeat_s = now_s + limits.SENTINEL_REPEAT_S

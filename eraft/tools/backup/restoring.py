@@ -310,6 +310,18 @@ def abandon_matching(nodes: Nodes, selection: Selection) -> bool:
         return not only.startswith(_CHECK_USER)
 
 
+def check_settings(nodes: Nodes, restored: Accounts) -> None:
+    """Refuse a backup with a setting that the cluster takes only after `eraft upgrade finish`."""
+    protocol = nodes.ask("STATUS", "TABLE").get("protocol", 1)
+    for name, it in CLUSTER_SETTINGS.items():
+        value = getattr(restored, it.attribute)
+        if value not in (it.default, it.formerly) and protocol < it.protocol_for(value):
+            raise CommandFailed(
+                f'the cluster does not support the backup\'s {name.decode()} "{shown(value)}":'
+                " upgrade all nodes, and run `eraft upgrade finish`"
+            )
+
+
 def announce_settings(nodes: Nodes, restored: Accounts) -> list[bytes]:
     """Say which of the cluster's own settings a backup replaces, and return their names."""
     own, replaced = group_copies.copy_accounts(nodes), []

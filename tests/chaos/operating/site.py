@@ -148,7 +148,7 @@ class Site(ExitStack):
             )
 
     def command(self, *words: object) -> subprocess.CompletedProcess[str]:
-        """Run a command of this eraft on the cluster, as a script with an old list of nodes does."""
+        """Run a command of this eraft as a script does whose list of nodes is out of date."""
         nodes = [f"--node={it.admin}" for it in (*self.removed, *self.running)]
         result = subprocess.run(
             [*ERAFT, *map(str, words), *nodes],

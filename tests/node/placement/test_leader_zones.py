@@ -125,6 +125,32 @@ def test_a_preferred_node_that_keeps_stalling_gets_no_group_back(
     world.until(lambda: leaders(world) == masters(world) == {EAST}, ticks(STEADY_S + 2))
 
 
+def test_a_master_does_not_yield_while_an_unsteady_node_would_take_over(world: World) -> None:
+    configure(world, "leader-zones far")
+    world.until(lambda: masters(world) == {FAR})
+    for _ in range(6):
+        world.nodes[EAST].on_free_disk(1)  # a full disk is a failure that turns no client away
+        configure(world, "leader-zones east/west")
+        world.tick(ticks(1))
+    assert (leaders(world), masters(world)) == ({WEST}, {FAR})
+
+
+def test_a_stopping_leader_passes_over_a_preferred_node_that_lags(world: World) -> None:
+    configure(world, "leader-zones east")
+    world.until(lambda: leaders(world) == {EAST})
+    world.tick(ticks(2 * limits.BALANCE_INTERVAL_S))  # the far node forgets whom it has asked
+    world.crash(EAST)
+    world.until(lambda: world.leader(1) in (WEST, FAR))
+    transfer(world, 1, FAR)
+    world.start(EAST)
+    world.tick(ticks(2))
+    world.paused.add(EAST)
+    assert world.connect(FAR).ask("SET k v") == b"+OK\r\n"
+    with world.acting(FAR) as node:
+        node.leave()
+    world.until(lambda: world.leader(1) == WEST, 5)
+
+
 def test_a_node_that_loses_a_group_without_another_sign_has_to_wait_too(world: World) -> None:
     configure(world, "leader-zones east")
     world.until(lambda: leaders(world) == {EAST}, ticks(3))

@@ -267,3 +267,14 @@ def test_the_different_answers_of_an_older_release_converge(
         assert named(world) == {1, 2, 3}
         assert not any(it.standing for node in world.nodes.values() for it in node.peers.values())
     agreed(world)
+
+
+def test_the_master_of_two_replicas_is_named_while_the_other_restarts_but_not_for_long() -> None:
+    world = opened(nodes=2, mode="standalone")
+    old = agreed(world)
+    client = world.connect(old)
+    world.crash(world.others(old)[0])
+    for _ in range(30):
+        world.tick()
+        assert master(client) == old
+    world.until(lambda: not world.nodes[old].master_choice.name(), FIVE_S)
