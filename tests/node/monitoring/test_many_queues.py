@@ -1,12 +1,19 @@
 """The queue in trouble is watched, however many healthy ones there are."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from eraft import limits
+from eraft.databases import BUCKET_OF
+from eraft.jobs.declaration import QueueId, Signs
+from eraft.jobs.libraries.celery import _workers
+from eraft.node.monitoring.queues.watch_list import WatchList
 from eraft.tools.cluster_client.admin import encode
 from tests.jobs.payloads import sidekiq
+from tests.node.clients.steering import transfer
 from tests.node.monitoring.site import SAMPLE, Site, jobs
-from tests.node.relay.fronts import leader_of, shard_of
+from tests.node.relay.fronts import gid_of, leader_of, shard_of
 
 pytestmark = pytest.mark.slow
 TENANTS = [f"tenant-{it}" for it in range(12)]
@@ -111,6 +118,131 @@ def test_a_full_report_leaves_out_empty_queues_and_does_not_count_them(site, mon
         fill(site, [name], 1)
         assert ([*site.queues()], site.page()["omitted_queues"]) == ([name], 0)
         site.do(f"DEL {key(name)}")
+
+
+@pytest.mark.ci
+def test_a_plain_list_that_its_worker_kept_empty_is_found_stuck(site: Site) -> None:
+    fill(site, TENANTS[:4], 5)
+    work(site, 2, TENANTS[:4])
+    site.visit("mail")
+    site.do(f"LPUSH mail {jobs(20)}")
+    assert stuck(work(site, 10, TENANTS[:4])) == ["mail"]
+
+
+@pytest.mark.ci
+def test_the_keys_of_replies_make_room_and_take_none(site: Site, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "QUEUES_OMITTED", 2)
+    monkeypatch.setattr(limits, "QUEUE_STUCK_S", 5.0)
+    busy = TENANTS[:4]
+    fill(site, busy, 5)
+    site.visit("reply-1", "reply-2")
+    site.wait("BLPOP mail 10")
+    site.visit("reply-3", "reply-4")
+    site.visit("reply-5", "reply-6")
+    work(site, 2, busy)
+    site.do(f"LPUSH mail {jobs(20)}")
+    fill(site, ["billing"], 1)
+    assert {*stuck(work(site, 9, busy))} == {"billing", "mail"}
+
+
+@pytest.mark.ci
+def test_the_list_of_an_omitted_queue_is_no_second_queue(site: Site) -> None:
+    fill(site, TENANTS[:4], 5)
+    site.tick(SAMPLE)
+    bind(site, "mail")
+    site.wait("PSUBSCRIBE /0.celery.pidbox")
+    site.do("HSET unacked tag of-a-long-task")
+    site.visit("mail")
+    site.do("LPUSH mail a b")
+    assert stuck(work(site, 10, TENANTS[:4])) == []
+
+
+@pytest.mark.ci
+def test_a_stuck_queue_stays_in_view_when_a_restarted_node_leads(site: Site) -> None:
+    site.visit("mail")
+    site.do("LPUSH mail a b", "RPOP mail")
+    fill(site, TENANTS[:4], 5)
+    assert stuck(work(site, 8, TENANTS[:4])) == ["mail"]
+    leader = leader_of(site.world)
+    (restarted,) = {1, 2, 3} - {leader, site.node_id}
+    site.world.crash(restarted)
+    site.start(restarted)
+    watches = site.watches
+    site.watches = {restarted: watches[restarted]}  # it fills its list before any report comes
+    site.tick(2 * SAMPLE)
+    site.watches = watches
+    work(site, 3, TENANTS[:4])
+    transfer(site.world, 1, restarted)
+    for _ in range(3):
+        assert stuck(work(site, 1, TENANTS[:4])) == ["mail"]
+
+
+@pytest.mark.ci
+def test_a_stuck_queue_stays_in_view_after_a_move_to_a_crowded_group(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "QUEUES_WATCHED", 4)
+    monkeypatch.setattr(limits, "QUEUE_STUCK_S", 9.0)
+    site = Site(groups=2)
+    crowded = 3 - gid_of(site.world)
+    databases = [it for it in range(16) if gid_of(site.world, it) == crowded][:4]
+    fill(site, ["billing"], 1)
+    for database, name in zip(databases, TENANTS, strict=False):
+        site.do(f"SELECT {database}", f"SET {key(name).replace('pending', 'paused')} 1")
+        fill(site, [name], 1)
+    site.tick(5 * SAMPLE)
+    assert site.stuck() == {"billing"}
+    monkeypatch.setattr(limits, "QUEUE_REPORT_S", 5.0)
+    site.order("MOVE", str(crowded), str(BUCKET_OF[0]))
+    for _ in range(10):
+        site.tick(SAMPLE)
+        queues = work(site, 0)
+        assert "billing" in queues
+    assert stuck(queues) == ["billing"]
+
+
+def bind(site: Site, *names: str) -> None:
+    site.do(*(f"SADD _kombu.binding.{it} {it}\x06\x16\x06\x16{it}" for it in names))
+
+
+def crowd_celery(site: Site) -> None:
+    """Let Celery have one worker, a dead one's task, and a watched queue among those of Asynq."""
+    site.do("CONFIG SET watched-queues 0:named=600")
+    bind(site, "named")
+    fill(site, TENANTS[:4], 1000)
+    site.do("HSET unacked tag of-a-dead-worker")
+    site.wait("PSUBSCRIBE /0.celery.pidbox")
+    work(site, 2, TENANTS[:4])
+
+
+@pytest.mark.ci
+def test_a_celery_worker_of_an_omitted_queue_counts_as_idle(site: Site) -> None:
+    crowd_celery(site)
+    bind(site, "other", "nightly")
+    site.wait("BRPOP other 0")
+    site.do("LPUSH nightly job")
+    assert "nightly" in stuck(work(site, 10, TENANTS[:4]))
+
+
+@pytest.mark.ci
+def test_an_omitted_celery_queue_knows_of_idle_moments_between_its_samples() -> None:
+    def sample(name: bytes, now_s: float, *, is_idle: bool) -> bool:
+        queue = queues.get((0, "celery", name))
+        queue.sample(reader(is_idle=is_idle), now_s, 0)
+        return queue.is_in_trouble
+
+    def reader(*, is_idle: bool) -> Mock:
+        signs = Signs(1, is_alive=True, are_all_idle=is_idle)
+        read = Mock(database=0, now_ms=0)
+        read.call.return_value = 1
+        read.arrivals.return_value = read.blocked.return_value = 0
+        read.once.side_effect = lambda function, _: signs if function is _workers else {}
+        return read
+
+    queues = WatchList(lambda: None)
+    for name in (b"often", b"rarely"):
+        queues.add(reader(is_idle=False), QueueId("celery", b"", name), name, 0)
+    assert not sample(b"rarely", 0, is_idle=False)
+    sample(b"often", 110, is_idle=True)
+    assert sample(b"rarely", 120, is_idle=False)
 
 
 @pytest.mark.system

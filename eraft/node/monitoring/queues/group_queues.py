@@ -89,7 +89,6 @@ class GroupQueues:
                 self.queues.add(read, unknown.popped(key, pop), key, now_s)
             yield
         yield from self._add_named(readers, standalone, now_s)
-        self._drop_claimed()
         if not self._round:
             yield from self._begin_round(readers)
 
@@ -128,7 +127,7 @@ class GroupQueues:
         """Scan for the keys of further queues. A group that watches all it knows is spared that."""
         for _ in range(_SCAN_STEPS):
             has_room = len(self._scanned) < limits.KEYS_EXAMINED
-            if not (self.queues.omitted and self._scan.is_due and has_room):
+            if not (self.queues.is_crowded and self._scan.is_due and has_room):
                 return
             self._scanned.extend(it for it in self._scan.step() if it not in self._row_keys)
             yield
@@ -194,17 +193,6 @@ class GroupQueues:
         is_named = self.queues.name_of(read.database, queue)
         is_over = not is_named and (is_unused or origin is None)
         return is_over or not read.serves(queue.layout.key)
-
-    def _drop_claimed(self) -> None:
-        """Drop the unknown queues whose keys are a library's."""
-        claimed = {
-            (database, key)
-            for (database, library, _), queue in self.queues.watched.items()
-            if library != unknown.UNKNOWN
-            for key in (queue.layout.signal, *(it.key for it in queue.layout.sources))
-        }
-        for database, key in claimed:
-            self.queues.drop((database, unknown.UNKNOWN, key or b""))
 
 
 def _take(line: deque[_T], count: int) -> list[_T]:

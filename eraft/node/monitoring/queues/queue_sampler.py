@@ -158,9 +158,7 @@ class QueueSampler:
         assert rows.longest is not None, "a shard keeps that"
         rows.longest.prune()
         for row in reported:
-            read, is_new = readers(row.record.database), row.identity not in group.queues.watched
-            if is_new and not row.record.is_named and read.serves(row.layout.key):
-                group.queues.add(read, row.id, row.layout.key, turn.now_s)
+            self._learn(group, readers(row.record.database), row)
         yield from group.find(readers, self._node.router.standalone, self._named, turn.now_s)
         for (database, _, _), watched in group.queues.watched.items():
             group.sample(readers(database), watched, turn.now_s)
@@ -169,6 +167,17 @@ class QueueSampler:
             if row.record.gid == gid and (known := group.queues.get(row.identity)):
                 known.inherit(row.record, turn.now_s)
         yield from group.dead_lists.sample(readers, self._node.router.standalone, turn.now_s)
+
+    def _learn(self, group: GroupQueues, read: ReplicaReader, row: view.Row) -> None:
+        """Take a reported queue. One in trouble gets a place, until its history here can tell."""
+        record, now_s = row.record, self._node.turn.now_s
+        if record.is_named or not read.serves(row.layout.key):
+            return
+        origin = None if row.identity in group.queues.watched else row.layout.key
+        if record.stuck_s is not None or record.is_old:
+            group.queues.add(read, row.id, origin, now_s, suspect_until_s=now_s + _LEARNS_S)
+        elif origin is not None:
+            group.queues.add(read, row.id, origin, now_s)
 
     def _moved_away(self, gid: int, group: GroupQueues, readers: Readers) -> Iterator[JobQueue]:
         """Yield the last records of queues that have just moved, for their new group to learn."""

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
+from enum import IntEnum
 from itertools import chain
 from typing import Final, NamedTuple, TypeAlias
 
@@ -13,7 +14,7 @@ from eraft.jobs.declaration import QueueId
 from eraft.jobs.libraries.unknown import UNKNOWN
 from eraft.metaserver.watched_queues import Watched
 from eraft.node.monitoring.queues.replica_reader import ReplicaReader
-from eraft.node.monitoring.queues.watched_queue import WatchedQueue
+from eraft.node.monitoring.queues.watched_queue import Siblings, WatchedQueue
 
 Identity: TypeAlias = tuple[int, str, bytes]
 """The database, the library and the shown name of a queue."""
@@ -36,6 +37,24 @@ class _Priority(NamedTuple):
     """It rises each time that the number of waiting jobs doubles."""
 
 
+class _Worth(IntEnum):
+    """The claim of an omitted queue to be remembered."""
+
+    DESERTED = 0
+    """A doubtful queue for which no client waits any more, like the key of a past reply."""
+    DOUBTFUL = 1
+    HEALTHY = 2
+    """It is empty, or workers take its jobs."""
+    STALLED = 3
+
+    @classmethod
+    def of(cls, queue: WatchedQueue) -> _Worth:
+        if queue.is_doubtful:
+            return cls.DOUBTFUL if queue.is_awaited else cls.DESERTED
+        is_healthy = not queue.has_jobs or queue.figures.out_per_minute
+        return cls.HEALTHY if is_healthy else cls.STALLED
+
+
 class WatchList:
     """At most limits.QUEUES_WATCHED queues, and limits.QUEUES_OMITTED that wait for a place.
 
@@ -49,8 +68,12 @@ class WatchList:
         self.omitted: dict[Identity, WatchedQueue] = {}
         self.named: Watched = {}
         self._on_missed = on_missed
-        self._dispensable: dict[Identity, None] = {}
-        """The omitted queues that are empty, or from which workers take jobs."""
+        self._by_worth: dict[_Worth, dict[Identity, None]] = {it: {} for it in _Worth}
+        """The omitted queues, the least worth first."""
+        self._siblings: dict[tuple[int, str, bytes], Siblings] = {}
+        """By database, library and prefix."""
+        self._claims = Counter[Identity]()
+        """The keys of the libraries' known queues, as the unknown queues that they are not."""
         self._counts = Counter[int]()
         self._last: Identity | None = None
         """The watched queue with the lowest priority, None if that has to be found."""
@@ -58,7 +81,12 @@ class WatchList:
     @property
     def room(self) -> int:
         """The number of further queues with jobs that can be remembered."""
-        return limits.QUEUES_OMITTED - len(self.omitted) + len(self._dispensable)
+        return limits.QUEUES_OMITTED - len(self._by_worth[_Worth.STALLED])
+
+    @property
+    def is_crowded(self) -> bool:
+        """Whether a queue is omitted that is not doubtful."""
+        return bool(self._by_worth[_Worth.HEALTHY] or self._by_worth[_Worth.STALLED])
 
     def get(self, identity: Identity) -> WatchedQueue | None:
         """Return a queue, watched or not."""
@@ -73,13 +101,10 @@ class WatchList:
         names = (database, queue.layout.name), (database, queue.layout.key)
         return next((it for it in names if it in self.named), None)
 
-    def keys_of(self, database: int, library: str, prefix: bytes) -> list[bytes]:
-        """Return the first key of each watched queue that a library has with a prefix."""
-        return [
-            it.layout.key
-            for identity, it in self.watched.items()
-            if identity[:2] == (database, library) and it.id.prefix == prefix
-        ]
+    def keys_of(self, database: int, library: str, prefix: bytes) -> Collection[bytes]:
+        """Return the first key of each queue that a library has with a prefix, watched or not."""
+        siblings = self._siblings.get((database, library, prefix))
+        return siblings.keys.values() if siblings else ()
 
     def ids_in(self, database: int) -> list[QueueId]:
         """Return the queues of a database, watched or not."""
@@ -94,20 +119,36 @@ class WatchList:
         self.named = named
         self._last = None
 
-    def add(self, read: ReplicaReader, queue: QueueId, origin: bytes | None, now_s: float) -> None:
-        """Take a queue, if it is one of this group."""
+    def add(
+        self,
+        read: ReplicaReader,
+        queue: QueueId,
+        origin: bytes | None,
+        now_s: float,
+        suspect_until_s: float | None = None,
+    ) -> None:
+        """Take a queue, if it is one of this group. Until that time it counts as in trouble."""
         found = WatchedQueue(queue, origin, now_s)
         keys = found.layout
         if not read.serves(keys.key) or dead_jobs.is_own_key(keys.key):
             return
         identity = read.database, queue.library, keys.name
+        if identity in self._claims:
+            return
         known = self.get(identity)
         if known and (known.id == queue or not _fits_better(read, found, known)):
             known.used_s = now_s
+            known.is_awaited = True
             known.origin = origin or known.origin
-            if identity in self.watched:
-                return
             found = known
+        if suspect_until_s is not None:
+            found.suspect(suspect_until_s)
+            if identity == self._last:
+                self._last = None
+        if found is self.watched.get(identity):
+            return
+        for claimed in _claims_of(identity, found):
+            self.drop(claimed)
         if not found.has_jobs:
             found.peek(read)
         self.place(identity, found)
@@ -121,6 +162,7 @@ class WatchList:
                 self._omit(identity, queue)
         elif len(self.watched) < limits.QUEUES_WATCHED or self._make_room(identity, queue):
             self.watched[identity] = queue
+            self._index(identity, queue)
             self._counts[identity[0]] += 1
             self._last = None
         else:
@@ -128,11 +170,32 @@ class WatchList:
 
     def drop(self, identity: Identity) -> None:
         """Forget a queue, if it is known."""
+        if (queue := self.get(identity)) is None:
+            return
+        self._unindex(identity, queue)
         self.omitted.pop(identity, None)
-        self._dispensable.pop(identity, None)
+        for omitted in self._by_worth.values():
+            omitted.pop(identity, None)
         if self.watched.pop(identity, None) is not None:
             self._counts[identity[0]] -= 1
             self._last = None
+
+    def _index(self, identity: Identity, queue: WatchedQueue) -> None:
+        self._claims.update(_claims_of(identity, queue))
+        if queue.id.name is not None:  # idle workers say nothing about the keys that queues share
+            kind = *identity[:2], queue.id.prefix
+            queue.siblings = self._siblings.setdefault(kind, queue.siblings)
+            queue.siblings.keys[queue.layout.name] = queue.layout.key
+
+    def _unindex(self, identity: Identity, queue: WatchedQueue) -> None:
+        for claimed in _claims_of(identity, queue):
+            self._claims[claimed] -= 1
+            if not self._claims[claimed]:
+                del self._claims[claimed]
+        if queue.id.name is not None:
+            del queue.siblings.keys[queue.layout.name]
+            if not queue.siblings.keys:
+                del self._siblings[identity[0], identity[1], queue.id.prefix]
 
     def _priority(self, identity: Identity, queue: WatchedQueue, others: int) -> _Priority:
         has_jobs = queue.has_jobs or queue.id.name is None
@@ -160,19 +223,31 @@ class WatchList:
         return True
 
     def _omit(self, identity: Identity, queue: WatchedQueue) -> None:
-        """Remember a queue. If there is no room, one with jobs replaces a dispensable one."""
-        if queue.is_doubtful:
-            return
-        if len(self.omitted) >= limits.QUEUES_OMITTED:
-            if not queue.has_jobs:
-                return
+        """Remember a queue, if there is room or one of less worth to forget."""
+        if len(self.omitted) < limits.QUEUES_OMITTED or self._forget_for(queue):
+            self.omitted[identity] = queue
+            self._by_worth[_Worth.of(queue)][identity] = None
+            self._index(identity, queue)
+
+    def _forget_for(self, queue: WatchedQueue) -> bool:
+        """Forget the omitted queue of the least worth, if this one has more."""
+        least = next(worth for worth, omitted in self._by_worth.items() if omitted)
+        if queue.has_jobs and least >= _Worth.HEALTHY:
             self._on_missed()
-            if not self._dispensable:
-                return
-            self.drop(next(iter(self._dispensable)))
-        self.omitted[identity] = queue
-        if not queue.has_jobs or queue.figures.out_per_minute:
-            self._dispensable[identity] = None
+        # Only samples tell whether a queue with jobs is healthy, so each gets its turn.
+        if least >= (_Worth.STALLED if queue.has_jobs else _Worth.of(queue)):
+            return False
+        self.drop(next(iter(self._by_worth[least])))
+        return True
+
+
+def _claims_of(identity: Identity, queue: WatchedQueue) -> list[Identity]:
+    """Return the unknown queues that would be nothing but keys of a library's queue."""
+    database, library, _ = identity
+    if library == UNKNOWN:
+        return []
+    keys = queue.layout.signal, *(it.key for it in queue.layout.sources)
+    return [(database, UNKNOWN, key) for key in keys if key is not None]
 
 
 def _fits_better(read: ReplicaReader, found: WatchedQueue, known: WatchedQueue) -> bool:

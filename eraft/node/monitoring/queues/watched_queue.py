@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable
+from dataclasses import dataclass, field
 from math import inf
 from typing import Final
 
@@ -21,6 +22,16 @@ _EARLIEST_MS: Final = 1_600_000_000_000
 _AHEAD_MS: Final = 10_000
 """A later time is wrong. An earlier one may be of a job that came after the sample began."""
 _WITH_HISTORY: Final = (State.WAITING, State.FAILED)
+
+
+@dataclass(slots=True)
+class Siblings:
+    """The queues that a library has with one prefix in one database. They share their workers."""
+
+    keys: dict[bytes, bytes] = field(default_factory=dict)
+    """The first key of each, by its shown name."""
+    all_idle_s: float = -inf
+    """When a sample of any of them has last found all workers blocked."""
 
 
 class WatchedQueue:
@@ -41,6 +52,12 @@ class WatchedQueue:
         """The wall time and the applied index of the last sample."""
         self.used_s = now_s
         """When it had jobs or workers last, or was found."""
+        self.is_awaited = True
+        """Whether its last sample has found a worker, or it has been found again since."""
+        self.siblings = Siblings()
+        self._suspect_until_s = -inf
+        """Until when it counts as in trouble because another replica has reported that."""
+        self._is_suspect = False
         self._library = LIBRARIES[queue.library]
         self._backlogs: dict[Source, Backlog] = {}
         self._arrived = self._left = self._failed = 0
@@ -48,7 +65,6 @@ class WatchedQueue:
         self._attended_s, self._attended_index = now_s, 0
         """When it was first sampled, was empty last, or had a sign of a worker."""
         self._is_idle = True
-        self._all_idle_s = -inf
         self._position: int | None = None
         self._overdue: tuple[float, int] | None = None
         """The monotonic time and the wall time since which a due job has not been promoted."""
@@ -61,6 +77,8 @@ class WatchedQueue:
     def is_doubtful(self) -> bool:
         """Whether it may be a key on which a client waits for a single reply."""
         if self.id.library != UNKNOWN or self.id.variant == REGISTERED:
+            return False
+        if self._suspect_until_s > -inf:  # the other replica has seen more of it
             return False
         return (sum(it.arrived for it in self._backlogs.values()) or self.figures.waiting or 0) < 2
 
@@ -76,9 +94,16 @@ class WatchedQueue:
 
     @property
     def is_in_trouble(self) -> bool:
-        """Whether its record would show it as stuck, or with an old job."""
+        """Whether its record would show it as stuck or with an old job, or another one has."""
+        if self._is_suspect:
+            return True
         is_stuck = self.figures.stuck_s(self.abandoned, self.max_age_s) is not None
         return (is_stuck or self.figures.is_old(self.max_age_s)) and not self.is_doubtful
+
+    def suspect(self, until_s: float) -> None:
+        """Called when another replica reports trouble, of which this one may know nothing yet."""
+        self._suspect_until_s = until_s
+        self._is_suspect = True
 
     def peek(self, read: Reader) -> None:
         """Count the jobs of a queue that has no sample yet, or was empty in its last one."""
@@ -96,6 +121,7 @@ class WatchedQueue:
     def sample(self, read: Reader, now_s: float, index: int) -> None:
         """Read the queue. Only the parts that cannot be read become unknown."""
         left_before = self._left
+        self._is_suspect = now_s < self._suspect_until_s
         self.sampled_ms, self.index = read.now_ms, index
         self.lengths = {it: self._measure(read, it, now_s) for it in self.layout.sources}
         self.cohorts = self._cohorts(now_s)
@@ -108,6 +134,7 @@ class WatchedQueue:
             is_taken = self._position not in (None, signs.position)
         self._position = signs.position
         is_attended = self._is_alive(signs, now_s) or idle_workers or is_taken
+        self.is_awaited = bool(is_attended)
         if is_attended or any(counts.values()):
             self.used_s = now_s
         oldest_s, is_bound = self._age_s(read, now_s, signs) if waiting else (0.0, False)
@@ -178,8 +205,8 @@ class WatchedQueue:
     def _is_alive(self, signs: Signs, now_s: float) -> bool:
         """Return whether a worker may be busy with a long job, and not just between two pops."""
         if signs.are_all_idle:
-            self._all_idle_s = now_s
-        return signs.is_alive and now_s - self._all_idle_s > limits.QUEUE_STUCK_S / 2
+            self.siblings.all_idle_s = now_s
+        return signs.is_alive and now_s - self.siblings.all_idle_s > limits.QUEUE_STUCK_S / 2
 
     def _measure(self, read: Reader, source: Source, now_s: float) -> int | None:
         """Return the length of a source, and add it to the history."""
