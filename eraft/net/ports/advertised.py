@@ -39,13 +39,18 @@ def format_address(host: str, port: int) -> str:
 
 
 def is_certified(file: str, host: str) -> bool:
-    """Return whether a certificate names a host, by the rules of TLS clients."""
+    """Return whether a certificate names a host, by the rules of TLS clients.
+
+    A certificate whose extensions cannot be read names none.
+    """
     from cryptography import x509  # it takes 80 ms and 13 MB
 
+    from eraft.net.tls.certificate_chain import extensions_of
+
     certificate = x509.load_pem_x509_certificate(Path(file).read_bytes())
-    try:
-        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except x509.ExtensionNotFound:
+    extensions = extensions_of(certificate) or ()
+    names = next((it for it in extensions if isinstance(it, x509.SubjectAlternativeName)), None)
+    if names is None:
         return False
     try:
         return ipaddress.ip_address(host) in names.get_values_for_type(x509.IPAddress)

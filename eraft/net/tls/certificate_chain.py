@@ -67,14 +67,26 @@ def without_outdated_root(chain: Chain) -> Chain:
     """Return a chain without a root at its end that expired before the certificate was issued.
 
     Issuers append a cross-signed copy of their root for old clients, even after it has expired.
-    Other clients have the root itself. Only an intermediate limits the length of its chains.
+    Other clients have the root itself. Such a copy is not self-signed, has signed an intermediate
+    and not the certificate, and does not limit the length of its chains.
     """
     last = chain[-1]
     is_outdated = last.not_valid_after_utc < chain[0].not_valid_before_utc
-    values = (it.value for it in last.extensions)
-    limits = (it.path_length for it in values if isinstance(it, x509.BasicConstraints))
-    may_be_root = len(chain) > 1 and next(limits, None) is None
-    return chain[:-1] if is_outdated and may_be_root else chain
+    if not is_outdated or len(chain) <= 2 or has_signed(last, last):
+        return chain
+    constraints = (it for it in extensions_of(last) or () if isinstance(it, x509.BasicConstraints))
+    return chain[:-1] if any(it.path_length is None for it in constraints) else chain
+
+
+def extensions_of(certificate: x509.Certificate) -> list[x509.ExtensionType] | None:
+    """Return the extensions of a certificate, None if they cannot be read.
+
+    `cryptography` refuses all of them for one lax encoding that OpenSSL accepts.
+    """
+    try:
+        return [it.value for it in certificate.extensions]
+    except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
+        return None
 
 
 def _validity(certificate: x509.Certificate) -> Validity:

@@ -13,7 +13,13 @@ from cryptography.x509 import SubjectAlternativeName
 from cryptography.x509.oid import NameOID
 
 from eraft.errors import ConfigError
-from eraft.net.tls.certificate_chain import Dates, chains, dates_of, without_outdated_root
+from eraft.net.tls.certificate_chain import (
+    Dates,
+    chains,
+    dates_of,
+    extensions_of,
+    without_outdated_root,
+)
 from eraft.net.tls.expiry_warnings import judge
 from eraft.net.tls.tls_files import TlsFiles, read
 from eraft.node.auth.tls_expiry import Expiry
@@ -170,7 +176,8 @@ class _Company:
                 "the chain of client_tls_cert ends in an expired issuer: clients have to trust"
                 " that issuer as a root"
             )
-        extensions = (it.value for it in known[0].extensions)
+        if (extensions := extensions_of(known[0])) is None:
+            return
         names = (name for it in extensions if isinstance(it, SubjectAlternativeName) for name in it)
         before, self._names = self._names, {str(it.value) for it in names}
         if lost := ", ".join(sorted(before - self._names)):

@@ -17,6 +17,9 @@ from cryptography.hazmat.primitives.serialization import Encoding, PrivateFormat
 HOST = "redis.example.com"
 """The name in a company's certificate, which has no address."""
 
+_LAX = x509.UnrecognizedExtension(x509.OID_ISSUER_ALTERNATIVE_NAME, b"\x30\x81\x03\x82\x01a")
+"""Its length has two bytes where one would do. OpenSSL accepts that, and `cryptography` not."""
+
 Key = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
 
@@ -45,6 +48,7 @@ def _sign(
     host: str = "",
     age_days: float = 300,
     path_length: int | None = None,
+    is_lax: bool = False,
 ) -> _Signed:
     """Return a certificate for a host, or else for a CA."""
     # cryptography 42 does not parse an empty name.
@@ -69,6 +73,8 @@ def _sign(
         extensions.append((x509.SubjectAlternativeName([named]), not subject))
     else:
         extensions.append((x509.KeyUsage(*[False] * 5, True, True, False, False), True))
+    if is_lax:
+        extensions.append((_LAX, False))
     for extension, critical in extensions:
         builder = builder.add_extension(extension, critical)
     return _Signed(builder.sign(signer, hashes.SHA256()), key)
@@ -98,9 +104,10 @@ class Company:
         key: Key | None = None,
         form: PrivateFormat = PrivateFormat.PKCS8,
         age_days: float = 30,
+        is_lax: bool = False,
     ) -> bytes:
         """Swap the files as a kubelet does; return the new certificate as a client sees it."""
-        signed = _sign(self._issuer, subject, key or ec_key(), days, host, age_days)
+        signed = _sign(self._issuer, subject, key or ec_key(), days, host, age_days, is_lax=is_lax)
         version = Path(tempfile.mkdtemp(dir=self.directory, prefix=".."))
         (version / "tls.crt").write_bytes(signed.pem + self._issuer.pem)
         private = signed.key.private_bytes(Encoding.PEM, form, serialization.NoEncryption())
@@ -109,10 +116,19 @@ class Company:
         (self.directory / "..next").replace(self.directory / "..data")
         return signed.certificate.public_bytes(Encoding.DER)
 
-    def append_cross_signed_root(self, days: float, path_length: int | None = None) -> None:
+    def append_root(self, days: float) -> None:
+        """Let the chain end in a self-signed copy of the root."""
+        copy = _sign(None, "CN=Company Root", self._root.key, days)
+        self.cert.write_bytes(self.cert.read_bytes() + copy.pem)
+
+    def append_cross_signed_root(
+        self, days: float, path_length: int | None = None, is_lax: bool = False
+    ) -> None:
         """Let the chain end in a copy of the root that an older CA has signed."""
         older = _sign(None, "CN=Older Root", ec_key(), days)
-        copy = _sign(older, "CN=Company Root", self._root.key, days, path_length=path_length)
+        copy = _sign(
+            older, "CN=Company Root", self._root.key, days, path_length=path_length, is_lax=is_lax
+        )
         self.cert.write_bytes(self.cert.read_bytes() + copy.pem)
 
     def trusting(self) -> ssl.SSLContext:

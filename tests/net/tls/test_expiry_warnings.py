@@ -6,13 +6,14 @@ from pathlib import Path
 
 import pytest
 
+from eraft.net.ports.advertised import is_certified
 from eraft.net.tls.certificate_chain import Dates, Validity
 from eraft.net.tls.certificates import Certificates
 from eraft.net.tls.expiry_warnings import judge
 from eraft.node.options import NodeOptions
 from eraft.tools.certificates import ca
 from tests.net.serving import certificate_of
-from tests.net.tls.company import Company
+from tests.net.tls.company import HOST, Company
 
 DAY_S = 86400
 CA = (-100, 3000)
@@ -143,3 +144,32 @@ def test_an_expired_issuer_that_clients_may_need_is_named(company, age_days, pat
     company.append_cross_signed_root(days=-10, path_length=path_length)
     (warning,) = started(company).expiry.warnings
     assert warning.startswith("client_tls_cert has an issuer that HAS EXPIRED")
+
+
+@pytest.mark.usefixtures("company")
+def test_an_expired_direct_issuer_is_named(tmp_path: Path) -> None:
+    expired = Company(tmp_path / "other", intermediate_days=-40)
+    (warning,) = started(expired).expiry.warnings
+    assert warning.startswith("client_tls_cert has an issuer that HAS EXPIRED")
+
+
+def test_an_expired_self_signed_root_is_named(company: Company) -> None:
+    company.append_root(days=-40)
+    (warning,) = started(company).expiry.warnings
+    assert warning.startswith("client_tls_cert has an issuer that HAS EXPIRED")
+
+
+@pytest.mark.parametrize(("days", "warnings"), [(900, 0), (-40, 1)])
+def test_an_issuer_may_have_extensions_that_only_openssl_reads(company, days, warnings) -> None:
+    company.append_cross_signed_root(days, is_lax=True)
+    assert len(started(company).expiry.warnings) == warnings
+
+
+def test_a_certificate_may_have_extensions_that_only_openssl_reads(company, caplog) -> None:
+    certificates = started(company)
+    before = certificates.clients
+    company.issue(is_lax=True)
+    assert settled(certificates) == ()
+    assert certificates.clients is not before
+    assert "lacks" not in caplog.text
+    assert not is_certified(str(company.cert), HOST)
