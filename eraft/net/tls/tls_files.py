@@ -13,6 +13,7 @@ from typing import Final
 from cryptography import x509
 
 from eraft.errors import ConfigError
+from eraft.net.tls.certificate_chain import chains, dates_of
 from eraft.node.options import NodeOptions
 
 logger = logging.getLogger("eraft.net")
@@ -66,11 +67,9 @@ class TlsFiles:
 
     def check_start(self, start_s: float) -> None:
         """Postpone new files that are not valid yet. A node that starts has no better ones."""
-        if self._is_in_use and start_s > time.time():
+        if self._is_in_use and (why := _too_early(self._cert, self.paths[self._cert], start_s)):
             self.postponed_s = start_s
-            start = datetime.fromtimestamp(start_s, UTC)
-            path = self.paths[self._cert]
-            raise ConfigError(f"{self._cert}: {path}: it is not valid before {start}")
+            raise ConfigError(why)
 
     def _state(self) -> tuple[object, ...]:
         found: list[object] = []
@@ -85,11 +84,7 @@ class TlsFiles:
 
     def chain(self) -> list[x509.Certificate]:
         """Return the certificate, which has not expired, and the issuers that follow it."""
-        path = self.paths[self._cert]
-        found = read(self._cert, path)
-        if (end := found[0].not_valid_after_utc) <= datetime.now(UTC):
-            raise ConfigError(f"{self._cert}: {path}: it has expired at {end}")
-        return found
+        return _unexpired(self._cert, self.paths[self._cert])
 
     def cas(self) -> list[x509.Certificate]:
         """Return the trusted CAs."""
@@ -118,6 +113,27 @@ class TlsFiles:
 
     def _no_password(self) -> str:
         raise ConfigError(f"{self._key}: it is protected by a password, which a node cannot enter")
+
+
+def check_dates(cert: Path, ca: Path) -> None:
+    """Raise ConfigError if a tool's new certificate has dates at which a node keeps the old one."""
+    known = [*_unexpired("--tls-cert", cert), *read("--tls-ca", ca)]
+    if why := _too_early("--tls-cert", cert, dates_of(chains(known[0], known, known)).start_s):
+        raise ConfigError(why)
+
+
+def _unexpired(name: str, path: Path) -> list[x509.Certificate]:
+    found = read(name, path)
+    if (end := found[0].not_valid_after_utc) <= datetime.now(UTC):
+        raise ConfigError(f"{name}: {path}: it has expired at {end}")
+    return found
+
+
+def _too_early(name: str, path: Path, start_s: float) -> str:
+    """Return why a certificate cannot replace a working one yet, "" if it can."""
+    if start_s <= time.time():
+        return ""
+    return f"{name}: {path}: it is not valid before {datetime.fromtimestamp(start_s, UTC)}"
 
 
 def read(name: str, path: Path) -> list[x509.Certificate]:

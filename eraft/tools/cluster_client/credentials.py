@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import ssl
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from eraft.errors import ConfigError
@@ -27,27 +27,42 @@ class Credentials:
     """The file of the password."""
     tls_files: tuple[str, str, str] = ("", "", "")
     """The CA, the certificate and its key."""
-    _contents: dict[str, bytes] | None = None
+    _tls_contents: dict[str, bytes] = field(default_factory=dict)
+    _password_contents: dict[str, bytes] = field(default_factory=dict)
 
     def read_tls(self, ca_file: str, cert: str, key: str) -> None:
         """Load the TLS files."""
         self.context, self.tls_files = context(ca_file, cert, key), (ca_file, cert, key)
 
     def renew(self) -> None:
-        """Read the files again if one has changed. After a ConfigError, the old login stays."""
+        """Read the files again that have changed. After a ConfigError, their old contents stay."""
         password_file = self.from_file.file if self.from_file else ""
-        files, contents = [*filter(None, (*self.tls_files, password_file))], {}
-        for file in filter(os.path.isfile, files):  # a pipe is used up
-            with restated(OSError, ConfigError, file):
-                contents[file] = Path(file).read_bytes()
-        if contents != self._contents:
-            if self.tls_files[0] in contents:
-                self.read_tls(*self.tls_files)
-            if password_file in contents:
-                self.read(password_file)
-            self._contents = contents
+        try:
+            self._renew_tls()
+        finally:  # a password does not wait for a certificate's first date
+            self._renew_password(password_file)
+        files = filter(None, (*self.tls_files, password_file))
         if missing := [it for it in files if not os.path.exists(it)]:
             raise ConfigError(f"{missing[0]} is missing")
+
+    def _renew_tls(self) -> None:
+        ca_file, cert, _ = self.tls_files
+        contents = _contents_of(*self.tls_files)
+        if contents == self._tls_contents or ca_file not in contents:
+            return
+        renewed = context(*self.tls_files)
+        if cert:
+            from eraft.net.tls.tls_files import check_dates  # slow to import
+
+            check_dates(Path(cert), Path(ca_file))
+        self.context = renewed
+        self._tls_contents = contents
+
+    def _renew_password(self, file: str) -> None:
+        contents = _contents_of(file)
+        if contents and contents != self._password_contents:
+            self.read(file)
+        self._password_contents = contents
 
     def read(self, file: str) -> None:
         """Read the password from a file."""
@@ -75,6 +90,14 @@ class Credentials:
 
 mine = Credentials()
 """The credentials of this process."""
+
+
+def _contents_of(*files: str) -> dict[str, bytes]:
+    contents = {}
+    for file in filter(os.path.isfile, files):  # a pipe is used up
+        with restated(OSError, ConfigError, file):
+            contents[file] = Path(file).read_bytes()
+    return contents
 
 
 def context(ca_file: str, cert: str, key: str) -> ssl.SSLContext | None:
