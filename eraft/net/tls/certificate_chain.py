@@ -67,12 +67,12 @@ def without_outdated_root(chain: Chain) -> Chain:
     """Return a chain without a root at its end that expired before the certificate was issued.
 
     Issuers append a cross-signed copy of their root for old clients, even after it has expired.
-    Other clients have the root itself. Such a copy is not self-signed, has signed an intermediate
-    and not the certificate, and does not limit the length of its chains.
+    Other clients have the root itself. Such a copy is not self-signed, and does not limit the
+    length of its chains.
     """
     last = chain[-1]
     is_outdated = last.not_valid_after_utc < chain[0].not_valid_before_utc
-    if not is_outdated or len(chain) <= 2 or has_signed(last, last):
+    if not is_outdated or has_signed(last, last):
         return chain
     constraints = (it for it in extensions_of(last) or () if isinstance(it, x509.BasicConstraints))
     return chain[:-1] if any(it.path_length is None for it in constraints) else chain

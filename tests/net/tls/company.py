@@ -83,10 +83,14 @@ def _sign(
 class Company:
     """The issuer of one Secret, which is mounted in a directory."""
 
-    def __init__(self, directory: Path, intermediate_days: int = 365) -> None:
+    def __init__(
+        self, directory: Path, intermediate_days: int = 365, path_length: int | None = None
+    ) -> None:
         self.directory = directory
         self._root = _sign(None, "CN=Company Root", ec_key(), 3650)
-        self._issuer = _sign(self._root, "CN=Company Issuer", ec_key(), intermediate_days)
+        self._issuer = _sign(
+            self._root, "CN=Company Issuer", ec_key(), intermediate_days, path_length=path_length
+        )
         directory.mkdir()
         self.ca = directory / "ca.crt"
         self.ca.write_bytes(self._root.pem)

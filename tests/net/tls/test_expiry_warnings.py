@@ -147,10 +147,12 @@ def test_an_expired_issuer_that_clients_may_need_is_named(company, age_days, pat
 
 
 @pytest.mark.usefixtures("company")
-def test_an_expired_direct_issuer_is_named(tmp_path: Path) -> None:
-    expired = Company(tmp_path / "other", intermediate_days=-40)
-    (warning,) = started(expired).expiry.warnings
-    assert warning.startswith("client_tls_cert has an issuer that HAS EXPIRED")
+@pytest.mark.parametrize(("path_length", "warnings"), [(0, 1), (None, 0)])
+def test_an_outdated_direct_issuer_is_named_unless_it_can_be_a_root(
+    tmp_path, path_length, warnings
+):
+    expired = Company(tmp_path / "other", intermediate_days=-40, path_length=path_length)
+    assert len(started(expired).expiry.warnings) == warnings
 
 
 def test_an_expired_self_signed_root_is_named(company: Company) -> None:
