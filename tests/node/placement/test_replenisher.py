@@ -7,6 +7,7 @@ import pytest
 from eraft import features, limits
 from eraft.errors import LogCorrupt
 from eraft.types import NodeAddress
+from tests.node.clients.steering import transfer
 from tests.sim.conditions import Conditions
 from tests.sim.opening import opened, reopened
 
@@ -95,3 +96,17 @@ def test_the_next_leader_goes_on(world):
 def test_no_drain_is_logged_during_an_upgrade(command):
     world = reopened(1, 3, 2, Conditions(), protocol=features.DRAINS - 1)
     assert b"before `eraft upgrade finish`" in world.meta(1, *command.split())
+
+
+def test_a_returning_leader_does_not_count_the_time_in_which_it_has_not_watched(world):
+    first = world.leader(0)
+    world.start(4)
+    world.tick(60)
+    transfer(world, 0, world.others(first, 4)[0])
+    world.crash(4)
+    world.tick(WAIT_TICKS)
+    world.start(4)
+    world.tick(40)
+    transfer(world, 0, first)
+    world.tick(60)
+    assert nodes_of(world) == [1, 2]

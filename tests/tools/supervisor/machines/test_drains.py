@@ -7,6 +7,7 @@ import pytest
 
 from eraft import features
 from eraft.cli.machines.machine_command import run_balance, run_drain, run_remove, run_replace
+from eraft.metaserver.operations import Replicas
 from eraft.tools.failures import CommandFailed
 from tests.tools.supervisor.machines.fake_cluster import Cluster
 
@@ -247,3 +248,12 @@ def test_a_cluster_that_was_made_smaller_does_not_miss_five_metaserver_replicas(
     run(cluster, run_remove, "m5")
     run(cluster, run_remove, "m4")
     assert (len(places(cluster, 0)), cluster.now.groups[0].wanted_replicas) == (3, 0)
+
+
+def test_a_drain_does_not_wait_for_a_replica_that_cannot_join(run):
+    cluster = machines(4)
+    cluster.meta.request(Replicas(1, (4,), ()))
+    cluster.down = {4}
+    cluster._progress = lambda *_: pytest.fail("it waits for a node that is down")
+    run(cluster, run_drain, "m4")
+    assert places(cluster) == ["m1", "m2", "m3"]

@@ -1,0 +1,21 @@
+"""The nodes through which `eraft machine` reaches a cluster."""
+
+from argparse import Namespace
+
+from eraft.cli.flags import cluster_flags
+from eraft.cli.machines.machine_command import access
+from eraft.tools.cluster_client import status_report
+from eraft.tools.supervisor.lifecycle.member_changes import Members
+
+
+def test_a_node_that_is_cut_off_is_asked_after_the_others(monkeypatch):
+    missed = {1: [2, 3], 2: [1], 3: [1]}
+    nodes = [
+        {"node_id": node_id, "table_version": 1, "unconnected": [{"node_id": it} for it in others]}
+        for node_id, others in missed.items()
+    ]
+    table = {"nodes": {str(it): {"admin": f"127.0.0.1:{it}"} for it in missed}}
+    monkeypatch.setattr(cluster_flags, "find_status", lambda _: {"nodes": nodes})
+    monkeypatch.setattr(status_report, "known_table", lambda _: table)
+    monkeypatch.setattr(Members, "wait_led", lambda *_: None)
+    assert [*access(Namespace(timeout_s=60)).nodes.addresses] == [2, 3, 1]
