@@ -278,3 +278,27 @@ def test_the_master_of_two_replicas_is_named_while_the_other_restarts_but_not_fo
         world.tick()
         assert master(client) == old
     world.until(lambda: not world.nodes[old].master_choice.name(), FIVE_S)
+
+
+def test_the_first_event_of_a_node_that_misses_the_master_is_no_guess() -> None:
+    world = opened(mode="standalone")
+    old = agreed(world)
+    late = world.others(old)[0]
+    world.crash(late)
+    world.isolate(late)
+    world.start(late)
+    world.until(lambda: not world.nodes[late].authenticator.behind)
+    subscriber = listening(world, late)
+    world.heal()
+    world.cut_link(late, old)
+    world.until(lambda: bool(subscriber.received))
+    assert decoded(subscriber.received)[2].endswith(b" 10.0.0.%d 6379" % claims(world)[0])
+
+
+def test_a_master_pauses_between_its_repeated_events() -> None:
+    world = opened(groups=3, replicas=1, mode="standalone")
+    old = agreed(world)
+    subscriber = listening(world, old)
+    world.isolate(world.others(old)[0])
+    world.tick(round(2.5 * limits.SENTINEL_REPEAT_S / limits.TICK_S))
+    assert subscriber.received.count(b"+switch-master") == 2
