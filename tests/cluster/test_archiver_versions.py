@@ -48,6 +48,15 @@ def json(connection, *words, json=Connection.json):
 Connection.json = json
 sys.exit(main())
 """
+WITH_AN_EARLIER_NODE = """
+import sys
+from eraft.cli.main import main
+from eraft.tools.cluster_client.admin import Connection
+def json(connection, name, *words, json=Connection.json):
+    return json(connection, "UNKNOWN" if name == "ARCHIVER" else name, *words)
+Connection.json = json
+sys.exit(main())
+"""
 
 
 @pytest.fixture
@@ -119,3 +128,9 @@ def test_a_stopping_archiver_stores_the_last_change_of_users(site: Cluster, tmp_
         client.execute_command("ACL", "SETUSER", "late")
     archiver.stop()
     assert "late" in Archive(open_store(archiver.url)).accounts(now_ms()).users
+
+
+def test_an_archiver_reports_to_a_node_of_an_earlier_release(site: Cluster, tmp_path: Path) -> None:
+    program = [sys.executable, "-P", "-c", WITH_AN_EARLIER_NODE]
+    Archiver(site, tmp_path / "archive", program=program)
+    wait_until(lambda: site.node_status("n1")["archive"], "the node hears of the archive")
