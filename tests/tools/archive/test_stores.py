@@ -211,3 +211,11 @@ def test_the_ca_of_a_store_is_renewed_from_the_config_file(bucket, monkeypatch, 
         with pytest.raises(StoreFailed, match="SSL validation"):
             store.read("log/1")
     assert store.read("log/1") is None
+
+
+def test_a_missing_program_for_the_keys_is_named(bucket, monkeypatch, tmp_path):
+    (tmp_path / "config").write_text("[default]\ncredential_process=./lost-program")
+    monkeypatch.setenv("AWS_CONFIG_FILE", "config")
+    monkeypatch.delenv("AWS_ACCESS_KEY_ID")
+    with pytest.raises(ConfigError, match=r"cannot log in: .*lost-program"):
+        open_store(URL)
