@@ -16,6 +16,7 @@ _QUARANTINE = "see docs/runbooks/quarantine.md for the cause, and how to replace
 NEXT_STEPS = {
     Code.SUSPENDED: _QUARANTINE,
     Code.FORMATTED_AGAIN: "replace it: it has lost its votes and its log, so the others refuse it",
+    Code.REMOVED: "stop it: only a node with an empty directory can join",
     Code.BOOTSTRAP_LIST: "format it with the same --metaserver list as the others, or replace it",
     Code.TLS: "give all nodes certificates from the same CA: tls_cert, tls_key and tls_ca",
     Code.CERTIFICATE: "give it a certificate of this cluster: eraft certs",

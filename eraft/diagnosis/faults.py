@@ -19,6 +19,7 @@ class Code(StrEnum):
     SUSPENDED = "suspended"
     """A replica is quarantined until its node restarts."""
     FORMATTED_AGAIN = "formatted-again"
+    REMOVED = "removed"
     BOOTSTRAP_LIST = "bootstrap-list"
     TLS = "tls"
     CERTIFICATE = "certificate"

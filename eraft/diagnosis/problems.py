@@ -31,6 +31,11 @@ CUT_OFF = ("cut off",)
 ALL_SERVED = "Everything is served"
 
 _ONLY_READ = "can only be read"
+_DANGERS = {
+    1: "If that machine's disk is lost, the data is lost.",
+    2: "A stop or restart of either machine causes an outage.",
+}
+"""By the number of a group's replicas."""
 _MORE_MACHINES = "No other machine is up to take replicas. Start one, or add one."
 
 ELECTION_S = 5.0
@@ -154,6 +159,10 @@ class Problem:
 
 def find(state: State) -> list[Problem]:
     """Return all problems, the worst first."""
+    if _is_removed(state):  # all else that it sees is out of date
+        what = f"Node {state.node_id}, which shows this page, was removed from the cluster."
+        todo = sentence(advice.NEXT_STEPS[Code.REMOVED])
+        return [Problem(Level.RISK, what, todo=todo, key=("removed",), elsewhere=True)]
     # An operator has drained a machine in order to switch it off.
     off = {it for it, node in state.nodes.items() if node.drained and not node.up} - _used(state)
     silent = {node_id for node_id, node in state.nodes.items() if not node.up} - off
@@ -180,6 +189,8 @@ def find(state: State) -> list[Problem]:
 
 def headline(state: State, problems: Sequence[Problem]) -> str:
     """Say whether everything is served, in a few words."""
+    if _is_removed(state):
+        return "This node was removed from the cluster"
     if not (state.opened or state.hosted):
         return "The cluster is not open yet"
     for level, some, every in (
@@ -197,6 +208,11 @@ def headline(state: State, problems: Sequence[Problem]) -> str:
             alone = any(problem.key == CUT_OFF for problem in problems)
             return f"{said}, as far as node {state.node_id} sees" if alone else said
     return ALL_SERVED
+
+
+def _is_removed(state: State) -> bool:
+    """Return whether another node has told the observer that it is no longer in the cluster."""
+    return any(code_of(it.refusal) is Code.REMOVED for it in state.nodes.values())
 
 
 def _of_databases(state: State, problems: Sequence[Problem], level: Level) -> str:
@@ -462,7 +478,7 @@ def _drained(state: State) -> Iterator[Problem]:
         nodes = {it: node for it, node in state.nodes.items() if node.machine == name}
         if used & {*nodes}:
             what = f"Machine {name} is drained, but groups still use it."
-            step = "If no drain is running, finish it", f"eraft machine drain {name}"
+            step = "If its drain or removal was interrupted, run that command again.", ""
         elif any(it.up for it in nodes.values()):
             what = f"Machine {name} is drained."
             serves = any(it.up and not (it.damaged or it.refusal) for it in nodes.values())
@@ -475,19 +491,25 @@ def _drained(state: State) -> Iterator[Problem]:
 
 
 def _lacking(state: State) -> Iterator[Problem]:
-    """Yield the groups that drains have left with fewer replicas."""
-    counts = {
-        gid: (len(it.voters), it.wanted_replicas)
-        for gid, it in state.groups.items()
-        if not it.changing and len(it.voters) < it.wanted_replicas
-    }
-    for clause in advice.fewer_replicas(counts):
+    """Yield the groups that drains or removals have left with fewer replicas.
+
+    That is a risk if no further machine may stop. But after a removal, the cluster may just be
+    meant to be so small.
+    """
+    is_temporary = any(it.drained for it in state.nodes.values())
+    alike: dict[tuple[int, int], list[int]] = {}
+    for gid, group in sorted(state.groups.items()):
+        if not group.changing and len(group.voters) < group.wanted_replicas:
+            alike.setdefault((len(group.voters), group.wanted_replicas), []).append(gid)
+    for (count, wanted), gids in alike.items():
+        (clause,) = advice.fewer_replicas(dict.fromkeys(gids, (count, wanted)))
         yield Problem(
-            Level.NOTE,
+            Level.RISK if is_temporary and count in _DANGERS else Level.NOTE,
             sentence(clause),
+            _DANGERS.get(count, ""),
             "eraft restores the number once a machine that is not drained has room.",
-            key=("lacking", clause),
-            shown=Shown.ON_REQUEST,
+            past=f"{capital(named_groups(gids))} had fewer replicas",
+            key=("lacking", count, wanted),
         )
 
 
@@ -550,12 +572,13 @@ def _at_stake(state: State, kind: str, places: Mapping[int, str]) -> Iterator[Pr
         if not (group.changing or (kind == "machine" and is_told)):
             for name in group.vital[kind] if group.vital else advice.vital(voters, places):
                 stopped.setdefault(name, []).append(gid)
-    # A machine that has no replicas yet is about to get its share, and one that is off is no help.
+    # A machine that has no replicas yet is about to get its share, but one that is off or
+    # drained is no help.
     used = _used(state)
     places = {
         it: name
         for it, name in places.items()
-        if it in used or (kind == "zone" and state.nodes[it].up)
+        if not state.nodes[it].drained and (it in used or (kind == "zone" and state.nodes[it].up))
     }
     for name, gids in sorted(stopped.items()):
         what = f"The loss of {kind} {name} would stop {named_groups(gids)}."

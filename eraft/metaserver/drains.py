@@ -15,14 +15,18 @@ from eraft.metaserver.table import ConfigTable
 
 def drain(table: ConfigTable, machine: str) -> Outcome:
     """Record that a machine is to have no replicas. This moves none of them."""
-    if all(node.machine != machine for node in table.nodes.values()):
-        return table, f"no node is on machine {machine}"
-    return next_version(table, drained=tuple(sorted({*table.drained, machine})))
+    return _with_drained(table, machine, {*table.drained, machine})
 
 
 def undrain(table: ConfigTable, machine: str) -> Outcome:
     """Let a machine have replicas again."""
-    return next_version(table, drained=tuple(it for it in table.drained if it != machine))
+    return _with_drained(table, machine, {*table.drained} - {machine})
+
+
+def _with_drained(table: ConfigTable, named: str, drained: set[str]) -> Outcome:
+    if all(node.machine != named for node in table.nodes.values()):
+        return table, f"no node is on machine {named}"
+    return next_version(table, drained=tuple(sorted(drained)))
 
 
 def replenish(table: ConfigTable, request: Replenish) -> Outcome:

@@ -223,19 +223,40 @@ def test_balance_is_advised_only_once_a_drained_machine_is_back(node_ids, has_zo
     assert "balance" not in str(problems.find(down(state, *node_ids)))
 
 
-def test_a_drained_machine_that_is_off_is_no_alarm() -> None:
-    found = problems.find(down(drained(HEALTHY, 3), 3))
-    assert {it.level for it in found} == {Level.NOTE}
-    assert [it.what for it in found[:2]] == [
-        "Machine m3 is drained, and does not answer.",
-        "The metaserver and groups 1 and 2 have 2 replicas instead of 3.",
+def test_the_alarm_after_a_drain_is_that_of_two_replicas_and_not_that_of_a_silent_node() -> None:
+    assert [(it.level, it.what) for it in shown(down(drained(HEALTHY, 3), 3))] == [
+        (Level.RISK, "The metaserver and groups 1 and 2 have 2 replicas instead of 3."),
+        (Level.NOTE, "Machine m3 is drained, and does not answer."),
     ]
+
+
+def test_a_single_copy_after_removals_is_shown_but_no_alarm() -> None:
+    state = replace(drained(HEALTHY, 2, 3), nodes={1: HEALTHY.nodes[1]})
+    (found,) = shown(state)
+    assert (found.level, found.why) == (
+        Level.NOTE,
+        "If that machine's disk is lost, the data is lost.",
+    )
+
+
+def test_no_alarm_advises_to_undo_a_drain_for_the_zones() -> None:
+    nodes = {it: NodeState(f"m{it}", zone=f"z{it}") for it in HEALTHY.nodes}
+    found = shown(drained(replace(HEALTHY, nodes=nodes), 3))
+    assert [it.what for it in found if it.command] == ["Machine m3 is drained."]
+
+
+def test_a_removed_node_reports_that_and_no_outage() -> None:
+    refusal = Fault("refuses this one: 'node 1 was removed from the cluster'", Code.REMOVED)
+    state = down(without_leader(HEALTHY, 0, 1, 2), 2, 3, refusal=refusal)
+    headline, problem = told(state).splitlines()
+    assert headline == "This node was removed from the cluster"
+    assert "Stop it" in problem
 
 
 def test_an_unfinished_drain_is_named_and_its_machine_is_still_missed() -> None:
     text = told(down(replace(drained(HEALTHY, 3), groups=HEALTHY.groups), 3))
     assert "Node 3 on m3 cannot be reached." in text
-    assert "finish it eraft machine drain m3" in text
+    assert "run that command again" in text
 
 
 def test_shared_replicas_are_not_to_be_spread_to_a_machine_that_is_off() -> None:

@@ -82,7 +82,7 @@ def test_a_replica_returns_to_a_free_machine_while_the_group_is_sound(meta, soun
 
 
 def test_a_machine_is_drained_until_it_is_undrained_or_has_no_node(meta):
-    assert order(meta, "DRAIN m9") == "no node is on machine m9"
+    assert order(meta, "DRAIN m9") == order(meta, "UNDRAIN m9") == "no node is on machine m9"
     for command in ("DRAIN m5", "DRAIN m4", "DRAIN m4", "DRAIN m1"):
         order(meta, command)
     assert meta.table.drained == ("m1", "m3", "m4", "m5")

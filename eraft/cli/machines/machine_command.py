@@ -144,9 +144,10 @@ def machine_rows(report: status_report.Status) -> list[dict[str, Any]]:
     groups = report["groups"]
     leads = Counter(map(status_report.leader_of, groups))
     silent = Counter(node_id for group in groups for node_id in group["down"])
+    members = [node for node in report["nodes"] if not node.get("removed")]
     rows = []
-    for name in sorted({node.get("machine", "") for node in report["nodes"]}):
-        nodes = [node for node in report["nodes"] if node.get("machine", "") == name]
+    for name in sorted({node.get("machine", "") for node in members}):
+        nodes = [node for node in members if node.get("machine", "") == name]
         ids = [node["node_id"] for node in nodes]
         rows.append(
             {

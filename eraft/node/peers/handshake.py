@@ -196,7 +196,7 @@ def _rejection(hello: Hello, table: ConfigTable) -> str:
     """Return why the config table does not admit that node, "" if it does."""
     node_id = hello.node_id
     if node_id in table.removed_nodes:
-        return Fault(f"node {node_id} was removed from the cluster")
+        return Fault(f"node {node_id} was removed from the cluster", Code.REMOVED)
     known = table.nodes.get(node_id)
     if known is not None and known.store_id and known.store_id != hello.store_id:
         return Fault(

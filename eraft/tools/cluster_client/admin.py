@@ -63,6 +63,13 @@ class Unsupported(Refused):
     """The node runs a release that lacks the command."""
 
 
+_WRONG_DATES = {
+    9: "its certificate is not valid yet: check the clocks",
+    10: "its certificate or an issuer has expired: renew it, and do not restart the node before",
+}
+"""By OpenSSL's code for a failed verification."""
+
+
 class Unanswered(Refused):
     """The metaserver has not answered the node, as in an election: the outcome is unknown."""
 
@@ -110,6 +117,7 @@ class Connection:
             why = f"TLS failed: {_why(error)} (--tls-ca or ERAFT_TLS_CA turns TLS on)"
             if isinstance(error, ssl.SSLCertVerificationError):
                 why = f"its certificate does not match this address or --tls-ca: {_why(error)}"
+                why = _WRONG_DATES.get(error.verify_code, why)
             raise Unreachable(f"{self.where}: {why}") from error
 
     def _log_in(self) -> None:

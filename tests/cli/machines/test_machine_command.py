@@ -3,7 +3,7 @@
 from argparse import Namespace
 
 from eraft.cli.flags import cluster_flags
-from eraft.cli.machines.machine_command import access
+from eraft.cli.machines.machine_command import access, machine_rows
 from eraft.tools.cluster_client import status_report
 from eraft.tools.supervisor.lifecycle.member_changes import Members
 
@@ -19,3 +19,8 @@ def test_a_node_that_is_cut_off_is_asked_after_the_others(monkeypatch):
     monkeypatch.setattr(status_report, "known_table", lambda _: table)
     monkeypatch.setattr(Members, "wait_led", lambda *_: None)
     assert [*access(Namespace(timeout_s=60)).nodes.addresses] == [2, 3, 1]
+
+
+def test_the_list_has_no_removed_machine_though_its_node_was_asked():
+    nodes = [{"node_id": 1, "machine": "m1", "removed": True}, {"node_id": 2, "machine": "m2"}]
+    assert [it["machine"] for it in machine_rows({"nodes": nodes, "groups": []})] == ["m2"]

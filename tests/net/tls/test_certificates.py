@@ -320,6 +320,16 @@ async def test_an_operator_learns_that_a_certificate_names_another_address(certs
             await asyncio.to_thread(admin.Connection, where, login=login)
 
 
+@pytest.mark.slow
+async def test_an_operator_learns_that_a_certificate_has_expired(certs: Path) -> None:
+    login = Credentials("", b"", context(certs, "right"))
+    expired = context(certs, "late", ssl.Purpose.CLIENT_AUTH)
+    async with await asyncio.start_server(lambda *_: None, "127.0.0.1", 0, ssl=expired) as listener:
+        where = f"127.0.0.1:{listener.sockets[0].getsockname()[1]}"
+        with pytest.raises(admin.Unreachable, match="has expired: renew it, and do not restart"):
+            await asyncio.to_thread(admin.Connection, where, login=login)
+
+
 def test_an_operator_who_forgets_the_key_is_told_so(certs: Path) -> None:
     with pytest.raises(ConfigError, match="give --tls-key too"):
         credentials.context(str(certs / "ca.crt"), str(certs / "right" / "it.crt"), "")
