@@ -28,6 +28,7 @@ MECHANISMS = {
     "test_small_keys.py",
     "test_a_front_leaves_the_histograms_of_metrics_to_the_leader",
     "test_a_mixed_pipeline_takes_one_entry",
+    "test_a_note_and_its_receipt_are_one_entry",
     "test_a_receipt_shares_its_entry_with_the_next_pop",
     "test_a_script_that_only_reads_is_not_logged",
     "test_it_skips_dispatch_and_counts_its_receivers",
