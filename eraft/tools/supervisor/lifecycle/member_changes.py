@@ -274,6 +274,8 @@ class Members:
 
     def forget(self, node_id: int) -> None:
         """Remove a node from the config table, if it is still there."""
+        if len(self.nodes.addresses) > 1:  # a removed node reaches the metaserver no more
+            self.nodes.addresses.pop(node_id, None)
         if str(node_id) in self.table()["nodes"]:
             self.ask("FORGET", node_id)
             self.say(f"node {node_id} was removed from the config table; its id is never reused")

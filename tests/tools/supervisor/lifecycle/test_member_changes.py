@@ -37,6 +37,14 @@ def test_a_group_keeps_its_quorum(cluster: Cluster) -> None:
     cluster.check(1, 4, 3)
 
 
+def test_a_removed_node_is_not_asked_again(cluster: Cluster) -> None:
+    cluster.start("f", 2)
+    cluster.nodes.addresses = {6: "10.0.0.6:1", 7: "10.0.0.7:1", 1: "10.0.0.1:1"}
+    cluster.forget(6)
+    cluster.forget(7)
+    assert cluster.nodes.addresses == {1: "10.0.0.1:1"}
+
+
 def test_a_node_gets_one_replica_of_a_group(cluster: Cluster) -> None:
     with pytest.raises(CommandFailed, match="node 2 already has a replica of group 1"):
         cluster.check(1, 2, 1)
