@@ -26,7 +26,7 @@ LIBRARY = Library(
 )
 WITHOUT_ACKS = replace(
     LIBRARY,
-    edits={**LIBRARY.edits, ", acks=True": ""},
+    edits={**LIBRARY.edits, ", acks=True": "", "storage_class=Storage, ": ""},
     recovered=(),
 )
-"""With huey's default, in which a consumer pops a task and keeps no copy."""
+"""With huey's defaults, in which consumers and the scheduler take tasks and keep no copy."""
