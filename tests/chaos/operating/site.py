@@ -12,6 +12,7 @@ from typing import Self
 
 from eraft.tools.cluster_client import status_report
 from eraft.tools.cluster_client.status_report import Status
+from eraft.tools.supervisor.lifecycle import processes
 from eraft.tools.supervisor.machines.up_settings import OFFSETS, PORT
 from tests.chaos import namespaces
 from tests.chaos.namespaces import Network
@@ -35,11 +36,21 @@ class Program:
         return self.process is not None and self.process.poll() is None
 
     def end(self, number: signal.Signals) -> None:
-        """Send a signal, and wait for the end. SIGKILL also reaches the children."""
+        """Send a signal, and wait for the end. SIGKILL also ends the nodes of a machine."""
         if self.is_running:
-            (os.killpg if number == signal.SIGKILL else os.kill)(self.process.pid, number)
+            nodes = _children(self.process.pid) if number == signal.SIGKILL else []
+            for pid in nodes:
+                processes.send(pid, signal.SIGKILL)
+            self.process.send_signal(number)
             self.process.wait(WAIT_S)
+            assert all(processes.wait_gone(pid, WAIT_S) for pid in nodes)
         self.process = None
+
+
+def _children(pid: int) -> list[int]:
+    """Stop a process, so that it starts no further ones, and return its children."""
+    os.kill(pid, signal.SIGSTOP)
+    return [*map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())]
 
 
 @dataclass(kw_only=True)
