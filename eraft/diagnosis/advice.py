@@ -72,6 +72,13 @@ class NodeState(NamedTuple):
     """The nodes that are connected to it, although it gave no answer."""
     shortcomings: tuple[tuple[str, str], ...] = ()
     """The ways in which the others cannot rely on it although it runs, each with the next step."""
+    removed: bool = False
+    """Whether it is no longer in the cluster, and only answers because it was asked by name."""
+
+    @property
+    def serves(self) -> bool:
+        """Whether it could take replicas, if it is not drained."""
+        return self.up and not (self.damaged or self.refusal or self.removed)
 
     def lacks(self, gid: int) -> bool:
         """Whether its replica of a group takes no part now."""

@@ -137,6 +137,7 @@ def node_state(node: Status) -> NodeState:
         drained=node.get("drained", False),
         error=node.get("error", ""),
         reached_by=tuple(node.get("connected_to", ())),
+        removed=node.get("removed", False),
     )
 
 

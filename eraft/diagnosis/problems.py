@@ -481,7 +481,7 @@ def _drained(state: State) -> Iterator[Problem]:
             step = "If its drain or removal was interrupted, run that command again.", ""
         elif any(it.up for it in nodes.values()):
             what = f"Machine {name} is drained."
-            serves = any(it.up and not (it.damaged or it.refusal) for it in nodes.values())
+            serves = any(it.serves for it in nodes.values())
             step = ("To give it replicas again", advice.BALANCE) if serves else ("", "")
         else:
             what = f"Machine {name} is drained, and does not answer."
@@ -519,9 +519,10 @@ def _badly_placed(state: State) -> Iterator[Problem]:
     stable = {gid: it for gid, it in sorted(state.groups.items()) if not it.changing}
     shared = {gid: advice.shared_machines(it.voters, machines) for gid, it in stable.items()}
     crowded = [gid for gid in stable if shared[gid]]
-    alone = [gid for gid, it in stable.items() if len(it.voters) == 1 and len(machines) > 2]
+    single = [gid for gid, it in stable.items() if len(it.voters) == 1 and len(machines) > 2]
+    alone = [gid for gid in single if stable[gid].wanted_replicas <= 1]  # `_lacking` has the others
     names = {*machines.values()} - {""}
-    running = {it: name for it, name in machines.items() if state.nodes[it].up}
+    running = {it: name for it, name in machines.items() if state.nodes[it].serves}
     if crowded:
         name = capital(named_groups(crowded))
         where = listed("machine", {it for gid in crowded for it in shared[gid]})
@@ -578,7 +579,8 @@ def _at_stake(state: State, kind: str, places: Mapping[int, str]) -> Iterator[Pr
     places = {
         it: name
         for it, name in places.items()
-        if not state.nodes[it].drained and (it in used or (kind == "zone" and state.nodes[it].up))
+        if not state.nodes[it].drained
+        and (it in used or (kind == "zone" and state.nodes[it].serves))
     }
     for name, gids in sorted(stopped.items()):
         what = f"The loss of {kind} {name} would stop {named_groups(gids)}."

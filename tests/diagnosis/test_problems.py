@@ -276,3 +276,10 @@ def test_balance_is_not_advised_for_a_drained_machine_that_could_take_no_replica
         HEALTHY, nodes={**HEALTHY.nodes, 4: NodeState("m4", damaged=True, drained=True)}
     )
     assert "balance" not in told(state)
+
+
+def test_a_removed_node_that_still_answers_is_no_room_for_replicas() -> None:
+    nodes = {**HEALTHY.nodes, 2: NodeState("m2", up=False), 3: NodeState("m3", removed=True)}
+    groups = {gid: it._replace(voters=(1,)) for gid, it in HEALTHY.groups.items()}
+    text = told(replace(HEALTHY, nodes=nodes, groups=groups))
+    assert "a single replica" in text and "balance" not in text
