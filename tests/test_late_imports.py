@@ -18,7 +18,6 @@ AT_THE_START = {
     ("net/ports/advertised.py", "is_certified"),  # the certificates have loaded that package
     ("net/server.py", "_start"),
     ("tools/archive/stores/__init__.py", "_bucket"),
-    ("tools/cluster_client/credentials.py", "_renew_tls"),  # the first renewal is at the start
     ("tools/dev/image.py", "with_command"),
     ("tools/dev/redis_data.py", "find"),
     ("tools/supervisor/local_cluster/cluster_start.py", "new_cluster_id"),

@@ -127,7 +127,9 @@ def hosts_of(cluster: Cluster, victim: str) -> dict[str, str]:
 
 @pytest.mark.system
 @pytest.mark.parametrize("name", [*DOWNLOADING, "locks", "tests"])
-def test_the_first_example_works_on_one_node(name: str, eraft_url: str, tmp_path: Path) -> None:
+def test_the_first_example_works_on_one_node(name, eraft_url, tmp_path: Path, monkeypatch) -> None:
+    # Otherwise the guide's pytest would delete the gigabytes that earlier runs have left.
+    monkeypatch.setenv("PYTEST_DEBUG_TEMPROOT", str(tmp_path))
     text, _, _ = read(name).partition(PRODUCTION)
     hosts = {"127.0.0.1": eraft_url.removeprefix("redis://")}
     with Guide(text, tmp_path, hosts, installed(name, tmp_path)) as guide:

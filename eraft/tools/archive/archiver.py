@@ -16,11 +16,13 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from math import inf
 from typing import Final, TypeVar
 
 from eraft import __version__, features, limits
 from eraft.errors import ConfigError, EraftError, TooOld
+from eraft.net.tls.tls_files import check_dates
 from eraft.node.replica.snapshots.rate import Rate
 from eraft.node.table import catalog
 from eraft.tools import times
@@ -128,7 +130,8 @@ class Archiver:
         self._recorder.on_table(self._table)
         self._on_stored(last, sha256)
         self._repeat("look for missing objects", self._scrub, _SCRUB_S)
-        self._repeat("renew the login to the nodes", credentials.mine.renew, _TICK_S)
+        renew = partial(credentials.mine.renew, check_dates)
+        self._repeat("renew the login to the nodes", renew, _TICK_S)
         self._keep_running(self._supervise)
 
     def record(self) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import ssl
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -34,26 +35,27 @@ class Credentials:
         """Load the TLS files."""
         self.context, self.tls_files = context(ca_file, cert, key), (ca_file, cert, key)
 
-    def renew(self) -> None:
-        """Read the files again that have changed. After a ConfigError, their old contents stay."""
+    def renew(self, check_dates: Callable[[Path, Path], None]) -> None:
+        """Read the files again that have changed. After a ConfigError, their old contents stay.
+
+        `check_dates` is that of `net.tls.tls_files`, which is too slow to import for each command.
+        """
         password_file = self.from_file.file if self.from_file else ""
         try:
-            self._renew_tls()
+            self._renew_tls(check_dates)
         finally:  # a password does not wait for a certificate's first date
             self._renew_password(password_file)
         files = filter(None, (*self.tls_files, password_file))
         if missing := [it for it in files if not os.path.exists(it)]:
             raise ConfigError(f"{missing[0]} is missing")
 
-    def _renew_tls(self) -> None:
+    def _renew_tls(self, check_dates: Callable[[Path, Path], None]) -> None:
         ca_file, cert, _ = self.tls_files
         contents = _contents_of(*self.tls_files)
         if contents == self._tls_contents or ca_file not in contents:
             return
         renewed = context(*self.tls_files)
         if cert:
-            from eraft.net.tls.tls_files import check_dates  # slow to import
-
             check_dates(Path(cert), Path(ca_file))
         self.context = renewed
         self._tls_contents = contents

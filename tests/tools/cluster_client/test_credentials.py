@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from eraft.errors import ConfigError
+from eraft.net.tls.tls_files import check_dates
 from eraft.tools.certificates import ca
 from eraft.tools.cluster_client.credentials import Credentials
 
@@ -18,13 +19,13 @@ def login(tmp_path):
     login = Credentials()
     login.read_tls(*(str(tmp_path / it) for it in ("ca.crt", "local.crt", "local.key")))
     login.read(str(tmp_path / "password"))
-    login.renew()
+    login.renew(check_dates)
     return login
 
 
 def test_a_new_password_is_read(login, tmp_path):
     (tmp_path / "password").write_text("the second")
-    login.renew()
+    login.renew(check_dates)
     assert login.password == b"the second"
 
 
@@ -33,10 +34,10 @@ def test_a_new_certificate_of_the_same_ca_is_read_once_it_is_whole(login, tmp_pa
     (tmp_path / "local.key").write_text("")
     for _ in range(2):  # the archiver logs only a fault that lasts
         with pytest.raises(ConfigError, match=r"local\.key"):
-            login.renew()
+            login.renew(check_dates)
     assert login.context is before
     ca.read(tmp_path, "shop").issue("local", ["127.0.0.1"], 30)
-    login.renew()
+    login.renew(check_dates)
     assert login.context is not before
 
 
@@ -59,11 +60,11 @@ def test_a_new_certificate_waits_for_its_first_date_and_a_password_does_not(
     issue_in(1, tmp_path, monkeypatch)
     (tmp_path / "password").write_text("the second")
     with pytest.raises(ConfigError, match=r"local\.crt: it is not valid before 20"):
-        login.renew()
+        login.renew(check_dates)
     assert (login.context, login.password) == (before, b"the second")
     later_s = time.time() + 2 * 86400
     monkeypatch.setattr(time, "time", lambda: later_s)
-    login.renew()
+    login.renew(check_dates)
     assert login.context is not before
 
 
@@ -71,5 +72,5 @@ def test_an_expired_certificate_does_not_replace_a_working_one(login, tmp_path, 
     before = login.context
     issue_in(-40, tmp_path, monkeypatch)
     with pytest.raises(ConfigError, match=r"local\.crt: it has expired"):
-        login.renew()
+        login.renew(check_dates)
     assert login.context is before

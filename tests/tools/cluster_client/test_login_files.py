@@ -3,6 +3,7 @@
 import pytest
 
 from eraft.errors import ConfigError
+from eraft.net.tls.tls_files import check_dates
 from eraft.tools.cluster_client.credentials import Credentials
 from eraft.tools.settings import environment
 
@@ -14,7 +15,7 @@ def test_a_missing_password_file_is_named_and_the_old_password_stays(tmp_path):
     login.read(str(file))
     file.unlink()
     with pytest.raises(ConfigError, match="password is missing"):
-        login.renew()
+        login.renew(check_dates)
     assert login.password == b"old"
 
 
