@@ -185,7 +185,8 @@ cdef bytes _get_field(Key key, bytes name, bytes field):
     cdef Bulk[3] args
     cdef Py_ssize_t reply_bytes = key.reply_bytes
     cdef bint answers = key.answers
-    args[0] = bulk_of(b"HGET")
+    args[0] = bulk_of(b"HGET\0\0\0\0")  # `find_command` reads 8 bytes of any name
+    args[0].size = 4
     args[1] = bulk_of(name)
     args[2] = bulk_of(field)
     key.move(&args[1])
