@@ -126,7 +126,8 @@ def test_large_jobs_behind_small_ones_are_shown_and_requeued(site: Site) -> None
     for job in jobs:
         site.set_aside(b"large", job)
     site.wait_for("large", len(jobs))
-    shown = json.loads(site.queues("show", "large", "--state", "dead", "--json").stdout)
+    show = "show", "large", "--state", "dead", "--json"
+    shown = json.loads(wait_until(lambda: site.queues(*show).stdout, "a leader shows the jobs"))
     assert [it["size_bytes"] for it in shown["jobs"]] == [len(it) for it in jobs]
     assert site.queues("requeue", "large").stdout == "requeued 19 jobs\n"
     assert all(site.client.rpop("large") == it for it in jobs)
