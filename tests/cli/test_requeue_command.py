@@ -11,8 +11,10 @@ from collections.abc import Iterator
 import pytest
 from redis import Redis
 
+from eraft.cli.main import main
+from eraft.cli.queues import lookup
 from eraft.shardkv.tickets import dead_lists
-from eraft.tools.cluster_client.admin import encode
+from eraft.tools.cluster_client.admin import ask, encode
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
 from tests.cluster.nodes import Cluster, running
 from tests.jobs.dead import set_aside
@@ -126,8 +128,7 @@ def test_large_jobs_behind_small_ones_are_shown_and_requeued(site: Site) -> None
     for job in jobs:
         site.set_aside(b"large", job)
     site.wait_for("large", len(jobs))
-    show = "show", "large", "--state", "dead", "--json"
-    shown = json.loads(wait_until(lambda: site.queues(*show).stdout, "a leader shows the jobs"))
+    shown = json.loads(site.queues("show", "large", "--state", "dead", "--json").stdout)
     assert [it["size_bytes"] for it in shown["jobs"]] == [len(it) for it in jobs]
     assert site.queues("requeue", "large").stdout == "requeued 19 jobs\n"
     assert all(site.client.rpop("large") == it for it in jobs)
@@ -147,3 +148,19 @@ def test_the_death_of_the_leader_during_a_requeue_loses_and_doubles_no_job(site:
     site.cluster.repair()
     with site.connect("n1") as client:
         assert client.lrange("many", 0, -1) == jobs[::-1]
+
+
+def test_jobs_are_shown_although_the_report_names_a_former_leader(
+    site: Site, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    site.set_aside(b"handed-over", b"job")
+    former = site.wait_for("handed-over", 1)
+    former["node_id"] = former["node_id"] % len(site.cluster.names()) + 1
+    address = site.cluster.node(f"n{former['node_id']}")["admin"]
+    wait_until(lambda: "handed-over" in str(ask(address, "STATUS", "USAGE")), "it knows the queue")
+    outdated, chosen = [former], lookup.chosen
+    monkeypatch.setattr(lookup, "chosen", lambda *it: outdated.pop() if outdated else chosen(*it))
+    words = "queues", "show", "handed-over", "--state", "dead", "--json"
+    assert main([*words, "--dir", str(site.cluster.directory)]) == 0
+    assert len(json.loads(capsys.readouterr().out)["jobs"]) == 1
+    assert site.queues("requeue", "handed-over").returncode == 0

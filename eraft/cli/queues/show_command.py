@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Iterator
+from functools import partial
 from itertools import islice
 
 import orjson
@@ -14,18 +15,20 @@ from eraft.cli.flags.cluster_flags import named_nodes
 from eraft.cli.queues import lookup
 from eraft.databases import STANDALONE
 from eraft.tools.cluster_client import admin
+from eraft.tools.cluster_client.elections import through_elections
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.cluster_client.status_report import Status
 from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal import progress_line
 
 
+class _LeaderChanged(CommandFailed):
+    """The node that has reported a queue no longer leads its group."""
+
+
 def run(args: argparse.Namespace) -> int:
-    nodes = named_nodes(args)
-    if (queue := lookup.chosen(nodes, args)) is None:
-        raise CommandFailed(f"{lookup.not_known(args)}, or name its key with `eraft queues watch`")
-    search = _Search(nodes, queue, args)
-    jobs = list(islice(search.jobs(), args.limit))
+    attempt = partial(_find_jobs, named_nodes(args), args)
+    search, jobs = through_elections(attempt, retried=_LeaderChanged)
     progress_line.clear()
     if args.json:
         fields = {
@@ -45,6 +48,18 @@ def run(args: argparse.Namespace) -> int:
     if search.omits_dead:
         print("you may not read the keys of its dead jobs", file=sys.stderr)
     return int(search.is_outrun or search.is_partial or search.omits_dead)
+
+
+def _find_jobs(nodes: Nodes, args: argparse.Namespace) -> tuple[_Search, list[Status]]:
+    if (queue := lookup.chosen(nodes, args)) is None:
+        raise CommandFailed(f"{lookup.not_known(args)}, or name its key with `eraft queues watch`")
+    search = _Search(nodes, queue, args)
+    try:
+        return search, list(islice(search.jobs(), args.limit))
+    except admin.Refused as error:
+        if str(error).startswith(("MOVED", "CLUSTERDOWN")):
+            raise _LeaderChanged(f"the group of the queue has no steady leader: {error}") from error
+        raise
 
 
 def _line(job: Status) -> str:
