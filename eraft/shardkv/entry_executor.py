@@ -145,18 +145,18 @@ class EntryExecutor:
 
     def execute_fast_path(
         self, index: int, entries: bytes, replies: list[Any] | None, work_bytes: int
-    ) -> tuple[int, int, int]:
+    ) -> tuple[int, int, int, int]:
         """Execute entries as long as their commands have compiled handlers.
 
         `entries` are those from `index` on, as `EntryLog.slice` returns them. Return the index
-        after the last one that is done, the size of those that are, and the clock. If the next one
-        has begun, `execute` goes on with it, and the rows are `partial`.
+        after the last one that is done, the size of those that are, the digest behind them, and the
+        clock. If the next one has begun, `execute` goes on with it, and the rows are `partial`.
         """
         entry = self._entry
         if entry.index:
             entry = self._entry = self._new_entry(0, b"")
         self.not_owned = None
-        index, size_bytes, self.clock_ms, expiry_ms = apply.apply_entries(
+        index, size_bytes, digest, self.clock_ms, expiry_ms = apply.apply_entries(
             self.rows, entry, index, entries, self.clock_ms, replies, work_bytes
         )
         if expiry_ms:
@@ -168,7 +168,7 @@ class EntryExecutor:
             if is_between_commands and (self.rows.signalled or self.rows.noted):
                 self._serve()
             self.rows.torn = entry.steps is not None
-        return index, size_bytes, self.clock_ms
+        return index, size_bytes, digest, self.clock_ms
 
     def begin(self, index: int, payload: bytes) -> None:
         """Begin the entry at `index`; call `execute` until the entry is done."""

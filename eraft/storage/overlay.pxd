@@ -28,7 +28,7 @@ cdef class Overlay(RowState):
     @cython.locals(taken_bytes=int64_t)
     cpdef on_page(self, key, first_number)
 
-    cpdef set_applied(self, index, term, clock_ms)
+    cpdef set_applied(self, index, term, clock_ms, digest=*)
     cpdef bint exceeds(self, Py_ssize_t count, int64_t size_bytes) except -1
 
     @cython.locals(paged=bint)

@@ -127,9 +127,14 @@ class Overlay(RowState):
         taken_bytes = self.shadows.note(self.rows, key, self.rows[key], first_number)
         self.size_hint -= taken_bytes
 
-    def set_applied(self, index: int, term: int, clock_ms: int) -> None:
-        """Set how far the replica has applied; the host does this after each range."""
-        self.rows[self._applied_key] = layout.encode_applied(index, term, clock_ms, self.digest)
+    def set_applied(self, index: int, term: int, clock_ms: int, digest: int | None = None) -> None:
+        """Set how far the replica has applied; the host does this after each range.
+
+        Pass the `digest` behind that entry if the next one may have begun.
+        """
+        if digest is None:
+            digest = self.digest
+        self.rows[self._applied_key] = layout.encode_applied(index, term, clock_ms, digest)
 
     def exceeds(self, count: int, size_bytes: int) -> bool:
         """Return whether the rows that need an atomic batch have reached one of these bounds."""

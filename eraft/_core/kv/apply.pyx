@@ -119,6 +119,7 @@ def apply_entries(
     cdef uint64_t ts_ms
     cdef Header header
     cdef Key key = Key.__new__(Key, rows, entry.served)
+    cdef uint32_t digest = key._digest
     key.answers = replies is not None
     key.reply_bytes, key.tag, key.tickets = entry.left_bytes, entry.tag, entry.tickets
     while end - pos >= <Py_ssize_t>sizeof(Header) and work_bytes > 0 and not key.fetched:
@@ -151,8 +152,9 @@ def apply_entries(
         work_bytes -= key.work_bytes - done_bytes + <Py_ssize_t>header.size
         pos = stop
         index += 1
+        digest = key._digest
     key.save()
-    return index, pos - start, clock_ms, key.earliest_ms
+    return index, pos - start, digest, clock_ms, key.earliest_ms
 
 
 cdef object _malformed(Py_ssize_t offset):

@@ -65,6 +65,7 @@ class Rows(Protocol):
     """
 
     data_prefix: bytes
+    digest: int
     key_index: KeyIndex
     has_pages: bool
     importing: bool
@@ -171,7 +172,7 @@ def apply_entries(
     clock_ms: int,
     replies: list[Reply] | None,
     work_bytes: int,
-) -> tuple[int, int, int, int]:
+) -> tuple[int, int, int, int, int]:
     """Apply entries, up to the first that needs a declared function.
 
     The effect is that of `apply_fast_path` for one after the other.
@@ -186,10 +187,12 @@ def apply_entries(
         work_bytes: The work after which to stop; the size of a payload counts too.
 
     Returns:
-        The index after the last entry that is done, the size of the done entries, the time by the
-        log's clock, and the earliest time of a new expiry index entry, 0 if there is none.
+        The index after the last entry that is done, the size of the done entries, the digest behind
+        them, the time by the log's clock, and the earliest time of a new expiry index entry, 0 if
+        there is none. `rows.digest` also covers an entry that is done in part.
     """
     pos = 0
+    digest = rows.digest
     while pos < len(entries) and work_bytes > 0:
         size, kind, _ = _HEADER.unpack_from(entries, pos)
         payload = entries[pos + _HEADER.size :][:size]
@@ -204,7 +207,8 @@ def apply_entries(
         work_bytes -= rows.work_bytes - before_bytes + size
         pos += _HEADER.size + size
         index += 1
-    return index, pos, clock_ms, 0
+        digest = rows.digest
+    return index, pos, digest, clock_ms, 0
 
 
 def read_command(payload: bytes | bytearray | memoryview, offset: int) -> tuple[list[bytes], int]:

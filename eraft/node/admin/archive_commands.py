@@ -154,8 +154,7 @@ class Archiving:
             "leads": shard.leading,
             "serves": 1 in shard.state_machine.ownership.served,
             "applied": index,
-            # The fast path notes its last whole entry with a digest that has part of the next.
-            "digest": None if rows.partial else digest,
+            "digest": digest,
             "clock_ms": max(asked_ms, clock_ms),
             "offset_ms": shard.clock_offset_ms,
             "skips": shard.applying.skipped(),

@@ -60,7 +60,7 @@ class Applying:
         self.up_to = self.applied
         self.retired = replica.retired
         self.execute_fast_path: (
-            Callable[[int, bytes, list[Any] | None, int], tuple[int, int, int]] | None
+            Callable[[int, bytes, list[Any] | None, int], tuple[int, int, int, int]] | None
         ) = None
         """See `ShardStateMachine`; other state machines have none."""
         self.look_ahead: Callable[[int, int], int] | None = None
@@ -127,7 +127,7 @@ class Applying:
         run, _ = entries.slice(first, last, limit_bytes)
         budget, before_bytes = self._turn.apply_budget, overlay.work_of(rows)
         try:
-            index, size_bytes, clock_ms = self.execute_fast_path(
+            index, size_bytes, digest, clock_ms = self.execute_fast_path(
                 first, run, replies, budget.left_bytes
             )
         except Exception as error:
@@ -135,7 +135,7 @@ class Applying:
             return 0
         if index > first:
             self.applied, self.applied_term = index - 1, entries.term(index - 1)
-            rows.set_applied(self.applied, self.applied_term, clock_ms)
+            rows.set_applied(self.applied, self.applied_term, clock_ms, digest)
             if proposal is not None and replies is not None:
                 self._answer(proposal, replies)
         elif proposal is not None:

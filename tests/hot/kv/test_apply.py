@@ -268,7 +268,7 @@ def test_many_entries_have_the_effect_of_one_after_the_other(twin: Any) -> None:
     while index < 60:
         before_bytes, first = together.work_bytes, index
         run, entry = log.slice(index, 59, 1 << 20)[0], Entry(b"", index=0)
-        index, size, clock_ms, _ = twin.apply.apply_entries(
+        index, size, _, clock_ms, _ = twin.apply.apply_entries(
             together, entry, index, run, clock_ms, None, 1000
         )
         assert size == len(log.slice(first, index - 1, 1 << 20)[0])
@@ -296,10 +296,28 @@ def test_a_run_of_entries_ends_before_one_that_takes_the_slow_path(
     entry = Entry(b"", index=0)
     run, replies = log.slice(1, 3, 1 << 20)[0], []
     done = twin.apply.apply_entries(rows, entry, 1, run, 0, replies, 1 << 20)
-    assert done == (2, len(first), 1_700_000_000_000, 0)
+    assert done == (2, len(first), rows.digest, 1_700_000_000_000, 0)
     assert replies == [b"OK"]
     assert (entry.index == 2) == (len(payload) > 8)
     assert entry.index != 2 or (entry.payload, entry.offset) == (payload, 8)
+
+
+def test_the_digest_of_a_run_has_no_part_of_an_unfinished_entry(
+    twin: Any, rows: ReplicaRows
+) -> None:
+    whole = STAMP + command(b"SET", b"a", b"1")
+    log = twin.entry_log.EntryLog()
+    log.append(1, 0, whole)
+    log.append(1, 0, STAMP + command(b"SET", b"b", b"2") + command(b"_TICK"))
+    before = rows.digest
+    twin.apply.apply_fast_path(rows, Entry(whole, index=1), 0, None, 1 << 20)
+    behind_first, rows.digest = rows.digest, before
+    run = log.slice(1, 2, 1 << 20)[0]
+    index, _, digest, _, _ = twin.apply.apply_entries(
+        rows, Entry(b"", index=0), 1, run, 0, None, 1 << 20
+    )
+    assert (index, digest) == (2, behind_first)
+    assert rows.digest != behind_first
 
 
 def test_a_row_that_replaces_one_that_waits_is_counted(rows: ReplicaRows) -> None:

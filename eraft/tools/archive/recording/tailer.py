@@ -52,8 +52,7 @@ class _Head(NamedTuple):
 
     source: tuple[str, int]
     applied: int
-    digest: int | None
-    """None while the replica is in the middle of the next entry."""
+    digest: int
     time_ms: int
     offset_ms: int
     fields: dict[str, Any]
@@ -164,8 +163,7 @@ class Tailer:
         is_idle = log.last_index == head.applied and all(
             log.kind(it) != COMMANDS for it in range(log.first_index, log.last_index + 1)
         )
-        is_same = head.digest is not None and head.digest == track.digest
-        if not track.index or (is_idle and is_same):
+        if not track.index or (is_idle and head.digest == track.digest):
             self._source = source
             return
         if not track.anchor:
