@@ -68,10 +68,12 @@ class ClusterSetting:
             return one_of(*(it.encode() for it in self.choices))(given)
         return (self.takes or yes_or_no)(given)
 
-    def protocol_for(self, value: Any) -> int:
-        """Return the version that a cluster needs for a value."""
-        is_choice = self.name == b"leader-zones" and zone_choices.SEPARATOR.decode() in value
-        return features.ZONE_CHOICES if is_choice else self.protocol
+    def lacks(self, value: Any, protocol: int) -> bytes:
+        """Return what a cluster of this version lacks for a value, b"" if it can have the value."""
+        if protocol < self.protocol:
+            return self.lacking
+        has_choices = self.name == b"leader-zones" and zone_choices.SEPARATOR.decode() in value
+        return b"second choices" if has_choices and protocol < features.ZONE_CHOICES else b""
 
     def value(self, settings: "ClusterSettings", protocol: int) -> Any:
         """Return the value that is in effect in a cluster of this version."""

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from eraft import features, limits
+from eraft import limits
 from eraft._impl import resp
 from eraft.databases import DATABASES
 from eraft.errors import ConfigError
-from eraft.metaserver import cache_databases, zone_choices
+from eraft.metaserver import cache_databases
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.operations import set_setting
 from eraft.metaserver.setting_values import shown
@@ -86,13 +86,9 @@ def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
         return change_own()
     if not context.router.table.opened:
         return resp.ReplyError(b"LOADING this node does not know the version of the cluster yet")
-    for setting in (CLUSTER_SETTINGS[name] for name in shared):
-        if context.router.protocol < setting.protocol:
-            lacking = setting.lacking
+    for name, value in shared.items():
+        if lacking := CLUSTER_SETTINGS[name].lacks(value.decode(), context.router.protocol):
             return resp.ReplyError(b"ERR there are no %b before `eraft upgrade finish`" % lacking)
-    has_choices = zone_choices.SEPARATOR in shared.get(b"leader-zones", b"")
-    if has_choices and context.router.protocol < features.ZONE_CHOICES:
-        return resp.ReplyError(b"ERR there is no second choice before `eraft upgrade finish`")
     if shared.get(_CACHES) and (why := _reason_against_caches(context, shared[_CACHES])):
         return failed(_CACHES, why)
     operations = [set_setting(name, value) for name, value in shared.items()]

@@ -315,7 +315,7 @@ def check_settings(nodes: Nodes, restored: Accounts) -> None:
     protocol = nodes.ask("STATUS", "TABLE").get("protocol", 1)
     for name, it in CLUSTER_SETTINGS.items():
         value = getattr(restored, it.attribute)
-        if value not in (it.default, it.formerly) and protocol < it.protocol_for(value):
+        if value not in (it.default, it.formerly) and it.lacks(value, protocol):
             raise CommandFailed(
                 f'the cluster does not support the backup\'s {name.decode()} "{shown(value)}":'
                 " upgrade all nodes, and run `eraft upgrade finish`"
