@@ -12,7 +12,8 @@ import redis
 from eraft.tools.supervisor.local_cluster import cluster_file
 from eraft.types import split_address
 from tests.cli.local import eraft, wait_until
-from tests.clients.library import Library, Missing, build
+from tests.clients.guide import skipping
+from tests.clients.library import Library, build
 from tests.cluster.nodes import Cluster, running
 
 pytestmark = pytest.mark.downloads
@@ -74,11 +75,9 @@ class Site:
 
 
 def test_the_clients_are_served_after_a_drain_a_removal_and_a_replacement(tmp_path: Path) -> None:
-    try:
+    with skipping():
         for name in NAMES:
             build(name)
-    except Missing as why:
-        pytest.skip(str(why))
     flags = ("--nodes", 5, "--replicas", 3, "--groups", 1, "--mode", "standalone")
     with running(tmp_path / "cluster", *flags) as cluster, ExitStack() as stack:
         cluster.do("stop")

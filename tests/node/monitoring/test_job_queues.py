@@ -260,7 +260,10 @@ def test_an_operator_names_a_queue_and_its_greatest_age(site: Site) -> None:
 
 
 @pytest.mark.ci
-def test_among_many_queues_the_series_are_bounded_and_a_named_one_has_room(site: Site) -> None:
+def test_among_many_queues_the_series_are_bounded_and_a_named_one_has_room(
+    site: Site, monkeypatch
+) -> None:
+    monkeypatch.setattr(limits, "QUEUES_OMITTED", 100)
     site.do(
         *(
             f"SADD rq:queues {' '.join(f'rq:queue:{n}-{it}' for it in range(100))}"

@@ -153,14 +153,19 @@ def test_a_node_that_hears_only_a_node_without_a_vote_names_no_master() -> None:
     assert not subscriber.received
 
 
+def restarted_in_isolation(world, node_id: int) -> int:
+    """Restart a node so that it accepts clients, but has heard of no master."""
+    world.crash(node_id)
+    world.isolate(node_id)
+    world.start(node_id)
+    world.until(lambda: not world.nodes[node_id].authenticator.behind)
+    return node_id
+
+
 def test_a_client_that_has_asked_too_early_hears_of_the_master() -> None:
     world = opened(mode="standalone")
     old = agreed(world)
-    late = world.others(old)[0]
-    world.crash(late)
-    world.isolate(late)
-    world.start(late)
-    world.until(lambda: not world.nodes[late].authenticator.behind)
+    late = restarted_in_isolation(world, world.others(old)[0])
     subscriber = listening(world, late)
     world.heal()
     world.until(lambda: bool(subscriber.received), FIVE_S)
@@ -283,11 +288,7 @@ def test_the_master_of_two_replicas_is_named_while_the_other_restarts_but_not_fo
 def test_the_first_event_of_a_node_that_misses_the_master_is_no_guess() -> None:
     world = opened(mode="standalone")
     old = agreed(world)
-    late = world.others(old)[0]
-    world.crash(late)
-    world.isolate(late)
-    world.start(late)
-    world.until(lambda: not world.nodes[late].authenticator.behind)
+    late = restarted_in_isolation(world, world.others(old)[0])
     subscriber = listening(world, late)
     world.heal()
     world.cut_link(late, old)
