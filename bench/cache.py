@@ -22,7 +22,7 @@ from bench.systems import DefaultRedis, stop
 from eraft import limits
 from eraft.cli.arguments import positive
 
-SIZE_BYTES = limits.MIN_CACHE_DATABASE_BYTES
+SIZE_BYTES = limits.MIN_DATABASE_BYTES
 VALUE = bytes(1000)
 KEYS = 10 * SIZE_BYTES // len(VALUE)
 WINDOW = 100

@@ -60,3 +60,4 @@ SHARED_NOTES: Final = 6  # nodes tell of Celery's notes for jobs that others hav
 COUNTED_RETURNS: Final = 7  # groups see Celery's notes, count returns, and set jobs aside
 DRAINS: Final = 7  # the table has the drained machines, and the replicas that groups lack
 ZONE_CHOICES: Final = 7  # `leader-zones` can have several choices
+DATABASE_SIZES: Final = 7  # the setting `database-sizes`; nodes announce how full those are

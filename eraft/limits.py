@@ -376,8 +376,9 @@ REPORT_TEXTS = 64  # problems in the report of a node
 REPORT_TEXT_CHARS = 300  # of each
 MOVE_HANGS_S = 60.0  # without any progress, until somebody should look at a move
 
-# Cache databases
-MIN_CACHE_DATABASE_BYTES = 16 * MIB  # so the writes in flight are a small part of one
+# The sizes of databases
+MIN_DATABASE_BYTES = 16 * MIB  # the least size; the writes in flight are then a small part of it
+EVICTION_WAIT_S = 1.0  # A cache refuses the writes that would wait longer for its evictions.
 CACHE_EXCESS = 1.25  # times its size, from which a cache is reported
 CACHE_QUEUES = 1024  # in one cache, from which it spares all strings
 

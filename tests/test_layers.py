@@ -61,7 +61,7 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("node.events",),
     ("node.table",),
     ("node.routing",),
-    ("node.shards", "node.admission.expensive_writes"),  # each replica owns such a queue
+    ("node.shards", "node.admission.expensive_writes", "node.sizes"),  # each replica owns these
     ("node.admission.cost", "node.admission.full_disks"),
     ("node.replica.snapshots",),
     ("node.replica",),

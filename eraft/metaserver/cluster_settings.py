@@ -11,7 +11,7 @@ from typing import Annotated, Any, Final, TypeVar
 
 from eraft import features, schema
 from eraft.errors import ProtocolError
-from eraft.metaserver import cache_databases as caches
+from eraft.metaserver import database_sizes as sizes
 from eraft.metaserver import watched_queues as watched
 from eraft.metaserver import zone_choices
 from eraft.metaserver.libraries import read_text
@@ -176,8 +176,9 @@ class ClusterSettings:
         "",
         b"cache-databases",
         features.CACHES,
-        "the databases that are [caches](../operate/caches.md), with their sizes, as in `1=2gb`",
-        takes=caches.read,
+        "caches that [spare what may be a job](../operate/caches.md#the-setting-cache-databases),"
+        " as in `1=2gb`; prefer `database-sizes`",
+        takes=sizes.read_caches,
         lacking=b"cache databases",
     )
     max_returns: int = _setting(
@@ -188,6 +189,15 @@ class ClusterSettings:
         " [set aside](../guarantees/jobs.md#jobs-that-are-set-aside)",
         takes=number(1, 1_000_000_000),
         lacking=b"counted returns",
+    )
+    database_sizes: str = _setting(
+        "",
+        b"database-sizes",
+        features.DATABASE_SIZES,
+        "the [sizes and policies](../operate/caches.md) of databases,"
+        " as in `0=50gb:noeviction 1=2gb:allkeys`",
+        takes=sizes.read,
+        lacking=b"database sizes",
     )
 
 

@@ -11,6 +11,7 @@ relay/          in standalone mode, the client's node sends it to the leader in 
 relay_leader/   the leader takes that batch
 tickets/        a blocking command goes this way instead, and its pop is confirmed here
 admission/      whether a write enters the log, by which path, and how soon
+  sizes/        the databases that have a size: their evictions, and the refusal of their writes
 execution/      the leader executes a read, or runs a script or transaction on a write set
   scripts/      the loaded scripts and functions
 shards/         a data group makes its next entry of the admitted writes

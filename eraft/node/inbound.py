@@ -128,6 +128,7 @@ class Inbound:
         node.authenticator.on_revision(node_id, told.users)
         node.on_leads(node_id, told.leads)
         node.service.context.sizes.note(told.sizes)
+        node.service.context.sizes.note_bytes(told.used)
         node.service.context.master.learn(told.master_names)
         if told.counts is not None:
             node.service.statistics.keyspace.note(node_id, told.counts)

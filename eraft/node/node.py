@@ -468,6 +468,7 @@ class Node:
                 full=bool(self.disk_space.full),
                 leaving=self.leadership.leaving,
                 sizes=self.service.context.sizes.count(),
+                used=self.service.context.sizes.count_bytes(),
                 refused_rank=self.disk_space.refused_urgency if tells_urgencies else -1,
                 reach=self.availability.reach,
                 standing=self.master_choice.announced,

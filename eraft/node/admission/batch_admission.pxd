@@ -23,7 +23,7 @@ cdef class Admission:
     cdef object _table
     cdef list _read
     cdef relayed.Scanner _scanner
-    cdef int64_t _left_bytes, _reply_bytes
+    cdef int64_t _left_bytes, _max_cost_bytes, _reply_bytes
     cdef bint _is_expensive, _is_weighed
 
     cdef list split(self)

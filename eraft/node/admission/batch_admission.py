@@ -38,8 +38,12 @@ class Admission:
     The constructor raises ProtocolError if one of them is malformed.
     """
 
-    def __init__(self, shard: ShardReplica, tag: bytes, commands: bytes) -> None:
+    def __init__(
+        self, shard: ShardReplica, tag: bytes, commands: bytes, credit_bytes: int = 0
+    ) -> None:
+        """A database with a size has `credit_bytes`, which then limit the cost too."""
         self.cost_bytes = 0
+        self._max_cost_bytes = credit_bytes or limits.EXPENSIVE_WRITE_BYTES
         self.needs_write_set = False
         self.commands = commands
         self._shard = shard
@@ -63,7 +67,7 @@ class Admission:
         return [*relay_frames.split(self.commands)] if self._scanner.count else self._read
 
     def replace_refused(self, is_fenced: bool) -> None:
-        """Replace each admitted command that a fence or full disks refuse with its error."""
+        """Replace each admitted command that a fence or a lack of room refuses with its error."""
         commands = self._read = self.split()
         for index, args in enumerate(commands):
             is_loading = is_fenced and args[0] not in pubsub.LOGGED
@@ -116,7 +120,7 @@ class Admission:
         if path is WritePath.WRITE_SET or is_unsafe:
             return self._use_write_set()
         is_expensive = path is WritePath.EXPENSIVE
-        is_too_much = self.cost_bytes + cost_bytes > limits.EXPENSIVE_WRITE_BYTES
+        is_too_much = self.cost_bytes + cost_bytes > self._max_cost_bytes
         # Replicas will probably stop before it, and a large write would be logged in vain.
         is_in_vain = not values and self._reply_bytes >= limits.BATCH_REPLY_BYTES
         if (is_too_much and offset) or is_in_vain or (is_expensive and self.needs_write_set):

@@ -1,7 +1,7 @@
 """The urgency and the footprint of a write, by which filling disks refuse it.
 
 `ExpensiveWrites.refusal_of` compares both with the room that `replica/disk_space.py` has found. It
-does so only while a disk is short.
+does so only while a disk is short. A database that is at its size goes by urgencies too (`sizes/`).
 """
 
 from collections.abc import Callable, Iterator
@@ -22,21 +22,22 @@ _NEUTRAL: Final = frozenset(
     | {b"RENAME", b"RENAMENX", b"XGROUP|SETID"}
 )
 """They do not grow. But producers send them too, so they do not count as removals."""
-_OF_STRINGS: Final = frozenset(("string", "bitmap", "hyperloglog"))
 
 
 def urgency_and_role(args: list[bytes]) -> tuple[Urgency, Role]:
     """Return the urgency and the sender of a write: by its job library, or else by its commands."""
     urgency, declared = urgency_of(args), None
-    if (
-        urgency < Urgency.EXCHANGE
-    ):  # a request that removes something is never taken for a producer's
-        writes = [[it[0], *map(_untagged, it[1:2]), *it[2:]] for _, it in writes_in(args)]
-        declared = libraries.urgency_of(writes)
+    if urgency < Urgency.EXCHANGE:  # a request that removes something is never a producer's
+        declared = libraries.urgency_of(library_writes(args))
     if declared is not None and declared is not Urgency.PUSH:
         return max(urgency, declared), Role.WORKER
     urgency = declared or urgency
     return urgency, Role.PRODUCER if urgency is Urgency.PUSH else Role.OTHER
+
+
+def library_writes(args: list[bytes]) -> list[list[bytes]]:
+    """Return the writes of a request as its library has sent them: without the tag in the key."""
+    return [[it[0], *map(_untagged, it[1:2]), *it[2:]] for _, it in writes_in(args)]
 
 
 def _untagged(key: bytes) -> bytes:
@@ -70,10 +71,9 @@ def _grows(spec: CommandSpec) -> bool:
     return "denyoom" in spec.flags and spec.name not in _MOVES
 
 
-def growing_keys(args: list[bytes]) -> list[tuple[bytes, bool]]:
-    """Return the keys to which a request adds data, each with whether it has a string."""
-    growing = ((spec, part) for spec, part in writes_in(args) if _grows(spec))
-    return [(spec.key_of(part), spec.group in _OF_STRINGS) for spec, part in growing]
+def growing_keys(args: list[bytes]) -> list[bytes]:
+    """Return the keys to which a request adds data."""
+    return [spec.key_of(part) for spec, part in writes_in(args) if _grows(spec)]
 
 
 def footprint(args: list[bytes], cost_of: Callable[[list[bytes]], int]) -> int:

@@ -8,7 +8,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.databases import DATABASES
 from eraft.errors import ConfigError
-from eraft.metaserver import cache_databases
+from eraft.metaserver import database_sizes
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.operations import set_setting
 from eraft.metaserver.setting_values import shown
@@ -24,6 +24,7 @@ _config = CommandGroup("server", flags="admin noscript loading stale")
 _config.container("CONFIG", "2.0.0", "settings")
 
 _REASON_CHARS: Final = 1000
+_SIZES: Final = b"database-sizes"
 _CACHES: Final = b"cache-databases"
 _STANDALONE: Final = {b"cluster-enabled": b"no", b"databases": b"%d" % DATABASES}
 
@@ -42,6 +43,7 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     context.add_work(size_bytes * limits.PATTERN_WORK_PER_BYTE)
     settings = context.settings.values | (_STANDALONE if session.standalone else {})
     settings |= {name: _shared_value(context, name) for name in CLUSTER_SETTINGS}
+    settings |= context.memory_limit(session)
     found: dict[bytes, bytes] = {}
     for arg, pattern in zip(args[2:], patterns, strict=True):
         if pattern in settings:
@@ -66,10 +68,12 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     " value that would promise something it does not do, and says why. `appendonly yes` makes the"
     " [temporary data of `eraft dev`](dev.md#data) permanent.",
 )
-def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
+def _config_set(context: ServerContext, session: Session, args: Args) -> Any:
     if len(args) % 2:
         return SYNTAX_ERROR
-    changed = context.settings.check(list(zip(args[2::2], args[3::2], strict=True)))
+    changed = context.settings.check(
+        list(zip(args[2::2], args[3::2], strict=True)), context.memory_limit(session)
+    )
     if isinstance(changed, resp.ReplyError):
         return changed
     shared = {name: changed.pop(name) for name in CLUSTER_SETTINGS if name in changed}
@@ -89,8 +93,8 @@ def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
     for name, value in shared.items():
         if lacking := CLUSTER_SETTINGS[name].lacks(value.decode(), context.router.protocol):
             return resp.ReplyError(b"ERR there are no %b before `eraft upgrade finish`" % lacking)
-    if shared.get(_CACHES) and (why := _reason_against_caches(context, shared[_CACHES])):
-        return failed(_CACHES, why)
+    if why := _reason_against_sizes(context, shared):
+        return failed(_SIZES if _SIZES in shared else _CACHES, why)
     operations = [set_setting(name, value) for name, value in shared.items()]
     wait = context.authenticator.propagation.wait  # until they count for a command at any node
 
@@ -100,15 +104,25 @@ def _config_set(context: ServerContext, _session: Session, args: Args) -> Any:
     return accounts_change.change_all(context, operations, finish)
 
 
-def _reason_against_caches(context: ServerContext, value: bytes) -> bytes:
-    """Return why some databases cannot become caches, b"" if they can."""
-    if not context.router.standalone:
-        return b"cluster mode has no databases, so it has no caches"
+def _reason_against_sizes(context: ServerContext, changed: dict[bytes, bytes]) -> bytes:
+    """Return why the databases cannot have the sizes of changed settings, b"" if they can."""
+    if _SIZES not in changed and _CACHES not in changed:
+        return b""
+    old = {name: _shared_value(context, name) for name in (_SIZES, _CACHES)}
+    new = {name: changed.get(name, value) for name, value in old.items()}
+    if not context.router.standalone and any(new.values()):
+        return b"cluster mode has no databases, so they have no sizes"
     if context.authenticator.only:  # a restore brings back what was declared
         return b""
-    before = cache_databases.parse(_shared_value(context, _CACHES))
-    new = cache_databases.parse(value).keys() - before.keys()
-    if (database := min((it for it, _ in context.known_queues() if it in new), default=-1)) < 0:
+    before = database_sizes.declared(*map(bytes.decode, old.values()))
+    after = database_sizes.declared(*map(bytes.decode, new.values()))
+    evicting = {
+        database
+        for database, size in after.items()
+        if size.policy.evicts and (database not in before or before[database].policy != size.policy)
+    }
+    database = min((it for it, _ in context.known_queues() if it in evicting), default=None)
+    if database is None:
         return b""
     advice = b"give the cache a database of its own; `eraft queues` lists the queues"
     return b"database %d has a job queue, and a cache loses keys: %b" % (database, advice)

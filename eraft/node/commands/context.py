@@ -8,6 +8,7 @@ from random import Random
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from eraft.jobs.declaration import QueueId
+from eraft.metaserver import database_sizes
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS, Redeliver
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.commands.command_times import CommandTimes
@@ -160,6 +161,14 @@ class ServerContext:
         """Which popped elements return to their keys if their replies may not have been sent."""
         pops: Redeliver = _REDELIVER.value(self.authenticator.copy, self.router.protocol)
         return pops
+
+    def memory_limit(self, session: Session) -> dict[bytes, bytes]:
+        """Return Redis's settings for the size of a client's database, nothing if it has none."""
+        size = database_sizes.declared(self.authenticator.copy.database_sizes).get(session.database)
+        if size is None or not self.router.standalone:
+            return {}
+        policy = database_sizes.REDIS_NAMES[size.policy]
+        return {b"maxmemory": b"%d" % size.size_bytes, b"maxmemory-policy": policy}
 
     @property
     def other_nodes(self) -> set[int]:

@@ -39,7 +39,8 @@ def call(context: ServerContext, session: Session, args: Args) -> Any:
     session.active_s = context.turn.now_s
     spec = ALL_COMMANDS[name]
     if name in _SAME_FOR_ALL:
-        request = (session.encrypted, session.standalone, session.is_redis_py, session.port, *args)
+        traits = session.encrypted, session.standalone, session.is_redis_py, session.port
+        request = (*traits, session.database, *args)
         if request not in context.answers:
             context.answers[request] = spec.function(context, session, args)
         return context.answers[request]

@@ -95,12 +95,18 @@ def _clients(context: ServerContext, _session: Session) -> Fields:
     }
 
 
-def _memory(context: ServerContext, _session: Session) -> Fields:
-    """Only the resident memory is known: it counts as used, and nothing as fragmented."""
+def _memory(context: ServerContext, session: Session) -> Fields:
+    """Only the resident memory is known: it counts as used, and nothing as fragmented.
+
+    Clients compare `used_memory` with `maxmemory`. So in a database with a size, both are its own.
+    """
+    limit = context.memory_limit(session)
+    settings = context.settings.values | limit
     usage, libraries = context.usage, context.authenticator.copy.libraries
     peak_share = usage.memory_bytes / max(usage.peak_memory_bytes, 1)
+    used_bytes = context.sizes.used_bytes(session.database) if limit else usage.memory_bytes
     return {
-        **_size("used_memory", usage.memory_bytes),
+        **_size("used_memory", used_bytes),
         **_size("used_memory_rss", usage.memory_bytes),
         **_size("used_memory_peak", usage.peak_memory_bytes),
         "used_memory_peak_perc": f"{peak_share:.2%}",
@@ -110,8 +116,8 @@ def _memory(context: ServerContext, _session: Session) -> Fields:
         "number_of_cached_scripts": len(context.scripts.cache),
         "number_of_functions": sum(len(library.functions) for library in libraries),
         "number_of_libraries": len(libraries),
-        **_size("maxmemory", int(_setting(context, b"maxmemory"))),
-        "maxmemory_policy": _setting(context, b"maxmemory-policy"),
+        **_size("maxmemory", int(settings[b"maxmemory"])),
+        "maxmemory_policy": settings[b"maxmemory-policy"].decode(),
         "mem_fragmentation_ratio": "1.00",
         "mem_fragmentation_bytes": 0,
         "mem_clients_slaves": 0,

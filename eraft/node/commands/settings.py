@@ -8,7 +8,7 @@ eraft does not do, only the value that describes eraft is accepted.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
 from typing import Final
@@ -34,7 +34,7 @@ from eraft.types import split_address
 _INT_MAX: Final = 2**31 - 1
 _UINT_MAX: Final = 2**32 - 1
 _NO_EVICTION: Final = (
-    b"only the databases that you declare as caches lose keys: CONFIG SET cache-databases 1=2gb"
+    b"each database has a size and a policy of its own: CONFIG SET database-sizes 1=2gb:allkeys"
 )
 _NO_DUMPS: Final = b"there are no dumps: each write is in the log on disk before its reply"
 _LOGGED: Final = b"each write is in the log on disk before its reply"
@@ -229,8 +229,13 @@ class Settings:
         self._changed.pop(b"appendonly", None)
         self._known |= _of_persistence(is_temporary=is_temporary)
 
-    def check(self, pairs: Sequence[tuple[bytes, bytes]]) -> dict[bytes, bytes] | resp.ReplyError:
-        """Return these settings as `change` takes them, or why one of them is refused."""
+    def check(
+        self, pairs: Sequence[tuple[bytes, bytes]], of_database: Mapping[bytes, bytes] | None = None
+    ) -> dict[bytes, bytes] | resp.ReplyError:
+        """Return these settings as `change` takes them, or why one of them is refused.
+
+        `of_database` has the values that the client's database shows in place of the node's.
+        """
         changed: dict[bytes, bytes] = {}
         names = [self._aliases.get(name.lower(), name.lower()) for name, _ in pairs]
         for index, (name, _) in enumerate(pairs):
@@ -240,7 +245,10 @@ class Settings:
                 return failed(name, b"duplicate parameter")
         for name, (given, value) in zip(names, pairs, strict=True):
             try:
-                changed[name] = self._read(name, value)
+                if not (of_database and name in of_database):
+                    changed[name] = self._read(name, value)
+                elif self._known[name].read(value) != of_database[name]:
+                    raise InvalidValue(self._known[name].why)
             except InvalidValue as refusal:
                 return failed(given.lower(), refusal.args[0])
         return changed

@@ -14,7 +14,7 @@ from eraft.node.session.wrong_mode import Advice
 
 _REJECTIONS = (
     *(b"-MOVED ", b"-CLUSTERDOWN ", b"-TRYAGAIN ", b"-CROSSSLOT ", b"-MISCONF ", b"-READONLY "),
-    *(b"-NOPERM ", b"-NOAUTH ", b"-DENIED ", b"-LOADING "),
+    *(b"-NOPERM ", b"-NOAUTH ", b"-DENIED ", b"-LOADING ", b"-OOM "),
     *(b"-ERR wrong number of arguments ", b"-EXECABORT Transaction discarded because of: "),
 )
 """Prefixes of the errors for commands that were not executed."""

@@ -142,7 +142,7 @@ class WriteSetRequest:
         self.caller.context.stopped_scripts.note(self.caller.session.database, key, reason)
 
     def _refusal(self, shard: ShardReplica, command: list[bytes]) -> bytes | None:
-        """Return the error if the disks are too full for the request, otherwise None.
+        """Return the error if there is no room for the request, otherwise None.
 
         A transaction without scripts has the urgency of its commands as sent. Its logged writes may
         look less urgent, because they lack a worker's DEL of an absent key.

@@ -176,6 +176,8 @@ class Watch:
         """Send and evaluate the reports of the last second, if the node has just measured it."""
         node = self._node
         if node.load.measured_s == self._measured_s:
+            if node.authenticator.copy.cache_databases:
+                self.queues.hurry()
             return
         self._informed_s = max(self._informed_s, node.load.informed_s)
         self._measured_s = node.load.measured_s

@@ -166,11 +166,11 @@ def caches(node: Node) -> tuple[CacheUsage, ...]:
     """Return the cache databases that a node leads."""
     return tuple(
         CacheUsage(
-            it.database, it.size_bytes, it.declared_bytes, it.allowed_bytes, it.queues.has_any
+            it.database, it.used_bytes, it.declared_bytes, it.allowed_bytes, it.queues.has_any
         )
         for shard in node.service.batches.led
-        for bucket, it in shard.caches.by_bucket.items()
-        if shard.ownership.served[bucket]
+        for it in shard.sizes.sparing
+        if shard.ownership.served[it.bucket]
     )
 
 

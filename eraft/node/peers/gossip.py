@@ -44,6 +44,13 @@ class DatabaseSize(NamedTuple):
     expiring: int
 
 
+class DatabaseBytes(NamedTuple):
+    """The size of the keys and values of a database."""
+
+    database: Annotated[int, whole(0, DATABASES - 1)]
+    used_bytes: int
+
+
 class KeyspaceCounts(NamedTuple):
     """The hits, misses, expired and evicted keys that a node has counted."""
 
@@ -59,6 +66,7 @@ class KeyspaceCounts(NamedTuple):
 
 _read_counts = array(whole(0, U63), len(KeyspaceCounts._fields))
 _SIZE = schema.Codec(DatabaseSize)
+_read_used = array(schema.Codec(DatabaseBytes).read_array, DATABASES)
 _LEAD = schema.Codec(Lead)
 _GROUP_TIME = schema.Codec(GroupTime)
 _REACH = schema.Codec(Reach)
@@ -109,6 +117,8 @@ class Announcement:
     """See `SentinelMaster.shared_names`."""
     quarantined: Annotated[bool, Since(features.DRAINS)] = False
     """Whether the sender, or one of its replicas, is quarantined."""
+    used: Annotated[tuple[DatabaseBytes, ...], _read_used, Since(features.DATABASE_SIZES)] = ()
+    """How full the databases of `database-sizes` are that the sender leads."""
 
 
 _ANNOUNCEMENT = schema.Codec(Announcement)

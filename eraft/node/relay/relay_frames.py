@@ -166,6 +166,19 @@ def read_command(data: bytes, offset: int) -> tuple[list[bytes], int]:
         raise ProtocolError(f"relay: {error}") from None
 
 
+def first_commands(commands: bytes, max_bytes: int) -> bytes:
+    """Return as many commands of a batch as fit into a size, but at least one."""
+    if len(commands) <= max_bytes:
+        return commands
+    end = read_command(commands, 0)[1]
+    while end < max_bytes:
+        next_end = read_command(commands, end)[1]
+        if next_end > max_bytes:
+            break
+        end = next_end
+    return commands[:end]
+
+
 def decode_command(data: bytes) -> list[bytes]:
     """Return the arguments of an encoded command; ProtocolError unless it is exactly one."""
     args, end = read_command(data, 0)

@@ -120,13 +120,18 @@ class BatchServer:
         copy must not be older. `texts` are the scripts that the front has sent along.
         """
         shard = batch.shard
+        credit_bytes = shard.sizes.grant_credit(batch.bucket) if shard.sized else None
         # It is admitted later as a whole, or its estimates would be outdated.
-        if shard.batch.full or (
-            shard.caches.by_bucket and not shard.caches.admit(batch.bucket, len(batch.commands))
-        ):
+        if shard.batch.full or (credit_bytes is not None and credit_bytes == 0):
             batch.wait_for_room(partial(self._write, batch, users, texts))
             return
-        admission = Admission(shard, batch.tag, batch.commands)
+        if credit_bytes is None:
+            admission = Admission(shard, batch.tag, batch.commands)
+        else:
+            commands = relay_frames.first_commands(batch.commands, credit_bytes)
+            admission = Admission(shard, batch.tag, commands, credit_bytes)
+            size_bytes = max(len(admission.commands), admission.cost_bytes)
+            shard.sized[batch.bucket].book(batch, size_bytes)
         shard.loads.add(batch.bucket, admission.count, batch.turn.now_s)
         shard.proposing.proposed += admission.count
         is_fenced = shard.is_fenced(batch.bucket)

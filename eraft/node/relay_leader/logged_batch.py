@@ -38,7 +38,7 @@ class LoggedBatch(Request):
         return [_BATCH, self.tag, self.id, replies, commands]
 
     def wait_for_room(self, admit: Callable[[], None]) -> None:
-        """Call `admit` when the group's write batch, or the batch's cache, may have room again."""
+        """Call `admit` when the group's write batch, or the database, may have room again."""
         self._admit = admit
         self.context.wait_for_batch(self, False)
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from eraft.databases import BUCKET_OF
-from eraft.node.peers.gossip import DatabaseSize
+from eraft.metaserver.database_sizes import REDIS_NAMES
+from eraft.node.peers.gossip import DatabaseBytes, DatabaseSize
 from eraft.node.routing.router import Router
 
 
@@ -15,6 +16,7 @@ class DatabaseSizes:
     def __init__(self, router: Router) -> None:
         self._router = router
         self._known: dict[int, DatabaseSize] = {}
+        self._used_bytes: dict[int, int] = {}
 
     def count(self) -> tuple[DatabaseSize, ...]:
         """Count the keys of the databases that are led here; there are none in cluster mode."""
@@ -33,6 +35,27 @@ class DatabaseSizes:
     def note(self, sizes: Iterable[DatabaseSize]) -> None:
         """Note the sizes that a leader has counted."""
         self._known.update((size.database, size) for size in sizes)
+
+    def count_bytes(self) -> tuple[DatabaseBytes, ...]:
+        """Return how full the databases of `database-sizes` are that are led here."""
+        led = [group for group in self._router.groups.values() if group.serving]
+        used = tuple(
+            DatabaseBytes(it.database, it.used_bytes)
+            for group in led
+            for bucket, it in group.sized.items()
+            if group.ownership.served[bucket] and it.policy in REDIS_NAMES
+        )
+        self.note_bytes(used)
+        return used
+
+    def note_bytes(self, used: Iterable[DatabaseBytes]) -> None:
+        """Note the bytes that a leader has measured."""
+        self._used_bytes.update(used)
+
+    def used_bytes(self, database: int) -> int:
+        """Return how full a database of `database-sizes` is, 0 until its leader has told."""
+        self.count_bytes()
+        return self._used_bytes.get(database, 0)
 
     def of_all(self) -> list[DatabaseSize]:
         """Return the sizes in the order of the databases."""

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from eraft import databases, limits
 from eraft._impl import apply
 from eraft._impl import row_codec as codec
-from eraft.metaserver import cache_databases
+from eraft.metaserver import database_sizes
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.disk.prefetching import Prefetching
 from eraft.node.prefetches import Prefetch, cold_keys
@@ -61,7 +61,7 @@ class Lookahead:
             if self._commands is None:
                 _, kind, payload = replica.applying.entry(index)
                 left_bytes -= len(payload)
-                self._commands = _keys_by_command(kind, payload, replica.led, self._cache_tags())
+                self._commands = _keys_by_command(kind, payload, replica.led, self._sized_tags())
             for found in self._commands:
                 keys += found
                 left -= 1 + len(found)
@@ -75,8 +75,9 @@ class Lookahead:
                 ahead += len(cold)
                 self._prefetch(index, cold)
 
-    def _cache_tags(self) -> tuple[bytes, ...]:
-        declared = cache_databases.parse(self._settings.copy.cache_databases.encode())
+    def _sized_tags(self) -> tuple[bytes, ...]:
+        settings = self._settings.copy
+        declared = database_sizes.declared(settings.database_sizes, settings.cache_databases)
         return tuple(databases.TAGS[it] for it in declared)
 
     def _prefetch(self, index: int, keys: list[bytes]) -> None:

@@ -13,7 +13,7 @@ from eraft.node.shards.shard_base cimport ShardBase
 cdef class Proposing(Proposer):
     cdef readonly ShardBase replica
     cdef readonly ClockBase clock
-    cdef public object caches, expensive, maintenance
+    cdef public object expensive, maintenance, sizes
     cdef readonly ScriptQueue scripts
     cdef readonly Pacing pacing
     cdef public double commit_s

@@ -10,12 +10,12 @@ from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.admission.expensive_writes import ExpensiveWrites
 from eraft.node.replica.proposals import PROPOSED_S, Proposer
 from eraft.node.session.patience import postponed
-from eraft.node.shards.caches import Caches
 from eraft.node.shards.group_clock import GroupClock
 from eraft.node.shards.long_scripts import LongScript
 from eraft.node.shards.pacing import Pacing
 from eraft.node.shards.script_queue import ScriptQueue
 from eraft.node.shards.shard_base import NoReply, ShardBase
+from eraft.node.sizes.sized_databases import SizedDatabases
 from eraft.shardkv import eviction, group_config, idempotency
 
 EXPIRE_AT_ONCE = 64  # expired keys in an entry: takes each replica less than 1 ms
@@ -30,7 +30,7 @@ class Proposing(Proposer):
         self.clock = clock
         self.expensive = ExpensiveWrites(shard)
         self.scripts = ScriptQueue(shard, self.expensive)
-        self.caches = Caches(shard)
+        self.sizes = SizedDatabases(shard)
         self.pacing = Pacing(shard, shard.turn, shard.host.journal)
         self.commit_s = 0.0
         """How long the last entry took until it was applied here."""
@@ -259,7 +259,7 @@ class Proposing(Proposer):
             return
         machine = self.replica.state_machine
         has_more = self._removals or machine.garbage.allowance > 0 or machine.unmeasured.due
-        if (has_more or self.caches.due) and not self.maintenance.waiting:
+        if (has_more or self.sizes.due) and not self.maintenance.waiting:
             self._clean_up()
 
     def _clean_up(self) -> None:
@@ -274,8 +274,8 @@ class Proposing(Proposer):
         commands += shard.state_machine.garbage.take()
         if shard.state_machine.unmeasured.due and shard.rows.protocol >= features.MEASURED_ELEMENTS:
             commands += shard.state_machine.unmeasured.take()
-        if self.caches.due:
-            commands += self.caches.take()
+        if self.sizes.due:
+            commands += self.sizes.take()
         self._add(commands)
 
     def _add(self, commands: list[list[bytes]]) -> None:

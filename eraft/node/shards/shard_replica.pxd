@@ -11,7 +11,8 @@ from eraft.node.shards.shard_base cimport ShardBase
 cdef class ShardReplica(ShardBase):
     cdef readonly Proposing proposing  # `proposer`, with its whole type
     cdef readonly ScriptQueue scripts
-    cdef readonly object caches
+    cdef readonly object sizes
+    cdef readonly dict sized
     cdef public double confirmed_s, wake_at
     cdef double _overloaded_until_s
     cdef int64_t _ownership

@@ -31,7 +31,9 @@ class ShardReplica(ShardBase):
         super().__init__(host, stored)
         self.proposer = self.proposing = Proposing(self, self._clock)
         self.expensive, self.scripts = self.proposing.expensive, self.proposing.scripts
-        self.caches = self.proposing.caches
+        self.sizes = self.proposing.sizes
+        self.sized = self.sizes.by_bucket
+        """The databases that have a size. Compiled code looks here for each batch."""
         self.confirmed_s = -NEVER
         """When the last applied entry of this replica was proposed: no other one led before."""
         self._ownership = self._applied_at_tick = -1
@@ -51,7 +53,7 @@ class ShardReplica(ShardBase):
         self.batch.may_be_paged = self.expensive.may_be_paged
         self.rows.late_expiries = self.host.table.protocol >= features.LATE_EXPIRY_INDEX
         self.rows.may_stage = self.host.table.protocol >= features.STAGED_ROWS
-        self.caches.tick()
+        self.sizes.tick()
         if self.serving:
             self._steer_clock()
             self.proposing.maintain()
@@ -63,13 +65,17 @@ class ShardReplica(ShardBase):
         super().tick()
 
     def may_refuse(self, bucket: int) -> bool:
-        """Return whether the disks are too full for some writes to a bucket."""
-        is_short = self.caches.refusal is not None and bucket in self.caches.by_bucket
-        return is_short or self.refusal is not None
+        """Return whether the disks, or the bucket's database, are too full for some writes."""
+        return self.refusal is not None or (bucket in self.sized and self.sized[bucket].may_refuse)
+
+    def refused_urgency(self, bucket: int) -> int:
+        """Return the highest urgency of the writes to a bucket that are refused, 0 for none."""
+        by_size = self.sized[bucket].refused_urgency if bucket in self.sized else 0
+        return max(by_size, self.refusal.urgency if self.refusal else 0)
 
     def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
-        """Return the error if the disks are too full for a command for the log, otherwise None."""
-        return self.expensive.refusal_of(args) or self.caches.refusal_of(args)
+        """Return the error if there is no room for a command for the log, otherwise None."""
+        return self.expensive.refusal_of(args) or self.sizes.refusal_of(args)
 
     def _note_progress(self) -> None:
         before, reads = self._progress, self.reads

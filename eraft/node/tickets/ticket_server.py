@@ -169,9 +169,11 @@ class Request:
         elif shard.batch.full:
             server.wait_for_batch(self, True)
         else:
-            if shard.refusal is not None:
+            bucket, _ = self._key
+            if shard.may_refuse(bucket):
                 args[CALLS_AT:] = map(self._unless_refused, args[CALLS_AT:])
-                if shard.refusal.urgency >= Urgency.EXCHANGE:  # no worker can write its note
+                if shard.refused_urgency(bucket) >= Urgency.EXCHANGE:
+                    # No worker can write its note, so a missing one does not count against a job.
                     args[BACK_AT] = ticket_frames.without_cause(args[BACK_AT], Cause.UNNOTED)
             self.deadline_s = server.turn.now_s + server.turn.answer_s
             shard.add(args, self)
@@ -193,7 +195,7 @@ class Request:
         return True
 
     def _unless_refused(self, call: bytes) -> bytes:
-        """Return a call, or its error if the disks are too full for it."""
+        """Return a call, or its error if there is no room for it."""
         refusal = self.shard.refusal_of(calls.split(call)[1])
         return calls.encode(b"", [ERROR, bytes(refusal)]) if refusal else call
 

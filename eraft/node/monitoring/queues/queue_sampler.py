@@ -23,6 +23,8 @@ from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Job
 
+_REST_S: Final = 0.1
+"""The least pause between two samples."""
 _LEARNS_S: Final = 60.0
 """For so long after its start or a move, a replica takes over reported queues and ages."""
 
@@ -40,6 +42,8 @@ class QueueSampler:
         self._reported = reported
         self._groups: dict[int, tuple[GroupQueues, Collections]] = {}
         self._due_s = 0.0
+        self._rested_s = 0.0
+        """From when on a sample may begin although it is not due."""
         node.service.context.known_queues = self._known
 
     def _known(self) -> list[tuple[int, QueueId]]:
@@ -56,10 +60,21 @@ class QueueSampler:
         refusal = next((it.refusal.why for it in led if it.refusal), "")
         self.jobs = self.jobs._replace(refusal=refusal[: limits.REPORT_TEXT_CHARS])
         if node.turn.now_s >= self._due_s:
-            self._due_s = inf
-            node.turn.start(Job(self._sample(), self._schedule))
+            self._begin()
+
+    def hurry(self) -> None:
+        """Begin a sample early if a database of `cache-databases` needs one before it can evict."""
+        led = self._node.service.batches.led
+        is_awaited = any(it.awaits_search for shard in led for it in shard.sizes.sparing)
+        if is_awaited and self._node.turn.now_s >= self._rested_s:
+            self._begin()
+
+    def _begin(self) -> None:
+        self._due_s = self._rested_s = inf
+        self._node.turn.start(Job(self._sample(), self._schedule))
 
     def _schedule(self, began_s: float) -> None:
+        self._rested_s = self._node.turn.now_s + _REST_S
         count = sum(len(group.queues.watched) for group, _ in self._groups.values())
         interval_s = limits.USAGE_SAMPLE_S * max(count / limits.QUEUES_WATCHED, 1)
         self._due_s = began_s + interval_s - limits.LEADS_INTERVAL_S / 2
@@ -84,8 +99,8 @@ class QueueSampler:
                 yield
             if replica is None:
                 continue
-            if replica.caches.by_bucket and index is not None:
-                replica.caches.search(self._known(), partial(self._queues_of, group), index)
+            if index is not None:
+                self._search_caches(replica, group, index)
             if not (replica.serving or replica.following):
                 for _, queue in group.queues.known():
                     queue.on_cut_off()
@@ -116,6 +131,13 @@ class QueueSampler:
             return rows.stored_index()
         rows.note_unwritten()  # a busy queue keeps them unwritten for longer than a cache can wait
         return rows.applied()[0]
+
+    def _search_caches(self, replica: ShardReplica, group: GroupQueues, index: int) -> None:
+        """Let the databases of `cache-databases` search for queues up to the entry of a sample."""
+        known = self._known() if replica.sizes.sparing else []
+        for it in replica.sizes.sparing:
+            sampled = [queue for database, queue in known if database == it.database]
+            it.search(sampled, partial(self._queues_of, group, it.database), index)
 
     def _queues_of(self, group: GroupQueues, database: int, key: bytes) -> list[QueueId]:
         return libraries.queues_of(self._readers(group)(database), key)

@@ -179,7 +179,7 @@ def _settings(survey: Survey) -> Iterator[Finding]:
     policy = escaped(info.get("maxmemory_policy", "noeviction").encode())
     if evicted or (info.number("maxmemory") and policy != "noeviction"):
         size_bytes = info.number("maxmemory") or data_bytes(survey)
-        size_bytes = max(size_bytes, limits.MIN_CACHE_DATABASE_BYTES)
+        size_bytes = max(size_bytes, limits.MIN_DATABASE_BYTES)
         advice = (
             "eraft evicts only from declared databases: keep the cache in one of its own, and run"
             f" CONFIG SET cache-databases DATABASE={size_bytes // limits.MIB}mb"

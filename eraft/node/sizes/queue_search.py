@@ -1,4 +1,4 @@
-"""The job queues in a cache, whose keys must stay.
+"""The search for the job queues in a database of `cache-databases`, whose keys must stay.
 
 The samples behind `eraft queues` have bounded work and room, so they can miss a queue among many.
 An eviction must not rest on that. So a cache examines every key of its own that has a library's
@@ -15,15 +15,20 @@ from eraft._impl import row_codec as codec
 from eraft._impl import row_slices
 from eraft.jobs import dead_jobs, libraries
 from eraft.jobs.declaration import QueueId
+from eraft.jobs.libraries.unknown import UNKNOWN
+from eraft.node.admission.full_disks import growing_keys, library_writes, urgency_of, writes_in
 from eraft.node.shards.shard_base import KEYS_LOADED_WORK_BYTES, ShardBase, matched_keys
+from eraft.shardkv.urgency import Urgency
 from eraft.storage import rows as layout
 
 _UNEXAMINED: Final = -1
+_OF_STRINGS: Final = frozenset(("string", "bitmap", "hyperloglog", "generic"))
+"""The groups of commands that cannot add a job to a collection."""
 _PATTERNS: Final = tuple(it for it in libraries.PATTERNS if it.text)
 """The others match each list, sorted set or stream. These stay anyway, and may be millions."""
 
 
-class CacheQueues:
+class QueueSearch:
     """The search for the queues of one cache, and its results."""
 
     def __init__(self, shard: ShardBase, database: int) -> None:
@@ -35,7 +40,7 @@ class CacheQueues:
         self.matched = matched_keys(self._start, _PATTERNS)
         self.has_any = self.is_searching = False
         self.examined_index = _UNEXAMINED
-        """A collection that was written after this entry may belong to a queue not found yet."""
+        """A key that was written after this entry may belong to a queue not found yet."""
         self._required_index = 0
         """The entry that has ended a move or a restore, if that may have brought a queue along."""
         self._is_whole = False
@@ -52,6 +57,8 @@ class CacheQueues:
         self._period_s = -inf
         self._spared_strings: tuple[bytes, ...] = ()
         """The starts of the strings that must stay."""
+        self._library_starts: tuple[bytes, ...] | None = ()
+        """The starts of the keys of the libraries' queues. None if they have to be listed anew."""
 
     @property
     def are_known(self) -> bool:
@@ -63,6 +70,33 @@ class CacheQueues:
         if is_string:
             return key.startswith(self._spared_strings)
         return self.has_any or not self.are_known or dead_jobs.is_own_key(key[len(self._tag) :])
+
+    def is_of_library(self, args: list[bytes]) -> bool:
+        """Return whether a write may be one of a job library, which a full cache has to take."""
+        writes = library_writes(args)
+        if libraries.enqueues(writes) or libraries.urgency_of(writes) is not None:
+            return True
+        if not self.are_known and any(it.group not in _OF_STRINGS for it, _ in writes_in(args)):
+            return True
+        if self._library_starts is None:
+            self._library_starts = self._list_library_starts()
+        if self._library_starts and urgency_of(args) is Urgency.EXCHANGE:  # a worker's, on any key
+            return True
+        return any(it.startswith(self._library_starts) for it in growing_keys(args))
+
+    def _list_library_starts(self) -> tuple[bytes, ...]:
+        """A list on which clients block is no library's queue: it may be the signal of a lock."""
+        queues = [it for it in self._queues if it.library != UNKNOWN]
+        if not queues:
+            return ()
+        if len(queues) >= limits.CACHE_QUEUES:
+            return (self._tag,)
+        keys = {it.key for queue in queues for it in libraries.layout_of(queue).sources}
+        return tuple(self._tag + it for it in keys | libraries.string_starts(queues))
+
+    @property
+    def _queues(self) -> list[QueueId]:
+        return [*self._sampled | self._found | self._found_before]
 
     def check_whole(self) -> bool:
         """Return whether all keys are here. Before that, no library may recognise its queue."""
@@ -83,7 +117,8 @@ class CacheQueues:
         self._spare()
 
     def _spare(self) -> None:
-        queues = [*self._sampled | self._found | self._found_before]
+        queues = self._queues
+        self._library_starts = None
         starts = libraries.string_starts(queues) if len(queues) < limits.CACHE_QUEUES else {b""}
         self.has_any, self._spared_strings = bool(queues), tuple(self._tag + it for it in starts)
 

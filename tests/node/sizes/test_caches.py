@@ -1,25 +1,27 @@
-"""Databases that are declared as caches: what they evict, and that they cost no job."""
+"""The policies that evict: a cache keeps its size, and costs no job."""
 
 from random import Random
 
 import pytest
 
-from eraft import features
 from eraft.shardkv.urgency import Urgency
-from tests.jobs.payloads import celery
-from tests.node.monitoring.site import SAMPLE, Site
-from tests.node.relay.fronts import OK, answer, gid_of, leader_of, move, shard_of
-from tests.node.shards.cache_site import BUCKET, SIZE, VALUE, CacheSite, pages
-from tests.sim import world as simulated
+from tests.node.monitoring.site import SAMPLE
+from tests.node.relay.fronts import OK, answer, gid_of, leader_of, move
+from tests.node.sizes.cache_site import BUCKET, SIZE, SPARING, VALUE, CacheSite, pages
 from tests.sim.conversation import encoded
 
 pytestmark = pytest.mark.slow
 REFUSED = b"-MISCONF eraft refuses writes: "
 
 
+@pytest.fixture(params=["allkeys", pytest.param(SPARING, marks=pytest.mark.ci)])
+def policy(request) -> str:
+    return request.param
+
+
 @pytest.fixture
-def site(monkeypatch) -> CacheSite:
-    return CacheSite(monkeypatch)
+def site(monkeypatch, policy) -> CacheSite:
+    return CacheSite(monkeypatch, policy=policy)
 
 
 def test_a_cache_keeps_its_size_and_its_newest_keys_alike_on_all_replicas(site):
@@ -27,10 +29,11 @@ def test_a_cache_keeps_its_size_and_its_newest_keys_alike_on_all_replicas(site):
     assert 0.98 * SIZE <= site.size_bytes() <= SIZE
     assert site.count(*pages(site.written - 50, site.written)) == 50
     assert site.count(*pages(0, site.written // 2)) == 0
+    site.tick(SAMPLE)
     replicas = [node.replicas[1] for node in site.world.nodes.values()]
     site.world.until(lambda: len({it.applied for it in replicas}) == 1)
     assert len({it.rows.digest for it in replicas}) == 1
-    assert {it.caches.by_bucket[BUCKET].size_bytes for it in replicas} == {site.size_bytes()}
+    assert {it.sized[BUCKET].used_bytes for it in replicas} == {site.size_bytes()}
 
 
 def test_other_databases_lose_no_key(site):
@@ -64,7 +67,7 @@ def test_the_pages_of_collections_count_and_are_evicted(site):
 
 
 def test_a_writer_that_outruns_the_eviction_waits_for_it(site, monkeypatch):
-    monkeypatch.setattr("eraft.node.shards.victims._ROUND_ROWS", 16)
+    monkeypatch.setattr("eraft.node.sizes.victims._ROUND_ROWS", 16)
     site.write(1)
     assert site.write(2, f"MSET a:# {VALUE} b:# {VALUE}") <= 1.35 * SIZE
 
@@ -80,7 +83,7 @@ def test_a_writer_that_outruns_the_eviction_waits_for_it(site, monkeypatch):
 )
 def test_short_commands_that_add_much_wait_for_the_eviction_too(site, monkeypatch, command):
     site.write(1)
-    monkeypatch.setattr("eraft.node.shards.victims._ROUND_ROWS", 16)
+    monkeypatch.setattr("eraft.node.sizes.victims._ROUND_ROWS", 16)
     for first in range(1000, 1400, 20):
         commands = (command.replace("#", str(first + n)) for n in range(20))
         site.do(f"SET source {VALUE}", *commands)
@@ -89,8 +92,8 @@ def test_short_commands_that_add_much_wait_for_the_eviction_too(site, monkeypatc
 
 
 @pytest.mark.parametrize("change", ["failover", "restart", "move", "flush"])
-def test_a_cache_keeps_its_size_after_a_change(monkeypatch, change):
-    site = CacheSite(monkeypatch, groups=2)
+def test_a_cache_keeps_its_size_after_a_change(monkeypatch, policy, change):
+    site = CacheSite(monkeypatch, groups=2, policy=policy)
     site.write(2)
     if change == "failover":
         leader = leader_of(site.world, 1)
@@ -113,8 +116,8 @@ def test_a_cache_keeps_its_size_after_a_change(monkeypatch, change):
     assert 0.9 * SIZE <= site.size_bytes() <= SIZE
 
 
-def test_a_declaration_shrinks_a_database_and_its_end_stops_the_eviction(monkeypatch):
-    site = CacheSite(monkeypatch, size_bytes=0)
+def test_a_declaration_shrinks_a_database_and_its_end_stops_the_eviction(monkeypatch, policy):
+    site = CacheSite(monkeypatch, size_bytes=0, policy=policy)
     assert site.write(2) > 2 * SIZE
     site.declare(f"1={SIZE}")
     site.tick(3)
@@ -123,22 +126,11 @@ def test_a_declaration_shrinks_a_database_and_its_end_stops_the_eviction(monkeyp
     assert site.write(1) > 1.9 * SIZE
 
 
-def test_a_cache_has_its_size_before_its_first_tick(site):
-    site.write(0.5)
-    caches = shard_of(site.world, 1).caches
-    caches.by_bucket.clear()  # as if the declaration had just come
-    assert caches.take() == []
-    for size in shard_of(site.world, 1).rows.sizes:
-        while not size.is_loaded:
-            size.load()
-    caches.by_bucket[BUCKET].queues.examined_index = shard_of(site.world, 1).applied
-    assert caches.take() == []
-
-
 def test_a_leader_with_outdated_settings_evicts_nothing(site):
     site.world.nodes[leader_of(site.world, 1)].authenticator._is_behind = lambda: True
     site.tick(SAMPLE)
-    assert site.write(2) > 2 * SIZE
+    assert b"evictions lag behind" in site.fill()
+    assert site.do("DBSIZE") == b":%d\r\n" % site.written
 
 
 def test_a_live_import_decides_alone_which_keys_there_are(site):
@@ -172,123 +164,6 @@ def test_the_console_and_the_metrics_know_a_cache(site):
     (sample,) = site.metrics()["eraft_cache_size_bytes"]
     assert (sample.labels, sample.value) == ({"db": "1"}, site.size_bytes())
     assert not site.problems()
-
-
-# The declaration
-
-
-@pytest.mark.parametrize(
-    ("value", "why"),
-    [
-        ("1", "DATABASE=SIZE"),
-        ("16=1gb", "DATABASE=SIZE"),
-        ("db1=1gb", "DATABASE=SIZE"),
-        ("1=1tb", "bytes, kb, mb or gb"),
-        ("1=15mb", "at least 16mb"),
-        ("1=1gb 1=2gb", "database 1 is named twice"),
-    ],
-)
-def test_a_malformed_declaration_is_refused(value, why):
-    site = Site()
-    command = encoded(b"CONFIG", b"SET", b"cache-databases", value.encode())
-    assert why.encode() in answer(site.world, site.client, command)
-
-
-def test_the_setting_is_shown_in_bytes_and_maxmemory_names_it(site):
-    site.declare("3=16MB,1=1k")
-    assert site.do("CONFIG GET cache-databases").endswith(b"\r\n1=1000 3=16777216\r\n")
-    assert b"cache-databases" in site.ask("CONFIG SET maxmemory 1gb")
-    assert b"maxmemory_policy:noeviction" in site.do("INFO memory")
-
-
-def test_cluster_mode_has_no_caches():
-    site = Site("cluster")
-    reply = answer(site.world, site.client, "CONFIG SET cache-databases 0=1gb")
-    assert b"cluster mode has no databases" in reply
-
-
-def test_a_cache_waits_for_the_end_of_an_upgrade(monkeypatch):
-    monkeypatch.setattr(simulated, "PROTOCOL", features.CACHES - 1)
-    site = Site()
-    reply = answer(site.world, site.client, "CONFIG SET cache-databases 1=1gb")
-    assert b"no cache databases before `eraft upgrade finish`" in reply
-
-
-def test_a_database_with_a_queue_cannot_be_declared(site):
-    site.do("SELECT 2", encoded(b"LPUSH", b"mail", celery()))
-    site.tick(3 * SAMPLE)
-    assert b"database 2 has a job queue" in site.set_caches(f"1={SIZE} 2=1gb")
-    assert site.set_caches(f"1={SIZE} 3=1gb") == OK
-
-
-# Queues that appear in a cache
-
-QUEUES = {
-    "celery": [
-        encoded(b"LPUSH", b"mail", celery()),
-        *("HSET unacked tag job", "ZADD unacked_index 1 tag", "SET unacked_mutex 1"),
-        "SET celery-task-meta-1 result",
-    ],
-    "rq": ["SADD rq:queues rq:queue:q", "RPUSH rq:queue:q 1", "HSET rq:job:1 origin q"],
-    "bullmq": [
-        *("HSET app:q:meta version 5", "LPUSH app:q:wait 1", "HSET app:q:1 opts {}"),
-        *("SET app:q:id 1", "SET app:q:1:lock token"),
-    ],
-    "arq": ["SET arq:job:1 job", "ZADD arq:queue 1 1"],
-    "stream": ["XADD s 1-1 a b", "XGROUP CREATE s g 0"],
-}
-
-
-@pytest.mark.ci
-@pytest.mark.parametrize("library", QUEUES)
-def test_the_keys_of_a_queue_are_never_evicted(site, library):
-    site.do(*QUEUES[library])
-    keys = [it.decode() for it in site.do("KEYS *").split(b"\r\n")[2::2]]
-    assert "The cache db1 has a job queue." in site.problems()
-    assert site.write(4, f"SET app:page:# {VALUE}") <= 1.25 * SIZE
-    assert site.count(*keys) == len(keys)
-    assert site.set_caches(f"1={2 * SIZE}") == OK
-
-
-def test_jobs_outlast_a_turnover_that_is_faster_than_the_search_for_queues(site):
-    site.do(*QUEUES["rq"], *QUEUES["arq"])
-    site.write(4)
-    assert site.count("rq:queue:q", "rq:job:1", "arq:job:1", "arq:queue") == 4
-
-
-@pytest.mark.ci
-def test_collections_that_may_be_an_unknown_queue_stay_and_are_reported(site):
-    site.do(
-        f"RPUSH list {1500 * 'job' * 60}", "ZADD zset 1 job", "XADD stream 1-1 a b", "SADD set a"
-    )
-    assert "The cache db1 exceeds its size." in site.problems()
-    site.write(1)
-    assert (site.count("list", "zset", "stream"), site.count("set")) == (3, 0)
-
-
-def test_a_restore_suspends_the_eviction_until_its_queues_are_found(site):
-    for node in site.world.nodes.values():
-        node.authenticator.only = b"default"
-    site.do(*QUEUES["bullmq"])
-    assert site.write(2) > 2 * SIZE
-    for node in site.world.nodes.values():
-        node.authenticator.only = b""
-    site.write(0.1)
-    assert site.size_bytes() > 2 * SIZE
-    site.tick(3 * SAMPLE)
-    assert site.size_bytes() <= SIZE
-    assert site.count("app:q:meta", "app:q:1", "app:q:id") == 3
-
-
-@pytest.mark.ci
-def test_a_backlog_beyond_the_size_of_its_cache_is_not_slowed_down(site):
-    site.do(*QUEUES["rq"])
-    site.tick(3 * SAMPLE)
-    began_s = site.world.nodes[1].turn.now_s
-    for n in range(100):
-        site.do(f"SET page:{n} v", f"HSET rq:job:{n} data {10 * VALUE}")
-    assert site.size_bytes() > 4 * SIZE
-    assert site.world.nodes[1].turn.now_s - began_s < 1
 
 
 # Disks that fill
@@ -331,22 +206,6 @@ def test_one_short_follower_refuses_no_write_to_a_cache(site):
     site.tick(SAMPLE)
     assert site.do("DBSIZE") == b":0\r\n"
     site.measure(-1, *site.world.others(leader_of(site.world, 1)))
-    assert site.ask("SET k v").startswith(REFUSED)
-
-
-def test_a_push_is_not_refused_before_its_cache_is_searched_for_queues(monkeypatch):
-    site = CacheSite(monkeypatch, size_bytes=0)
-    site.measure(-1)
-    assert site.set_caches("1=1gb") == OK
-    site.world.tick(2)
-    assert site.ask("LPUSH jobs j", "SET k v").startswith(b":1\r\n" + REFUSED)
-
-
-def test_a_queue_in_a_cache_is_not_refused_with_it(site):
-    site.do(*QUEUES["bullmq"])
-    site.tick(3 * SAMPLE)
-    site.measure(-1)
-    site.do(*QUEUES["bullmq"])
     assert site.ask("SET k v").startswith(REFUSED)
 
 

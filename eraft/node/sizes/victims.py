@@ -36,6 +36,7 @@ class Candidate(NamedTuple):
     version: int
     row_key: bytes
     flags: int
+    expiry_ms: int
     size_bytes: int
 
 
@@ -89,8 +90,9 @@ class Victims:
                     continue
                 self._round_rows += 1
                 self._spared += 1
-                flags, version, _ = codec.decode_header(row)
-                if is_evictable(found := Candidate(version, key, flags, len(key) + len(row))):
+                flags, version, expiry_ms = codec.decode_header(row)
+                found = Candidate(version, key, flags, expiry_ms, len(key) + len(row))
+                if is_evictable(found):
                     self.try_again()
                     self._sample.append(found)
                     sample_bytes += found.size_bytes

@@ -5,12 +5,12 @@ import pytest
 from eraft import limits
 from eraft.jobs import libraries
 from eraft.jobs.declaration import QueueId
-from eraft.node.shards.cache_queues import CacheQueues
+from eraft.node.sizes.queue_search import QueueSearch
 from eraft.tools.cluster_client.admin import encode
 from tests.jobs.payloads import celery
 from tests.node.monitoring.site import SAMPLE
 from tests.node.relay.fronts import move, shard_of
-from tests.node.shards.cache_site import SIZE, VALUE, CacheSite
+from tests.node.sizes.cache_site import SIZE, VALUE, CacheSite
 
 pytestmark = pytest.mark.ci
 JOB = "bull:mail:1", "bull:mail:id"
@@ -148,7 +148,7 @@ def test_false_matches_that_pile_up_during_an_import_hide_no_job(site, monkeypat
     assert site.count(*JOB) == 2
 
 
-def search(site: CacheSite, queues: CacheQueues, *found: QueueId) -> None:
+def search(site: CacheSite, queues: QueueSearch, *found: QueueId) -> None:
     """Run a search in which each match reveals the same queues."""
     queues.check_whole()
     for _ in queues.search(lambda _: [*found], shard_of(site.world, 1).applied):
@@ -157,7 +157,7 @@ def search(site: CacheSite, queues: CacheQueues, *found: QueueId) -> None:
 
 def test_a_search_that_an_import_interrupts_clears_no_key(site):
     site.do("SET __eraft_replay__ 1", *bullmq())
-    queues = CacheQueues(shard_of(site.world, 1), 1)
+    queues = QueueSearch(shard_of(site.world, 1), 1)
     search(site, queues, MAIL)
     assert not queues.are_known
 
@@ -165,18 +165,18 @@ def test_a_search_that_an_import_interrupts_clears_no_key(site):
 def test_a_queue_stays_through_the_first_period_that_misses_it(site, monkeypatch):
     monkeypatch.setattr(limits, "QUEUE_KEPT_S", 0)
     site.do(*bullmq())
-    queues = CacheQueues(shard_of(site.world, 1), 1)
+    queues = QueueSearch(shard_of(site.world, 1), 1)
     search(site, queues, MAIL)
     search(site, queues)
     queues.note_sampled([])
     assert queues.has_any
 
 
-def unsearched(site: CacheSite) -> CacheQueues:
+def unsearched(site: CacheSite) -> QueueSearch:
     """Make the cache forget its searches, and return the new state."""
     shard = shard_of(site.world, 1)
-    (cache,) = shard.caches.by_bucket.values()
-    cache.queues = CacheQueues(shard, 1)
+    (cache,) = shard.sizes.sparing
+    cache.queues = QueueSearch(shard, 1)
     cache.queues.check_whole()
     shard.rows.matched_in_caches = [cache.queues.matched]
     return cache.queues
@@ -194,7 +194,7 @@ def test_a_job_that_moves_behind_the_scan_is_found(site):
 
 
 def test_a_sampled_queue_is_forgotten_once_the_samples_drop_it(site):
-    queues = CacheQueues(shard_of(site.world, 1), 1)
+    queues = QueueSearch(shard_of(site.world, 1), 1)
     queues.note_sampled([MAIL])
     assert queues.has_any
     queues.note_sampled([])

@@ -1,7 +1,7 @@
 """An eviction takes no key that has come under protection since it was chosen."""
 
 from eraft import databases
-from eraft.node.shards.victims import Victims
+from eraft.node.sizes.victims import Victims
 from eraft.shardkv import eviction, replay
 from tests.shardkv.group import Group
 

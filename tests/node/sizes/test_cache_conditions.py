@@ -4,14 +4,14 @@ import pytest
 
 from eraft import features, limits
 from eraft._impl import row_codec as codec
-from eraft.node.shards.caches import Cache, Caches
-from eraft.node.shards.victims import Victims
+from eraft.node.sizes.sized_databases import SizedDatabases
+from eraft.node.sizes.victims import Victims
 from eraft.shardkv.replay import CHECKPOINTS
 from tests.node.clients.steering import transfer
 from tests.node.disk.cold_store import apply_everywhere, make_cold, waits
 from tests.node.monitoring.site import SAMPLE
 from tests.node.relay.fronts import shard_of
-from tests.node.shards.cache_site import BUCKET, SIZE, VALUE, CacheSite
+from tests.node.sizes.cache_site import BUCKET, SIZE, VALUE, CacheSite
 from tests.sim import world as simulated
 from tests.sim.conditions import Conditions
 from tests.sim.opening import opened
@@ -44,14 +44,14 @@ def test_a_follower_that_has_got_a_snapshot_keeps_the_size_as_leader(monkeypatch
     assert replica.rows.generation > generation
     site.tick(2 * SAMPLE)
     transfer(world, 1, away)
-    assert replica.caches.by_bucket[BUCKET].size_bytes == site.size_bytes()
+    assert replica.sized[BUCKET].used_bytes == site.size_bytes()
     assert site.write(2) <= 1.25 * SIZE
     assert 0.9 * SIZE <= site.size_bytes() <= SIZE
 
 
 @pytest.fixture
 def cold_site(monkeypatch) -> CacheSite:
-    site = CacheSite(monkeypatch)
+    site = CacheSite(monkeypatch, policy="allkeys")
     make_cold(site.world, site.client)
     for node in site.world.nodes.values():  # each round reads this row, so it stays in memory
         node.store.warm.add(codec.data_key(node.replicas[1].rows.data_prefix, CHECKPOINTS[1]))
@@ -105,7 +105,7 @@ def test_a_round_evicts_just_enough_hashes_with_uneven_fields(monkeypatch, lengt
 @pytest.mark.ci
 @pytest.mark.parametrize(("large", "leaves"), [("05", 256), ("05", 8), ("00 05 13 21 29 37", 8)])
 def test_large_fields_in_any_leaf_do_not_empty_a_cache(monkeypatch, large, leaves):
-    monkeypatch.setattr("eraft.node.shards.victims._SEARCHED_LEAVES", leaves)
+    monkeypatch.setattr("eraft.node.sizes.victims._SEARCHED_LEAVES", leaves)
     site = CacheSite(monkeypatch, size_bytes=0)
     small = " ".join(f"f{n:02} {VALUE[:500]}" for n in range(40))
     for n in range(20):
@@ -122,7 +122,7 @@ def test_large_fields_in_any_leaf_do_not_empty_a_cache(monkeypatch, large, leave
 def test_the_pages_of_victims_count_towards_the_work_of_a_round(monkeypatch):
     site = CacheSite(monkeypatch, size_bytes=0)
     site.write(1, f"HSET hash:# f {VALUE}")
-    monkeypatch.setattr("eraft.node.shards.victims._ROUND_ROWS", 64 + 10)
+    monkeypatch.setattr("eraft.node.sizes.victims._ROUND_ROWS", 64 + 10)
     victims = Victims(shard_of(site.world, 1).rows, BUCKET)
     assert [len(victims.take(SIZE, lambda _: True)) for _ in range(2)] == [3, 13]
 
@@ -138,18 +138,18 @@ def test_one_large_field_among_many_does_not_make_a_victim_look_huge(monkeypatch
 def test_a_key_of_an_earlier_rounds_sample_stays_if_its_queue_is_found_since(monkeypatch):
     site = CacheSite(monkeypatch, size_bytes=0)
     site.write(0.1)
-    monkeypatch.setattr("eraft.node.shards.victims._ROUND_ROWS", 15)
+    monkeypatch.setattr("eraft.node.sizes.victims._ROUND_ROWS", 15)
     victims = Victims(shard_of(site.world, 1).rows, BUCKET)
     assert victims.take(SIZE, lambda _: True) == []
     assert victims.take(SIZE, lambda _: False) == []
 
 
-def load_all_but_garbage(caches: Caches):
-    for size in caches.by_bucket[BUCKET].sizes[:-1]:
+def load_all_but_garbage(sizes: SizedDatabases):
+    for size in sizes.by_bucket[BUCKET].ranges[:-1]:
         while not size.is_loaded:
             size.load()
     yield
-    caches._is_loading = False
+    sizes._is_loading = False
 
 
 @pytest.mark.ci
@@ -158,7 +158,7 @@ def test_a_cache_that_is_still_being_measured_is_not_emptied(monkeypatch):
     site.write(0.6, f"HSET hash:# {' '.join(f'f{n} {VALUE[:500]}' for n in range(10))}")
     site.tick(3 * SAMPLE)
     with monkeypatch.context() as patch:
-        patch.setattr(Caches, "_load", load_all_but_garbage)
+        patch.setattr(SizedDatabases, "_load", load_all_but_garbage)
         patch.setattr(limits, "SWEPT_ROWS", 4)
         patch.setattr(limits, "SWEPT_PER_PAGE", 0)
         site.declare(f"1={SIZE}")
@@ -192,7 +192,7 @@ def test_writers_do_not_wait_for_growth_that_another_leader_has_admitted(monkeyp
     transfer(world, 1, site.node_id)
     site.declare(f"1={4 * SIZE}")
     site.write(3)
-    monkeypatch.setattr("eraft.node.shards.victims._ROUND_PAUSES", 0)  # rounds find nothing
+    monkeypatch.setattr("eraft.node.sizes.victims._ROUND_PAUSES", 0)  # rounds find nothing
     site.declare(f"1={SIZE}")
     transfer(world, 1, first)
     site.tick(2)
@@ -201,14 +201,9 @@ def test_writers_do_not_wait_for_growth_that_another_leader_has_admitted(monkeyp
 
 @pytest.mark.ci
 def test_writers_do_not_wait_for_the_old_keys_of_a_new_cache(monkeypatch):
-    site = CacheSite(monkeypatch, size_bytes=0)
+    site = CacheSite(monkeypatch, size_bytes=0, policy="allkeys")
     site.write(3)
-    cache = Cache(shard_of(site.world, 1), 1, SIZE)
-    cache.queues.examined_index = 0
-    cache.evict()
-    for size in cache.sizes:
-        while not size.is_loaded:
-            size.load()
-    cache.evict()
-    assert cache.size_bytes > 3 * SIZE
-    assert cache.credit_bytes > 0
+    monkeypatch.setattr("eraft.node.sizes.victims._ROUND_ROWS", 16)
+    site.set_caches(f"1={SIZE}")
+    site.tick(2)
+    assert size_after_a_write(site) > 2 * SIZE

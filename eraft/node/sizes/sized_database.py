@@ -1,0 +1,217 @@
+"""A database with a size: its measure, the credit of its writers, and their refusal.
+
+An exact measure has to visit all unwritten rows, so it is too dear for each batch of writes.
+Instead, each measure grants a *credit*: the bytes that are admitted until the next one. The credit
+only decides when to measure. A refusal always goes by a measure.
+
+A full database refuses writes by their urgency, as a full disk does. Producers are refused at the
+size itself. The others may use a *reserve* above it, so that workers can finish their jobs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from math import inf
+from typing import ClassVar, Final, Protocol
+
+from eraft import databases, limits
+from eraft._impl import resp
+from eraft.metaserver.database_sizes import Size
+from eraft.node.admission.full_disks import urgency_and_role
+from eraft.node.shards.shard_base import ShardBase
+from eraft.shardkv.urgency import Urgency
+from eraft.storage import rows as layout
+from eraft.storage.range_size import RangeSize
+
+_OOM: Final = "OOM command not allowed when used memory > 'maxmemory'."
+"""The whole error in Redis. Clients may compare it, so eraft's advice comes behind it."""
+_GROWING: Final = tuple(it for it in Urgency if it is not Urgency.DRAIN)
+_MIN_CREDIT_SHARE: Final = 1 / 64
+_MIN_CREDIT_BYTES: Final = 256 * limits.KIB
+"""A credit is at least the smaller of these two, or each write would need a measure."""
+_NEAR_BYTES: Final = 64 * limits.MIB
+_FAR_TICKS: Final = 20
+"""A leader measures at each tick if a database is so near its size, and else after so many."""
+
+
+class Batch(Protocol):
+    """A relayed batch of writes."""
+
+    closed: bool
+    """Whether it is answered, so that the rows have its writes."""
+
+
+class SizedDatabase:
+    """A database that evicts nothing, so that its size is a quota."""
+
+    _RESERVES: ClassVar[Mapping[Urgency, float]] = {
+        Urgency.COMMAND: 0.10,
+        Urgency.TRANSACTION: 0.15,
+        Urgency.EXCHANGE: 0.20,
+    }
+    """The urgencies that a full database still takes, each up to a share of its size."""
+
+    def __init__(self, shard: ShardBase, database: int, declared: Size) -> None:
+        self.database = database
+        self.bucket = databases.BUCKET_OF[database]
+        self.policy = declared.policy
+        self.declared_bytes = declared.size_bytes
+        self.allowed_bytes = declared.size_bytes
+        """The size to which a cache evicts. It is below the declared one while disks are short."""
+        self.used_bytes = 0
+        """The size of its keys and values at the last measure."""
+        self.refused_urgency = 0
+        """The highest urgency of the writes that it refuses, 0 if it takes all."""
+        self.refused_writes = 0
+        """How many writes this replica has refused for the size."""
+        rows = shard.rows
+        kinds = layout.DATA, layout.PAGE, layout.GARBAGE
+        spans = (layout.bucket_range(rows.generation, it, self.bucket, self.bucket) for it in kinds)
+        self.ranges = [RangeSize(rows.store, it) for it in spans]
+        self._shard = shard
+        self._rows = rows
+        self._full_bytes = inf
+        """Where the reserve begins. That is the size, unless the database was already larger when
+        it got that size. Without a reserve above its backlog, workers could never drain it."""
+        self._credit_bytes = 0.0
+        self._in_flight: dict[Batch, int] = {}
+        """The sizes of the admitted batches that the last measure has not seen."""
+        self._measured_index = -1
+        """The applied index for which `used_bytes` is exact."""
+        self._measured_overlay_bytes = 0
+        self._unmeasured_ticks = 0
+        self._spare_rows = 0
+        """The unwritten rows that may be visited in this tick only to end a refusal sooner."""
+
+    # Measures
+
+    def declare(self, size_bytes: int) -> None:
+        """Follow the setting."""
+        if size_bytes != self.declared_bytes:
+            self.declared_bytes = self.allowed_bytes = size_bytes
+            self.measure()
+
+    def tick(self) -> None:
+        """Measure if that is due. Followers do so too, so that they know where the reserve is."""
+        self._spare_rows = limits.WRITE_BEHIND_ROWS
+        self._unmeasured_ticks += 1
+        is_near = self.used_bytes + _NEAR_BYTES > self.allowed_bytes
+        if (is_near and self._shard.serving) or self._unmeasured_ticks >= _FAR_TICKS:
+            self.measure()
+
+    def measure(self) -> None:
+        """Find the exact size, decide which writes are refused, and renew the credit."""
+        self._unmeasured_ticks = 0
+        if not self._shard.ownership.served[self.bucket]:
+            self._suspend()
+            self._credit_bytes = 0
+            return
+        self._count_used()
+        self._measured_overlay_bytes = self._overlay_bytes
+        self._in_flight = {it: size for it, size in self._in_flight.items() if not it.closed}
+        if self._is_enforced():
+            self._full_bytes = max(min(self._full_bytes, self.used_bytes), self.declared_bytes)
+            self.refused_urgency, credit_bytes = self._judge()
+        else:
+            self._suspend()
+            credit_bytes = _NEAR_BYTES
+        # A replica that becomes the leader has to measure before it admits anything.
+        is_leader = self._shard.serving
+        self._credit_bytes = credit_bytes - sum(self._in_flight.values()) if is_leader else 0
+
+    def _count_used(self) -> None:
+        index = self._shard.applied if self._is_loaded and not self._rows.partial else -1
+        if index < 0 or index != self._measured_index:
+            self.used_bytes = sum(map(self._rows.size_of, self.ranges))
+        self._measured_index = index
+
+    @property
+    def _overlay_bytes(self) -> int:
+        return self._rows.size_hint + self._rows.shadows.size_bytes
+
+    @property
+    def _is_loaded(self) -> bool:
+        """Whether the scans of the stored rows have ended."""
+        return all(it.is_loaded for it in self.ranges)
+
+    def _is_enforced(self) -> bool:
+        """Return whether the size holds now. A restore or a live import has to bring all keys."""
+        shard = self._shard
+        is_filled = shard.host.authenticator.only or shard.state_machine.is_replayed(self.bucket)
+        return self._is_loaded and shard.serves(self.bucket) and not is_filled
+
+    def _suspend(self) -> None:
+        """Refuse nothing, and forget the past: the database may have any size afterwards."""
+        self.refused_urgency = 0
+        self._full_bytes = inf
+
+    def _judge(self) -> tuple[int, float]:
+        """Return `refused_urgency` and the credit, by the last measure."""
+        refused = 0
+        for urgency in _GROWING:
+            room_bytes = self._mark_bytes(urgency) - self.used_bytes
+            if room_bytes >= 0:
+                return refused, self._credit_for(room_bytes)
+            refused = urgency
+        return refused, self._credit_for(0)
+
+    def _mark_bytes(self, urgency: Urgency) -> float:
+        """Return the size above which writes of an urgency are refused."""
+        if urgency not in self._RESERVES:
+            return self.declared_bytes
+        return self._full_bytes + self._RESERVES[urgency] * self.declared_bytes
+
+    def _credit_for(self, room_bytes: float) -> float:
+        """Return half of the room, because a sorted set stores each member twice."""
+        return max(room_bytes / 2, self._min_credit_bytes)
+
+    @property
+    def _min_credit_bytes(self) -> float:
+        return min(self.declared_bytes * _MIN_CREDIT_SHARE, _MIN_CREDIT_BYTES)
+
+    # Admission
+
+    def grant_credit(self) -> int:
+        """Return the bytes that the next batch may add, 0 if it has to wait for other entries."""
+        # A script or a COPY adds more than its own bytes. The unwritten rows show that.
+        growth_bytes = abs(self._overlay_bytes - self._measured_overlay_bytes)
+        if growth_bytes >= self._credit_bytes:
+            self.measure()
+        elif self.refused_urgency and self._spare_rows > 0:  # a client may just have made room
+            self._spare_rows -= self._rows.pending
+            self.measure()
+        if self._credit_bytes <= 0:
+            return 0
+        credit_bytes = max(self._credit_bytes, self._min_credit_bytes)
+        return int(min(credit_bytes, limits.EXPENSIVE_WRITE_BYTES)) or 1
+
+    def book(self, batch: Batch, size_bytes: int) -> None:
+        """Take an admitted batch from the credit."""
+        self._in_flight[batch] = size_bytes
+        self._credit_bytes -= size_bytes
+
+    @property
+    def may_refuse(self) -> bool:
+        """Whether `refusal_of` has to see each write: all are suspect, or one is very large."""
+        return bool(self.refused_urgency) or self._credit_bytes < -self._min_credit_bytes
+
+    def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
+        """Return the error if the database is too full for a write that adds data."""
+        why = self._reason_against(args)
+        if not why:
+            return None
+        self.refused_writes += 1
+        size = f"{self.declared_bytes / limits.MIB:,.0f} MiB"
+        text = f"{_OOM} Database {self.database} has a size of {size}, and {why}."
+        return resp.ReplyError(text.encode())
+
+    def _reason_against(self, args: list[bytes]) -> str:
+        """Return the end of the error for a write, "" if it is taken."""
+        urgency, _ = urgency_and_role(args)
+        if urgency <= self.refused_urgency:
+            return "is full: let workers catch up, delete keys, or raise `database-sizes`"
+        # One large push would take the whole reserve, and leave none for the workers.
+        room_bytes = self.declared_bytes + self._min_credit_bytes - self.used_bytes
+        if urgency is Urgency.PUSH and sum(map(len, args)) > room_bytes and self._is_enforced():
+            return "lacks the room for this write: delete keys, or raise `database-sizes`"
+        return ""

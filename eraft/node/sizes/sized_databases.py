@@ -1,0 +1,143 @@
+"""The databases of one replica that have a size, as the settings declare them.
+
+Every replica measures them, so that a new leader can enforce their sizes at once. It has all that
+are declared, because any of them may move to its group.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from functools import partial
+from typing import Final
+
+from eraft import databases
+from eraft._impl import hashing, resp
+from eraft.metaserver import database_sizes
+from eraft.metaserver.database_sizes import Policy, Size
+from eraft.node.admission.full_disks import growing_keys
+from eraft.node.shards.shard_base import KEYS_LOADED_WORK_BYTES, ShardBase
+from eraft.node.sizes.cache import Cache
+from eraft.node.sizes.sized_database import SizedDatabase
+from eraft.node.sizes.sparing_cache import SparingCache
+from eraft.node.turn import Job
+from eraft.shardkv.eviction import DISCARD
+from eraft.storage import rows as layout
+
+_CLASSES: Final[dict[Policy, type[SizedDatabase]]] = {
+    Policy.NOEVICTION: SizedDatabase,
+    Policy.VOLATILE: Cache,
+    Policy.ALLKEYS: Cache,
+    Policy.CACHE_DATABASES: SparingCache,
+}
+
+
+class SizedDatabases:
+    """Follows the settings and the disks, and runs the rounds of evictions for `Proposing`."""
+
+    def __init__(self, shard: ShardBase) -> None:
+        self.by_bucket: dict[int, SizedDatabase] = {}
+        """The replica keeps this dictionary too, so it is changed in place."""
+        self.sparing: list[SparingCache] = []
+        """Those of `cache-databases`."""
+        self.due = False
+        """Whether the leader has to call `take` as soon as its last maintenance is applied."""
+        self._shard = shard
+        self._rows = shard.rows
+        self._declared: dict[int, Size] = {}
+        self._caches: list[Cache] = []
+        self._is_loading = False
+        self._has_waiters = False
+
+    def tick(self) -> None:
+        """Follow the settings and the room on the disks."""
+        self.follow_settings()
+        shard = self._shard
+        self.due = bool(self._caches) or self._has_waiters
+        if not self.by_bucket:
+            return
+        if self._caches:
+            share_bytes = shard.host.disk_space.room_for_caches(shard) / len(self._caches)
+            shortage = shard.host.disk_space.shortage_for_caches(shard)
+            for cache in self._caches:
+                cache.follow_disks(share_bytes, shortage)
+        for sized in self.by_bucket.values():
+            sized.tick()
+        if not (self._is_loading or all(it.is_loaded for it in self._rows.sizes)):
+            self._is_loading = True
+            gone = partial(shard.has_given_up, self._rows)
+            shard.turn.start(Job(self._load(), lambda _: None, gone))
+
+    def follow_settings(self) -> None:
+        """Make the databases those of the node's settings, on the replica's present rows."""
+        host, rows = self._shard.host, self._shard.rows
+        if rows is not self._rows:
+            self._rows = rows
+            self._is_loading = False
+            self.by_bucket.clear()
+            self._declare({})
+        settings = host.authenticator.copy
+        has_any = settings.database_sizes or settings.cache_databases or self._declared
+        if has_any and host.table.mode == databases.STANDALONE:
+            declared = database_sizes.declared(settings.database_sizes, settings.cache_databases)
+            if declared != self._declared:
+                self._declare(declared)
+
+    def _declare(self, declared: dict[int, Size]) -> None:
+        before = self.by_bucket.copy()
+        self.by_bucket.clear()
+        for database, size in declared.items():
+            sized = before.get(databases.BUCKET_OF[database])
+            if sized is None or sized.policy is not size.policy:
+                successor = _CLASSES[size.policy](self._shard, database, size)
+                if sized is not None:  # a new scan would suspend the size
+                    successor.ranges = sized.ranges
+                sized = successor
+            sized.declare(size.size_bytes)
+            self.by_bucket[sized.bucket] = sized
+        self._declared = declared
+        self._caches = [it for it in self.by_bucket.values() if isinstance(it, Cache)]
+        self.sparing = [it for it in self._caches if isinstance(it, SparingCache)]
+        self._rows.sizes = [it for sized in self.by_bucket.values() for it in sized.ranges]
+        self._rows.matched_in_caches = [it.queues.matched for it in self.sparing]
+
+    def _load(self) -> Generator[None, None, None]:
+        """Scan the stored rows of the databases, within the budget of each turn."""
+        budget = self._shard.turn.answer_budget
+        while size := next((it for it in self._rows.sizes if not it.is_loaded), None):
+            if not budget.spent:
+                size.load()
+                budget.left_bytes -= KEYS_LOADED_WORK_BYTES
+            yield
+        self._is_loading = False
+
+    def grant_credit(self, bucket: int) -> int | None:
+        """Return the bytes that the next batch may add to a database, None if it has no size.
+
+        With 0 the batch has to wait, and the listener's `on_batch_drained` resumes it.
+        """
+        self.follow_settings()  # a client may have raised the size since the last tick
+        if (sized := self.by_bucket.get(bucket)) is None:
+            return None
+        credit_bytes = sized.grant_credit()
+        if not credit_bytes:
+            self.due = self._has_waiters = True
+        return credit_bytes
+
+    def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
+        """Return the error if a command for the log adds to a database that has no room for it."""
+        keys = growing_keys(args) if self.by_bucket else []
+        sized = self.by_bucket.get(hashing.bucket_of(keys[0])) if keys else None
+        return sized.refusal_of(args) if sized is not None and sized.may_refuse else None
+
+    def take(self) -> list[list[bytes]]:
+        """Return the evictions for the next entry, and let the writes that wait try again."""
+        shard = self._shard
+        if shard.rows.partial or shard.batch_overfull:
+            return []
+        self.follow_settings()
+        victims = [it for cache in self._caches for it in cache.evict()]
+        self.due = bool(victims)
+        if self._has_waiters:
+            self._has_waiters = False
+            shard.host.listener.on_batch_drained()
+        return [[DISCARD, it.row_key[layout.NAME_OFFSET :], b"%d" % it.version] for it in victims]

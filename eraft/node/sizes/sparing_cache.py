@@ -1,0 +1,92 @@
+"""The policy of the setting `cache-databases`: a cache that spares whatever may be a job.
+
+It has to guess, so nothing recommends it. But its users rely on what it has always spared, and
+INFO tells their job libraries `noeviction`. It evicts no list, sorted set or stream, no key that
+the search for queues has yet to see, and beside a queue only strings that are not the queue's.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import ClassVar
+
+from eraft.jobs.declaration import QueueId
+from eraft.metaserver.database_sizes import Size
+from eraft.node.shards.shard_base import ShardBase
+from eraft.node.sizes.cache import Cache
+from eraft.node.sizes.queue_search import QueueSearch
+from eraft.node.sizes.victims import Candidate
+from eraft.node.turn import Job
+from eraft.shardkv.types.value_types import QUEUE_TYPES, is_string, type_of
+from eraft.storage import rows as layout
+
+
+class SparingCache(Cache):
+    """A database in `cache-databases`."""
+
+    _EXHAUSTED: ClassVar[str] = (
+        "`cache-databases` spares its keys: delete some, or choose a policy in `database-sizes`"
+    )
+
+    def __init__(self, shard: ShardBase, database: int, declared: Size) -> None:
+        super().__init__(shard, database, declared)
+        self.queues = QueueSearch(shard, database)
+        self._cleared = 0
+        self._uncleared = 0
+        """The candidates that the rounds have met since the last search: those that it has
+        cleared for eviction, and those that were written after it."""
+
+    def tick(self) -> None:
+        if not self._rows.partial:
+            self.queues.check_whole()
+        super().tick()
+
+    @property
+    def awaits_search(self) -> bool:
+        """Whether the writers are faster than the searches, so that the rounds lack victims."""
+        is_stuck = self._uncleared > 0 and self._victims.is_in_vain
+        return is_stuck or self._uncleared > self._cleared
+
+    def search(
+        self, sampled: Iterable[QueueId], queues_of: Callable[[bytes], list[QueueId]], index: int
+    ) -> None:
+        """Note the queues of a sample, and begin a search.
+
+        `queues_of` returns the queues that a key reveals. `index` is the last entry whose rows the
+        sample has seen.
+        """
+        self.queues.note_sampled(sampled)
+        if not self.queues.is_searching:
+            gone = partial(self._shard.has_given_up, self._rows)
+            job = Job(self.queues.search(queues_of, index), self._on_searched, gone)
+            self._shard.turn.start_now(job)
+
+    def _on_searched(self, _: None) -> None:
+        self._cleared = self._uncleared = 0
+        self._victims.try_again()
+
+    def _may_evict(self, candidate: Candidate) -> bool:
+        # Only its workers reveal a home-made queue, so the types of queues stay in any case.
+        if type_of(candidate.flags).number in QUEUE_TYPES:
+            return False
+        if self.queues.may_own(candidate.row_key[layout.NAME_OFFSET :], is_string(candidate.flags)):
+            return False
+        if candidate.version > self.queues.examined_index:
+            self._uncleared += 1
+            return False
+        self._cleared += 1
+        return True
+
+    def _may_log_evictions(self) -> bool:
+        is_searched = self.queues.check_whole() and self.queues.are_known
+        return is_searched and super()._may_log_evictions()
+
+    def _has_candidates(self) -> bool:
+        return not self._victims.is_in_vain
+
+    def _is_exhausted(self) -> bool:
+        return super()._is_exhausted() and not self.awaits_search
+
+    def _is_spared(self, args: list[bytes]) -> bool:
+        return self.queues.is_of_library(args)

@@ -1,0 +1,125 @@
+"""With `noeviction` a size is a quota: it stops the producers of its database, and nobody else."""
+
+import pytest
+
+from tests.jobs.payloads import celery
+from tests.node.clients.steering import transfer
+from tests.node.monitoring.site import SAMPLE
+from tests.node.relay.fronts import OK, gid_of, move
+from tests.node.sizes.cache_site import OOM, SIZE, VALUE, CacheSite
+from tests.sim.conversation import encoded
+
+pytestmark = pytest.mark.slow
+PUSH = f"LPUSH jobs {VALUE}"
+SMALL = VALUE[:500]
+
+
+def script(text: str) -> bytes:
+    return encoded(b"EVAL", text.encode(), b"0")
+
+
+@pytest.fixture
+def site(monkeypatch) -> CacheSite:
+    return CacheSite(monkeypatch, groups=2, policy="noeviction")
+
+
+def test_a_runaway_producer_stops_only_itself_and_loses_nothing(site):
+    site.do("SET session v EX 9000")
+    error = site.fill(PUSH)
+    assert error.startswith(OOM)
+    assert b"raise `database-sizes`" in error
+    assert SIZE < site.size_bytes() <= 1.04 * SIZE
+    assert site.do("LLEN jobs", "EXISTS session") == b":%d\r\n:1\r\n" % site.written
+    site.do("SELECT 0", PUSH, "SELECT 2", PUSH)
+
+
+@pytest.mark.parametrize(
+    "push",
+    [
+        ["MULTI", "SADD queues other", PUSH, "EXEC"],
+        [script("redis.call('SADD', 'queues', 'other') redis.call('LPUSH', 'jobs', 'j')")],
+    ],
+    ids=["transaction", "script"],
+)
+def test_a_refused_push_has_no_effect(site, push):
+    site.fill(PUSH)
+    assert OOM in site.ask(*push)
+    assert site.do("EXISTS queues", "LLEN jobs") == b":0\r\n:%d\r\n" % site.written
+
+
+def test_workers_go_on_until_there_is_room_for_producers(site):
+    site.fill(PUSH)
+    site.do("LMOVE jobs active RIGHT LEFT", "SET lock 1", "HSET unacked tag job")
+    site.do(encoded(b"LPUSH", b"jobs", celery(retries=1)))
+    site.do("MULTI", "LREM active 0 x", "ZADD retry 1 job", "EXEC")
+    assert site.ask(PUSH).startswith(OOM)
+    site.do(*(["BRPOP jobs 1"] * 12))
+    site.do(PUSH)
+
+
+def test_the_reserve_goes_to_the_most_urgent_writes_and_is_bounded(site):
+    writes = {
+        1.0: PUSH,
+        1.1: f"SET command:# {SMALL}",
+        1.15: f"EVAL redis.call('SET',KEYS[1],ARGV[1]) 1 script:# {SMALL}",
+        1.2: f"HSET unacked # {SMALL}",
+    }
+    for share, write in writes.items():
+        assert site.fill(write).startswith(OOM)
+        assert share * SIZE < site.size_bytes() <= (share + 0.04) * SIZE
+    site.do("RPOP jobs", "BRPOP jobs 1", "EXPIRE unacked 9000", "DEL command:1")
+
+
+def test_workers_can_drain_a_backlog_that_is_far_larger_than_its_new_size(monkeypatch):
+    site = CacheSite(monkeypatch, size_bytes=0, policy="noeviction")
+    site.write(3, PUSH)
+    site.declare(f"1={SIZE}")
+    assert site.ask(PUSH).startswith(OOM)
+    site.do("RPOP jobs 200", "HSET unacked tag job", "SET lock 1")
+    drained_bytes = site.size_bytes()
+    site.tick(2)
+    site.fill(f"HSET unacked # {SMALL}")
+    assert site.size_bytes() <= drained_bytes + 0.25 * SIZE
+
+
+def test_one_large_push_does_not_take_the_reserve(site):
+    site.write(0.8, PUSH)
+    assert b"lacks the room for this write" in site.ask(
+        encoded(b"LPUSH", b"jobs", bytes(SIZE // 2))
+    )
+    site.do(encoded(b"LPUSH", b"jobs", bytes(SIZE // 10)))
+
+
+def test_a_new_leader_grants_no_second_reserve(site):
+    site.fill(PUSH)
+    site.tick(SAMPLE)
+    site.fill(f"SET command:# {SMALL}")
+    gid = gid_of(site.world, 1)
+    transfer(site.world, gid, site.world.others(site.world.leader(gid))[0])
+    assert site.ask(PUSH, "SET k v").count(OOM) == 2
+
+
+def test_a_quota_holds_after_a_move(site):
+    site.fill(PUSH)
+    move(site.world, 1)
+    assert site.ask(PUSH).startswith(OOM)
+
+
+def test_a_quota_holds_while_its_policy_changes(site):
+    site.fill()
+    assert site.configure("database-sizes", f"1={SIZE}:volatile") == OK
+    assert site.ask(PUSH).startswith(OOM)
+
+
+def test_short_disks_treat_a_quota_like_any_database_of_jobs(site):
+    site.measure(-1)
+    site.write(0.5, PUSH)
+    assert site.do("LLEN jobs") == b":%d\r\n" % site.written
+
+
+def test_a_live_import_may_exceed_a_quota(site):
+    site.do("SET __eraft_replay__ 1")
+    assert site.write(2, PUSH) > 2 * SIZE
+    site.do("DEL __eraft_replay__")
+    site.tick(1)
+    assert site.ask(PUSH).startswith(OOM)
