@@ -75,7 +75,7 @@ def main() -> None:
             for system in systems.values():
                 system.start(Path(directory))
             clients = {name: redis.Redis(port=it.target().port) for name, it in systems.items()}
-            clients["eraft"].config_set("cache-databases", f"0={SIZE_BYTES}")
+            clients["eraft"].config_set("database-sizes", f"0={SIZE_BYTES}:allkeys")
             memory_bytes = clients["Redis"].info("memory")["used_memory"] + SIZE_BYTES
             clients["Redis"].config_set(
                 "maxmemory", memory_bytes, "maxmemory-policy", "allkeys-lru"

@@ -57,7 +57,7 @@ RELEASE_TOOLS="systemd-nspawn:systemd-container mkfs.btrfs:btrfs-progs spin:spin
     prometheus:prometheus promtool:prometheus prometheus-redis-exporter:prometheus-redis-exporter
     haproxy:haproxy chromium:chromium buildah:buildah debootstrap:debootstrap bwrap:bubblewrap
     php:php-cli /usr/share/doc/php-redis:php-redis /usr/share/php/Illuminate:php-laravel-framework
-    systemd-analyze:systemd openssl:openssl git:git"
+    /usr/share/php/Symfony/Component/Cache:php-symfony-cache systemd-analyze:systemd openssl:openssl git:git"
 
 # Print the Debian packages of these tools, and of Python's parts, that are missing.
 missing() {

@@ -87,13 +87,13 @@ def _drain(directory: Path, scenario: Scenario, nodes: list[Node], disks: list[D
     added, done, began_s = directory / "added", directory / "done", time.monotonic()
     mode, tool, _, job_bytes = scenario
     producers, workers = (nodes, nodes) if mode == "cluster" else (nodes[:1], nodes[1:2])
-    with _program(tool, ["produce", str(job_bytes)], added, producers) as producer:
+    with program(tool, ["produce", str(job_bytes)], added, producers) as producer:
         if producer.wait():
             raise NotDrained(f"the producer has failed: see {added}.log")
     jobs, filled_s = set(added.read_bytes().split()), time.monotonic()
     full_mib = min_mib = _free_mib(disks)
-    with _program(tool, ["work"], done, workers) as worker:
-        for _ in _until_done(set(jobs), done):
+    with program(tool, ["work"], done, workers) as worker:
+        for _ in until_done(set(jobs), done):
             min_mib = min(min_mib, _free_mib(disks))
             if any(
                 it is None or it.poll() is not None for it in (worker, *(n.process for n in nodes))
@@ -114,7 +114,7 @@ def _drain(directory: Path, scenario: Scenario, nodes: list[Node], disks: list[D
 
 
 @contextmanager
-def _program(
+def program(
     tool: str, words: Sequence[str], journal: Path, nodes: list[Node]
 ) -> Iterator[subprocess.Popen[bytes]]:
     """A producer or worker, which notes its jobs in `journal` and has its output beside that.
@@ -146,7 +146,7 @@ def _program(
         process.wait()
 
 
-def _until_done(left: set[bytes], journal: Path) -> Iterator[None]:
+def until_done(left: set[bytes], journal: Path) -> Iterator[None]:
     """Yield several times a second, until the journal has all these jobs."""
     with journal.open("rb") as file:
         progress_s, rest = time.monotonic(), b""

@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, Self
 
 from tests.cli.local import wait_until
-from tests.clients.library import ANSWER_S, HERE, build_node, install_packages, require
+from tests.clients.library import ANSWER_S, HERE, Missing, build_node, install_packages, require
 
 SOURCES = HERE / "applications"
 COMPLAINT = re.compile(r"Error|Exception|Traceback|ERROR|WARN|\berror\b")
@@ -48,6 +48,13 @@ def sidekiq() -> Programs:
     return Programs(["ruby", "sidekiq_app.rb"], ["sidekiq", "--require", "./sidekiq_app.rb"])
 
 
+def tagged_cache(framework: str, directory: str) -> Programs:
+    require("php")
+    if not Path("/usr/share/php", directory).exists():
+        raise Missing(f"Debian's package of {framework} is not installed")
+    return Programs(["php", "tagged_caches.php", framework])
+
+
 APPLICATIONS: dict[str, Callable[[], Programs]] = {
     "celery": lambda: python("celery_app", "celery --app celery_app worker"),
     "rq": lambda: python("rq_app", "rq.cli worker --config rq_app"),
@@ -64,6 +71,10 @@ LARGE_RESULTS = "large results"
 _OTHERS = {
     LARGE_RESULTS: lambda: python("celery_large", "celery --app celery_large worker"),
     "pages": lambda: python("django_pages"),
+    "lists": lambda: python("cached_lists"),
+    "lock": lambda: python("locked_hashes"),
+    "symfony": lambda: tagged_cache("symfony", "Symfony/Component/Cache"),
+    "laravel": lambda: tagged_cache("laravel", "Illuminate"),
     "limits": lambda: python("limits_app"),
 }
 

@@ -1,4 +1,4 @@
-"""Stock job libraries retry on nearly full disks and through a failover, and lose no job."""
+"""Stock job libraries retry on nearly full disks, or at their quotas, and lose no job."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from redis import Redis, ResponseError
+from redis import OutOfMemoryError, Redis, ResponseError
 
 from eraft import databases, limits
 from eraft.node.disk.disk_budget import DiskBudget
@@ -25,6 +25,8 @@ RETRIES_S = float(os.environ.get("ERAFT_RETRIES_S", "30"))
 LIBRARIES = ("celery", "sidekiq", "dramatiq", "rq", "bullmq")
 JOBS = [f"job-{n}" for n in range(8)]
 DISK_BYTES = 1024 * limits.MIB
+QUOTA_BYTES = limits.MIN_DATABASE_BYTES
+BALLAST = bytes(100 * limits.KIB)
 BUDGET = DiskBudget.of(NodeOptions("", free_disk_bytes=FREE_DISK_BYTES), DISK_BYTES)
 
 pytestmark = [pytest.mark.downloads, real]
@@ -45,7 +47,7 @@ def is_refused(client: Redis) -> bool:
     try:
         client.lpush("probe", "job")
     except ResponseError as error:
-        return "MISCONF" in str(error)
+        return isinstance(error, OutOfMemoryError) or "MISCONF" in str(error)
     return False
 
 
@@ -55,7 +57,17 @@ def fill(cluster: ChaosCluster) -> None:
         node.disk.fill(BUDGET.mark_bytes(Urgency.COMMAND) + 24 * BUDGET.unit_bytes)
 
 
-def test_no_job_is_lost_while_producers_are_refused(cluster: ChaosCluster, tmp_path: Path) -> None:
+def fill_quota(url: str) -> None:
+    """Leave room for all but pushes, even if the library's own keys all go."""
+    with Redis.from_url(url) as client:
+        for number in range(int(1.02 * QUOTA_BYTES / len(BALLAST))):
+            client.set(f"ballast:{number}", BALLAST)
+
+
+@pytest.mark.parametrize("limit", ["disks", "quotas"])
+def test_no_job_is_lost_while_producers_are_refused(
+    cluster: ChaosCluster, tmp_path: Path, limit: str
+) -> None:
     table = cluster.table()["buckets"]
     own = [n for n, it in enumerate(databases.BUCKET_OF) if table[0][0] <= it <= table[0][1]]
     leader = cluster.wait_for_leader(table[0][2])
@@ -70,7 +82,13 @@ def test_no_job_is_lost_while_producers_are_refused(cluster: ChaosCluster, tmp_p
         for library in libraries:
             (library.directory / "failing").touch()
             library.send(*JOBS)
-        wait_until(lambda: fill(cluster) or is_refused(client), "pushes are refused")
+        if limit == "disks":
+            wait_until(lambda: fill(cluster) or is_refused(client), "pushes are refused")
+        else:
+            for url in urls.values():
+                fill_quota(url)
+            client.config_set("database-sizes", " ".join(f"{it}={QUOTA_BYTES}" for it in own))
+            wait_until(lambda: is_refused(client), "pushes are refused")
         workers = {it.name: it.start_worker() for it in libraries}
 
         def retry_for(seconds: float) -> None:

@@ -1,11 +1,12 @@
 """Producers that fill the disks, and workers that empty them; see tests/chaos/draining.py.
 
 Usage: python -m backlog TOOL produce JOB_BYTES, or python -m backlog TOOL work. Both note the
-numbers of their jobs in the journal. A producer ends when the disks are too full for a job.
+numbers of their jobs in the journal. A producer ends when there is no room for a job.
 """
 
 import itertools
 import os
+import re
 import sys
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +17,7 @@ import rq
 from celery import Celery
 from common import NODES, URL
 
+REFUSAL = re.compile("MISCONF|maxmemory")
 BATCH = 200
 """Entries that a stream's producer or consumer has in flight."""
 PUSHERS = 16
@@ -44,7 +46,7 @@ def one_by_one(enqueue: Callable[[int, str], Any], job_bytes: int) -> None:
         try:
             enqueue(number, os.urandom(job_bytes // 2).hex())
         except Exception as error:
-            if "MISCONF" in str(error):
+            if REFUSAL.search(str(error)):
                 return
             raise
         note([number])
@@ -77,7 +79,7 @@ def produce_stream(job_bytes: int) -> None:
         replies = dict(zip(numbers, pipeline.execute(raise_on_error=False), strict=True))
         note(it for it in numbers if isinstance(replies[it], bytes))
         if errors := [it for it in replies.values() if isinstance(it, Exception)]:
-            if "MISCONF" in str(errors[0]):
+            if REFUSAL.search(str(errors[0])):
                 return
             raise errors[0]
 

@@ -165,7 +165,7 @@ const TASKS = {
       try {
         for (;;) note((await queue.add("usual", { n: added++, text: "x".repeat(jobBytes) })).data.n);
       } catch (error) {
-        assert.match(error.message, /MISCONF/);
+        assert.match(error.message, /MISCONF|OOM/);
       }
     }
     await Promise.all(range(CONCURRENCY).map(produce));
