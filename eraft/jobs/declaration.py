@@ -34,6 +34,10 @@ class KeyPattern(NamedTuple):
     transient: bool = False
     """Whether a deletion matches too: a queue that its workers keep empty is never stored."""
 
+    def matches(self, key: bytes) -> bool:
+        """Return whether a key has the text, whatever its type."""
+        return self.text in key if self.anywhere else key.endswith(self.text)
+
 
 class QueueId(NamedTuple):
     """All that a library needs to name the keys of a queue."""
@@ -133,6 +137,8 @@ class Library:
     memory of its client."""
     strings: ClassVar[tuple[bytes, ...]] = ()
     """Starts of the strings that belong to its queues, behind their prefix."""
+    collections: ClassVar[tuple[bytes, ...]] = ()
+    """The same for its other keys, as far as `strings` and the sources of a queue lack them."""
 
     def find(self, read: Reader, key: bytes) -> Iterable[QueueId]:
         """Return the queues that a key reveals. Most keys that are offered are no library's."""
@@ -145,6 +151,10 @@ class Library:
     def string_starts(self, queue: QueueId) -> list[bytes]:
         """Return the starts of the strings that belong to a queue, which no cache may evict."""
         return [queue.prefix + it for it in self.strings]
+
+    def key_starts(self, queue: QueueId) -> list[bytes]:
+        """Return the starts of the keys that the clients of a queue write, beside its sources."""
+        return [*self.string_starts(queue), *(queue.prefix + it for it in self.collections)]
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
         """Return the state of a queue and its workers."""

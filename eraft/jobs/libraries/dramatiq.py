@@ -44,6 +44,7 @@ class Dramatiq(Library):
 
     name = "dramatiq"
     patterns = (KeyPattern("hash", _MESSAGES, transient=True),)
+    collections = (b"",)
     lists_active = False
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:

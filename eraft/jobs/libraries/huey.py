@@ -49,6 +49,7 @@ class Huey(Library):
 
     name = "huey"
     patterns = tuple(KeyPattern(it, b"huey.", anywhere=True) for it in _TYPES)
+    collections = (b"huey.",)
     lists_active = False
     schedule_starts = (_SCHEDULE,)
 

@@ -21,6 +21,7 @@ class Laravel(Library):
         *(KeyPattern(it, b"queues:", anywhere=True) for it in ("list", "zset")),
         KeyPattern("zset", b":reserved", transient=True),
     )
+    collections = (b"queues:",)
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
         if (match := _KEY.fullmatch(key)) is None:

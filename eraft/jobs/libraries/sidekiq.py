@@ -105,6 +105,7 @@ class Sidekiq(Library):
     name = "sidekiq"
     patterns = (KeyPattern("set", b"queues"), KeyPattern("list", b"queue:", anywhere=True))
     strings = (b"stat:",)
+    collections = (b"queue:", b"queues", b"processes")
     shares_keys = True
     lists_active = False
     schedule_ends = (b"schedule", b"retry")

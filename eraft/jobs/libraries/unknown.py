@@ -28,6 +28,11 @@ class Unknown(Library):
         is_known = any(read.call(b"SISMEMBER", *it) for it in (*entries, (b"rq:queues", key)))
         return [QueueId(UNKNOWN, b"", key, REGISTERED)] if is_known else []
 
+    def key_starts(self, queue: QueueId) -> list[bytes]:
+        """Resque keeps its failed jobs and its workers in the namespace of its queues."""
+        namespace, found, _ = (queue.name or b"").partition(b"queue:")
+        return [namespace] if found and namespace else []
+
     def layout(self, queue: QueueId) -> Layout:
         key = queue.name or b""
         if kind := _SETS.get(queue.variant):

@@ -165,7 +165,7 @@ class ServerContext:
     def memory_limit(self, session: Session) -> dict[bytes, bytes]:
         """Return Redis's settings for the size of a client's database, nothing if it has none."""
         size = database_sizes.declared(self.authenticator.copy.database_sizes).get(session.database)
-        if size is None or not self.router.standalone:
+        if size is None or not session.standalone:
             return {}
         policy = database_sizes.REDIS_NAMES[size.policy]
         return {b"maxmemory": b"%d" % size.size_bytes, b"maxmemory-policy": policy}

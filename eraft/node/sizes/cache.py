@@ -29,7 +29,6 @@ from eraft.storage import rows as layout
 
 _SLACK: Final = 1 / 8
 """The share of its size by which the ceiling of a cache lies above that size."""
-_LAGGING: Final = "its evictions lag behind: write more slowly, or give it a larger size"
 
 
 class Cache(SizedDatabase):
@@ -41,6 +40,7 @@ class Cache(SizedDatabase):
         "no key with a TTL is left to evict: set TTLs, delete keys, or raise `database-sizes`"
     )
     """The error for a cache that has nothing more to evict. With `allkeys` there always is."""
+    _LAGGING: ClassVar[str] = "its evictions lag behind: write more slowly, or raise its size"
 
     def __init__(self, shard: ShardBase, database: int, declared: Size) -> None:
         super().__init__(shard, database, declared)
@@ -74,10 +74,6 @@ class Cache(SizedDatabase):
     def _is_exhausted(self) -> bool:
         """Return whether only clients can make the cache smaller."""
         return not (self._has_candidates() or self._has_garbage)
-
-    def _is_spared(self, args: list[bytes]) -> bool:
-        """Return whether a write is taken, however full the cache and the disks are."""
-        return False
 
     # Evictions
 
@@ -163,7 +159,7 @@ class Cache(SizedDatabase):
             return 0, self._credit_for(room_bytes)
         if self._lagging_s < limits.EVICTION_WAIT_S:
             return 0, 0
-        self._reason = _LAGGING
+        self._reason = self._LAGGING
         refused_urgency, credit_bytes = super()._judge()
         return max(refused_urgency, Urgency.TRANSACTION), credit_bytes
 
@@ -172,11 +168,13 @@ class Cache(SizedDatabase):
         return bool(self.refused_urgency or self._disk_refusal)
 
     def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
-        if self._is_spared(args):
-            return None
-        if self._disk_refusal and urgency_and_role(args)[1] is not Role.WORKER:
+        if self._disk_refusal and not self._passes_short_disks(args):
             return self._disk_refusal
         return super().refusal_of(args)
+
+    def _passes_short_disks(self, args: list[bytes]) -> bool:
+        _, role = urgency_and_role(args)
+        return role is Role.WORKER
 
     def _reason_against(self, args: list[bytes]) -> str:
         urgency, _ = urgency_and_role(args)

@@ -8,17 +8,17 @@ pattern: the stored ones by a scan, and later ones as they are written.
 from collections.abc import Callable, Generator, Iterable
 from contextlib import closing
 from math import inf
-from typing import Final
+from typing import Final, NamedTuple, Self
 
 from eraft import databases, limits
 from eraft._impl import row_codec as codec
 from eraft._impl import row_slices
 from eraft.jobs import dead_jobs, libraries
 from eraft.jobs.declaration import QueueId
-from eraft.jobs.libraries.unknown import UNKNOWN
-from eraft.node.admission.full_disks import growing_keys, library_writes, urgency_of, writes_in
+from eraft.jobs.libraries.unknown import REGISTERED, UNKNOWN
+from eraft.metaserver import watched_queues
+from eraft.node.admission.full_disks import growing_keys, library_writes, writes_in
 from eraft.node.shards.shard_base import KEYS_LOADED_WORK_BYTES, ShardBase, matched_keys
-from eraft.shardkv.urgency import Urgency
 from eraft.storage import rows as layout
 
 _UNEXAMINED: Final = -1
@@ -28,11 +28,33 @@ _PATTERNS: Final = tuple(it for it in libraries.PATTERNS if it.text)
 """The others match each list, sorted set or stream. These stay anyway, and may be millions."""
 
 
+class _LibraryKeys(NamedTuple):
+    """The keys that job libraries write for some queues."""
+
+    sources: frozenset[bytes]
+    starts: tuple[bytes, ...]
+
+    @classmethod
+    def of(cls, queues: list[QueueId]) -> Self:
+        """A list on which clients merely block is left out: it may be the signal of a lock."""
+        own = [it for it in queues if it.library != UNKNOWN or it.variant == REGISTERED]
+        if len(own) >= limits.CACHE_QUEUES:  # the search has stopped, so there may be others
+            return cls(frozenset(), (b"",))
+        sources = (it.key for queue in own for it in libraries.layout_of(queue).sources)
+        starts = {it for of in own for it in libraries.LIBRARIES[of.library].key_starts(of)}
+        return cls(frozenset(sources), tuple(starts))
+
+    def has(self, key: bytes) -> bool:
+        """Return whether a key, without its tag, is one of them."""
+        return key in self.sources or key.startswith(self.starts)
+
+
 class QueueSearch:
     """The search for the queues of one cache, and its results."""
 
     def __init__(self, shard: ShardBase, database: int) -> None:
         self._shard, self._rows, self._tag = shard, shard.rows, databases.TAGS[database]
+        self._database = database
         self._bucket = bucket = databases.BUCKET_OF[database]
         self._start, self._end = layout.bucket_range(
             shard.rows.generation, layout.DATA, bucket, bucket
@@ -57,8 +79,8 @@ class QueueSearch:
         self._period_s = -inf
         self._spared_strings: tuple[bytes, ...] = ()
         """The starts of the strings that must stay."""
-        self._library_starts: tuple[bytes, ...] | None = ()
-        """The starts of the keys of the libraries' queues. None if they have to be listed anew."""
+        self._library_keys: _LibraryKeys | None = None
+        """None if they have to be listed anew."""
 
     @property
     def are_known(self) -> bool:
@@ -72,27 +94,25 @@ class QueueSearch:
         return self.has_any or not self.are_known or dead_jobs.is_own_key(key[len(self._tag) :])
 
     def is_of_library(self, args: list[bytes]) -> bool:
-        """Return whether a write may be one of a job library, which a full cache has to take."""
+        """Return whether a write is one of a job library, which a full cache has to take."""
         writes = library_writes(args)
         if libraries.enqueues(writes) or libraries.urgency_of(writes) is not None:
             return True
-        if not self.are_known and any(it.group not in _OF_STRINGS for it, _ in writes_in(args)):
+        keys = [it.removeprefix(self._tag) for it in growing_keys(args)]
+        # The first push to a queue has to pass too, or no search could ever find that queue.
+        if len(keys) > 1 and any(it.matches(key) for it in _PATTERNS for key in keys):
             return True
-        if self._library_starts is None:
-            self._library_starts = self._list_library_starts()
-        if self._library_starts and urgency_of(args) is Urgency.EXCHANGE:  # a worker's, on any key
-            return True
-        return any(it.startswith(self._library_starts) for it in growing_keys(args))
+        if self._library_keys is None:
+            self._library_keys = _LibraryKeys.of(self._queues)
+        named = watched_queues.parse(self._shard.host.authenticator.copy.watched_queues.encode())
+        return any(self._library_keys.has(it) or (self._database, it) in named for it in keys)
 
-    def _list_library_starts(self) -> tuple[bytes, ...]:
-        """A list on which clients block is no library's queue: it may be the signal of a lock."""
-        queues = [it for it in self._queues if it.library != UNKNOWN]
-        if not queues:
-            return ()
-        if len(queues) >= limits.CACHE_QUEUES:
-            return (self._tag,)
-        keys = {it.key for queue in queues for it in libraries.layout_of(queue).sources}
-        return tuple(self._tag + it for it in keys | libraries.string_starts(queues))
+    def may_be_job(self, args: list[bytes]) -> bool:
+        """Return whether a write may add a job to a home-made queue, or to one not found yet."""
+        if not self.are_known:
+            return any(spec.group not in _OF_STRINGS for spec, _ in writes_in(args))
+        keys = {it.removeprefix(self._tag) for it in growing_keys(args)}
+        return any(it.library == UNKNOWN and it.name in keys for it in self._sampled)
 
     @property
     def _queues(self) -> list[QueueId]:
@@ -118,7 +138,7 @@ class QueueSearch:
 
     def _spare(self) -> None:
         queues = self._queues
-        self._library_starts = None
+        self._library_keys = None
         starts = libraries.string_starts(queues) if len(queues) < limits.CACHE_QUEUES else {b""}
         self.has_any, self._spared_strings = bool(queues), tuple(self._tag + it for it in starts)
 

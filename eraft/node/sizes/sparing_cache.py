@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import ClassVar
 
+from eraft._impl import resp
 from eraft.jobs.declaration import QueueId
 from eraft.metaserver.database_sizes import Size
 from eraft.node.shards.shard_base import ShardBase
@@ -27,6 +28,9 @@ class SparingCache(Cache):
 
     _EXHAUSTED: ClassVar[str] = (
         "`cache-databases` spares its keys: delete some, or choose a policy in `database-sizes`"
+    )
+    _LAGGING: ClassVar[str] = (
+        "`cache-databases` finds too few keys to evict: choose a policy in `database-sizes`"
     )
 
     def __init__(self, shard: ShardBase, database: int, declared: Size) -> None:
@@ -45,8 +49,10 @@ class SparingCache(Cache):
     @property
     def awaits_search(self) -> bool:
         """Whether the writers are faster than the searches, so that the rounds lack victims."""
+        if self.used_bytes <= self.allowed_bytes:
+            return False
         is_stuck = self._uncleared > 0 and self._victims.is_in_vain
-        return is_stuck or self._uncleared > self._cleared
+        return is_stuck or self._uncleared > self._cleared or not self.queues.are_known
 
     def search(
         self, sampled: Iterable[QueueId], queues_of: Callable[[bytes], list[QueueId]], index: int
@@ -78,15 +84,20 @@ class SparingCache(Cache):
         self._cleared += 1
         return True
 
-    def _may_log_evictions(self) -> bool:
-        is_searched = self.queues.check_whole() and self.queues.are_known
-        return is_searched and super()._may_log_evictions()
+    def _is_enforced(self) -> bool:
+        """Before the first search, it can neither evict nor tell the writes of a queue."""
+        is_whole = self._rows.partial or self.queues.check_whole()
+        return is_whole and self.queues.are_known and super()._is_enforced()
 
     def _has_candidates(self) -> bool:
         return not self._victims.is_in_vain
 
     def _is_exhausted(self) -> bool:
-        return super()._is_exhausted() and not self.awaits_search
+        """A long run of spared keys only pauses the rounds. A whole lap shows that none is left."""
+        return self._victims.has_lapped and not (self._has_garbage or self.awaits_search)
 
-    def _is_spared(self, args: list[bytes]) -> bool:
-        return self.queues.is_of_library(args)
+    def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
+        return None if self.queues.is_of_library(args) else super().refusal_of(args)
+
+    def _passes_short_disks(self, args: list[bytes]) -> bool:
+        return self.queues.may_be_job(args) or super()._passes_short_disks(args)

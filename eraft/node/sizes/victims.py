@@ -58,7 +58,12 @@ class Victims:
     @property
     def is_in_vain(self) -> bool:
         """Whether the walk meets only keys that must stay."""
-        return self._spared >= _ROUND_ROWS or self._laps > 1
+        return self._spared >= _ROUND_ROWS or self.has_lapped
+
+    @property
+    def has_lapped(self) -> bool:
+        """Whether the walk has met all keys since the last one that may go."""
+        return self._laps > 1
 
     def try_again(self) -> None:
         """End `is_in_vain`."""

@@ -3,6 +3,7 @@
 import pytest
 
 from eraft import features
+from eraft.node.sizes.sparing_cache import SparingCache
 from tests.jobs.payloads import celery
 from tests.node.monitoring.site import SAMPLE, Site
 from tests.node.relay.fronts import OK, answer, shard_of
@@ -134,6 +135,51 @@ def test_a_backlog_beyond_the_size_of_its_cache_is_not_slowed_down(site):
     assert site.size_bytes() > 4 * SIZE
     assert site.world.nodes[1].turn.now_s - began_s < 1
     assert site.ask("SET page v", "HSET page f v").count(OOM) == 2
+
+
+FIRST_PUSH = "redis.call('HSET', 'bull:new:1', 'opts', 1) redis.call('LPUSH', 'bull:new:wait', 1)"
+LIBRARY_WRITES = {
+    "huey": (["LPUSH huey.redis.q job"], "HSET huey.results.q id result"),
+    "resque": (["SADD resque:queues q", "RPUSH resque:queue:q job"], "RPUSH resque:failed job"),
+    "named": (["CONFIG SET watched-queues 1:mine=60"], "RPUSH mine job"),
+    "new-queue": ([], encoded(b"EVAL", FIRST_PUSH.encode(), b"0")),
+}
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("library", LIBRARY_WRITES)
+def test_a_full_cache_takes_the_writes_of_a_library_and_no_others(site, library):
+    queue, write = LIBRARY_WRITES[library]
+    site.do(*queue)
+    site.tick(3 * SAMPLE)
+    site.do(f"RPUSH list {2 * SIZE * 'v'}")
+    site.tick(2 * SAMPLE)
+    site.do(write)
+    assert OOM in site.ask("MULTI", "DEL mine:2", "RPUSH mine:2 post", "EXEC")
+
+
+def test_short_disks_refuse_no_push_to_a_home_made_queue(site):
+    site.world.connect(site.node_id).send("SELECT 1", *(5 * ["BLPOP mine 0"]))
+    site.run("LPUSH mine job", samples=4)
+    site.measure(-1)
+    assert site.ask("LPUSH mine job", "HSET page f v").startswith(b":1\r\n" + REFUSED)
+
+
+def test_no_write_waits_for_the_first_search(monkeypatch):
+    site = CacheSite(monkeypatch, size_bytes=0)
+    monkeypatch.setattr(SparingCache, "search", lambda *_: None)
+    site.declare(f"1={SIZE}")
+    assert site.write(2) > 2 * SIZE
+
+
+@pytest.mark.ci
+def test_a_long_run_of_spared_keys_does_not_make_a_cache_refuse(site, monkeypatch):
+    monkeypatch.setattr("eraft.node.sizes.victims._ROUND_ROWS", 64)
+    site.do(*(f"RPUSH list:{n} e" for n in range(600)))
+    site.do(*(f"SET page:{n} {9 * VALUE}" for n in range(21)))
+    for _ in range(2 * SAMPLE):
+        site.do("SET small v")
+        site.tick(1)
 
 
 def test_a_lock_on_which_clients_block_does_not_let_a_cache_outgrow_its_size(site):
