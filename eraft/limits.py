@@ -379,6 +379,7 @@ MOVE_HANGS_S = 60.0  # without any progress, until somebody should look at a mov
 # The sizes of databases
 MIN_DATABASE_BYTES = 16 * MIB  # the least size; the writes in flight are then a small part of it
 EVICTION_WAIT_S = 1.0  # A cache refuses the writes that would wait longer for its evictions.
+REFUSABLE_COMMANDS = 256  # A full database examines each write, so it takes so many of a batch.
 CACHE_EXCESS = 1.25  # times its size, from which a cache is reported
 CACHE_QUEUES = 1024  # in one cache, from which it spares all strings
 

@@ -81,7 +81,17 @@ class BullMQ(Library):
     def urgency(self, writes: list[Command]) -> Urgency | None:
         """A worker schedules the next run of a repeating job before it begins the present one."""
         is_repeat = any(it[0] == b"HINCRBY" and b":repeat:" in it[1] for it in writes)
-        return Urgency.EXCHANGE if is_repeat else None
+        if is_repeat:
+            return Urgency.EXCHANGE
+        return Urgency.TRANSACTION if _is_report(writes[0]) else None
+
+
+def _is_report(write: Command) -> bool:
+    """Return whether a running job tells its progress, or logs a line. An error would fail it."""
+    name, key, *values = write
+    if name == b"RPUSH":
+        return key.endswith(b":logs") and key.count(b":") >= 3
+    return name == b"HSET" and values[0] == b"progress" and key.count(b":") >= 2
 
 
 class Bull(BullMQ):

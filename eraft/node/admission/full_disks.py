@@ -20,6 +20,7 @@ _MOVES: Final = frozenset((b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH"))
 _NEUTRAL: Final = frozenset(
     {b"EXPIRE", b"PEXPIRE", b"EXPIREAT", b"PEXPIREAT", b"PERSIST", b"GETEX", b"LTRIM", b"XTRIM"}
     | {b"RENAME", b"RENAMENX", b"XGROUP|SETID"}
+    | {b"HEXPIRE", b"HPEXPIRE", b"HEXPIREAT", b"HPEXPIREAT", b"HPERSIST", b"HGETEX"}
 )
 """They do not grow. But producers send them too, so they do not count as removals."""
 

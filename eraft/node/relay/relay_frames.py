@@ -166,16 +166,18 @@ def read_command(data: bytes, offset: int) -> tuple[list[bytes], int]:
         raise ProtocolError(f"relay: {error}") from None
 
 
-def first_commands(commands: bytes, max_bytes: int) -> bytes:
-    """Return as many commands of a batch as fit into a size, but at least one."""
-    if len(commands) <= max_bytes:
+def first_commands(commands: bytes, max_bytes: int, max_count: int | None) -> bytes:
+    """Return as many commands of a batch as these limits allow, but at least one."""
+    if len(commands) <= max_bytes and max_count is None:
         return commands
     end = read_command(commands, 0)[1]
-    while end < max_bytes:
+    count = 1
+    while end < len(commands) and count != max_count:
         next_end = read_command(commands, end)[1]
         if next_end > max_bytes:
             break
         end = next_end
+        count += 1
     return commands[:end]
 
 

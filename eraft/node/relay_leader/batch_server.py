@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from eraft import databases, features
+from eraft import databases, features, limits
 from eraft._impl import frames
 from eraft.errors import ProtocolError
 from eraft.node.admission.batch_admission import Admission
@@ -128,10 +128,7 @@ class BatchServer:
         if credit_bytes is None:
             admission = Admission(shard, batch.tag, batch.commands)
         else:
-            commands = relay_frames.first_commands(batch.commands, credit_bytes)
-            admission = Admission(shard, batch.tag, commands, credit_bytes)
-            size_bytes = max(len(admission.commands), admission.cost_bytes)
-            shard.sized[batch.bucket].book(batch, size_bytes)
+            admission = _admit_on_credit(batch, credit_bytes)
         shard.loads.add(batch.bucket, admission.count, batch.turn.now_s)
         shard.proposing.proposed += admission.count
         is_fenced = shard.is_fenced(batch.bucket)
@@ -146,3 +143,13 @@ class BatchServer:
             batch.answer(Answer.NO_SCRIPT)
         else:
             shard.scripts.add(script)
+
+
+def _admit_on_credit(batch: LoggedBatch, credit_bytes: int) -> Admission:
+    """Admit as much of a batch as the size of its database allows; the front repeats the rest."""
+    sized = batch.shard.sized[batch.bucket]
+    max_count = limits.REFUSABLE_COMMANDS if sized.may_refuse else None
+    commands = relay_frames.first_commands(batch.commands, credit_bytes, max_count)
+    admission = Admission(batch.shard, batch.tag, commands, credit_bytes)
+    sized.book(batch, max(len(admission.commands), admission.cost_bytes))
+    return admission

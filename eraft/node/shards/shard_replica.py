@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from eraft import databases, features, limits
-from eraft._impl import apply, connection_input, resp
+from eraft._impl import apply, connection_input, hashing, resp
 from eraft.node.peers.clocks import UNKNOWN
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, Proposal
 from eraft.node.replica.read_request import Read
@@ -18,7 +18,7 @@ from eraft.node.shards.shard_base import ShardBase, ShardHost
 from eraft.node.shards.slow_reads import SlowReads
 from eraft.raft.kinds import READ_INDEX
 from eraft.raft.quorum import VoteResult, vote_result
-from eraft.shardkv import transactions
+from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.changed_keys import EVERYTHING
 from eraft.shardkv.shard_state_machine import NotOwned
 from eraft.types import Message
@@ -75,7 +75,18 @@ class ShardReplica(ShardBase):
 
     def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
         """Return the error if there is no room for a command for the log, otherwise None."""
-        return self.expensive.refusal_of(args) or self.sizes.refusal_of(args)
+        refusal = self.expensive.refusal_of(args)
+        if refusal is None and self.sized:
+            refusal = self.sizes.refusal_of(args)
+        if refusal is not None and args[0] == idempotency.ONCE and self._has_executed(args):
+            return None  # the refusal would tell its client that it has had no effect
+        return refusal
+
+    def _has_executed(self, request: list[bytes]) -> bool:
+        """Return whether the group knows the token of an `_ONCE`."""
+        _, key, token, *_ = request
+        name = idempotency.name_of(hashing.bucket_of(key), token)
+        return self.state_machine.tokens.find(name, self.clock_ms) is not None
 
     def _note_progress(self) -> None:
         before, reads = self._progress, self.reads

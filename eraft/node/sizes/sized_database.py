@@ -18,6 +18,7 @@ from eraft import databases, limits
 from eraft._impl import resp
 from eraft.metaserver.database_sizes import Size
 from eraft.node.admission.full_disks import urgency_and_role
+from eraft.node.replica.disk_space import Role
 from eraft.node.shards.shard_base import ShardBase
 from eraft.shardkv.urgency import Urgency
 from eraft.storage import rows as layout
@@ -73,6 +74,8 @@ class SizedDatabase:
         self._full_bytes = inf
         """Where the reserve begins. That is the size, unless the database was already larger when
         it got that size. Without a reserve above its backlog, workers could never drain it."""
+        self._is_resized = False
+        """Whether the reserve of a new size has yet to be placed."""
         self._credit_bytes = 0.0
         self._in_flight: dict[Batch, int] = {}
         """The sizes of the admitted batches that the last measure has not seen."""
@@ -85,11 +88,12 @@ class SizedDatabase:
 
     # Measures
 
-    def declare(self, size_bytes: int) -> None:
-        """Follow the setting."""
-        if size_bytes != self.declared_bytes:
-            self.declared_bytes = self.allowed_bytes = size_bytes
-            self.measure()
+    def resize(self, size_bytes: int) -> None:
+        """Called when an operator has set the size or the policy. That grants a new reserve."""
+        self.declared_bytes = self.allowed_bytes = size_bytes
+        self._full_bytes = inf
+        self._is_resized = True
+        self.measure()
 
     def tick(self) -> None:
         """Measure if that is due. Followers do so too, so that they know where the reserve is."""
@@ -104,13 +108,14 @@ class SizedDatabase:
         self._unmeasured_ticks = 0
         if not self._shard.ownership.served[self.bucket]:
             self._suspend()
+            self._is_resized = False
             self._credit_bytes = 0
             return
         self._count_used()
         self._measured_overlay_bytes = self._overlay_bytes
         self._in_flight = {it: size for it, size in self._in_flight.items() if not it.closed}
         if self._is_enforced():
-            self._full_bytes = max(min(self._full_bytes, self.used_bytes), self.declared_bytes)
+            self._place_reserve()
             self.refused_urgency, credit_bytes = self._judge()
         else:
             self._suspend()
@@ -118,6 +123,15 @@ class SizedDatabase:
         # A replica that becomes the leader has to measure before it admits anything.
         is_leader = self._shard.serving
         self._credit_bytes = credit_bytes - sum(self._in_flight.values()) if is_leader else 0
+
+    def _place_reserve(self) -> None:
+        """Let the reserve sink with the database, down to its size."""
+        is_within = self.used_bytes <= limits.CACHE_EXCESS * self.declared_bytes
+        if self._full_bytes == inf and is_within and not self._is_resized:
+            # After a restart or a move, such an excess is the reserve that was granted before.
+            self._full_bytes = self.declared_bytes
+        self._is_resized = False
+        self._full_bytes = max(min(self._full_bytes, self.used_bytes), self.declared_bytes)
 
     def _count_used(self) -> None:
         index = self._shard.applied if self._is_loaded and not self._rows.partial else -1
@@ -207,11 +221,17 @@ class SizedDatabase:
 
     def _reason_against(self, args: list[bytes]) -> str:
         """Return the end of the error for a write, "" if it is taken."""
-        urgency, _ = urgency_and_role(args)
+        urgency, role = urgency_and_role(args)
         if urgency <= self.refused_urgency:
             return "is full: let workers catch up, delete keys, or raise `database-sizes`"
-        # One large push would take the whole reserve, and leave none for the workers.
-        room_bytes = self.declared_bytes + self._min_credit_bytes - self.used_bytes
-        if urgency is Urgency.PUSH and sum(map(len, args)) > room_bytes and self._is_enforced():
+        is_of_worker = role is Role.WORKER or urgency >= Urgency.EXCHANGE
+        if not (is_of_worker or self._fits(sum(map(len, args)), urgency)):
             return "lacks the room for this write: delete keys, or raise `database-sizes`"
         return ""
+
+    def _fits(self, size_bytes: int, urgency: Urgency) -> bool:
+        """Return False for a large write that would take the reserve of more urgent ones."""
+        if size_bytes <= self._min_credit_bytes or not self._is_enforced():
+            return True
+        self._count_used()
+        return self.used_bytes + size_bytes <= self._mark_bytes(urgency) + self._min_credit_bytes

@@ -6,6 +6,7 @@ are declared, because any of them may move to its group.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Generator
 from functools import partial
 from typing import Final
@@ -19,6 +20,7 @@ from eraft.node.shards.shard_base import KEYS_LOADED_WORK_BYTES, ShardBase
 from eraft.node.sizes.cache import Cache
 from eraft.node.sizes.sized_database import SizedDatabase
 from eraft.node.sizes.sparing_cache import SparingCache
+from eraft.node.sizes.victims import Candidate
 from eraft.node.turn import Job
 from eraft.shardkv.eviction import DISCARD
 from eraft.storage import rows as layout
@@ -44,7 +46,9 @@ class SizedDatabases:
         self._shard = shard
         self._rows = shard.rows
         self._declared: dict[int, Size] = {}
-        self._caches: list[Cache] = []
+        self._caches: deque[Cache] = deque()
+        self._is_following = False
+        """Whether a further size is one that an operator has just set, and no stored one."""
         self._is_loading = False
         self._has_waiters = False
 
@@ -73,7 +77,7 @@ class SizedDatabases:
         if rows is not self._rows:
             self._rows = rows
             self._is_loading = False
-            self.by_bucket.clear()
+            self._is_following = False
             self._declare({})
         settings = host.authenticator.copy
         has_any = settings.database_sizes or settings.cache_databases or self._declared
@@ -81,6 +85,7 @@ class SizedDatabases:
             declared = database_sizes.declared(settings.database_sizes, settings.cache_databases)
             if declared != self._declared:
                 self._declare(declared)
+        self._is_following = True
 
     def _declare(self, declared: dict[int, Size]) -> None:
         before = self.by_bucket.copy()
@@ -92,32 +97,37 @@ class SizedDatabases:
                 if sized is not None:  # a new scan would suspend the size
                     successor.ranges = sized.ranges
                 sized = successor
-            sized.declare(size.size_bytes)
+            if self._is_following and size != self._declared.get(database):
+                sized.resize(size.size_bytes)
             self.by_bucket[sized.bucket] = sized
         self._declared = declared
-        self._caches = [it for it in self.by_bucket.values() if isinstance(it, Cache)]
+        self._caches = deque(it for it in self.by_bucket.values() if isinstance(it, Cache))
         self.sparing = [it for it in self._caches if isinstance(it, SparingCache)]
         self._rows.sizes = [it for sized in self.by_bucket.values() for it in sized.ranges]
         self._rows.matched_in_caches = [it.queues.matched for it in self.sparing]
 
     def _load(self) -> Generator[None, None, None]:
-        """Scan the stored rows of the databases, within the budget of each turn."""
+        """Scan the stored rows of the databases in turn, so that a large one delays no other."""
         budget = self._shard.turn.answer_budget
-        while size := next((it for it in self._rows.sizes if not it.is_loaded), None):
-            if not budget.spent:
-                size.load()
-                budget.left_bytes -= KEYS_LOADED_WORK_BYTES
-            yield
+        while unloaded := [it for it in self._rows.sizes if not it.is_loaded]:
+            for size in unloaded:
+                while budget.spent:
+                    yield
+                if size in self._rows.sizes and not size.is_loaded:
+                    size.load()
+                    budget.left_bytes -= KEYS_LOADED_WORK_BYTES
+                yield
         self._is_loading = False
 
     def grant_credit(self, bucket: int) -> int | None:
-        """Return the bytes that the next batch may add to a database, None if it has no size.
+        """Return the bytes that the next batch may add to a database, None for no limit.
 
         With 0 the batch has to wait, and the listener's `on_batch_drained` resumes it.
         """
         self.follow_settings()  # a client may have raised the size since the last tick
-        if (sized := self.by_bucket.get(bucket)) is None:
-            return None
+        sized = self.by_bucket.get(bucket)
+        if sized is None or not self._shard.ownership.served[bucket]:
+            return None  # if the database has moved, the log rejects the batch, and tells its front
         credit_bytes = sized.grant_credit()
         if not credit_bytes:
             self.due = self._has_waiters = True
@@ -125,9 +135,17 @@ class SizedDatabases:
 
     def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
         """Return the error if a command for the log adds to a database that has no room for it."""
-        keys = growing_keys(args) if self.by_bucket else []
+        keys = growing_keys(args)
         sized = self.by_bucket.get(hashing.bucket_of(keys[0])) if keys else None
         return sized.refusal_of(args) if sized is not None and sized.may_refuse else None
+
+    def _next_round(self) -> list[Candidate]:
+        """Return the victims of the next cache that has any. More would delay the entry."""
+        for _ in range(len(self._caches)):
+            self._caches.rotate(-1)
+            if victims := self._caches[0].evict():
+                return victims
+        return []
 
     def take(self) -> list[list[bytes]]:
         """Return the evictions for the next entry, and let the writes that wait try again."""
@@ -135,7 +153,7 @@ class SizedDatabases:
         if shard.rows.partial or shard.batch_overfull:
             return []
         self.follow_settings()
-        victims = [it for cache in self._caches for it in cache.evict()]
+        victims = self._next_round()
         self.due = bool(victims)
         if self._has_waiters:
             self._has_waiters = False

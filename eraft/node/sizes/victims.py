@@ -22,6 +22,8 @@ _SAMPLE_BYTES: Final = 4 * limits.MIB
 _ROUND_ROWS: Final = 2048
 _ROUND_PAUSES: Final = 4
 """A round reads at most so many rows, or until its scan has paused so often: about 10 ms."""
+_SPARSE_ROWS: Final = 128
+"""With more rows than this for each candidate, writers cannot wait until a sample is complete."""
 _ROWS_PER_PAGE: Final = 4
 """A page has to be decoded, so it counts as so many rows of a round."""
 _SAMPLED_LEAVES: Final = 8
@@ -107,6 +109,8 @@ class Victims:
             else:
                 self._cursor, self._laps = self._start, self._laps + 1
                 self._choose()
+        if self._round_rows > _SPARSE_ROWS * len(self._sample) and not self._chosen:
+            self._choose()
 
     def _choose(self) -> int:
         """End the sample, and `_measure` its victims."""

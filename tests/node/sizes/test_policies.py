@@ -2,11 +2,12 @@
 
 import pytest
 
-from eraft import features
+from eraft import features, limits
 from eraft.shardkv.eviction import DISCARD
 from tests.jobs.payloads import celery
+from tests.node.clients.steering import transfer
 from tests.node.monitoring.site import SAMPLE, Site
-from tests.node.relay.fronts import OK, answer, shard_of
+from tests.node.relay.fronts import OK, answer, move, shard_of
 from tests.node.sizes.cache_site import BUCKET, OOM, SIZE, VALUE, CacheSite, pages
 from tests.sim import world as simulated
 from tests.sim.conversation import encoded
@@ -95,6 +96,29 @@ def test_a_write_is_refused_and_does_not_time_out_while_evictions_lag(monkeypatc
         assert site.ask("DEL absent", "SELECT 2", "SET k v", "SELECT 1") == b":0\r\n" + 3 * OK
     site.tick(3)
     assert site.write(1) <= 1.25 * SIZE
+
+
+def test_a_write_that_waits_for_evictions_follows_its_database_to_another_group(monkeypatch):
+    site = CacheSite(monkeypatch, groups=2, policy="allkeys")
+    transfer(site.world, 2, site.world.leader(1))
+    monkeypatch.setattr(limits, "EVICTION_WAIT_S", 1000)
+    old = shard_of(site.world, 1)
+    monkeypatch.setattr(old.sized[BUCKET], "_has_candidates", lambda: False)
+    monkeypatch.setattr(old.sized[BUCKET], "_is_exhausted", lambda: False)
+    site.client.send(*(f"SET page:{n} {VALUE}" for n in range(300)))
+    site.tick(5)
+    assert 0 < site.client.received.count(OK) < 300
+    move(site.world, 1)
+    assert site.ask() == 300 * OK
+
+
+def test_each_cache_gets_its_rounds(monkeypatch):
+    site = CacheSite(monkeypatch, size_bytes=0, policy="allkeys")
+    site.declare(f"1={SIZE} 2={SIZE} 3={SIZE}")
+    for n in range(40):
+        site.do(*(it for db in "231" for it in (f"SELECT {db}", f"SET {n} {10 * VALUE}")))
+    site.tick(3)
+    assert all(0.9 * SIZE < it.used_bytes <= SIZE for it in shard_of(site.world, 1).sized.values())
 
 
 @pytest.mark.parametrize("policy", ["allkeys", "noeviction"])

@@ -2,10 +2,11 @@
 
 import pytest
 
+from eraft import limits
 from tests.jobs.payloads import celery
 from tests.node.clients.steering import transfer
 from tests.node.monitoring.site import SAMPLE
-from tests.node.relay.fronts import OK, gid_of, move
+from tests.node.relay.fronts import OK, gid_of, move, shard_of
 from tests.node.sizes.cache_site import OOM, SIZE, VALUE, CacheSite
 from tests.sim.conversation import encoded
 
@@ -82,12 +83,15 @@ def test_workers_can_drain_a_backlog_that_is_far_larger_than_its_new_size(monkey
     assert site.size_bytes() <= drained_bytes + 0.25 * SIZE
 
 
-def test_one_large_push_does_not_take_the_reserve(site):
+def test_one_large_write_does_not_take_the_reserve(site):
     site.write(0.8, PUSH)
     assert b"lacks the room for this write" in site.ask(
         encoded(b"LPUSH", b"jobs", bytes(SIZE // 2))
     )
+    assert OOM in site.ask("MULTI", encoded(b"SET", b"result", bytes(SIZE // 2)), "EXEC")
     site.do(encoded(b"LPUSH", b"jobs", bytes(SIZE // 10)))
+    site.do("FLUSHDB")
+    site.do(encoded(b"LPUSH", b"jobs", bytes(SIZE // 2)))
 
 
 def test_a_new_leader_grants_no_second_reserve(site):
@@ -99,10 +103,53 @@ def test_a_new_leader_grants_no_second_reserve(site):
     assert site.ask(PUSH, "SET k v").count(OOM) == 2
 
 
-def test_a_quota_holds_after_a_move(site):
-    site.fill(PUSH)
-    move(site.world, 1)
+@pytest.mark.parametrize("change", ["move", "restart"])
+def test_a_quota_holds_after_a_change_and_grants_no_second_reserve(site, change):
+    site.fill(f"SET command:# {SMALL}")
+    if change == "move":
+        move(site.world, 1)
+    else:
+        for node_id in site.world.ids:
+            site.world.stop(node_id)
+        for node_id in site.world.ids:
+            site.start(node_id)
+        site.tick(2 * SAMPLE)
+        site.client = site.world.connect(1)
+    assert site.ask("SELECT 1", PUSH, "SET k v").count(OOM) == 2
+
+
+def test_a_size_just_below_the_backlog_leaves_its_workers_a_whole_reserve(monkeypatch):
+    site = CacheSite(monkeypatch, size_bytes=0, policy="noeviction")
+    site.write(1, PUSH)
+    site.declare(f"1={int(site.size_bytes() / 1.22)}")
     assert site.ask(PUSH).startswith(OOM)
+    site.do("SET lock 1", "HSET unacked tag job")
+
+
+def test_a_repeated_request_is_not_refused_if_its_first_attempt_was_executed(site):
+    first = site.do(f"ERAFT.ONCE jobs token {PUSH}")
+    site.fill(PUSH)
+    assert site.do(f"ERAFT.ONCE jobs token {PUSH}") == first
+    assert site.ask(f"ERAFT.ONCE jobs other {PUSH}").startswith(OOM)
+
+
+def test_running_jobs_of_bullmq_can_report(site):
+    site.fill(PUSH)
+    site.do("MULTI", "HSET bull:q:1 progress 50", "XADD bull:q:events * event progress", "EXEC")
+    site.do("RPUSH bull:q:1:logs line")
+    assert site.ask("RPUSH app:logs line").startswith(OOM)
+
+
+def test_a_ttl_of_a_field_does_not_make_a_producer_a_worker(site):
+    site.fill(f"EVAL redis.call('SET',KEYS[1],ARGV[1]) 1 script:# {SMALL}")
+    assert OOM in site.ask("MULTI", "HSET h f v", "HEXPIRE h 60 FIELDS 1 f", "EXEC")
+
+
+def test_a_flood_of_refused_writes_is_examined_in_parts(site):
+    site.fill(PUSH)
+    before = shard_of(site.world, 1).applied
+    assert site.ask(*(1000 * ["LPUSH jobs j"])).count(OOM) == 1000
+    assert shard_of(site.world, 1).applied - before >= 1000 / limits.REFUSABLE_COMMANDS
 
 
 def test_a_quota_holds_while_its_policy_changes(site):

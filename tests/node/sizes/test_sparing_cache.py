@@ -111,14 +111,16 @@ def test_collections_that_may_be_an_unknown_queue_stay_and_are_reported(site):
     assert (site.count("list", "zset", "stream"), site.count("set")) == (3, 0)
 
 
-def test_a_restore_suspends_the_eviction_until_its_queues_are_found(site):
+def test_a_restore_suspends_the_eviction_until_its_queues_are_found(site, monkeypatch):
     for node in site.world.nodes.values():
         node.authenticator.only = b"default"
     site.do(*QUEUES["bullmq"])
     assert site.write(2) > 2 * SIZE
     for node in site.world.nodes.values():
         node.authenticator.only = b""
-    site.write(0.1)
+    with monkeypatch.context() as patch:
+        patch.setattr(SparingCache, "search", lambda *_: None)
+        site.write(0.1)
     assert site.size_bytes() > 2 * SIZE
     site.tick(3 * SAMPLE)
     assert site.size_bytes() <= SIZE

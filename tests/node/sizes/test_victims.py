@@ -17,6 +17,19 @@ def test_the_victims_left_from_a_round_are_spared_once_they_belong_to_a_queue() 
     assert victims.take(1, lambda *_: False) == []
 
 
+def test_a_round_that_meets_few_candidates_does_not_wait_for_a_whole_sample(monkeypatch) -> None:
+    group = Group()
+    group.execute("MSET", *(it for n in range(900) for it in (TAG + b"%d" % n, "v")))
+    monkeypatch.setattr("eraft.node.sizes.victims._ROUND_ROWS", 300)
+    met = []
+
+    def is_first(candidate) -> bool:
+        met.append(candidate)
+        return candidate == met[0]
+
+    assert Victims(group.rows, BUCKET).take(1, is_first) == met[:1]
+
+
 def test_an_eviction_that_is_logged_behind_the_start_of_a_live_import_has_no_effect() -> None:
     group = Group()
     group.execute("SET", TAG + b"k", "v")
