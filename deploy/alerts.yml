@@ -260,8 +260,73 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the disk of {{ $labels.instance }} is full in less than 4 hours"
-          description: Its groups then refuse new jobs. Add workers or room, or move data to other nodes. `eraft status` names the largest database. If that is a cache, declare it in cache-databases.
+          description: Its groups then refuse new jobs. Add workers or room, or move data to other nodes. `eraft status` names the largest database. Give it a size in database-sizes, with a policy that evicts if it is a cache.
           runbook: docs/runbooks/disk-short.md
+
+      - alert: EraftQuotaFillsUp
+        expr: |
+          max by (cluster, exported_cluster, db) (
+            max_over_time(eraft_database_used_bytes{policy="noeviction"}[1m])
+            / last_over_time(eraft_database_limit_bytes[1m])
+            * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          ) >= 0.8
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "db{{ $labels.db }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its quota"
+          description: At its quota it refuses new jobs. Add workers, delete keys, or raise database-sizes.
+          runbook: docs/runbooks/database-full.md
+
+      - alert: EraftQuotaReached
+        # The gauge stays for a minute, so no scrape misses a short refusal.
+        expr: |
+          max by (cluster, exported_cluster, db) (
+            max_over_time(eraft_database_refusing{policy="noeviction"}[5m])
+            * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          ) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "db{{ $labels.db }} of cluster {{ $labels.cluster }} refuses new jobs"
+          description: It has reached its quota. Add workers, delete keys, or raise database-sizes.
+          runbook: docs/runbooks/database-full.md
+
+      - alert: EraftQuotaStopsWorkers
+        expr: |
+          max by (cluster, exported_cluster, db) (
+            max_over_time(eraft_database_refusing_workers{policy="noeviction"}[5m])
+            * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          ) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "db{{ $labels.db }} of cluster {{ $labels.cluster }} refuses the writes of workers, and jobs may be lost"
+          description: The reserve above its quota is used up. Raise database-sizes now.
+          runbook: docs/runbooks/database-full.md
+
+      - alert: EraftCacheRefusesWrites
+        expr: |
+          max by (cluster, exported_cluster, db, policy) (
+            max_over_time(eraft_database_refusing{policy!="noeviction"}[5m])
+            * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "the cache db{{ $labels.db }} of cluster {{ $labels.cluster }} refuses writes"
+          description: It has nothing left to evict, its evictions lag behind, or the disks are short.
+          runbook: docs/runbooks/database-full.md
+
+      - alert: EraftQueueInCache
+        # A database in cache-databases spares its queues. A busy queue can look unused in one scrape.
+        expr: |
+          max by (cluster, exported_cluster, db) (
+            (max_over_time(eraft_cache_has_queue[5m])
+              and on (job, instance, db) last_over_time(eraft_database_limit_bytes{policy=~"allkeys|volatile"}[1m]))
+            * on (job, instance) group_left (cluster, exported_cluster) eraft_build_info
+          ) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "the cache db{{ $labels.db }} of cluster {{ $labels.cluster }} has a job queue"
+          description: Its policy can evict jobs. Give the queue a database of its own.
+          runbook: docs/runbooks/queue-in-cache.md
 
       - alert: EraftDiskSlow
         expr: histogram_quantile(0.99, rate(eraft_log_sync_seconds_bucket[5m])) > 0.1

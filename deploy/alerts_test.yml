@@ -353,3 +353,69 @@ tests:
       - eval_time: 12m
         alertname: EraftJobsDead
         exp_alerts: []
+
+  - name: sized databases, of which db0 changes its leader and db1 refuses writes for one minute
+    interval: 15s
+    input_series:
+      - {series: 'eraft_build_info{job="eraft", instance="a", cluster="shop:1"}', values: 1x80}
+      - {series: 'eraft_build_info{job="eraft", instance="b", cluster="shop:1"}', values: 1x80}
+      - {series: 'eraft_database_limit_bytes{job="eraft", instance="a", db="0", policy="noeviction"}', values: 100x14 stale}
+      - {series: 'eraft_database_used_bytes{job="eraft", instance="a", db="0", policy="noeviction"}', values: 85x14 stale}
+      - {series: 'eraft_database_limit_bytes{job="eraft", instance="b", db="0", policy="noeviction"}', values: _x17 100x63}
+      - {series: 'eraft_database_used_bytes{job="eraft", instance="b", db="0", policy="noeviction"}', values: _x17 85x22 10x40}
+      - {series: 'eraft_database_refusing{job="eraft", instance="b", db="0", policy="noeviction"}', values: _x17 0x63}
+      - {series: 'eraft_database_limit_bytes{job="eraft", instance="a", db="1", policy="noeviction"}', values: 100x80}
+      - {series: 'eraft_database_used_bytes{job="eraft", instance="a", db="1", policy="noeviction"}', values: 79x80}
+      - {series: 'eraft_database_refusing{job="eraft", instance="a", db="1", policy="noeviction"}', values: 0x4 1x3 0x71}
+      - {series: 'eraft_database_refusing_workers{job="eraft", instance="a", db="1", policy="noeviction"}', values: 0x4 1x3 0x71}
+      - {series: 'eraft_database_limit_bytes{job="eraft", instance="a", db="2", policy="volatile"}', values: 100x80}
+      - {series: 'eraft_database_used_bytes{job="eraft", instance="a", db="2", policy="volatile"}', values: 100x80}
+      - {series: 'eraft_database_refusing{job="eraft", instance="a", db="2", policy="volatile"}', values: 0x4 1x3 0x71}
+      - {series: 'eraft_cache_has_queue{job="eraft", instance="a", db="2"}', values: 0x80}
+      - {series: 'eraft_database_limit_bytes{job="eraft", instance="a", db="3", policy="allkeys"}', values: 100x80}
+      - {series: 'eraft_cache_has_queue{job="eraft", instance="a", db="3"}', values: 1 0 0 1 0 0 1 0x73}
+      - {series: 'eraft_database_limit_bytes{job="eraft", instance="a", db="4", policy="cache-databases"}', values: 100x80}
+      - {series: 'eraft_cache_has_queue{job="eraft", instance="a", db="4"}', values: 1x80}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: EraftQuotaFillsUp
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: "shop:1", db: "0"}
+            exp_annotations:
+              summary: db0 of cluster shop:1 uses 85% of its quota
+              description: At its quota it refuses new jobs. Add workers, delete keys, or raise database-sizes.
+              runbook: docs/runbooks/database-full.md
+      - eval_time: 5m
+        alertname: EraftQuotaReached
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: "shop:1", db: "1"}
+            exp_annotations:
+              summary: db1 of cluster shop:1 refuses new jobs
+              description: It has reached its quota. Add workers, delete keys, or raise database-sizes.
+              runbook: docs/runbooks/database-full.md
+      - eval_time: 5m
+        alertname: EraftQuotaStopsWorkers
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: "shop:1", db: "1"}
+            exp_annotations:
+              summary: db1 of cluster shop:1 refuses the writes of workers, and jobs may be lost
+              description: The reserve above its quota is used up. Raise database-sizes now.
+              runbook: docs/runbooks/database-full.md
+      - eval_time: 5m
+        alertname: EraftCacheRefusesWrites
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: "shop:1", db: "2", policy: volatile}
+            exp_annotations:
+              summary: the cache db2 of cluster shop:1 refuses writes
+              description: It has nothing left to evict, its evictions lag behind, or the disks are short.
+              runbook: docs/runbooks/database-full.md
+      - eval_time: 5m
+        alertname: EraftQueueInCache
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: "shop:1", db: "3"}
+            exp_annotations:
+              summary: the cache db3 of cluster shop:1 has a job queue
+              description: Its policy can evict jobs. Give the queue a database of its own.
+              runbook: docs/runbooks/queue-in-cache.md
+    promql_expr_test:
+      - {expr: 'ALERTS', eval_time: 15m, exp_samples: []}

@@ -381,6 +381,8 @@ MIN_DATABASE_BYTES = 16 * MIB  # the least size; the writes in flight are then a
 EVICTION_WAIT_S = 1.0  # A cache refuses the writes that would wait longer for its evictions.
 REFUSABLE_COMMANDS = 256  # A full database examines each write, so it takes so many of a batch.
 CACHE_EXCESS = 1.25  # times its size, from which a cache is reported
+QUOTA_WARNED_SHARE = 0.8  # of a quota, from which its database is reported; so in alerts.yml
+REFUSAL_SHOWN_S = 60.0  # for which a database counts as refusing after its last refusal
 CACHE_QUEUES = 1024  # in one cache, from which it spares all strings
 
 # Job queues

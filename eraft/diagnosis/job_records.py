@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import Annotated, Any, Final, NamedTuple
 
 from eraft import limits, schema
+from eraft.databases import DATABASES
 from eraft.diagnosis.usage_records import DatabaseNumber, Name, Number, read_name
 from eraft.errors import ProtocolError
-from eraft.schema import array, optional
+from eraft.schema import array, optional, whole
 
 COHORTS: Final = 24
 """A record has at most so many."""
@@ -142,6 +143,8 @@ class Jobs(NamedTuple):
     ] = ()
     omitted_dead: int = 0
     """A lower bound for the number of jobs in further dead lists."""
+    databases: Annotated[tuple[int, ...], array(whole(0, DATABASES - 1), DATABASES)] = ()
+    """Those that have a known queue, and so should have no policy that evicts."""
 
 
 _JOBS: Final = schema.Codec(Jobs)
@@ -155,6 +158,7 @@ def write_jobs(jobs: Jobs) -> dict[str, Any]:
         **{name: [getattr(it, name) for it in jobs.queues] for name in _BESIDE},
         "dead_lists": jobs.dead_lists,
         "omitted_dead": jobs.omitted_dead,
+        "queue_databases": jobs.databases,
     }
 
 
@@ -170,4 +174,4 @@ def read_jobs(report: dict[str, Any], where: str) -> Jobs:
         for queue in queues:
             queue.append(next(values, default))
     dead = report.get("dead_lists", []), report.get("omitted_dead", 0)
-    return _JOBS.read_array([queues, *rest, *dead], where)
+    return _JOBS.read_array([queues, *rest, *dead, report.get("queue_databases", [])], where)

@@ -1,16 +1,16 @@
-"""The problems of queues, scripts, disks, restores and the archive, from STATUS USAGE."""
+"""The problems of queues, scripts, sizes, disks, restores and the archive, from STATUS USAGE."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Any, Final, TypeAlias
+from collections.abc import Iterator
+from typing import Final
 
 from eraft import limits
+from eraft.diagnosis import size_problems
 from eraft.diagnosis.advice import duration, sentence
 from eraft.diagnosis.problems import Level, Problem
+from eraft.diagnosis.size_problems import Json
 from eraft.quoting import counted
-
-Json: TypeAlias = Mapping[str, Any]
 
 _NAMED: Final = 3
 """So many queues have a problem of their own."""
@@ -20,16 +20,21 @@ _REQUEUE: Final = "Mend the cause, then use `eraft queues requeue`: see docs/run
 
 
 def headline(usage: Json, standalone: bool) -> str:
-    """Return the worst problem of the queues in a few words, "" if they have none."""
+    """Return the worst problem of the queues and databases in a few words, "" if there is none."""
     if usage["restoring"]:
         return f"Database {usage['restoring'][0]} is being restored"
     if usage["push_refusal"]:
         return f"{_REFUSED}: the disks are nearly full"
+    if refusals := size_problems.refusals(usage["databases"]):
+        return refusals[0].what.rstrip(".")
     neglected = _neglected(usage)
     if not neglected and (dead := _count_dead(usage)):
         return f"{counted(dead, 'job was', 'jobs were', grouped=True)} set aside"
+    if not neglected and usage["stopped_scripts"]:
+        return "Scripts keep failing"
     if not neglected:
-        return "Scripts keep failing" if usage["stopped_scripts"] else ""
+        warnings = size_problems.warnings(usage["databases"])
+        return next((it.what.rstrip(".") for it in warnings if it.level is Level.RISK), "")
     first, others = neglected[0], len(neglected) - 1
     title = _title(first, standalone)
     if others:
@@ -45,6 +50,7 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
         yield Problem(Level.UNSERVED, what, "", todo), 0
     if why := usage["push_refusal"]:
         yield Problem(Level.READ_ONLY, f"{_REFUSED}.", sentence(why), _make_room(usage)), 0
+    yield from ((it, 0) for it in size_problems.refusals(usage["databases"]))
     neglected = _neglected(usage)
     for queue in neglected[:_NAMED]:
         yield _problem_of(queue, _title(queue, standalone))
@@ -65,8 +71,7 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
             what = f"The disk of node {disk['node_id']} is full in about {left}."
             why = "The node then refuses new jobs, but workers can still take old ones."
             yield Problem(Level.RISK, what, why, _make_room(usage)), 0
-    for database in usage["databases"]:
-        yield from _of_cache(database)
+    yield from ((it, 0) for it in size_problems.warnings(usage["databases"]))
     if usage["archive"] is not None:
         yield from _of_archive(usage["archive"])
     if why := usage.get("usage_error"):  # only `eraft status` has to ask for the usage
@@ -98,25 +103,11 @@ def _make_room(usage: Json) -> str:
     largest = max(sized, key=lambda it: it["size_bytes"])
     number, size_mib = largest["database"], -(-largest["size_bytes"] // limits.MIB)
     advice = f"{_MAKE_ROOM} The largest database is db{number}, with about {size_mib:,} MiB."
+    if largest.get("limit"):
+        return f"{advice} Its quota in `database-sizes` may be too large for the disks."
     if any(it["database"] == number for it in usage["job_queues"]):
-        return f"{advice} If it has a cache too, move that to one of the `cache-databases`."
-    return f"{advice} If it is a cache, add {number}=SIZE to the setting `cache-databases`."
-
-
-def _of_cache(database: Json) -> Iterator[tuple[Problem, int]]:
-    cache, name = database.get("cache"), f"The cache db{database['database']}"
-    if cache and cache["has_queue"]:
-        why = "So it evicts only strings that are not the queue's, and may exceed its size."
-        todo = "Give the queue a database of its own."
-        yield Problem(Level.RISK, f"{name} has a job queue.", why, todo), 0
-    elif cache and database["size_bytes"] > limits.CACHE_EXCESS * cache["declared_bytes"]:
-        why = "It evicts no list, sorted set or stream, and no hash or set that is being written."
-        todo = "If this lasts, give such keys a TTL, or delete them."
-        yield Problem(Level.NOTE, f"{name} exceeds its size.", why, todo), 0
-    if cache and cache["allowed_bytes"] < cache["declared_bytes"]:
-        what = f"{name} is held to {cache['allowed_bytes'] // limits.MIB:,} MiB."
-        why = "A disk lacks the room for its declared size beside that for jobs."
-        yield Problem(Level.NOTE, what, why, "Add disk space, or lower `cache-databases`."), 0
+        return f"{advice} A quota in `database-sizes` would stop only its own producers."
+    return f"{advice} If it is a cache, add {number}=SIZE:allkeys to the setting `database-sizes`."
 
 
 def _of_archive(archive: Json) -> Iterator[tuple[Problem, int]]:

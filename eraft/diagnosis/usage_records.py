@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Annotated, Final, NamedTuple
 from zlib import crc32
 
 from eraft import limits, schema
 from eraft.databases import DATABASES
 from eraft.errors import ProtocolError
+from eraft.metaserver.database_sizes import Policy
 from eraft.schema import U63, array, optional, whole
 
 _TYPES: Final = ("list", "zset", "stream")
@@ -93,6 +95,31 @@ class CacheUsage(NamedTuple):
     allowed_bytes: int
     """Less than the declared size while the disks lack the room."""
     has_queue: bool
+
+
+class SizedUsage(NamedTuple):
+    """A database with a size, as its leader has it. Released nodes know only `CacheUsage`."""
+
+    database: DatabaseNumber
+    policy: str
+    used_bytes: int
+    declared_bytes: int
+    allowed_bytes: int
+    has_queue: bool
+    refuses: bool
+    """Whether it has refused writes, or would have, within limits.REFUSAL_SHOWN_S."""
+    refuses_workers: bool
+    """The same for the writes with which workers finish or retry their jobs."""
+    refused_writes: int
+
+
+def caches_among(sized: Iterable[SizedUsage]) -> tuple[CacheUsage, ...]:
+    """Return the databases whose policy evicts."""
+    return tuple(
+        CacheUsage(it.database, it.used_bytes, it.declared_bytes, it.allowed_bytes, it.has_queue)
+        for it in sized
+        if Policy(it.policy).evicts
+    )
 
 
 class StoppedScript(NamedTuple):

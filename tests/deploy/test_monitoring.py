@@ -135,7 +135,7 @@ def prometheus(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]
     with machines(directory, network) as client:
         client.execute_command(*USER.replace("PASSWORD", "secret").split())
         client.xgroup_create("events", "readers", mkstream=True)
-        client.config_set("watched-queues", "0:mail=2", "cache-databases", "1=16mb")
+        client.config_set("watched-queues", "0:mail=2", "database-sizes", "0=1gb 1=16mb:allkeys")
         server = Prometheus(directory, network, client)
 
         def has_seen_it() -> bool:

@@ -12,7 +12,7 @@ from eraft.cli.arguments import Commands, add_command, add_json
 from eraft.cli.flags.cluster_flags import add_nodes, find_status, runnable
 from eraft.cli.status import usage_status
 from eraft.databases import STANDALONE
-from eraft.diagnosis import from_status, problems, usage_problems
+from eraft.diagnosis import from_status, problems, size_problems, usage_problems
 from eraft.diagnosis.advice import BALANCE, duration, listed
 from eraft.diagnosis.problems import Level, Shown
 from eraft.tools.cluster_client import move_status, redundancy, status_report
@@ -160,6 +160,7 @@ def alarms(report: Status) -> list[str]:
     """Return the problems as lines, the worst first."""
     found = [(it, 0) for it in problems.find(from_status.state(report))]
     found += usage_problems.find(status_report.NO_USAGE | report, report["mode"] == STANDALONE)
+    found += ((it, 0) for it in size_problems.of_old_setting(report.get("databases", ())))
     lines = []
     for problem, age_s in sorted(found, key=lambda it: [*Level].index(it[0].level)):
         if problem.shown != Shown.AFTERWARDS:

@@ -6,6 +6,7 @@ from typing import Final
 
 from eraft.databases import STANDALONE
 from eraft.diagnosis.advice import duration
+from eraft.metaserver.database_sizes import Policy
 from eraft.quoting import counted
 from eraft.tools.cluster_client.status_report import NO_USAGE, Status
 from eraft.tools.terminal.layout import columns, size
@@ -38,11 +39,21 @@ def _databases(usage: Status) -> list[str]:
             f"{it['keys'] or 0:,}",
             "-" if it["size_bytes"] is None else f"~{size(it['size_bytes'])}",
             str(it["clients"]),
-            f"cache of {size(it['cache']['declared_bytes'])}" if it.get("cache") else "",
+            _limit(it),
         )
         for it in usage["databases"]
     ]
     return columns(("database", "keys", "size", "clients", ""), rows) if rows else []
+
+
+def _limit(database: Status) -> str:
+    limit = database.get("limit")
+    if not limit:  # earlier releases tell only of caches
+        cache = database.get("cache")
+        return f"cache of {size(cache['declared_bytes'])}" if cache else ""
+    kind = "quota" if limit["policy"] == Policy.NOEVICTION else "cache"
+    state = ", FULL" if limit["refuses"] else ""
+    return f"{kind} of {size(limit['declared_bytes'])}, {limit['policy']}{state}"
 
 
 def job_queues(usage: Status, standalone: bool) -> list[str]:

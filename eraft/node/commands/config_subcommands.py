@@ -10,6 +10,7 @@ from eraft.databases import DATABASES
 from eraft.errors import ConfigError
 from eraft.metaserver import database_sizes
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
+from eraft.metaserver.database_sizes import Policy
 from eraft.metaserver.operations import set_setting
 from eraft.metaserver.setting_values import shown
 from eraft.node.commands import accounts_change
@@ -117,15 +118,22 @@ def _reason_against_sizes(context: ServerContext, changed: dict[bytes, bytes]) -
     before = database_sizes.declared(*map(bytes.decode, old.values()))
     after = database_sizes.declared(*map(bytes.decode, new.values()))
     evicting = {
-        database
+        database: size.policy
         for database, size in after.items()
         if size.policy.evicts and (database not in before or before[database].policy != size.policy)
     }
-    database = min((it for it, _ in context.known_queues() if it in evicting), default=None)
+    database = min((at for at, it in evicting.items() if _has_queue(context, at, it)), default=None)
     if database is None:
         return b""
     advice = b"give the cache a database of its own; `eraft queues` lists the queues"
     return b"database %d has a job queue, and a cache loses keys: %b" % (database, advice)
+
+
+def _has_queue(context: ServerContext, database: int, policy: Policy) -> bool:
+    """Return whether a database has a queue, by the rule that warns of one under a policy."""
+    if policy is Policy.CACHE_DATABASES:
+        return any(it == database for it, _ in context.known_queues())
+    return database in context.queue_databases()
 
 
 def _shared_value(context: ServerContext, name: bytes) -> bytes:

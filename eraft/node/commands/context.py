@@ -122,7 +122,9 @@ class ServerContext:
         self.moved: Sequence[Mapping[str, int]] = ()
         """The last moves of buckets from groups led here."""
         self.known_queues: Callable[[], Sequence[tuple[int, QueueId]]] = list
-        """Returns the job queues of the cluster, each with its database."""
+        """Returns all job queues, each with its database. Unused ones stay a day."""
+        self.queue_databases: Callable[[], set[int]] = set
+        """Returns the databases that have a known queue now."""
         self.count_tickets: Callable[[], TicketCounts] = TicketCounts
         self.refuses_writes: Callable[[], object] = lambda: False
         """Returns whether this node takes no writes, as its disk has no space for them."""

@@ -30,6 +30,7 @@ from eraft.node.monitoring.node_reports import MoveProgress, Report
 from eraft.node.monitoring.queues.queue_sampler import QueueSampler
 from eraft.node.monitoring.readiness import Readiness
 from eraft.node.monitoring.usage import view
+from eraft.node.monitoring.usage.size_sampler import SizeSampler
 from eraft.node.monitoring.usage.usage_sampler import UsageSampler
 from eraft.node.node import Node
 from eraft.node.peers.node_load import UNKNOWN, LoadStats
@@ -89,6 +90,7 @@ class Watch:
         """Begin of the moves under way."""
         self.queues = QueueSampler(node, self.jobs)
         self.sampler = UsageSampler(node, self.queues)
+        self.sizes = SizeSampler(node, self.queues)
         self._jobs: dict[int, tuple[dict[str, Any], float]] = {}
         """The JSON of each node's last report, which has its job queues, and when it came."""
         self._usages: dict[int, object] = {}
@@ -154,9 +156,11 @@ class Watch:
         caches = [it for report in reports for it in report.caches]
         samples = self.usages(), self.jobs()
         standalone = node.router.standalone
-        return view.of_cluster(
-            *samples, reader, node.turn.wall_ms, caches, standalone=standalone
-        ) | {
+        sized = [it for report in reports for it in report.sized]
+        settings = node.authenticator.copy
+        limited = view.of_limits(settings.database_sizes, settings.cache_databases, caches, sized)
+        now_ms = node.turn.wall_ms
+        return view.of_cluster(*samples, reader, now_ms, caches, limited, standalone=standalone) | {
             "impatient_nodes": sorted(it for it in by_node if by_node[it].is_patient is False),
             "restoring": sorted({*node_reports.restoring(node)}.union(*fenced)),
             "stopped_scripts": view.of_stopped(stopped, reader),
@@ -176,8 +180,11 @@ class Watch:
         """Send and evaluate the reports of the last second, if the node has just measured it."""
         node = self._node
         if node.load.measured_s == self._measured_s:
-            if node.authenticator.copy.cache_databases:
+            settings = node.authenticator.copy
+            if settings.cache_databases:
                 self.queues.hurry()
+            if settings.cache_databases or settings.database_sizes:
+                self.sizes.note_refusals()
             return
         self._informed_s = max(self._informed_s, node.load.informed_s)
         self._measured_s = node.load.measured_s
@@ -185,7 +192,7 @@ class Watch:
         cpu_percent = self._cpu.percent(node.turn.now_s, usage.cpu_user_s + usage.cpu_system_s)
         busy_percent = self._busy.percent(node.turn.now_s, usage.busy_s)
         up = filter(self.is_up, node.table.nodes)
-        own = node_reports.of_node(node, cpu_percent, busy_percent, up)
+        own = node_reports.of_node(node, cpu_percent, busy_percent, up, self.sizes.sample())
         self.sampler.tick()
         frame = node_reports.encode(own, self.sampler.usage, self.queues.jobs)
         for node_id, peer in node.peers.items():

@@ -12,7 +12,7 @@ from prometheus_client.exposition import generate_latest
 from prometheus_client.metrics_core import Metric
 
 from eraft import IMPL, __version__, limits
-from eraft.diagnosis.usage_records import Usage
+from eraft.diagnosis.usage_records import SizedUsage, Usage, caches_among
 from eraft.jobs.sources import State
 from eraft.node.monitoring import health, node_reports
 from eraft.node.monitoring.cluster_watch import Watch
@@ -65,10 +65,18 @@ _OF_QUEUES = {
 """The field in the JSON of a job queue and the help, by the end of a metric's name."""
 _OF_CACHES: Final = {
     "size_bytes": "Size of the keys and values in a cache database that this node leads.",
-    "declared_bytes": "Its size by the setting `cache-databases`.",
+    "declared_bytes": "Its size by the setting `database-sizes` or `cache-databases`.",
     "allowed_bytes": "The size to which it is held: less than declared while a disk lacks room.",
-    "has_queue": "Whether it has a job queue, so that it evicts only strings.",
+    "has_queue": "Whether it has a job queue. `allkeys` and `volatile` can evict its jobs.",
 }
+_OF_SIZED: Final = {
+    "limit_bytes": ("declared_bytes", "Declared size of a database that this node leads."),
+    "used_bytes": ("used_bytes", "Exact size of the keys and values that count for that limit."),
+    "refusing": ("refuses", "Whether a sized database was closed to writes in the last minute."),
+    "refusing_workers": ("refuses_workers", "Whether that included the writes of workers."),
+    "refused_writes_total": ("refused_writes", "Writes that got OOM for the size of a database."),
+}
+"""The field of `SizedUsage` and the help, by the end of a metric's name."""
 
 
 class Exposition:
@@ -170,7 +178,7 @@ def _shared(node: Node, watch: Watch) -> Iterator[_Family]:
     yield from _clients(node)
     yield from _disk(node)
     yield from _usage(watch.sampler.usage)
-    yield from _caches(node)
+    yield from _sizes(watch.sizes.sample())
     yield from _cluster(node, watch)
     if len(node.replicas) <= limits.METRICS_GROUPS:
         yield from list(_groups(node))  # read in one slice, so that they agree
@@ -307,8 +315,11 @@ def _usage(usage: Usage) -> Iterator[_Family]:
     )
 
 
-def _caches(node: Node) -> Iterator[_Family]:
-    caches = node_reports.caches(node)
+def _sizes(sized: tuple[SizedUsage, ...]) -> Iterator[_Family]:
+    for name, (field, text) in _OF_SIZED.items():
+        values = {(it.database, it.policy): getattr(it, field) for it in sized}
+        yield _Family(f"database_{name}", text, values, "db, policy")
+    caches = caches_among(sized)
     for name, text in _OF_CACHES.items():
         yield _Family(
             f"cache_{name}", text, {it.database: getattr(it, name) for it in caches}, "db"

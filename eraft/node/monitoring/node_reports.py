@@ -12,7 +12,7 @@ from eraft import __version__, limits, schema
 from eraft.databases import BY_BUCKET, DATABASES
 from eraft.diagnosis.faults import Fault, read_codes, write_codes
 from eraft.diagnosis.job_records import Jobs, write_jobs
-from eraft.diagnosis.usage_records import CacheUsage, StoppedScript, Usage
+from eraft.diagnosis.usage_records import CacheUsage, SizedUsage, StoppedScript, Usage, caches_among
 from eraft.errors import ProtocolError
 from eraft.node.monitoring import health
 from eraft.node.node import Node
@@ -115,6 +115,10 @@ class Report(NamedTuple):
     ] = ()
     is_patient: Annotated[bool | None, optional(schema.boolean)] = None
     """Whether the node has a `patience_s`."""
+    sized: Annotated[
+        tuple[SizedUsage, ...], array(schema.Codec(SizedUsage).read_array, DATABASES)
+    ] = ()
+    """The databases with a size that are led there. Released nodes send only `caches`."""
 
 
 _REPORT = schema.Codec(Report)
@@ -122,7 +126,11 @@ _UNKNOWN = orjson.loads(schema.dumps(Report()._asdict()))
 
 
 def of_node(
-    node: Node, cpu_percent: int | None, busy_percent: int | None, up: Iterable[int] = ()
+    node: Node,
+    cpu_percent: int | None,
+    busy_percent: int | None,
+    up: Iterable[int] = (),
+    sized: tuple[SizedUsage, ...] = (),
 ) -> Report:
     """Return the report of this node; `up` are the nodes that have answered lately."""
     leading = [it for it in node.replicas.values() if it.serving and it.leading]
@@ -157,20 +165,9 @@ def of_node(
         busy_percent,
         restoring(node),
         context.stopped_scripts.repeated(),
-        caches(node),
+        caches_among(sized),
         node.options.patience_s > 0,
-    )
-
-
-def caches(node: Node) -> tuple[CacheUsage, ...]:
-    """Return the cache databases that a node leads."""
-    return tuple(
-        CacheUsage(
-            it.database, it.used_bytes, it.declared_bytes, it.allowed_bytes, it.queues.has_any
-        )
-        for shard in node.service.batches.led
-        for it in shard.sizes.sparing
-        if shard.ownership.served[it.bucket]
+        sized,
     )
 
 

@@ -552,7 +552,7 @@ def test_standalone_mode_has_databases_in_place_of_buckets_and_roles():
     lines = described("standalone", shared, mail, keys=keys, full_in_s=3600, refusal="it is full")
     advice = (
         "   Add workers or disk space, or delete keys. The largest database is db3, with about"
-        " 1 MiB. If it has a cache too, move that to one of the `cache-databases`."
+        " 1 MiB. A quota in `database-sizes` would stop only its own producers."
     )
     assert lines[:9] == [
         "!! New jobs are refused",

@@ -210,13 +210,13 @@ def test_one_short_follower_refuses_no_write_to_a_cache(site):
 
 
 def test_a_full_disk_names_the_largest_database_and_its_declaration_makes_room(monkeypatch):
-    site = CacheSite(monkeypatch, size_bytes=0)
+    site = CacheSite(monkeypatch, size_bytes=0, policy="allkeys")
     site.write(1)
     site.do("SELECT 2", "SET a b", "SELECT 1")
     site.tick(3 * SAMPLE)
     budget = site.world.nodes[1].disk_space.budget
     site.measure(budget.mark_bytes(Urgency.EXCHANGE) - budget.move_mark_bytes - 1)
-    advice = "is db1, with about 1 MiB. If it is a cache, add 1=SIZE to the setting `cache-"
+    advice = "is db1, with about 1 MiB. If it is a cache, add 1=SIZE:allkeys to the setting"
     assert advice in site.problems()
     site.declare("1=1gb")
     site.tick(3)

@@ -29,10 +29,16 @@ function collections(found) {
   ];
 }
 
+function limitOf({ limit }) {
+  if (!limit) return [];
+  const kind = limit.policy === "noeviction" ? "quota" : "cache";
+  const state = limit.refuses ? [" ", make("small.gone", "full")] : [];
+  return [" ", make("small", `${kind} of ${bytes(limit.declared_bytes)}, ${limit.policy}`), ...state];
+}
+
 function databases(found) {
   if (!isStandalone(found) || !found.databases.length) return [];
-  const remark = (cache) => (cache ? [" ", make("small", `cache of ${bytes(cache.declared_bytes)}`)] : []);
-  const row = (it) => make("tr", make("th", { scope: "row" }, `db${it.database}`, ...remark(it.cache)), make("td", count(it.keys ?? 0)),
+  const row = (it) => make("tr", make("th", { scope: "row" }, `db${it.database}`, ...limitOf(it)), make("td", count(it.keys ?? 0)),
     make("td", it.size_bytes === null ? "–" : `≈ ${bytes(it.size_bytes)}`), make("td", count(it.clients)));
   return [make("h2", "Databases"), numbers(["Database", "Keys", "Size", "Clients"], found.databases.map(row))];
 }

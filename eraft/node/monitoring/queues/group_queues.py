@@ -40,6 +40,8 @@ class GroupQueues:
         self._version = shard.ownership.version
         self.led_s = -inf
         """When the replica was the serving leader last."""
+        self.databases: frozenset[int] = frozenset()
+        """Those that had a known queue in the last sample. Only leaders find them."""
         self._scan = KeyScan(shard.rows, libraries.PATTERNS)
         self.queues = WatchList(self._scan.note_missed)
         self.dead_lists = GroupDeadLists(shard.rows, self.queues)

@@ -14,7 +14,7 @@ from eraft.diagnosis.usage_records import Queue
 from eraft.jobs import libraries
 from eraft.jobs.declaration import QueueId
 from eraft.metaserver import watched_queues
-from eraft.node.monitoring.queues import view
+from eraft.node.monitoring.queues import known_queues, view
 from eraft.node.monitoring.queues.collections import Collections
 from eraft.node.monitoring.queues.group_queues import GroupQueues
 from eraft.node.monitoring.queues.replica_reader import Readers, ReplicaReader
@@ -45,6 +45,10 @@ class QueueSampler:
         self._rested_s = 0.0
         """From when on a sample may begin although it is not due."""
         node.service.context.known_queues = self._known
+        node.service.context.queue_databases = self._databases
+
+    def _databases(self) -> set[int]:
+        return {database for it in self._reported().values() for database in it.databases}
 
     def _known(self) -> list[tuple[int, QueueId]]:
         """Return the queues that any node reports or a replica here knows, with their databases."""
@@ -87,6 +91,7 @@ class QueueSampler:
         queues: list[JobQueue] = []
         keys: list[Queue] = []
         dead_lists: list[DeadList] = []
+        databases: set[int] = set()
         omitted, has_more = 0, False
         for gid, (group, collections) in self._groups.items():
             readers = self._readers(group)
@@ -111,6 +116,7 @@ class QueueSampler:
                 queues += (it for _, it in records)
                 queues += self._moved_away(gid, group, readers)
                 dead_lists += group.dead_lists.records()
+                databases |= group.databases
             if replica.serving:
                 standalone = node.router.standalone
                 keys += collections.describe(readers, standalone, records, node.turn.now_s)
@@ -120,6 +126,7 @@ class QueueSampler:
                 )
         self._publish(queues, omitted, keys, has_more)
         self._publish_dead(dead_lists)
+        self.jobs = self.jobs._replace(databases=tuple(sorted(databases)))
         return began_s
 
     def _note_rows(self, group: GroupQueues) -> int | None:
@@ -189,6 +196,9 @@ class QueueSampler:
             if row.record.gid == gid and (known := group.queues.get(row.identity)):
                 known.inherit(row.record, turn.now_s)
         yield from group.dead_lists.sample(readers, self._node.router.standalone, turn.now_s)
+        replica = self._replica(gid, group)
+        if self._node.router.standalone and replica is not None and replica.serving:
+            group.databases = yield from known_queues.databases_of(group.queues, readers)
 
     def _learn(self, group: GroupQueues, read: ReplicaReader, row: view.Row) -> None:
         """Take a reported queue. One in trouble gets a place, until its history here can tell."""

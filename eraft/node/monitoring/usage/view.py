@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from eraft import limits
 from eraft.diagnosis.job_records import Jobs
-from eraft.diagnosis.usage_records import CacheUsage, Queue, StoppedScript, Usage, encode_name
+from eraft.diagnosis.usage_records import (
+    CacheUsage,
+    Queue,
+    SizedUsage,
+    StoppedScript,
+    Usage,
+    encode_name,
+)
+from eraft.metaserver import database_sizes
 from eraft.node.monitoring.queues import view as queue_view
 from eraft.shardkv.permissions import Permissions
 
@@ -35,10 +43,11 @@ def of_cluster(
     reader: Permissions | None,
     now_ms: int,
     caches: Iterable[CacheUsage] = (),
+    limited: Iterable[dict[str, Any]] = (),
     *,
     standalone: bool = True,
 ) -> dict[str, Any]:
-    """Return the JSON of the samples of all nodes, which are by node id."""
+    """Return the JSON of the samples of all nodes, which are by node id. See `of_limits` too."""
     # After an election two nodes may tell of the same key for a moment.
     keys = {(it.database, it.name): it for usage in usages.values() for it in usage.queues}
     ordered = sorted(keys.values(), key=lambda it: (it.stuck_s is None, -it.length))
@@ -51,9 +60,30 @@ def of_cluster(
         "push_refusal": next((it.refusal for it in jobs.values() if it.refusal), None),
         "queues": [_key(it, reader, has_jobs=it[:2] in of_jobs) for it in ordered],
         "more_queues": any(it.more_queues for it in usages.values()),
-        "databases": _databases(usages.values(), caches),
+        "databases": _databases(usages.values(), caches, limited),
         "disks": [{"node_id": node, **it.disk._asdict()} for node, it in sorted(usages.items())],
     }
+
+
+def of_limits(
+    sizes: str, cache_databases: str, caches: Iterable[CacheUsage], sized: Iterable[SizedUsage]
+) -> Iterator[dict[str, Any]]:
+    """Yield the fields that the two settings add to databases, also to those without a leader."""
+    allowed_bytes = {it.database: it.allowed_bytes for it in caches}
+    reported = {it.database: it for it in sized}
+    in_both = database_sizes.declared(sizes).keys() & database_sizes.declared("", cache_databases)
+    for database, size in database_sizes.declared(sizes, cache_databases).items():
+        told = reported.get(database)
+        limit = {
+            "policy": size.policy.value,
+            "declared_bytes": size.size_bytes,
+            "allowed_bytes": allowed_bytes.get(database, size.size_bytes),
+            "refuses": told is not None and told.refuses,
+            "refuses_workers": told is not None and told.refuses_workers,
+            "overrides_cache_databases": database in in_both,
+        }
+        measured = {} if told is None else {"size_bytes": told.used_bytes}
+        yield {"database": database, "limit": limit, **measured}
 
 
 def of_stopped(found: Iterable[StoppedScript], reader: Permissions | None) -> list[dict[str, Any]]:
@@ -72,8 +102,17 @@ def _key(queue: Queue, reader: Permissions | None, *, has_jobs: bool) -> dict[st
     return {**queue._asdict(), "name": name, "groups": groups, "has_jobs": has_jobs}
 
 
-def _databases(usages: Iterable[Usage], caches: Iterable[CacheUsage]) -> list[dict[str, Any]]:
-    empty = {"clients": 0, "stuck": 0, "keys": None, "size_bytes": None, "cache": None}
+def _databases(
+    usages: Iterable[Usage], caches: Iterable[CacheUsage], limited: Iterable[dict[str, Any]]
+) -> list[dict[str, Any]]:
+    empty = {
+        "clients": 0,
+        "stuck": 0,
+        "keys": None,
+        "size_bytes": None,
+        "cache": None,
+        "limit": None,
+    }
     found: dict[int, dict[str, Any]] = {}
     for part in (it for usage in usages for it in usage.databases):
         whole = found.setdefault(part.database, {"database": part.database, **empty})
@@ -84,4 +123,6 @@ def _databases(usages: Iterable[Usage], caches: Iterable[CacheUsage]) -> list[di
     for cache in map(CacheUsage._asdict, caches):
         own = {name: cache.pop(name) for name in ("database", "size_bytes")}
         found[own["database"]] = found.get(own["database"], empty) | own | {"cache": cache}
+    for own in limited:
+        found[own["database"]] = found.get(own["database"], empty) | own
     return [found[it] for it in sorted(found)]
