@@ -37,29 +37,38 @@ class Retries:
         """Return the first reply to a command."""
         until_s = time.monotonic() + self._within_s
         pause_s = 0.0  # after a redirection the next node is known
+        is_repeated = False
         while True:
             try:
                 return send()
             except Exception as error:
-                self._check(error, repeats, until_s)
+                self._check(error, repeats, until_s, is_repeated=is_repeated)
             time.sleep(pause_s)
             pause_s = _PAUSE_S
+            is_repeated = True
 
     async def run_async(self, send: Callable[[], Awaitable[Any]], repeats: Repeats) -> Any:
         """Like `run`, for asyncio."""
         until_s = time.monotonic() + self._within_s
         pause_s = 0.0
+        is_repeated = False
         while True:
             try:
                 return await send()
             except Exception as error:
-                self._check(error, repeats, until_s)
+                self._check(error, repeats, until_s, is_repeated=is_repeated)
             await asyncio.sleep(pause_s)
             pause_s = _PAUSE_S
+            is_repeated = True
 
-    def _check(self, error: Exception, repeats: Repeats, until_s: float) -> None:
+    def _check(
+        self, error: Exception, repeats: Repeats, until_s: float, *, is_repeated: bool
+    ) -> None:
         """Raise an error unless there is to be another attempt."""
-        if not repeats(error):
+        # A full database refuses a write before it looks at the token. So OOM does not tell
+        # whether an earlier attempt was executed.
+        is_in_doubt = is_repeated and isinstance(error, exceptions.OutOfMemoryError)
+        if not (repeats(error) or is_in_doubt):
             raise error
         if time.monotonic() > until_s:
             raise exceptions.TimeoutError(f"outcome unknown after {self._within_s:g} s") from error

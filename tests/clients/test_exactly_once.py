@@ -252,6 +252,22 @@ def test_functions_are_sent_until_they_are_answered(
     assert not errors
 
 
+def test_oom_is_the_reply_only_if_no_earlier_attempt_is_in_doubt(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    full = exceptions.OutOfMemoryError("command not allowed when used memory > 'maxmemory'.")
+    errors: list[Exception] = [full]
+    raise_first(monkeypatch, "ERAFT.ONCE", errors)
+    host, port = cluster.node("n1")["client"].split(":")
+    with ExactlyOnce(host, int(port)) as client:
+        with pytest.raises(exceptions.OutOfMemoryError):
+            client.set("full", 1)
+        lost = exceptions.ResponseError("TIMEOUT outcome unknown")
+        errors += (full, lost)
+        assert client.set("full", 1)
+    assert not errors
+
+
 def test_reads_follow_a_bucket_that_moves(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
