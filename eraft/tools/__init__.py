@@ -17,6 +17,7 @@ cluster_client/  logins, requests to admin ports, and the status of a whole clus
 settings/        a node's settings from files and the environment
 terminal/        progress lines, tables and log lines
 files/           password files, TOML, paths, and atomic replacement
+maxmemory.py     Redis's memory limit as a value of `database-sizes`
 times.py         moments and durations as users write and read them
 failures.py      the errors and interruptions that end a tool
 """

@@ -28,7 +28,7 @@ _NEEDLESS: Final = {
         " rdbchecksum rdbcompression stop-writes-on-bgsave-error shutdown-on-sigint"
         " shutdown-on-sigterm shutdown-timeout"
     ),
-    "keys are on disk, and only the databases in `cache-databases` evict any": (
+    "keys are on disk, and a database gets its size and its policy from `database-sizes`": (
         "maxmemory maxmemory-policy maxmemory-samples maxmemory-eviction-tenacity lfu-decay-time"
         " lfu-log-factor lazyfree-lazy-* activedefrag active-defrag-* activerehashing"
         " active-expire-effort jemalloc-bg-thread disable-thp oom-score-adj oom-score-adj-values"

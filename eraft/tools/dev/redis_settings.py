@@ -15,6 +15,7 @@ from eraft.metaserver.setting_values import InvalidValue, Read, number, one_of, 
 from eraft.node.commands.settings import Settings
 from eraft.node.options import SETTINGS, NodeOptions
 from eraft.node.turn import Turn
+from eraft.tools import maxmemory
 from eraft.tools.dev import directive_table
 from eraft.tools.dev.directives import Directive, Report
 from eraft.tools.dev.process_setup import LOG_LEVELS
@@ -175,11 +176,12 @@ class RedisSettings:
     def _warn(self) -> None:
         """Point out the directives whose lack an application may notice."""
         remark = self._report.remark
-        if self.get("maxmemory", "0") != "0":
+        if (size_bytes := int(self.get("maxmemory", "0"))) and not self.get("database-sizes"):
             why = "no key is evicted for it, and no write is refused until the disk is full"
-            remark(
-                "maxmemory", f"WARNING: {why}: give a cache its size with --cache-databases 1=2gb"
-            )
+            policy = maxmemory.matching_policy(self.get("maxmemory-policy"))
+            flag = f"--database-sizes {maxmemory.declaration(0, size_bytes, policy)}"
+            unless = ", unless it has job queues" if policy.evicts else ""
+            remark("maxmemory", f"WARNING: {why}. For database 0, give {flag}{unless}")
         if int(self.get("databases", "0")) > DATABASES:
             remark("databases", f"WARNING: SELECT fails above {DATABASES - 1}: use key prefixes")
         if int(self.get("proto-max-bulk-len", "0")) > limits.LARGEST_VALUE_BYTES:

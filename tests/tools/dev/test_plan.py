@@ -154,9 +154,20 @@ def test_a_name_that_other_nodes_would_refuse_prevents_the_start(name: str, valu
     assert refusal("dev --config node.toml").startswith(f"node.toml: {name}: ")
 
 
-def test_a_memory_limit_gets_a_warning() -> None:
-    remarks = planned("dev --maxmemory 1gb --maxmemory-policy allkeys-lru").remarks
-    assert any(it.startswith("WARNING: no key is evicted") for it in remarks)
+@pytest.mark.parametrize(
+    ("flags", "setting"),
+    [
+        ("--maxmemory 1gb --maxmemory-policy ALLKEYS-lru", "0=1024mb:allkeys"),
+        ("--maxmemory 1mb --maxmemory-policy volatile-ttl", "0=16mb:volatile"),
+        ("--maxmemory 64mb", "0=64mb:noeviction"),
+    ],
+)
+def test_the_warning_of_a_memory_limit_names_the_setting_that_ends_it(flags, setting) -> None:
+    (warning,) = [it for it in planned(f"dev {flags}").remarks if "WARNING" in it]
+    assert warning.startswith("WARNING: no key is evicted")
+    assert f"--database-sizes {setting}" in warning
+    remarks = planned(f"dev {flags} --database-sizes {setting}").remarks
+    assert not any("WARNING" in it for it in remarks)
 
 
 def test_the_image_has_the_defaults_of_that_of_redis(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -33,6 +33,16 @@ def test_appendonly_yes_keeps_data_that_was_temporary(tmp_path: Path) -> None:
         assert Redis.from_url(node.url).lrange("jobs", 0, -1) == [b"before", b"after"]
 
 
+@pytest.mark.system
+def test_sizes_stay_with_the_data_until_a_start_gives_others(tmp_path: Path) -> None:
+    policies = []
+    for value in ("1=16mb:allkeys", "1=16mb:allkeys", None, "0=1gb 1=32mb:volatile", ""):
+        flags = () if value is None else ("--database-sizes", value)
+        with serving(tmp_path, *DEV, "--dir", "data", *flags) as node:
+            policies.append(Redis.from_url(f"{node.url}/1").info()["maxmemory_policy"])
+    assert policies == ["allkeys-lru"] * 3 + ["volatile-lru", "noeviction"]
+
+
 def test_temporary_data_replaces_no_other(tmp_path: Path) -> None:
     (tmp_path / "eraft-data").mkdir()
     with ExitStack() as stack:

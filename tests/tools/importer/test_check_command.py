@@ -71,15 +71,36 @@ def test_an_expensive_command_is_named_if_it_is_frequent(cli, tmp_path, gets, is
 
 
 @pytest.mark.parametrize(
-    ("cluster", "advice"),
-    [(False, "run CONFIG SET cache-databases DATABASE=100mb"), (True, "give cached keys a TTL")],
+    ("cluster", "policy", "advice"),
+    [
+        (False, "allkeys-lru", 'run CONFIG SET database-sizes "0=100mb:allkeys"'),
+        (False, "volatile-ttl", 'run CONFIG SET database-sizes "0=100mb:volatile"'),
+        (False, "noeviction", 'run CONFIG SET database-sizes "0=100mb:noeviction"'),
+        (True, "allkeys-lru", "give cached keys a TTL"),
+        (True, "noeviction", "only when its disks fill"),
+    ],
 )
-def test_a_redis_that_evicts_gets_the_advice_for_its_mode(cli, tmp_path, cluster, advice) -> None:
-    flags = "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru"
+def test_a_memory_limit_gets_the_advice_for_its_mode(
+    cli, tmp_path, cluster, policy, advice
+) -> None:
+    flags = "--maxmemory", "100mb", "--maxmemory-policy", policy
     with redis_server(tmp_path, cluster=cluster, flags=flags) as redis:
         report = json.loads(cli("check-redis", f"redis://127.0.0.1:{redis.port}", "--json").out)
     (finding,) = report["findings"]
     assert (finding["level"], finding["advice"].endswith(advice)) == ("differs", True)
+
+
+def test_a_database_with_job_queues_is_never_advised_to_evict(cli, tmp_path) -> None:
+    with source(tmp_path) as redis:
+        call(redis, "CONFIG", "SET", "maxmemory", "100mb", "maxmemory-policy", "allkeys-lfu")
+        call(redis, "SADD", "queues", "mail")
+        call(redis, "LPUSH", "queue:mail", payloads.sidekiq(queue="mail"))
+        alone = cli("check-redis", f"redis://{redis}", "--json").out
+        call(redis, "EVAL", "redis.call('SELECT', 2) redis.call('SET', 'page', 'v')", 0)
+        beside = cli("check-redis", f"redis://{redis}", "--json").out
+    for report, cache in (alone, "DATABASE"), (beside, 2):
+        (finding,) = json.loads(report)["findings"]
+        assert finding["advice"].endswith(f'"0=100mb:noeviction {cache}=100mb:allkeys"')
 
 
 def test_a_job_library_is_named_with_its_guide_and_changes_no_verdict(cli, tmp_path) -> None:

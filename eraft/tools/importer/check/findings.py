@@ -11,12 +11,15 @@ import eraft.node.node  # noqa: F401  declares all commands
 from eraft import limits
 from eraft.databases import CLUSTER, DATABASES, STANDALONE
 from eraft.errors import ProtocolError
+from eraft.metaserver.database_sizes import Policy
 from eraft.quoting import counted, escaped, shown
 from eraft.shardkv.command_table.missing_commands import WAY_OUT
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CommandSpec, Kind
 from eraft.shardkv.types import pieces
+from eraft.tools import maxmemory
 from eraft.tools.importer import users
 from eraft.tools.importer.check.survey import Sample, Survey
+from eraft.tools.terminal import layout
 
 _OF_OPERATORS: Final = frozenset(
     {"SAVE", "BGSAVE", "LASTSAVE", "BGREWRITEAOF", "SHUTDOWN", "DEBUG", "LOLWUT", "MODULE"}
@@ -90,6 +93,7 @@ def find(survey: Survey) -> list[Finding]:
         *_commands(survey),
         *_expensive_commands(survey),
         *_keys(survey),
+        *_memory_limit(survey),
         *_settings(survey),
         *_users(survey),
     ]
@@ -173,25 +177,48 @@ def _keys(survey: Survey) -> Iterator[Finding]:
         )
 
 
-def _settings(survey: Survey) -> Iterator[Finding]:
-    info, settings = survey.infos[0], survey.settings
+def _memory_limit(survey: Survey) -> Iterator[Finding]:
+    info = survey.infos[0]
     evicted = sum(it.number("evicted_keys") for it in survey.infos)
-    policy = escaped(info.get("maxmemory_policy", "noeviction").encode())
-    if evicted or (info.number("maxmemory") and policy != "noeviction"):
-        size_bytes = info.number("maxmemory") or data_bytes(survey)
-        size_bytes = max(size_bytes, limits.MIN_DATABASE_BYTES)
+    name = escaped(info.get("maxmemory_policy", "noeviction").encode())
+    policy = maxmemory.matching_policy(name)
+    if not (info.number("maxmemory") or (evicted and policy.evicts)):
+        return
+    what = f"maxmemory-policy {name} has evicted {evicted:,} keys"
+    if not policy.evicts:
+        what = f"maxmemory refuses writes above {layout.size(info.number('maxmemory'))}"
+    if mode_for(survey) == STANDALONE:
+        yield Finding(Level.DIFFERS, what, _advice_on_sizes(survey, policy))
+    elif policy.evicts:
+        advice = "cluster mode evicts nothing, so the disk would fill: give cached keys a TTL"
+        yield Finding(Level.FAILS if evicted else Level.DIFFERS, what, advice)
+    else:
+        yield Finding(Level.DIFFERS, what, "cluster mode refuses writes only when its disks fill")
+
+
+def _advice_on_sizes(survey: Survey, policy: Policy) -> str:
+    """Give each database the whole limit: the source does not tell how they share it."""
+    size_bytes = survey.infos[0].number("maxmemory") or data_bytes(survey)
+    used = sorted(it for it in survey.sizes if it < DATABASES) or [0]
+    with_queues = sorted({it for _, it in survey.job_libraries if it < DATABASES})
+    policies: dict[int | str, Policy] = dict.fromkeys(used, policy)
+    advice = "eraft has a size and a policy for each database"
+    if policy.evicts and with_queues:
+        policies |= dict.fromkeys(with_queues, Policy.NOEVICTION)
+        if policy not in policies.values():
+            policies["DATABASE"] = policy
         advice = (
-            "eraft evicts only from declared databases: keep the cache in one of its own, and run"
-            f" CONFIG SET cache-databases DATABASE={size_bytes // limits.MIB}mb"
+            f"job queues must not be evicted, so keep cached keys out of database"
+            f" {_listed([*map(str, with_queues)])}"
         )
-        if is_cluster := mode_for(survey) == CLUSTER:
-            advice = "cluster mode evicts nothing, so the disk would fill: give cached keys a TTL"
-        yield Finding(
-            Level.FAILS if evicted and is_cluster else Level.DIFFERS,
-            f"maxmemory-policy {policy} has evicted {evicted:,} keys",
-            advice,
-        )
-    if flags := escaped(settings.get("notify-keyspace-events", "").encode()):
+    elif policy.evicts:
+        advice += ", and one with job queues needs noeviction"
+    words = (maxmemory.declaration(at, size_bytes, it) for at, it in policies.items())
+    return f'{advice}: run CONFIG SET database-sizes "{" ".join(words)}"'
+
+
+def _settings(survey: Survey) -> Iterator[Finding]:
+    if flags := escaped(survey.settings.get("notify-keyspace-events", "").encode()):
         lacking = "; eraft does not report misses (m)" if "m" in flags else ""
         advice = f"run CONFIG SET notify-keyspace-events {flags.replace('m', '')} once{lacking}"
         yield Finding(Level.DIFFERS, "keyspace notifications are on", advice)
