@@ -59,6 +59,7 @@ with the same name and keeps the rest, so you can repeat it.
 
 eraft cannot import other databases, module types, or values beyond its limits. The command
 lists such keys in a report, and exits with status 1. `eraft check-redis` finds them in advance.
+It warns before it begins if the keys seem to exceed the size of a database.
 """
 EXAMPLES = """
   eraft import redis://10.0.9.9:6379 --follow --node 10.0.0.1:26379
@@ -150,6 +151,8 @@ def run(args: argparse.Namespace) -> int:
             destination, outcome, brought = _bring(args, server, cluster, accounts)
         progress_line.clear()
         print(counted(destination.keys, "key was", "keys were"), outcome, flush=True)
+        for database in cluster.size_limits.caches:
+            print(f"db{database} is a cache, so it may evict the keys that it got", flush=True)
         if destination.libraries:
             print(f"function libraries loaded: {destination.libraries}", flush=True)
         if brought is not None:
@@ -230,7 +233,10 @@ def _bring(
     if server is None:
         destination, bar = file_import.load(args.source, cluster, args.waivers)
         return _Result(destination, f"loaded, {bar.rate()}")
-    if args.follow or args.cut_over:
+    is_followed = args.follow or args.cut_over
+    if not args.without_source:
+        cluster.estimate_fit(server, is_followed=is_followed)
+    if is_followed:
         return _follow(args, server, cluster, accounts)
     destination = cluster.destination()
     ahead_ms = source.clock_ahead_ms(lambda: cluster.sender.request(admin.encode("TIME")))

@@ -166,11 +166,18 @@ def test_a_restore_turns_notifications_on_again(standalone, front, tmp_path) -> 
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize(("declared", "own"), [(f"1={2**30}", ""), ("", f"1={2**24}")])
-def test_a_restore_declares_just_the_caches_of_its_backup(
-    standalone, front, tmp_path, capsys, declared, own
+@pytest.mark.parametrize(
+    ("name", "declared", "own"),
+    [
+        ("cache-databases", f"1={2**30}", ""),
+        ("cache-databases", "", f"1={2**24}"),
+        ("database-sizes", f"1={2**30}:volatile", f"2={2**24}:allkeys"),
+        ("database-sizes", "", f"1={2**24}:allkeys"),
+    ],
+)
+def test_a_restore_declares_just_the_sizes_of_its_backup(
+    standalone, front, tmp_path, capsys, name, declared, own
 ) -> None:
-    name = "cache-databases"
     with Redis.from_url(f"redis://{front}/1") as client:
         client.config_set(name, declared)
         client.set("page", "v")

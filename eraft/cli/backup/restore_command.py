@@ -23,7 +23,8 @@ from eraft.tools.backup import partial_restore, restoring, stream
 from eraft.tools.backup.command_reader import Command, Damaged
 from eraft.tools.backup.partial_restore import PartialRestore
 from eraft.tools.backup.selection import Needs, Selection, Tally
-from eraft.tools.cluster_client.nodes import Nodes, mode_of, warn_of_caches
+from eraft.tools.backup.size_limits import SizeLimits, by_database
+from eraft.tools.cluster_client.nodes import Nodes, mode_of
 from eraft.tools.failures import CommandFailed, interruptible, restated
 from eraft.tools.terminal import layout, progress_line
 
@@ -106,10 +107,14 @@ def _restore(
     # A stream has its settings at its end.
     if isinstance(backup, backup_format.Reader) and backup.accounts and not is_partial:
         restoring.check_settings(nodes, backup.accounts)
-    if isinstance(backup, backup_format.Reader) or is_partial or args.shift_ttls:
-        for commands in selection.of(backup.commands(readers.progress_bar("verify", backup).add)):
-            if is_partial:
+    is_read_twice = isinstance(backup, backup_format.Reader) or is_partial or args.shift_ttls
+    if is_read_twice:
+        verified = selection.of(backup.commands(readers.progress_bar("verify", backup).add))
+        if is_partial:
+            for commands in verified:
                 needs.add(commands)
+        else:
+            _warn_of_sizes(nodes, backup, _tally_of(verified, now_ms))
         progress_line.clear()
     if is_partial and not needs.bucket_bytes:
         raise CommandFailed("the backup has no such keys: nothing was changed")
@@ -139,16 +144,31 @@ def _restore(
     for _ in batches(selection) if args.dry_run else ():
         pass
     progress_line.clear()
-    if not is_partial:
-        if backup.accounts is None:  # without settings, so the cluster keeps its caches
-            warn_of_caches(nodes, None)
-        elif args.dry_run:
-            restoring.announce_settings(nodes, backup.accounts)
+    if not is_read_twice:
+        _warn_of_sizes(nodes, backup, tally)
+    if args.dry_run and not is_partial and backup.accounts is not None:
+        restoring.announce_settings(nodes, backup.accounts)
     verbs = ("key would be", "keys would be") if args.dry_run else ("key was", "keys were")
-    rate = layout.size(tally.size_bytes) if is_partial else bar.rate()
+    rate = layout.size(tally.bucket_bytes.total()) if is_partial else bar.rate()
     print(f"{counted(tally.keys, *verbs)} restored, {rate}")
     if tally.expired:
         print(f"{tally.expired} of them had expired since the backup; --shift-ttls keeps such keys")
+
+
+def _tally_of(batches: Iterator[list[Command]], now_ms: int) -> Tally:
+    tally = Tally(now_ms)
+    for _ in tally.count(batches):
+        pass
+    return tally
+
+
+def _warn_of_sizes(nodes: Nodes, backup: Backup, tally: Tally) -> None:
+    """Compare a whole backup, once it is read, with the sizes that hold after its restore."""
+    if backup.accounts is None:  # without settings, so the cluster keeps its own
+        size_limits = SizeLimits.of_cluster(nodes, None, keeps_keys=False)
+    else:
+        size_limits = SizeLimits.of_settings(backup.accounts)
+    size_limits.warn(by_database(tally.bucket_bytes), brings_all=True)
 
 
 def _check_backup(nodes: Nodes, backup: Backup, selection: Selection) -> None:

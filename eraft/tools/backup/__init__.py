@@ -6,7 +6,7 @@ A backup is a directory (`format.py`) with the keys of each group as commands, o
 
 A whole backup is restored into a reserved cluster (`restoring.py`). `partial_restore.py` loads a
 `selection.py` of it: into a reserved cluster, or behind the fence of one database
-(`database_restore.py`).
+(`database_restore.py`). `size_limits.py` warns of keys that exceed the size of their database.
 
 Collections travel in pieces (`collection_pieces.py`). An `export.py` has them as Redis's own
 commands (`redis_commands.py`), or is an RDB file (`rdb_writer.py`).

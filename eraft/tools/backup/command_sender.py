@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import groupby
+from math import inf
 from typing import Any, Final
 
 from eraft import limits
@@ -31,7 +32,10 @@ _RETRY_TIMEOUT_S: Final = 60.0
 _REMOVAL_TIMEOUT_S: Final = 5.0
 """How long the removal of an incomplete key is retried, when the command has failed already."""
 _THREADS: Final = 16
-_RETRYABLE: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "TIMEOUT")
+_FULL: Final = "OOM"
+_FULL_TIMEOUT_S: Final = 5.0
+"""How long a database may be full. Evictions that lag catch up sooner, and a quota stays full."""
+_RETRYABLE: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "TIMEOUT", _FULL)
 """Error codes after which a command is retried. One that makes a whole key is idempotent."""
 NO_COLLECTIONS: Final = "it supports only strings: upgrade all nodes, then `eraft upgrade finish`"
 
@@ -186,8 +190,10 @@ class CommandSender:
     ) -> dict[bytes, Any]:
         """Execute commands in any order, or up to a `tolerated` error; return replies by key."""
         deadline_s = time.monotonic() + timeout_s
+        full_deadline_s = inf
         replies: dict[bytes, Any] = {}
         while left:
+            count = len(left)
             why = ""
             try:
                 if not self._owners:
@@ -207,7 +213,11 @@ class CommandSender:
             if why.startswith(tolerated):
                 break
             if left:
-                if time.monotonic() > deadline_s:
+                if len(left) < count or not why.startswith(_FULL):
+                    full_deadline_s = inf
+                else:
+                    full_deadline_s = min(full_deadline_s, time.monotonic() + _FULL_TIMEOUT_S)
+                if time.monotonic() > min(deadline_s, full_deadline_s):
                     raise CommandFailed(f"{len(left)} commands were not executed: {why}")
                 self.on_retry(why)
                 self._owners = []

@@ -22,8 +22,9 @@ from eraft.tools.backup.command_sender import CommandSender, KeyRefused
 from eraft.tools.backup.database_restore import DatabaseRestore, OtherRestore
 from eraft.tools.backup.restoring import Unfit
 from eraft.tools.backup.selection import Needs, Selection
+from eraft.tools.backup.size_limits import SizeLimits, by_database
 from eraft.tools.cluster_client import admin, status_report
-from eraft.tools.cluster_client.nodes import Nodes, mode_of, warn_of_caches
+from eraft.tools.cluster_client.nodes import Nodes, mode_of
 from eraft.tools.failures import CommandFailed, if_interrupted
 from eraft.tools.terminal import layout, progress_line
 
@@ -126,7 +127,9 @@ class PartialRestore:
                 _check_needs(nodes, run.sender, self.needs)
             run.check(name, samples if run.has_all_keys else commands, replaces=replaces)
             progress_line.clear()
-            warn_of_caches(nodes, run.database)
+            keeps_keys = selection.match != b"*"
+            size_limits = SizeLimits.of_cluster(nodes, run.database, keeps_keys=keeps_keys)
+            size_limits.warn(by_database(self.needs.bucket_bytes), brings_all=True)
             offset_ms = offsets_ms[bucket] if (offsets_ms := clock_offsets.by_bucket(nodes)) else 0
             if replaces and not run.is_fenced:
                 self._tell_discarded(run.sender)

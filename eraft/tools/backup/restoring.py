@@ -36,10 +36,11 @@ _USER: Final = "eraft-restore-"
 """Name prefix of the only user allowed during a restore. Each run has its own user."""
 _MATCH_USER: Final = "eraft-match-"
 """The same for some keys. Their pattern and its hash follow, so no other run deletes them."""
-_CACHES: Final = b"cache-databases"
 _CHECK_USER: Final = "eraft-look-"
 """Name prefix of the only user allowed while the cluster is checked for keys."""
 
+_SIZES: Final = (b"database-sizes", b"cache-databases")
+"""A backup replaces these settings even by empty ones: the old sizes would evict its keys."""
 _KNOWN_S: Final = 5.0
 _DELETED_AT_ONCE: Final = 4096
 
@@ -292,9 +293,9 @@ def restore(
         for commands in batches:
             sender.send(commands)
         if (accounts := users()) is not None:
-            # The old caches would evict keys of the backup.
-            if _CACHES in announce_settings(nodes, accounts):
-                through_elections(partial(sender.call, "CONFIG", "SET", "cache-databases", ""))
+            for name in announce_settings(nodes, accounts):
+                if name in _SIZES:
+                    through_elections(partial(sender.call, "CONFIG", "SET", name, ""))
             _restore_accounts(accounts, sender, operator)
 
 
@@ -327,7 +328,7 @@ def announce_settings(nodes: Nodes, restored: Accounts) -> list[bytes]:
     own, replaced = group_copies.copy_accounts(nodes), []
     for name, it in CLUSTER_SETTINGS.items():
         old, new = getattr(own, it.attribute), getattr(restored, it.attribute)
-        if old not in (it.default, new) and (new != it.default or name == _CACHES):
+        if old not in (it.default, new) and (new != it.default or name in _SIZES):
             replaced.append(name)
             change = f'{name.decode()} from "{shown(old)}" to "{shown(new)}"'
             progress_line.clear()

@@ -68,13 +68,13 @@ class Tally:
     keys: int = 0
     expired: int = 0
     """Those of the keys whose time to live has run out since the backup."""
-    size_bytes: int = 0
+    bucket_bytes: Counter[int] = field(default_factory=Counter)
 
     def count(self, batches: Iterable[list[Command]]) -> Iterator[list[Command]]:
         """Yield the batches, and count them."""
         for commands in batches:
             for command in commands:
-                self.size_bytes += len(command.data)
+                self.bucket_bytes[hashing.bucket_of(command.key)] += len(command.data)
                 if command.ends_key:
                     self.keys += 1
                     self.expired += 0 < _expiry_ms(command) <= self.now_ms

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import sys
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -53,17 +51,6 @@ class Nodes:
 def mode_of(nodes: Nodes) -> str:
     """Return the mode of a cluster."""
     return config_table.mode(nodes.ask("STATUS", "TABLE"))
-
-
-def warn_of_caches(nodes: Nodes, database: int | None) -> None:
-    """Say that keys which are loaded into a database, or into any for None, may not stay."""
-    with suppress(admin.Refused):  # early releases tell no usage
-        for it in nodes.ask("STATUS", "USAGE")["databases"]:
-            if it.get("cache") and database in (None, it["database"]):
-                size = f"{it['cache']['allowed_bytes'] >> 20:,} MiB"
-                print(
-                    f"eraft: db{it['database']} is a cache, and keeps only {size}", file=sys.stderr
-                )
 
 
 def is_hosted(status: dict[str, Any]) -> bool:

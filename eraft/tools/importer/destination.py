@@ -52,7 +52,7 @@ class Destination:
         self.on_send: Callable[[int], None] = lambda _size_bytes: None
         self._sender = sender
         self._mode = mode
-        self.tags = _tags(mode, only, into)
+        self.tags = tags_of(mode, only, into)
         """The prefix of stored keys for each of the source's databases that is imported."""
         self._skipped: bytes | None = None
         """The key of a file whose further pieces are dropped."""
@@ -204,7 +204,8 @@ def fits(value_type: TreeType, element: Element, max_value_bytes: int) -> bool:
     )
 
 
-def _tags(mode: str, only: int | None, into: int | None) -> dict[int, bytes]:
+def tags_of(mode: str, only: int | None, into: int | None) -> dict[int, bytes]:
+    """Return the prefix of stored keys for each of the source's databases that is imported."""
     if mode != STANDALONE:
         if into:
             raise ConfigError("--into needs --mode standalone: this cluster has one database")

@@ -8,7 +8,8 @@ import secrets
 import shutil
 import tempfile
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import BinaryIO, cast
 
@@ -88,10 +89,27 @@ def _load(
 ) -> tuple[Destination, ProgressBar]:
     """Load a snapshot or an export."""
     destination = target.destination()
+    if file.seekable():
+        with _before_any_effect(name):
+            target.check_fit(partial(_dry_run, file, name, kind))
+    else:
+        target.size_limits.warn(None, brings_all=False)
     with _counting_keys(name, destination):
         if kind is None:
             return destination, _load_export(file, name, destination)
         return destination, loading.load(file, name, destination, shard)
+
+
+def _dry_run(file: BinaryIO, name: str, kind: Kind | None, destination: Destination) -> None:
+    """Give a file's keys to a destination that only counts them, and rewind the file."""
+    start = file.tell()
+    bar = ProgressBar("measure", os.fstat(file.fileno()).st_size)
+    if kind is None:
+        with suppress(Damaged):  # the import loads an export up to its damage, and reports that
+            _add_export(file, name, destination, bar, command_reader.Marks())
+    else:
+        loading.load_records(file, name, loading.verify(file, name), destination, bar)
+    file.seek(start)
 
 
 def _opened(name: str) -> BinaryIO:
@@ -175,6 +193,7 @@ def _replay(
     replayer = target.replayer()
     with _before_any_effect(parts[0].name):
         checked = append_only.check(parts, waivers)
+    target.size_limits.warn(None, brings_all=True)  # only the replay shows what its writes leave
     try:
         replayer.checkpoints.begin(replayer.tags.values(), secrets.token_hex(8))
         bar = append_only.load(parts, checked, replayer, shard)
@@ -198,18 +217,31 @@ def _replay(
 def _load_export(file: BinaryIO, name: str, destination: Destination) -> ProgressBar:
     """Load the commands of an export as they are read."""
     bar = ProgressBar("import", os.fstat(file.fileno()).st_size)  # 0 for a pipe
-    marks, is_empty = command_reader.Marks(), True
+    marks = command_reader.Marks()
+    has_commands = _add_export(file, name, destination, bar, marks)
+    if not marks.seen:
+        if not has_commands:
+            raise Damaged(f"{name} is empty, so it is not a complete export")
+        flaws.warn(f"{name} has no end mark: it is truncated, or was exported before eraft 0.4.0")
+    return bar
+
+
+def _add_export(
+    file: BinaryIO,
+    name: str,
+    destination: Destination,
+    bar: ProgressBar,
+    marks: command_reader.Marks,
+) -> bool:
+    """Give the commands of an export to a destination; return whether there were any."""
+    has_commands = False
     batches = command_reader.commands(file, name, lambda it: bar.add(len(it)), marks)
     for commands in collection_pieces.assembled(batches, name):
         for command in commands:
             _add(command, name, destination)
-            is_empty = False
+            has_commands = True
         destination.flush()
-    if not marks.seen:
-        if is_empty:
-            raise Damaged(f"{name} is empty, so it is not a complete export")
-        flaws.warn(f"{name} has no end mark: it is truncated, or was exported before eraft 0.4.0")
-    return bar
+    return has_commands
 
 
 def _add(command: Command, name: str, destination: Destination) -> None:

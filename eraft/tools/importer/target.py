@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import secrets
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from eraft.databases import STANDALONE
@@ -13,14 +13,18 @@ from eraft.errors import ConfigError, EraftError
 from eraft.tools.backup import clock_offsets, group_copies, restoring
 from eraft.tools.backup import format as backup_format
 from eraft.tools.backup.command_sender import CommandSender
+from eraft.tools.backup.size_limits import SizeLimits
 from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.credentials import mine
-from eraft.tools.cluster_client.nodes import Nodes, mode_of, warn_of_caches
+from eraft.tools.cluster_client.nodes import Nodes, mode_of
 from eraft.tools.failures import CommandFailed
-from eraft.tools.importer.destination import Destination
+from eraft.tools.importer import volumes
+from eraft.tools.importer.destination import Destination, tags_of
 from eraft.tools.importer.left_behind import ReportFile
 from eraft.tools.importer.replay.checkpoints import Checkpoints
 from eraft.tools.importer.replay.replayer import Replayer
+from eraft.tools.importer.source import Server
+from eraft.tools.importer.volumes import Volume
 
 
 @dataclass(slots=True)
@@ -34,6 +38,7 @@ class Target:
     only: int | None
     into: int | None
     report: ReportFile
+    size_limits: SizeLimits
 
     def destination(self) -> Destination:
         """Return the destination for whole keys, which replace those of the same names."""
@@ -41,6 +46,24 @@ class Target:
         made.is_upgraded, made.left.file = self.is_upgraded, self.report
         self.sender.offsets_ms = clock_offsets.by_bucket(self.nodes)
         return made
+
+    def check_fit(self, load: Callable[[Destination], object]) -> None:
+        """Run `load` without an effect, and refuse or warn if its keys exceed a database's size."""
+        if not self.size_limits.sizes:
+            return
+        volume = Volume(self.sender.max_value_bytes())
+        load(Destination(volume, self.mode, self.only, self.into))
+        self.size_limits.refuse_excess(volume.lasting_bytes)
+        self.size_limits.warn(volume.estimated_bytes, brings_all=False)
+
+    def estimate_fit(self, server: Server, *, is_followed: bool) -> None:
+        """Warn if the keys of a server seem to exceed a database's size."""
+        if not self.size_limits.sizes:
+            return
+        new_bytes = volumes.of_server(server, tags_of(self.mode, self.only, self.into))
+        # A replay begins in empty databases, so their keys are an earlier copy of the same data.
+        size_limits = SizeLimits(self.size_limits.sizes) if is_followed else self.size_limits
+        size_limits.warn(new_bytes, brings_all=is_followed)
 
     def replayer(self) -> Replayer:
         """Return the destination for a snapshot and the writes behind it."""
@@ -62,10 +85,10 @@ def opened(
 ) -> Iterator[Target]:
     """Yield the target. A collection within which the block fails is removed."""
     mode, addresses = mode_of(nodes), restoring.client_addresses(nodes)
-    warn_of_caches(nodes, only if into is None else into)
+    size_limits = SizeLimits.of_cluster(nodes, only if into is None else into, keeps_keys=True)
     is_upgraded = backup_format.format_of(nodes) == backup_format.FORMAT
     with _connected(nodes, addresses, mode, is_upgraded) as sender, _only_whole_keys(sender):
-        yield Target(nodes, sender, mode, is_upgraded, only, into, report)
+        yield Target(nodes, sender, mode, is_upgraded, only, into, report, size_limits)
 
 
 @contextlib.contextmanager

@@ -37,7 +37,8 @@ class Importing:
         """Import a file; return what stays behind."""
         self.path.write_bytes(data)
         cluster: Any = SimpleNamespace(
-            destination=lambda: Destination(self.target, mode, *databases)
+            destination=lambda: Destination(self.target, mode, *databases),
+            check_fit=lambda _load: None,
         )
         destination, _ = file_import.load(str(self.path), cluster)
         return "\n".join(destination.left.lines())

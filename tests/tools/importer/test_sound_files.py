@@ -179,7 +179,9 @@ def test_an_append_only_file_with_other_names_is_found(tmp_path) -> None:
 
 def loaded(path: Path, *waivers: Waiver) -> int:
     target: Any = Target()
-    cluster: Any = SimpleNamespace(destination=lambda: Destination(target, "cluster"))
+    cluster: Any = SimpleNamespace(
+        destination=lambda: Destination(target, "cluster"), check_fit=lambda _load: None
+    )
     return file_import.load(str(path), cluster, waivers)[0].keys
 
 
