@@ -1,5 +1,7 @@
 """The state that an archive gives for a time, for a position, and at its end."""
 
+from dataclasses import replace
+
 import pytest
 
 from eraft import limits
@@ -52,9 +54,10 @@ def test_an_archiver_that_catches_up_claims_no_moment_too_early(monkeypatch) -> 
     assert [site.at(it.time_ms)["k"] for it in site.writes(b"SET")] == ["0", "1", "2"]
 
 
-def test_a_moment_has_the_users_of_its_time() -> None:
+def test_a_moment_has_the_users_and_settings_of_its_time() -> None:
     site, moments = Site(1), []
     versions = [Accounts().with_user(name, ["on"]) for name in ("early", "late")]
+    versions.append(replace(versions[-1], database_sizes="1=16777216:allkeys"))
     for accounts in versions:
         site.archiver.recorder.on_users(accounts.to_json())
         moments.append(site.mark())
