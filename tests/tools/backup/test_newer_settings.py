@@ -13,7 +13,10 @@ def cluster(protocol):
     return SimpleNamespace(ask=lambda *_: {"protocol": protocol})
 
 
-@pytest.mark.parametrize("setting", [{"leader_zones": "east/west"}, {"max_returns": 3}])
+@pytest.mark.parametrize(
+    "setting",
+    [{"leader_zones": "east/west"}, {"max_returns": 3}, {"database_sizes": "1=16777216:allkeys"}],
+)
 def test_a_setting_waits_for_the_end_of_the_upgrade(setting):
     with pytest.raises(CommandFailed, match="run `eraft upgrade finish`"):
         check_settings(cluster(6), Accounts(**setting))
