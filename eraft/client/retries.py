@@ -65,8 +65,7 @@ class Retries:
         self, error: Exception, repeats: Repeats, until_s: float, *, is_repeated: bool
     ) -> None:
         """Raise an error unless there is to be another attempt."""
-        # A full database refuses a write before it looks at the token. So OOM does not tell
-        # whether an earlier attempt was executed.
+        # OOM refuses only this attempt. An earlier one may still be under way at another node.
         is_in_doubt = is_repeated and isinstance(error, exceptions.OutOfMemoryError)
         if not (repeats(error) or is_in_doubt):
             raise error

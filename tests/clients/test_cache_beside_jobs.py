@@ -130,7 +130,7 @@ def run_beside_celery(
 
 @pytest.mark.parametrize(
     ("name", "policy"),
-    [("symfony", "volatile"), ("laravel", "allkeys"), ("lists", "volatile"), ("lock", "volatile")],
+    [("symfony", "volatile"), ("laravel", "volatile"), ("lists", "allkeys"), ("lock", "volatile")],
 )
 def test_a_cache_keeps_its_size_whatever_its_keys_are(tmp_path: Path, name: str, policy: str):
     items = 5 * SIZE_BYTES // ITEM_BYTES

@@ -8,17 +8,15 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Any, Final
 
-from eraft import features, limits
-from eraft.databases import BY_BUCKET, STANDALONE
+from eraft import limits
+from eraft.databases import BY_BUCKET
 from eraft.metaserver import database_sizes
 from eraft.metaserver.database_sizes import Policy, Size
 from eraft.metaserver.users import Accounts
-from eraft.tools.backup import group_copies
-from eraft.tools.cluster_client import admin, config_table
+from eraft.tools.cluster_client import admin
 from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal import layout, progress_line
@@ -37,19 +35,22 @@ class SizeLimits:
     """By database: the size of the keys that stay beside the new ones."""
 
     @classmethod
-    def of_settings(cls, accounts: Accounts, only: int | None = None) -> SizeLimits:
-        """Return the limits of one empty database, or of all for None."""
+    def of_settings(cls, accounts: Accounts) -> SizeLimits:
+        """Return the limits that settings give to empty databases."""
         declared = database_sizes.declared(accounts.database_sizes, accounts.cache_databases)
-        return cls({at: it for at, it in sorted(declared.items()) if only in (None, at)})
+        return cls(dict(sorted(declared.items())))
 
     @classmethod
     def of_cluster(cls, nodes: Nodes, only: int | None, *, keeps_keys: bool) -> SizeLimits:
         """Return the present limits of one database, or of all for None."""
-        table = nodes.ask("STATUS", "TABLE")
-        if config_table.mode(table) != STANDALONE or table.get("protocol", 1) < features.CACHES:
+        try:
+            databases = nodes.ask("STATUS", "USAGE")["databases"]
+        except admin.Refused:  # early releases tell no usage, and have no sizes
             return cls()
-        sizes = cls.of_settings(group_copies.copy_accounts(nodes), only).sizes
-        return cls(sizes, _used_bytes(nodes) if sizes and keeps_keys else {})
+        wanted = {it["database"]: it for it in databases if only in (None, it["database"])}
+        sizes = {at: size for at, it in wanted.items() if (size := _size_of(it))}
+        used_bytes = {at: wanted[at]["size_bytes"] or 0 for at in sizes}
+        return cls(sizes, used_bytes if keeps_keys else {})
 
     @property
     def caches(self) -> list[int]:
@@ -109,8 +110,9 @@ def _mib(size: Size) -> str:
     return f"{size.size_bytes // limits.MIB:,} MiB"
 
 
-def _used_bytes(nodes: Nodes) -> dict[int, int]:
-    with suppress(admin.Refused):  # the figures only make a warning more exact
-        databases = nodes.ask("STATUS", "USAGE")["databases"]
-        return {it["database"]: it["size_bytes"] or 0 for it in databases}
-    return {}
+def _size_of(database: Mapping[str, Any]) -> Size | None:
+    """Return the size of a database of STATUS USAGE. Earlier releases tell only of caches."""
+    if limit := database.get("limit"):
+        return Size(limit["declared_bytes"], Policy(limit["policy"]))
+    cache = database.get("cache")
+    return Size(cache["declared_bytes"], Policy.CACHE_DATABASES) if cache else None
