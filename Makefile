@@ -109,9 +109,9 @@ sim: build
 	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 2) / 3)) --moves $(ARGS)
 	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 14) / 15)) --types $(ARGS)
 	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 29) / 30)) --types --moves $(ARGS)
-	for kind in "" --moves --types "--types --moves"; do \
-		$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 44) / 45)) --standalone $$kind $(ARGS) || exit 1; \
-	done
+	for mode in --standalone --sizes; do for kind in "" --moves --types "--types --moves"; do \
+		$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 44) / 45)) $$mode $$kind $(ARGS) || exit 1; \
+	done; done
 	$(PY) -m tests.sim.swarm --seed $(FIRST) --seeds $$((($(SEEDS) + 20) / 21)) $(ARGS)
 
 swarm: SEEDS = 100
@@ -121,8 +121,8 @@ swarm: build
 MINUTES ?= 60
 SOAK = $(PY) -m tests.sim --seed $$(date +%s)000 --keep soak-failed.txt
 soak: build
-	status=0; for mode in "" --standalone; do for kind in "" --moves --types "--types --moves"; do \
-		$(SOAK) --minutes $$((($(MINUTES) + 7) / 8)) $$mode $$kind $(ARGS) || status=1; \
+	status=0; for mode in "" --standalone --sizes; do for kind in "" --moves --types "--types --moves"; do \
+		$(SOAK) --minutes $$((($(MINUTES) + 11) / 12)) $$mode $$kind $(ARGS) || status=1; \
 	done; done; exit $$status
 
 mutations: build

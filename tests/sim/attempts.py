@@ -18,6 +18,8 @@ class Mode(NamedTuple):
     moves: bool = False
     types: bool = False
     standalone: bool = False
+    sizes: bool = False
+    """Only in standalone mode."""
 
     @property
     def flags(self) -> list[str]:
@@ -26,6 +28,8 @@ class Mode(NamedTuple):
 
     def simulation(self, seed: int, trace_lines: list[str] | None = None) -> Simulation:
         """Return the simulation of a seed."""
+        if self.sizes:
+            return _SIMULATIONS[self._replace(sizes=False)](seed, trace_lines, has_sizes=True)
         return _SIMULATIONS[self](seed, trace_lines=trace_lines)
 
 

@@ -1,6 +1,7 @@
 """Simulations in standalone mode: the other kinds of seeds, with all requests through relays.
 
-The usual clients use database 0, at any node. `APPLICATIONS` run beside them.
+The usual clients use database 0, at any node. `APPLICATIONS` run beside them, and in
+seeds with sizes `SizedClients` too.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from unittest.mock import patch
 
 from eraft import databases, limits
 from eraft.node.relay_leader import request
+from tests.sim import sized_clients
 from tests.sim.applications import Application
 from tests.sim.availability import FailoverCheck
 from tests.sim.caching_clients import CachingClients
@@ -51,13 +53,20 @@ class StandaloneSimulation(Simulation):
     mode = databases.STANDALONE
     size = Profile(nodes=5, groups=2, replicas=3, keys=(2, 1, 1, 1), ticks=300)
 
-    def __init__(self, seed: int, trace_lines: list[str] | None = None) -> None:
+    def __init__(
+        self, seed: int, trace_lines: list[str] | None = None, has_sizes: bool = False
+    ) -> None:
+        self._has_sizes = has_sizes
         super().__init__(seed, self.size, trace_lines)
         self.world.checks.commits.rejects = True  # a committed batch may be skipped, or end early
         self.world.on_output = check_output
         self._relay_rng = PortableRandom(seed + (1 << 49))
         self.world.network.filter = RelayFaults(self.world, self.nemesis, self._relay_rng).passes
-        self.applications = [
+        self.applications: list[Application] = []
+        if has_sizes:  # first, because `PubSubClients` count on from its revisions of the settings
+            rng = PortableRandom(seed + (1 << 55))
+            self.applications.append(sized_clients.SizedClients(self.histories, rng))
+        self.applications += [
             application(self.histories, PortableRandom(seed + (number << 56)))
             for number, application in enumerate(APPLICATIONS, 1)
         ]
@@ -133,7 +142,8 @@ class MovingStandaloneSimulation(StandaloneSimulation, MovingSimulation):
     """Runs one seed in which databases move."""
 
     def _moving_keys(self) -> list[bytes]:
-        return [databases.TAGS[number] for number in MOVING]
+        sized = 2 * sized_clients.DATABASES if self._has_sizes else ()
+        return [databases.TAGS[number] for number in (*MOVING, *sized)]
 
 
 class TypesStandaloneSimulation(StandaloneSimulation, TypesSimulation):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Generator, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import count
 
@@ -18,10 +18,9 @@ from eraft.shardkv.tickets import dead_lists, notes
 from tests.jobs.payloads import tag, tagged_celery
 from tests.sim.check_state import Violation
 from tests.sim.clients import Histories
-from tests.sim.commands import Refusal, Reply, parse
-from tests.sim.conversation import Conversation, encoded
+from tests.sim.commands import Reply
+from tests.sim.link import Link
 from tests.sim.portable_random import PortableRandom
-from tests.sim.world import World
 
 DATABASE = 3
 QUEUE = b"tasks"
@@ -31,15 +30,12 @@ WORKERS = 2
 POLL_US = (2_000, 40_000)
 PRODUCER_POLLS = (5, 40)
 STALL_POLLS = (30, 250)
-TIMEOUT_US = 6_000_000
 POISON_SHARE = 0.04
 DEATH_SHARE = 0.1
 STALL_SHARE = 0.05
 LEAVE_SHARE = 0.3
 """Of the notes: the worker then hangs up, so that its front gives the noted task back."""
 MAX_RETURNS = ClusterSettings().max_returns
-
-Script = Generator[None, None, list[Reply] | None]
 
 
 @dataclass(slots=True)
@@ -53,45 +49,6 @@ class Task:
     is_noted: bool = False
     """Whether a note was acknowledged."""
     has_returned: bool = False
-
-
-class Link:
-    """A connection to a random node, which is made when it is needed."""
-
-    def __init__(self, world: World, rng: PortableRandom) -> None:
-        self._world = world
-        self._rng = rng
-        self._conversation: Conversation | None = None
-
-    def ask(self, *commands: list[bytes]) -> Script:
-        """Return the replies. After an error or a timeout, hang up and return None."""
-        world = self._world
-        if self._conversation is None:
-            if not world.nodes:
-                return None
-            self._conversation = world.connect(self._rng.choice(list(world.nodes)))
-            if (yield from self.ask([b"SELECT", b"%d" % DATABASE])) is None:
-                return None
-        conversation, timeout_us = self._conversation, world.now_us + TIMEOUT_US
-        conversation.send(b"".join(encoded(*it) for it in commands))
-        replies: list[Reply] = []
-        while len(replies) < len(commands):
-            if found := parse(conversation.received, 0):
-                replies.append(found[0])
-                conversation.received = conversation.received[found[1] :]
-            elif conversation.closed or world.now_us > timeout_us:
-                break
-            else:
-                yield
-        if len(replies) < len(commands) or any(isinstance(it, Refusal) for it in replies):
-            self.hang_up()
-            return None
-        return replies
-
-    def hang_up(self) -> None:
-        if self._conversation is not None:
-            self._conversation.hang_up()
-            self._conversation = None
 
 
 class TaskClients:
@@ -161,7 +118,7 @@ class TaskClients:
             yield
 
     def _produce(self) -> Iterator[None]:
-        link, numbers = Link(self._world, self._rng), count()
+        link, numbers = Link(self._world, self._rng, DATABASE), count()
         while self._is_marked and self._is_producing:
             if (yield from link.ask([b"HSET", notes.MARKS, QUEUE, notes.WITH_NOTES])):
                 break
@@ -176,7 +133,7 @@ class TaskClients:
 
     def _work(self) -> Iterator[None]:
         rng = self._rng
-        pops, writes = Link(self._world, rng), Link(self._world, rng)
+        pops, writes = Link(self._world, rng, DATABASE), Link(self._world, rng, DATABASE)
         while self._is_working:
             yield
             replies = yield from pops.ask([b"BRPOP", *KEYS, b"1"])
@@ -200,7 +157,7 @@ class TaskClients:
         return self._rng.choice(([index, note], [[b"MULTI"], index, note, [b"EXEC"]]))
 
     def _read_what_is_left(self) -> Iterator[None]:
-        link = Link(self._world, self._rng)
+        link = Link(self._world, self._rng, DATABASE)
         reads = (
             [b"LRANGE", QUEUE, b"0", b"-1"],
             [b"HKEYS", b"unacked"],

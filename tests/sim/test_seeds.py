@@ -20,6 +20,7 @@ from eraft.tools.supervisor.lifecycle import processes
 from tests.sim.attempts import Mode
 from tests.sim.moving import simulate_moves
 from tests.sim.run import LEASES_EVERY, OPENS_EVERY, SLOW_DISKS_EVERY, Profile, simulate
+from tests.sim.sized_clients import SizedClients
 from tests.storage.pausing import PausingScan
 
 pytestmark = pytest.mark.ci
@@ -40,6 +41,17 @@ def test_random_faults_while_tiny_memory_budgets_change() -> None:
         return sum(it.over_budget for each in simulation.collection_clients for it in each.callers)
 
     assert any(map(count_refusals, (6, 16, 20))), "no command has met a budget"
+
+
+@pytest.mark.system
+def test_databases_with_sizes_evict_and_refuse_under_random_faults() -> None:
+    def evicts_and_refuses(seed: int) -> bool:
+        simulation = Mode(standalone=True, sizes=True).simulation(seed)
+        simulation.run()
+        [clients] = (it for it in simulation.applications if isinstance(it, SizedClients))
+        return clients.counts["evictions"] > 0 and clients.counts["refusals"] > 0
+
+    assert any(map(evicts_and_refuses, (2, 3, 4))), "no seed has both evictions and refusals"
 
 
 @pytest.mark.system
