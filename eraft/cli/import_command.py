@@ -152,7 +152,7 @@ def run(args: argparse.Namespace) -> int:
         progress_line.clear()
         print(counted(destination.keys, "key was", "keys were"), outcome, flush=True)
         for database in cluster.size_limits.caches:
-            print(f"db{database} is a cache, so it may evict the keys that it got", flush=True)
+            print(f"db{database} is a cache, so it may evict any keys that it got", flush=True)
         if destination.libraries:
             print(f"function libraries loaded: {destination.libraries}", flush=True)
         if brought is not None:

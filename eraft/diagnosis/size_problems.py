@@ -108,7 +108,8 @@ def _of_full_cache(database: Json) -> Problem:
         why = "The disks are short, and their room is kept for jobs."
         todo = "Add disk space: see docs/runbooks/disk-short.md."
         return Problem(Level.READ_ONLY, what, why, todo)
-    todo = f"Delete keys, or give it a larger size: {_FULL}"
+    cure = "Set TTLs, delete" if limit["policy"] == Policy.VOLATILE else "Delete"
+    todo = f"{cure} keys, or give it a larger size: {_FULL}"
     return Problem(Level.READ_ONLY, what, _WHY_FULL.get(limit["policy"], ""), todo)
 
 

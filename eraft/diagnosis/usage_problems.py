@@ -103,8 +103,8 @@ def _make_room(usage: Json) -> str:
     largest = max(sized, key=lambda it: it["size_bytes"])
     number, size_mib = largest["database"], -(-largest["size_bytes"] // limits.MIB)
     advice = f"{_MAKE_ROOM} The largest database is db{number}, with about {size_mib:,} MiB."
-    if largest.get("limit"):
-        return f"{advice} Its quota in `database-sizes` may be too large for the disks."
+    if limit := largest.get("limit"):
+        return f"{advice} Its quota is {limit['declared_bytes'] // limits.MIB:,} MiB."
     if any(it["database"] == number for it in usage["job_queues"]):
         return f"{advice} A quota in `database-sizes` would stop only its own producers."
     return f"{advice} If it is a cache, add {number}=SIZE:allkeys to the setting `database-sizes`."

@@ -110,6 +110,8 @@ def _read_size(text: bytes) -> int:
     except InvalidValue:
         raise InvalidValue(b"a size is a whole number of bytes, kb, mb or gb") from None
     if size_bytes < limits.MIN_DATABASE_BYTES:
-        min_mib = limits.MIN_DATABASE_BYTES // limits.MIB
-        raise InvalidValue(b"the size of a database must be at least %dmb" % min_mib)
+        least = b"%dmb" % (limits.MIN_DATABASE_BYTES // limits.MIB)
+        raise InvalidValue(
+            b"a size must be at least %b, and %d bytes are less" % (least, size_bytes)
+        )
     return size_bytes

@@ -105,7 +105,7 @@ def run_beside_celery(
         with (
             Application("celery", directory, [front.client]) as celery,
             application,
-            busy(celery) as wait_for_jobs,
+            busy(celery, pause_s=0.5) as wait_for_jobs,
             busy(application) as wait_for_items,
             measured(f"redis://{front.client}/1", application, measure) as sizes_bytes,
         ):

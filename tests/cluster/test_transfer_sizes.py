@@ -97,7 +97,7 @@ def test_an_import_into_a_cache_does_not_claim_that_its_keys_stay(ours, run, tmp
     result = run("import", export(tmp_path / "e"))
     assert result.status == 0
     assert "so some will be evicted" in result.err
-    assert "db0 is a cache, so it may evict the keys that it got" in result.out
+    assert "db0 is a cache, so it may evict any keys that it got" in result.out
     assert ours.dbsize() < KEYS
 
 

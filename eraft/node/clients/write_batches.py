@@ -64,3 +64,6 @@ class WriteBatches:
         if number <= WRITE_BATCHES:
             admits = shard.serving and shard.refusal is None
             Router.admit_table(self.admit, number, shard, admits)
+            for bucket in shard.sized:  # the parser books no credit
+                if self.admit[bucket] == number:
+                    self.admit[bucket] = 0

@@ -8,7 +8,7 @@ from eraft import limits
 from eraft._impl import resp
 from eraft.databases import DATABASES
 from eraft.errors import ConfigError
-from eraft.metaserver import database_sizes
+from eraft.metaserver import database_sizes, watched_queues
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS
 from eraft.metaserver.database_sizes import Policy
 from eraft.metaserver.operations import set_setting
@@ -133,7 +133,9 @@ def _has_queue(context: ServerContext, database: int, policy: Policy) -> bool:
     """Return whether a database has a queue, by the rule that warns of one under a policy."""
     if policy is Policy.CACHE_DATABASES:
         return any(it == database for it, _ in context.known_queues())
-    return database in context.queue_databases()
+    # A queue that was named a moment ago is in no sample yet.
+    named = watched_queues.parse(context.authenticator.copy.watched_queues.encode())
+    return database in context.queue_databases() or any(it == database for it, _ in named)
 
 
 def _shared_value(context: ServerContext, name: bytes) -> bytes:

@@ -16,8 +16,9 @@ from typing import ClassVar, Final, Protocol
 
 from eraft import databases, limits
 from eraft._impl import resp
+from eraft._impl import row_codec as codec
 from eraft.metaserver.database_sizes import Size
-from eraft.node.admission.full_disks import urgency_and_role
+from eraft.node.admission.full_disks import urgency_and_role, writes_in
 from eraft.node.replica.disk_space import Role
 from eraft.node.shards.shard_base import ShardBase
 from eraft.shardkv.urgency import Urgency
@@ -27,6 +28,7 @@ from eraft.storage.range_size import RangeSize
 _OOM: Final = "OOM command not allowed when used memory > 'maxmemory'."
 """The whole error in Redis. Clients may compare it, so eraft's advice comes behind it."""
 _GROWING: Final = tuple(it for it in Urgency if it is not Urgency.DRAIN)
+_REPLACING: Final = frozenset((b"SET", b"SETEX", b"PSETEX"))
 _MIN_CREDIT_SHARE: Final = 1 / 64
 _MIN_CREDIT_BYTES: Final = 256 * limits.KIB
 """A credit is at least the smaller of these two, or each write would need a measure."""
@@ -36,10 +38,11 @@ _FAR_TICKS: Final = 20
 
 
 class Batch(Protocol):
-    """A relayed batch of writes."""
+    """Writes on their way through the log."""
 
-    closed: bool
-    """Whether it is answered, so that the rows have its writes."""
+    @property
+    def closed(self) -> bool:
+        """Whether they are answered, so that the rows have them."""
 
 
 class SizedDatabase:
@@ -201,7 +204,7 @@ class SizedDatabase:
 
     def book(self, batch: Batch, size_bytes: int) -> None:
         """Take an admitted batch from the credit."""
-        self._in_flight[batch] = size_bytes
+        self._in_flight[batch] = self._in_flight.get(batch, 0) + size_bytes
         self._credit_bytes -= size_bytes
 
     @property
@@ -225,13 +228,20 @@ class SizedDatabase:
         if urgency <= self.refused_urgency:
             return "is full: let workers catch up, delete keys, or raise `database-sizes`"
         is_of_worker = role is Role.WORKER or urgency >= Urgency.EXCHANGE
-        if not (is_of_worker or self._fits(sum(map(len, args)), urgency)):
+        if not (is_of_worker or self._fits(args, urgency)):
             return "lacks the room for this write: delete keys, or raise `database-sizes`"
         return ""
 
-    def _fits(self, size_bytes: int, urgency: Urgency) -> bool:
+    def _fits(self, args: list[bytes], urgency: Urgency) -> bool:
         """Return False for a large write that would take the reserve of more urgent ones."""
+        size_bytes = sum(map(len, args))
         if size_bytes <= self._min_credit_bytes or not self._is_enforced():
             return True
         self._count_used()
-        return self.used_bytes + size_bytes <= self._mark_bytes(urgency) + self._min_credit_bytes
+        replaced = {it[1] for _, it in writes_in(args) if it[0] in _REPLACING}
+        growth_bytes = size_bytes - sum(map(self._row_bytes, replaced))
+        return self.used_bytes + growth_bytes <= self._mark_bytes(urgency) + self._min_credit_bytes
+
+    def _row_bytes(self, key: bytes) -> int:
+        head = self._rows.head(codec.data_key(self._rows.data_prefix, key))
+        return 0 if head is None else head[1]

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Generator
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from eraft import databases
 from eraft._impl import hashing, resp
@@ -33,6 +33,19 @@ _CLASSES: Final[dict[Policy, type[SizedDatabase]]] = {
 }
 
 
+class _NextEntry(NamedTuple):
+    """The entry that gets the writes of the group's write batch."""
+
+    shard: ShardBase
+    entry_index: int
+
+    @property
+    def closed(self) -> bool:
+        """If all of its writes were refused, that entry may never come."""
+        shard = self.shard
+        return shard.applied >= self.entry_index or not (shard.batching or shard.proposals)
+
+
 class SizedDatabases:
     """Follows the settings and the disks, and runs the rounds of evictions for `Proposing`."""
 
@@ -49,6 +62,7 @@ class SizedDatabases:
         self._caches: deque[Cache] = deque()
         self._is_following = False
         """Whether a further size is one that an operator has just set, and no stored one."""
+        self._is_changed = False
         self._is_loading = False
         self._has_waiters = False
 
@@ -56,6 +70,9 @@ class SizedDatabases:
         """Follow the settings and the room on the disks."""
         self.follow_settings()
         shard = self._shard
+        if self._is_changed:  # the parser may admit writes only to databases without a size
+            self._is_changed = False
+            shard.host.listener.on_ownership_changed(shard.gid)
         self.due = bool(self._caches) or self._has_waiters
         if not self.by_bucket:
             return
@@ -100,6 +117,7 @@ class SizedDatabases:
             if self._is_following and size != self._declared.get(database):
                 sized.resize(size.size_bytes)
             self.by_bucket[sized.bucket] = sized
+        self._is_changed = self._is_changed or declared.keys() != self._declared.keys()
         self._declared = declared
         self._caches = deque(it for it in self.by_bucket.values() if isinstance(it, Cache))
         self.sparing = [it for it in self._caches if isinstance(it, SparingCache)]
@@ -132,6 +150,16 @@ class SizedDatabases:
         if not credit_bytes:
             self.due = self._has_waiters = True
         return credit_bytes
+
+    def book_direct(self, args: list[bytes]) -> bool:
+        """Take the credit for a write that comes in no relayed batch; False if it has to wait."""
+        keys = growing_keys(args)
+        bucket = hashing.bucket_of(keys[0]) if keys else -1
+        credit_bytes = self.grant_credit(bucket)
+        if credit_bytes:
+            entry = _NextEntry(self._shard, self._shard.entries.last_index + 1)
+            self.by_bucket[bucket].book(entry, sum(map(len, args)))
+        return credit_bytes != 0
 
     def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
         """Return the error if a command for the log adds to a database that has no room for it."""

@@ -177,7 +177,7 @@ class RedisSettings:
         """Point out the directives whose lack an application may notice."""
         remark = self._report.remark
         if (size_bytes := int(self.get("maxmemory", "0"))) and not self.get("database-sizes"):
-            why = "no key is evicted for it, and no write is refused until the disk is full"
+            why = "no key is evicted for it, and no write refused: only stored sizes do that"
             policy = maxmemory.matching_policy(self.get("maxmemory-policy"))
             flag = f"--database-sizes {maxmemory.declaration(0, size_bytes, policy)}"
             unless = ", unless it has job queues" if policy.evicts else ""

@@ -191,6 +191,13 @@ def test_a_database_with_a_queue_can_have_only_a_quota():
         assert b"database 0 has a job queue" in reply
 
 
+def test_a_queue_counts_as_soon_as_it_is_named():
+    site = Site()
+    site.do("CONFIG SET watched-queues 8:jobs=60")
+    reply = answer(site.world, site.client, "CONFIG SET database-sizes 8=1gb:allkeys")
+    assert b"database 8 has a job queue" in reply
+
+
 # What clients are told
 
 

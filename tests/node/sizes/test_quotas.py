@@ -94,6 +94,24 @@ def test_one_large_write_does_not_take_the_reserve(site):
     site.do(encoded(b"LPUSH", b"jobs", bytes(SIZE // 2)))
 
 
+def test_a_large_value_can_be_replaced_near_the_size(site):
+    value = bytes(SIZE * 4 // 10)
+    site.do(encoded(b"SET", b"a", value), encoded(b"SET", b"b", value))
+    site.do(encoded(b"SET", b"b", value))
+    assert site.ask(encoded(b"SET", b"c", value)).startswith(OOM)
+
+
+@pytest.mark.parametrize("policy", ["noeviction", "allkeys"])
+def test_the_size_holds_for_the_tools_which_write_at_the_leader(monkeypatch, policy):
+    site = CacheSite(monkeypatch, policy=policy)
+    site.client = site.world.connect(site.world.leader(1))
+    site.do("ERAFT.STORED")
+    replies = site.ask(*(f"SET {{db1}}{n} {2 * VALUE}" for n in range(400)))
+    assert (OOM in replies) == (policy == "noeviction")
+    assert 0.9 * SIZE < site.size_bytes() <= 1.15 * SIZE
+    site.do(f"SET {{db0}}k {VALUE}")
+
+
 def test_a_new_leader_grants_no_second_reserve(site):
     site.fill(PUSH)
     site.tick(SAMPLE)

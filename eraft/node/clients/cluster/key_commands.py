@@ -79,6 +79,10 @@ def _write(
     logged: list[bytes],
 ) -> None:
     """Queue a write at its group, or hold it until there is space."""
+    # In standalone mode, only the tools write this way.
+    if shard.sized and not shard.sizes.book_direct(logged):
+        _wait_for_batch(connection, shard, spec, args, since_s)
+        return
     estimate = classify(shard, logged, is_small)
     path, reply_bytes = estimate.path, estimate.reply_bytes
     if path is WritePath.WRITE_SET:
@@ -95,7 +99,19 @@ def _write(
     elif not shard.batch.full:
         connection.reserve(reply_bytes)
         add_to_batch(shard, logged, connection.open_reply(since_s), estimate)
-    elif connection.is_late(since_s) and not (shard.has_extended_deadlines or shard.is_busy):
+    else:
+        _wait_for_batch(connection, shard, spec, args, since_s)
+
+
+def _wait_for_batch(
+    connection: Connection,
+    shard: ShardReplica,
+    spec: CommandSpec,
+    args: list[bytes],
+    since_s: float,
+) -> None:
+    """Hold a write until its group has room again, unless it has waited for too long."""
+    if connection.is_late(since_s) and not (shard.has_extended_deadlines or shard.is_busy):
         connection.reply(CLUSTER_DOWN)
     else:
         connection.hold(spec, args, since_s)
