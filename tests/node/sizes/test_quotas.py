@@ -13,6 +13,7 @@ from tests.sim.conversation import encoded
 pytestmark = pytest.mark.slow
 PUSH = f"LPUSH jobs {VALUE}"
 SMALL = VALUE[:500]
+LARGE = "v" * (SIZE // 2)
 
 
 def script(text: str) -> bytes:
@@ -110,6 +111,27 @@ def test_the_size_holds_for_the_tools_which_write_at_the_leader(monkeypatch, pol
     assert (OOM in replies) == (policy == "noeviction")
     assert 0.9 * SIZE < site.size_bytes() <= 1.15 * SIZE
     site.do(f"SET {{db0}}k {VALUE}")
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        [f"HSET unacked tag {LARGE}"],
+        ["MULTI", "RPOP jobs", f"SET result {LARGE}", "EXEC"],
+    ],
+    ids=["library", "exchange"],
+)
+def test_a_large_write_of_a_worker_need_not_fit(site, write):
+    site.write(0.8, PUSH)
+    site.do(*write)
+    assert site.size_bytes() > 1.25 * SIZE
+
+
+def test_a_short_script_that_adds_much_counts_before_the_next_tick(site):
+    push = script(f"redis.call('LPUSH', 'jobs', string.rep('v', {SIZE // 100}))")
+    replies = b"".join(site.ask(push) for _ in range(150))
+    assert OOM in replies
+    assert site.size_bytes() <= 1.04 * SIZE
 
 
 def test_a_new_leader_grants_no_second_reserve(site):
