@@ -37,40 +37,45 @@ class Retries:
         """Return the first reply to a command."""
         until_s = time.monotonic() + self._within_s
         pause_s = 0.0  # after a redirection the next node is known
-        is_repeated = False
+        is_in_doubt = False
         while True:
             try:
                 return send()
             except Exception as error:
-                self._check(error, repeats, until_s, is_repeated=is_repeated)
+                self._check(error, repeats, until_s, is_in_doubt=is_in_doubt)
+                is_in_doubt = is_in_doubt or _leaves_doubt(error)
             time.sleep(pause_s)
             pause_s = _PAUSE_S
-            is_repeated = True
 
     async def run_async(self, send: Callable[[], Awaitable[Any]], repeats: Repeats) -> Any:
         """Like `run`, for asyncio."""
         until_s = time.monotonic() + self._within_s
         pause_s = 0.0
-        is_repeated = False
+        is_in_doubt = False
         while True:
             try:
                 return await send()
             except Exception as error:
-                self._check(error, repeats, until_s, is_repeated=is_repeated)
+                self._check(error, repeats, until_s, is_in_doubt=is_in_doubt)
+                is_in_doubt = is_in_doubt or _leaves_doubt(error)
             await asyncio.sleep(pause_s)
             pause_s = _PAUSE_S
-            is_repeated = True
 
     def _check(
-        self, error: Exception, repeats: Repeats, until_s: float, *, is_repeated: bool
+        self, error: Exception, repeats: Repeats, until_s: float, *, is_in_doubt: bool
     ) -> None:
         """Raise an error unless there is to be another attempt."""
         # OOM refuses only this attempt. An earlier one may still be under way at another node.
-        is_in_doubt = is_repeated and isinstance(error, exceptions.OutOfMemoryError)
-        if not (repeats(error) or is_in_doubt):
+        is_undecided = is_in_doubt and isinstance(error, exceptions.OutOfMemoryError)
+        if not (repeats(error) or is_undecided):
             raise error
         if time.monotonic() > until_s:
             raise exceptions.TimeoutError(f"outcome unknown after {self._within_s:g} s") from error
+
+
+def _leaves_doubt(error: Exception) -> bool:
+    """Return whether the attempt that has ended with an error may take effect all the same."""
+    return not isinstance(error, exceptions.ResponseError) or str(error).startswith("TIMEOUT")
 
 
 def refused(error: Exception) -> bool:

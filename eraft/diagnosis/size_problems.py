@@ -52,7 +52,8 @@ def of_old_setting(databases: Sequence[Json]) -> Iterator[Problem]:
         what = f"`cache-databases` has to guess which keys of {', '.join(old)} are jobs."
         why = (
             "Use `database-sizes`. Its policy `allkeys` may evict any key, so move queues out"
-            " first. With Symfony choose `volatile`, or invalidated items can still be served."
+            " first. With Symfony, or with Laravel's tags, choose `volatile`. Otherwise invalidated"
+            " items can still be served."
         )
         value = " ".join(_word_for(*it) for it in sized.items())
         command = f'CONFIG SET database-sizes "{value}" cache-databases ""'

@@ -262,6 +262,9 @@ def test_oom_is_the_reply_only_if_no_earlier_attempt_is_in_doubt(
     with ExactlyOnce(host, int(port)) as client:
         with pytest.raises(exceptions.OutOfMemoryError):
             client.set("full", 1)
+        errors += (full, exceptions.ResponseError("MISCONF eraft refuses writes"))
+        with pytest.raises(exceptions.OutOfMemoryError):
+            client.set("full", 1)
         lost = exceptions.ResponseError("TIMEOUT outcome unknown")
         errors += (full, lost)
         assert client.set("full", 1)

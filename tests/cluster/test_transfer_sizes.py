@@ -92,6 +92,20 @@ def test_an_import_that_meets_oom_has_warned_and_ends(ours, run, tmp_path, monke
     assert "keys were loaded" in error
 
 
+@needs_redis
+def test_an_import_that_meets_oom_keeps_the_old_value_of_its_key(ours, run, tmp_path, monkeypatch):
+    monkeypatch.setattr(command_sender, "_FULL_TIMEOUT_S", 0.5)
+    with redis_server(tmp_path, cluster=False) as redis, Redis(port=redis.port) as source:
+        source.rpush("jobs", *[VALUE] * 16)
+        source.save()
+    ours.rpush("jobs", "old")
+    fill(ours)
+    ours.config_set("database-sizes", "0=16mb:volatile")
+    wait_until(lambda: is_full(ours), "the database is full")
+    assert run("import", tmp_path / "dump.rdb").status == 1
+    assert ours.lrange("jobs", 0, -1) == [b"old"]
+
+
 def test_an_import_into_a_cache_does_not_claim_that_its_keys_stay(ours, run, tmp_path) -> None:
     ours.config_set("database-sizes", "0=16mb:allkeys")
     result = run("import", export(tmp_path / "e"))

@@ -83,12 +83,17 @@ class BullMQ(Library):
         is_repeat = any(it[0] == b"HINCRBY" and b":repeat:" in it[1] for it in writes)
         if is_repeat:
             return Urgency.EXCHANGE
-        return Urgency.TRANSACTION if _is_report(writes[0]) else None
+        return Urgency.COMMAND if _is_report(writes[0]) else None
 
 
 def _is_report(write: Command) -> bool:
-    """Return whether a running job tells its progress, or logs a line. An error would fail it."""
+    """Return whether a running job tells its progress, or logs a line. An error would fail it.
+
+    Any application may have such keys, so these writes rank no higher than other small commands.
+    """
     name, key, *values = write
+    if sum(map(len, write)) > limits.SMALL_WRITE_BYTES:
+        return False
     if name == b"RPUSH":
         return key.endswith(b":logs") and key.count(b":") >= 3
     return name == b"HSET" and values[0] == b"progress" and key.count(b":") >= 2

@@ -81,7 +81,7 @@ class Cache(SizedDatabase):
         """Shrink to a share of the room on the disks. With a `shortage`, take no more data."""
         self.allowed_bytes = int(min(self.declared_bytes, share_bytes))
         refusal = Refusal(Urgency.PUSH, f"{shortage}: the room is for jobs, not caches")
-        self._disk_refusal = refusal.reply if shortage else None
+        self._disk_refusal = refusal.reply if shortage and not self._is_being_filled() else None
 
     def evict(self) -> list[Candidate]:
         """Run a round, and return its victims."""

@@ -19,6 +19,7 @@ from eraft.jobs.libraries.unknown import REGISTERED, UNKNOWN
 from eraft.metaserver import watched_queues
 from eraft.node.admission.full_disks import growing_keys, library_writes, writes_in
 from eraft.node.shards.shard_base import KEYS_LOADED_WORK_BYTES, ShardBase, matched_keys
+from eraft.shardkv.urgency import Urgency
 from eraft.storage import rows as layout
 
 _UNEXAMINED: Final = -1
@@ -96,7 +97,9 @@ class QueueSearch:
     def is_of_library(self, args: list[bytes]) -> bool:
         """Return whether a write is one of a job library, which a full cache has to take."""
         writes = library_writes(args)
-        if libraries.enqueues(writes) or libraries.urgency_of(writes) is not None:
+        # The urgency of a small command is no proof: its library has gone only by a key's shape.
+        is_declared = libraries.urgency_of(writes) not in (None, Urgency.COMMAND)
+        if is_declared or libraries.enqueues(writes):
             return True
         keys = [it.removeprefix(self._tag) for it in growing_keys(args)]
         # The first push to a queue has to pass too, or no search could ever find that queue.

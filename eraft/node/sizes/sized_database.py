@@ -32,6 +32,10 @@ _REPLACING: Final = frozenset((b"SET", b"SETEX", b"PSETEX"))
 _MIN_CREDIT_SHARE: Final = 1 / 64
 _MIN_CREDIT_BYTES: Final = 256 * limits.KIB
 """A credit is at least the smaller of these two, or each write would need a measure."""
+_PRESUMED_RESERVE: Final = 0.17
+"""After a restart or a move, an excess up to this share counts as reserve that was granted before.
+It lies above the mark of transactions, so that no runaway writer gets more at each restart, and
+below that of workers, so that they always have some room."""
 _NEAR_BYTES: Final = 64 * limits.MIB
 _FAR_TICKS: Final = 20
 """A leader measures at each tick if a database is so near its size, and else after so many."""
@@ -77,8 +81,8 @@ class SizedDatabase:
         self._full_bytes = inf
         """Where the reserve begins. That is the size, unless the database was already larger when
         it got that size. Without a reserve above its backlog, workers could never drain it."""
-        self._is_resized = False
-        """Whether the reserve of a new size has yet to be placed."""
+        self._deserves_reserve = False
+        """Whether a new size, a restore or an import has come since the reserve was placed."""
         self._credit_bytes = 0.0
         self._in_flight: dict[Batch, int] = {}
         """The sizes of the admitted batches that the last measure has not seen."""
@@ -95,7 +99,7 @@ class SizedDatabase:
         """Called when an operator has set the size or the policy. That grants a new reserve."""
         self.declared_bytes = self.allowed_bytes = size_bytes
         self._full_bytes = inf
-        self._is_resized = True
+        self._deserves_reserve = True
         self.measure()
 
     def tick(self) -> None:
@@ -111,7 +115,7 @@ class SizedDatabase:
         self._unmeasured_ticks = 0
         if not self._shard.ownership.served[self.bucket]:
             self._suspend()
-            self._is_resized = False
+            self._deserves_reserve = False
             self._credit_bytes = 0
             return
         self._count_used()
@@ -122,6 +126,7 @@ class SizedDatabase:
             self.refused_urgency, credit_bytes = self._judge()
         else:
             self._suspend()
+            self._deserves_reserve = self._deserves_reserve or self._is_being_filled()
             credit_bytes = _NEAR_BYTES
         # A replica that becomes the leader has to measure before it admits anything.
         is_leader = self._shard.serving
@@ -129,11 +134,10 @@ class SizedDatabase:
 
     def _place_reserve(self) -> None:
         """Let the reserve sink with the database, down to its size."""
-        is_within = self.used_bytes <= limits.CACHE_EXCESS * self.declared_bytes
-        if self._full_bytes == inf and is_within and not self._is_resized:
-            # After a restart or a move, such an excess is the reserve that was granted before.
+        is_within = self.used_bytes <= (1 + _PRESUMED_RESERVE) * self.declared_bytes
+        if self._full_bytes == inf and is_within and not self._deserves_reserve:
             self._full_bytes = self.declared_bytes
-        self._is_resized = False
+        self._deserves_reserve = False
         self._full_bytes = max(min(self._full_bytes, self.used_bytes), self.declared_bytes)
 
     def _count_used(self) -> None:
@@ -152,10 +156,13 @@ class SizedDatabase:
         return all(it.is_loaded for it in self.ranges)
 
     def _is_enforced(self) -> bool:
-        """Return whether the size holds now. A restore or a live import has to bring all keys."""
+        """Return whether the size holds now."""
+        return self._is_loaded and self._shard.serves(self.bucket) and not self._is_being_filled()
+
+    def _is_being_filled(self) -> bool:
+        """Return whether a restore or a live import is under way, which has to bring all keys."""
         shard = self._shard
-        is_filled = shard.host.authenticator.only or shard.state_machine.is_replayed(self.bucket)
-        return self._is_loaded and shard.serves(self.bucket) and not is_filled
+        return bool(shard.host.authenticator.only) or shard.state_machine.is_replayed(self.bucket)
 
     def _suspend(self) -> None:
         """Refuse nothing, and forget the past: the database may have any size afterwards."""

@@ -73,6 +73,8 @@ class SizedDatabases:
         if self._is_changed:  # the parser may admit writes only to databases without a size
             self._is_changed = False
             shard.host.listener.on_ownership_changed(shard.gid)
+        if not shard.serving:  # only a leader has rounds
+            self._resume_waiters()
         self.due = bool(self._caches) or self._has_waiters
         if not self.by_bucket:
             return
@@ -183,7 +185,10 @@ class SizedDatabases:
         self.follow_settings()
         victims = self._next_round()
         self.due = bool(victims)
+        self._resume_waiters()
+        return [[DISCARD, it.row_key[layout.NAME_OFFSET :], b"%d" % it.version] for it in victims]
+
+    def _resume_waiters(self) -> None:
         if self._has_waiters:
             self._has_waiters = False
-            shard.host.listener.on_batch_drained()
-        return [[DISCARD, it.row_key[layout.NAME_OFFSET :], b"%d" % it.version] for it in victims]
+            self._shard.host.listener.on_batch_drained()

@@ -40,6 +40,10 @@ _RETRYABLE: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "
 NO_COLLECTIONS: Final = "it supports only strings: upgrade all nodes, then `eraft upgrade finish`"
 
 
+class _DatabaseFull(CommandFailed):
+    """Commands that a database has refused for its size, so that they had no effect."""
+
+
 class KeyRefused(CommandFailed):
     """A command that the cluster has not applied."""
 
@@ -166,7 +170,7 @@ class CommandSender:
         self.incomplete = key
         try:
             count: int = self._execute([Command(key, once)], _RETRY_TIMEOUT_S)[key]
-        except (KeyRefused, admin.Refused):
+        except (KeyRefused, _DatabaseFull, admin.Refused):
             if piece.begins_key:  # the key has its old value
                 self.incomplete = None
             raise
@@ -218,7 +222,8 @@ class CommandSender:
                 else:
                     full_deadline_s = min(full_deadline_s, time.monotonic() + _FULL_TIMEOUT_S)
                 if time.monotonic() > min(deadline_s, full_deadline_s):
-                    raise CommandFailed(f"{len(left)} commands were not executed: {why}")
+                    failure = _DatabaseFull if why.startswith(_FULL) else CommandFailed
+                    raise failure(f"{len(left)} commands were not executed: {why}")
                 self.on_retry(why)
                 self._owners = []
                 time.sleep(0.2)

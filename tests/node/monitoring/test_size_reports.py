@@ -147,7 +147,7 @@ def test_the_advised_value_keeps_all_sizes_and_ends_the_notes(monkeypatch):
     assert headline(site) == "Everything is served"
     both, advice = size_problems.of_old_setting(site.page()["databases"])
     assert both.what.startswith("Database 3 is in both")
-    assert "With Symfony choose `volatile`" in advice.why
+    assert "With Symfony, or with Laravel's tags, choose `volatile`" in advice.why
     value = "0=48mb:noeviction 1=2gb:allkeys 2=20000000:allkeys 3=1gb:volatile"
     assert advice.command == f'CONFIG SET database-sizes "{value}" cache-databases ""'
     words = b"database-sizes", value.encode(), b"cache-databases", b""

@@ -204,9 +204,31 @@ def test_short_disks_treat_a_quota_like_any_database_of_jobs(site):
     assert site.do("LLEN jobs") == b":%d\r\n" % site.written
 
 
-def test_a_live_import_may_exceed_a_quota(site):
+@pytest.mark.parametrize("times", [1.15, 2])
+def test_a_live_import_may_exceed_a_quota_and_leaves_a_reserve(site, times):
     site.do("SET __eraft_replay__ 1")
-    assert site.write(2, PUSH) > 2 * SIZE
+    assert site.write(times, PUSH) > 1.1 * SIZE
     site.do("DEL __eraft_replay__")
     site.tick(1)
     assert site.ask(PUSH).startswith(OOM)
+    site.do("SET lock 1")
+
+
+def test_a_write_of_a_tool_that_waits_is_redirected_when_its_leader_goes(monkeypatch):
+    site = CacheSite(monkeypatch, policy="allkeys")
+    monkeypatch.setattr(limits, "EVICTION_WAIT_S", 1000)
+    monkeypatch.setattr("eraft.node.sizes.victims._ROUND_PAUSES", 0)  # rounds find nothing
+    site.client = site.world.connect(site.world.leader(1))
+    site.do("ERAFT.STORED")
+    site.client.send(*(f"SET {{db1}}{n} {VALUE}" for n in range(300)))
+    site.tick(5)
+    assert 0 < site.client.received.count(OK) < 300
+    transfer(site.world, 1, site.node_id)
+    assert b"-MOVED" in site.ask()
+
+
+def test_short_disks_do_not_stop_a_live_import_into_a_cache(monkeypatch):
+    site = CacheSite(monkeypatch, policy="allkeys")
+    site.do("SET __eraft_replay__ 1")
+    site.measure(-1)
+    assert site.ask("SET k v") == OK

@@ -158,6 +158,7 @@ def test_a_full_cache_takes_the_writes_of_a_library_and_no_others(site, library)
     site.tick(2 * SAMPLE)
     site.do(write)
     assert OOM in site.ask("MULTI", "DEL mine:2", "RPUSH mine:2 post", "EXEC")
+    assert OOM in site.ask("RPUSH app:user:17:logs line")
 
 
 def test_short_disks_refuse_no_push_to_a_home_made_queue(site):
