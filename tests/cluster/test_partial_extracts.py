@@ -5,6 +5,7 @@ import json
 import pytest
 from redis import Redis
 
+from eraft.cli.backup import restore_command
 from eraft.cli.main import main
 from eraft.shardkv import replay
 from eraft.tools.backup.selection import Tally
@@ -30,6 +31,10 @@ def test_half_a_restore_is_refused(mode, flags, tmp_path, monkeypatch) -> None:
         yield next(filter(None, batches))[:1]
         raise KeyboardInterrupt
 
+    def uncounted(_batches, now_ms):
+        """The pass that compares the backup with the sizes comes before the one that loads it."""
+        return Tally(now_ms)
+
     with running(tmp_path / "c", "--mode", mode, *ONE_NODE) as cluster:
         where, url = ("--dir", str(cluster.directory)), tmp_path / "archive"
         restore = ("backup", "restore", str(tmp_path / "backup"), *flags, *where)
@@ -39,6 +44,7 @@ def test_half_a_restore_is_refused(mode, flags, tmp_path, monkeypatch) -> None:
             ok("backup", "create", tmp_path / "backup", *where)
             client.flushall()
         with monkeypatch.context() as patch:
+            patch.setattr(restore_command, "_tally_of", uncounted)
             patch.setattr(Tally, "count", interrupted)
             assert main([*restore]) == 130
         archiver = Archiver(cluster, url)  # only its bases can tell of the restore
