@@ -12,6 +12,7 @@ A tree keeps its changes to itself until `Key.store`. Before that, a handler may
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
+from libc.math cimport INFINITY
 from libc.stdint cimport INT32_MAX, int64_t, uint64_t
 from libc.string cimport memchr, memcmp, memcpy
 
@@ -586,22 +587,43 @@ cdef object _bzpopmin(Key key, const Bulk *args, int count):
 register(b"BZPOPMIN", 3, 3, _bzpopmin)
 
 
+cdef bint _is_bound(const Bulk *text) noexcept:
+    """Return whether the end of a range of scores is inclusive, and has a usual notation."""
+    return _is_decimal(text) or is_word(text, b"-inf") or is_word(text, b"+inf")
+
+
+cdef uint64_t _bound(const Bulk *text) except? 0:
+    """Return the stored form of a score for which `_is_bound` holds."""
+    if _is_decimal(text):
+        return _score(text)
+    return stored_score(-INFINITY if text.data[0] == b"-" else INFINITY)
+
+
+cdef int64_t _rank_below(Key key, Tree tree, uint64_t score) except -1:
+    """Return the number of members with a lower score."""
+    cdef Name name
+    cdef uint64_t items = tree.rank_below(_named(key, &name, b"s", score, SCORE_BYTES, &_nothing))
+    return <int64_t>(items - tree.count() // 2)
+
+
+cdef int64_t _scores_between(Key key, Tree tree, const Bulk *bounds, int64_t *first) except -1:
+    """Return the number of members between two bounds, and set `first` to their lowest rank."""
+    first[0] = _rank_below(key, tree, _bound(&bounds[0]))
+    return max(_rank_below(key, tree, _bound(&bounds[1]) + 1) - first[0], 0)
+
+
 cdef object _zrangebyscore(Key key, const Bulk *args, int count):
     """Handle only an empty range, perhaps with LIMIT: job queues poll for due jobs that way."""
     cdef Tree tree = key.open(SORTED_SET)
-    cdef uint64_t lowest, above
-    cdef Name name
-    if not (_is_decimal(&args[2]) and _is_decimal(&args[3])):
+    cdef int64_t first = 0
+    if not (_is_bound(&args[2]) and _is_bound(&args[3])):
         return _read_declared(key, args, count)
-    lowest, above = _score(&args[2]), _score(&args[3]) + 1
     if count > 4:
         if count != 7 or not is_word(&args[4], b"LIMIT"):
             return _read_declared(key, args, count)
         read_integer(&args[5])
         read_integer(&args[6])
-    if tree.rank_below(_named(key, &name, b"s", lowest, SCORE_BYTES, &_nothing)) < (
-        tree.rank_below(_named(key, &name, b"s", above, SCORE_BYTES, &_nothing))
-    ):
+    if _scores_between(key, tree, args + 2, &first):
         return _read_declared(key, args, count)
     return _read(key, [])
 
@@ -649,6 +671,23 @@ cdef object _zremrangebyrank(Key key, const Bulk *args, int count):
     return number
 
 register(b"ZREMRANGEBYRANK", 4, 4, _zremrangebyrank)
+
+
+cdef object _zremrangebyscore(Key key, const Bulk *args, int count):
+    """Handle only one member or none: a sliding window loses about one with each request."""
+    if not (_is_bound(&args[2]) and _is_bound(&args[3])):
+        return run_declared(key, args, count)
+    cdef Tree tree = key.open(SORTED_SET)
+    cdef int64_t first = 0
+    cdef int64_t number = _scores_between(key, tree, args + 2, &first)
+    if number > 1:
+        return run_declared(key, args, count)
+    if number:
+        _remove_member(key, tree, first, _scored(key, tree, first)[0])
+    key.store(tree, SORTED_SET, b"zremrangebyscore")
+    return number
+
+register(b"ZREMRANGEBYSCORE", 4, 4, _zremrangebyscore)
 
 
 cdef object _zcard(Key key, const Bulk *args, int count):
