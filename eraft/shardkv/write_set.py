@@ -23,6 +23,7 @@ class WriteSet(Data):
     """The keys as commands of the next entry see and change them."""
 
     __slots__ = (
+        "_notifications",
         "_served",
         "_served_bytes",
         "absences",
@@ -57,6 +58,7 @@ class WriteSet(Data):
         """The latest expiry time of a key that a command has found expired."""
         self.absences: dict[bytes, int] = {}
         """Those that `note_absences` has noted for the present request."""
+        self._notifications = 0
         self._served: set[Ticket] = set()
         self._served_bytes = 0
 
@@ -64,6 +66,11 @@ class WriteSet(Data):
     def size_bytes(self) -> int:
         """The approximate size of the changed rows."""
         return self.rows.size_hint + self.fast.size_bytes
+
+    @property
+    def changes(self) -> int:
+        """A number that grows with each write that has an effect. Only a flush can lower it."""
+        return len(self.rows.rows) + self.rows.replaced + self.fast.replaced + self._notifications
 
     @property
     def copy_limit_bytes(self) -> int:
@@ -98,6 +105,11 @@ class WriteSet(Data):
         if args[0] in READS:
             return READS[args[0]](self, args)
         return WRITES[args[0]](self, args, codec.data_key(self.prefix, spec_of(args).key_of(args)))
+
+    def notify(self, name: bytes, row_key: bytes) -> None:
+        """Count a notification. A SET whose time has passed has some, even if it changes no row."""
+        super().notify(name, row_key)
+        self._notifications += 1
 
     def clear(self, bucket: int) -> None:
         super().clear(bucket)

@@ -3,18 +3,23 @@
 import os
 import random
 from collections.abc import Callable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from io import BytesIO
 
 import pytest
 
 from eraft import limits
-from eraft._impl import resp
+from eraft._impl import hashing, resp
+from eraft.node.execution.transaction_calls import AdmittedCalls
+from eraft.node.shards.script_calls import ScriptCalls
 from eraft.shardkv import internal_errors, notifications
+from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
+from eraft.shardkv.errors import CommandError
 from eraft.shardkv.notifications import Notifier
 from eraft.shardkv.shard_state_machine import ShardStateMachine
 from eraft.shardkv.types import collection, keyspace
+from eraft.shardkv.write_set import new_write_set
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import PROTOCOL
 from tests.hot.parsing import command
@@ -109,6 +114,33 @@ def test_each_write_notifies_as_in_redis(compare) -> None:
     assert notifications.DECLARED - names <= {b"restore", b"evicted", *of_fields}
     known = {it.name for it in ALL_COMMANDS.values() if it.kind is Kind.WRITE and redis_has(it)}
     assert known - writes - {b"RESTORE"} == {b"XACK"}
+
+
+def changes_a_write_set(group: Group, args: list[bytes]) -> bool:
+    data = new_write_set(group.rows, group.index + 1, group.wall_ms)
+    calls = ScriptCalls(data, hashing.bucket_of(KEYS[0]), lambda _: 1)
+    AdmittedCalls(None, calls)(args)
+    return data.changes > 0
+
+
+@pytest.mark.ci
+def test_a_write_set_sees_the_effect_of_each_write_that_has_one() -> None:
+    """It leaves other writes out of the log, which must not cost a change or a notification."""
+    rng, group, idle = random.Random(1), notifying(), set()
+    group.configure()
+    commands = [it.encode().split() for it in RARE.strip().replace("\n", "|").split("|")] * 2
+    commands += (random_commands.command(rng, keys=KEYS) for _ in range(3 * COMMANDS))
+    for type_name in TYPES:
+        commands += ([b"DEL", *KEYS], *(mixed(rng, type_name) for _ in range(COMMANDS // 2)))
+    for sent in commands:
+        with suppress(CommandError):
+            args = validation.admit(validation.lookup(sent), sent)
+            if ALL_COMMANDS[args[0]].kind is Kind.WRITE:
+                digest, is_seen = group.rows.digest, changes_a_write_set(group, args)
+                group.entry(args)
+                assert is_seen == bool(taken(group) or group.rows.digest != digest), args
+                idle |= set() if is_seen else {args[0]}
+    assert idle >= {b"LPOP", b"SET", b"EXPIRE", b"ZADD", b"XTRIM", b"PFADD"}
 
 
 @pytest.mark.slow

@@ -366,6 +366,8 @@ cdef class CursorView:
             self._save_roots()
         elif self._changed_key is not None:
             self._save_row()
+        elif self._reports:  # a write set has to count a notification that comes without a change
+            raise SlowPath
         if self._has_drawn:
             key._rows.draws.count += 1
         if self._reports and key._notifier is not None:

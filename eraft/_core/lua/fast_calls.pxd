@@ -10,7 +10,7 @@ from eraft._core.kv.row_codec cimport Bulk
 
 cdef class FastCalls:
     cdef public Py_ssize_t left_bytes
-    cdef readonly Py_ssize_t size_bytes
+    cdef readonly Py_ssize_t size_bytes, replaced
     cdef Key _key
     cdef KeyIndex _index
     cdef dict _changed

@@ -134,6 +134,7 @@ cdef class FastCalls:
         self.left_bytes -= logged.size_bytes + key.work_bytes
         key.work_bytes = 0
         self.size_bytes = key._size_bytes
+        self.replaced = key._replaced
         if existing:
             writes.add([name, *reversed(existing)])
         elif is_write and existing is None:

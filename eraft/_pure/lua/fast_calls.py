@@ -32,6 +32,8 @@ class FastCalls:
         checks the script's limits."""
         self.size_bytes = 0
         """The size of the rows that were changed here; the write set does not count them."""
+        self.replaced = 0
+        """How many changes here have replaced a changed row; it does not count these either."""
 
 
 class CallsBase:

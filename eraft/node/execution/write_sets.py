@@ -3,6 +3,7 @@
 Only the leader runs a script or an unbounded transaction. The changes go into a write set, which
 can be dropped if the request meets a limit. Otherwise the writes are logged: as an `_EXEC`, as an
 `_ONCE` with the reply if there is an idempotency token, or as a `_TAKE` if a pop takes a ticket.
+If they have all changed nothing, as when a worker polls empty queues, they are left out.
 
 `clients/cluster/script_commands.py` and `relay_leader/write_set_batch.py` call `execute` while the
 group's `ScriptQueue` makes the next entry.
@@ -108,8 +109,12 @@ class WriteSetRequest:
                 return Outcome(script.encode(idempotency.answer(known, once.digest), None))
             data.tokens.add(once.name)
         try:
+            changes = data.changes
             reply = self.run(calls)
-            writes = calls.writes.commands
+            # The writes are kept or dropped together. A removal that has found nothing still tells
+            # a full disk that the other writes are a worker's.
+            has_effect = calls.has_events or data.changes != changes
+            writes = calls.writes.commands if has_effect else b""
             if calls.origin and writes:
                 writes = transactions.with_origin(writes, calls.origin)
             command, is_dropped = self._command(writes, calls.key, reply), False

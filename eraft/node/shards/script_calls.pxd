@@ -10,6 +10,7 @@ cdef class ScriptCalls(fast_calls.CallsBase):
     cdef public double left_s
     cdef public int64_t work_bytes
     cdef public list refusals
+    cdef public bint has_events
     cdef object _data, _epoch_of
 
     cpdef begin(self, int bucket)

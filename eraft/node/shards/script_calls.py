@@ -100,6 +100,8 @@ class ScriptCalls(fast_calls.CallsBase):
         self.writes.clear()
         self.write_reply = self.fast_path_commands = None
         self.reads_only = False
+        self.has_events = False
+        """Whether `writes` has a message or a flush, which count even if no row has changed."""
         self.origin = 0
         """That of the writes, if their transaction has one."""
         self.left_s = limits.TRANSACTION_SCRIPTS_S
@@ -244,6 +246,7 @@ class ScriptCalls(fast_calls.CallsBase):
             if "write" not in spec.flags:
                 return scan.execute_in_bucket(data, self.bucket, args)
             data.clear(self.bucket)
+            self.has_events = True
             self._add_write(args)
             return resp.OK
         if spec.kind is Kind.PUBLISH:
@@ -267,6 +270,7 @@ class ScriptCalls(fast_calls.CallsBase):
 
     def add_message(self, logged: list[bytes]) -> int:
         """Add a `_PUBLISH` to the writes, so that it takes effect with them; return its reply."""
+        self.has_events = True
         self._add_write(logged)
         self._check_writes()
         return int(logged[-1])
