@@ -61,3 +61,4 @@ COUNTED_RETURNS: Final = 7  # groups see Celery's notes, count returns, and set 
 DRAINS: Final = 7  # the table has the drained machines, and the replicas that groups lack
 ZONE_CHOICES: Final = 7  # `leader-zones` can have several choices
 DATABASE_SIZES: Final = 7  # the setting `database-sizes`; nodes announce how full those are
+READ_WITNESSES: Final = 7  # a front sends the term of its replica with its reads

@@ -20,6 +20,7 @@ cdef class Leadership:
     cdef public list snapshots
     cdef public uint64_t transferee
     cdef object _config, _conf, _gid, _replica_id, _transfer_ends
+    cdef frozenset _witnesses
     cdef EntryLog _log
     cdef MatchTable _match
     cdef int64_t _tick
@@ -38,6 +39,7 @@ cdef class Leadership:
 
     cpdef read(self, read_id, int64_t commit)
     cpdef bint is_leased(self, int64_t commit) except -1
+    cpdef bint is_witnessed(self, int64_t commit, replica_id, term) except -1
     cpdef ask_quorum(self, commit, list messages)
 
     @cython.locals(peer=Progress)

@@ -12,7 +12,7 @@ from eraft.raft.kinds import APPEND, HEARTBEAT, NOOP, READ_INDEX_REPLY, SNAPSHOT
 from eraft.raft.lease import Lease
 from eraft.raft.progress import LONG_AGO, Progress
 from eraft.raft.quorum import VoteResult, vote_result
-from eraft.raft.read_index import ReadRounds
+from eraft.raft.read_index import ReadRounds, sufficient_witnesses
 from eraft.raft.ready import Fetch, PeerStatus
 from eraft.types import ConfState, Message
 
@@ -45,6 +45,7 @@ class Leadership:
         self.term = term
         self.first_index = log.append(term, NOOP, b"")
         self.reads = ReadRounds(conf)
+        self._witnesses = sufficient_witnesses(conf, config.replica_id)
         self.lease = Lease(config.leasing, conf)
         self.snapshots: list[int] = []
         """Peers that need a snapshot, not handed out to the host yet."""
@@ -92,6 +93,7 @@ class Leadership:
             self.transferee = 0
         self.lease.reconfigure(conf)
         self.reads.reconfigure(conf)
+        self._witnesses = sufficient_witnesses(conf, config.replica_id)
         return self.on_persisted(own_match)
 
     # Commitment
@@ -288,6 +290,10 @@ class Leadership:
     def is_leased(self, commit: int) -> bool:
         """Return whether the lease makes the commit index a read index at this moment."""
         return commit >= self.first_index and self.lease.is_valid()
+
+    def is_witnessed(self, commit: int, replica_id: int, term: int) -> bool:
+        """Return whether a witness with this term makes the commit index a read index."""
+        return commit >= self.first_index and term == self.term and replica_id in self._witnesses
 
     def on_read_index(self, message: Message, read_id: int, commit: int) -> None:
         """Handle a follower's request for a read index; ignore it beyond `READS_OPEN`."""

@@ -16,6 +16,11 @@ can let it begin earlier.
 A round asks only the replicas that have confirmed the one before, which are a
 quorum. Heartbeats ask all, and then those that answer first take over.
 
+A read needs no round if it comes with a *witness*: a peer that has looked at
+its own term after the read was requested, and has found the leader's. That is
+all that its answer in a round would prove. So the read is confirmed if the
+witness and the leader are a quorum (`sufficient_witnesses`).
+
 A follower asks its leader for a read index, and serves the read itself once it
 has applied that far (`FollowerReads`). For the leader that is a read like any
 other.
@@ -24,7 +29,18 @@ other.
 from random import Random
 
 from eraft._impl import commit as commit_index
+from eraft.raft.quorum import VoteResult, vote_result
 from eraft.types import ConfState
+
+
+def sufficient_witnesses(conf: ConfState, leader_id: int) -> frozenset[int]:
+    """Return the peers of which each is a quorum together with the leader."""
+
+    def suffices(peer_id: int) -> bool:
+        votes = {leader_id: True, peer_id: True}
+        return vote_result(conf.voters, votes, conf.outgoing) is VoteResult.WON
+
+    return frozenset(it for it in conf.members if it != leader_id and suffices(it))
 
 
 class ReadRounds:

@@ -207,6 +207,23 @@ class ReplicaState:
             self._follower_reads.collecting.append(self._read_id)
         return self._read_id
 
+    def witness_term(self) -> int:
+        """Return the term with which this replica witnesses the reads requested so far, or 0.
+
+        It is 0 while the term is not durable, as the reply in a round would wait for that too.
+        """
+        return self.term if self._durability.durable_term == self.term else 0
+
+    def witnessed_index(self, replica_id: int, term: int) -> int:
+        """Return a read index at once, or 0 if the read has to ask `read_index`.
+
+        `term` is what `witness_term` has returned at that peer, after the read was requested.
+        """
+        leadership = self._leadership
+        if leadership is None or not leadership.is_witnessed(self.commit, replica_id, term):
+            return 0
+        return self.commit
+
     def _no_proposals(self) -> NotLeader | TransferUnderWay:
         where = f"group {self.gid}: replica {self.replica_id}"
         if self._leadership is None:

@@ -38,7 +38,7 @@ class RelayFaults:
 
     def _on_attempt(self, front: int, leader: int, frame: bytes) -> None:
         """Let the answer to an earlier attempt come first, or that to an earlier start."""
-        head, _, commands, _ = relay_frames.decode_request(frame[KIND_OFFSET + 1 :])
+        head, _, commands, *_ = relay_frames.decode_request(frame[KIND_OFFSET + 1 :])
         kind, database, _, number, _ = head
         self._trace(front, leader, head, f"{len(commands)} bytes")
         if kind == WRITES:

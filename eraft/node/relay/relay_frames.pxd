@@ -4,7 +4,7 @@ cimport eraft._core.kv.apply as apply
 cimport eraft._core.wire.reply as resp
 
 
-cpdef bytes encode_request(tuple attempt, users, bytes commands, list scripts)
+cpdef bytes encode_request(tuple attempt, users, bytes commands, list scripts, witness=*)
 
 
 @cython.locals(head=tuple, end=Py_ssize_t)

@@ -4,12 +4,13 @@
 bytes come from another node, so each decoder raises ProtocolError if they are malformed. Integers
 are little-endian, and commands are encoded as in an entry.
 
-    RELAY       attempt, u64 revision of the users, u32 size of the commands, commands, scripts
+    RELAY       attempt, u64 revision of the users, u32 size of the commands, commands, appendix
     RELAYED     attempt, u8 answer, u32 gid, u64 index of that group's last events, data
     NEXT_PIECE  attempt, u64 size of the pieces so far
 
 An attempt is u8 kind, u8 database, u64 start, u64 number of the batch, u64 number of the attempt.
-`scripts` is empty, or an array of texts. A batch may have three commands that no log has:
+The appendix may be empty. That of writes is an array of the texts of scripts. That of reads is
+their witness: u32 gid, u64 replica id, u64 term. A batch may have three commands that no log has:
 
     _AS user sha1s [serial] command
                         execute the command on a write set, as that user, with these cached scripts.
@@ -44,8 +45,11 @@ SHA1_CHARS: Final = 40
 
 AttemptId: TypeAlias = tuple[int, int, int, int, int]
 """Kind, database, start, batch number and attempt number. A named tuple is too slow to make."""
+Witness: TypeAlias = tuple[int, int, int]
+"""The gid, the id and the term of the front's replica: see `eraft.raft.read_index`."""
 
 _REQUEST: Final = struct.Struct("<BBQQQQI")
+_WITNESS: Final = struct.Struct("<IQQ")
 _ANSWER: Final = struct.Struct("<BBQQQBIQ")
 _NEXT_PIECE: Final = struct.Struct("<BBQQQQ")
 _PIECE: Final = struct.Struct("<QQ")
@@ -78,21 +82,40 @@ class Answer(IntEnum):
 _ANSWERS: Final = tuple(Answer)
 
 
-def encode_request(attempt: AttemptId, users: int, commands: bytes, scripts: list[bytes]) -> bytes:
-    """Return the body of a RELAY frame."""
+def encode_request(
+    attempt: AttemptId,
+    users: int,
+    commands: bytes,
+    scripts: list[bytes],
+    witness: Witness | None = None,
+) -> bytes:
+    """Return the body of a RELAY frame. Only writes have scripts, and only reads a witness."""
     body = _REQUEST.pack(*attempt, users, len(commands)) + commands
+    if witness is not None:
+        return body + _WITNESS.pack(*witness)
     return body + resp.encode_command(scripts) if scripts else body
 
 
-def decode_request(body: bytes) -> tuple[AttemptId, int, bytes, list[bytes]]:
-    """Return the attempt, the revision of the users, the commands and the scripts of a RELAY."""
+def decode_request(body: bytes) -> tuple[AttemptId, int, bytes, list[bytes], Witness | None]:
+    """Return the arguments with which `encode_request` has made a RELAY frame."""
     _check_head(body, _REQUEST.size)
     head = _REQUEST.unpack_from(body)
     end = _REQUEST.size + head[6]
     if end > len(body):
         raise ProtocolError(f"relay: {head[6]} bytes of commands in a frame of {len(body)}")
-    scripts = decode_command(body[end:]) if end < len(body) else []
-    return head[:5], head[5], body[_REQUEST.size : end], scripts
+    scripts: list[bytes] = []
+    witness = None
+    if end < len(body) and head[0] == WRITES:
+        scripts = decode_command(body[end:])
+    elif end < len(body):
+        witness = _decode_witness(body[end:])
+    return head[:5], head[5], body[_REQUEST.size : end], scripts, witness
+
+
+def _decode_witness(appendix: bytes) -> Witness:
+    if len(appendix) != _WITNESS.size:
+        raise ProtocolError(f"relay: no witness has {len(appendix)} bytes")
+    return _WITNESS.unpack(appendix)
 
 
 def encode_answer(

@@ -21,7 +21,15 @@ from eraft.node.relay import relay_frames
 from eraft.node.relay.carryover import Sender
 from eraft.node.relay.leader_route import LeaderRoute
 from eraft.node.relay.linger import Linger
-from eraft.node.relay.relay_frames import KINDS, LONG_READS, READS, WRITES, Answer, AttemptId
+from eraft.node.relay.relay_frames import (
+    KINDS,
+    LONG_READS,
+    READS,
+    WRITES,
+    Answer,
+    AttemptId,
+    Witness,
+)
 from eraft.node.relay.relay_queue import RelayQueue
 from eraft.node.relay.starts import Start
 from eraft.node.routing.router import Router
@@ -39,7 +47,7 @@ class Relays:
     on_batch_drained: Callable[[], None]
     on_written: Callable[[int, bytes, int, list[Any], float], None] | None
     """Called with each answered batch of writes. Only `FrontNotes` sets it, during an upgrade."""
-    serve: Callable[[int, AttemptId, int, bytes, list[bytes]], None]
+    serve: Callable[[int, AttemptId, int, bytes, list[bytes], Witness | None], None]
     """Gives this node a batch as its leader: the front's id, then the fields of a RELAY frame."""
 
     def __init__(
@@ -151,10 +159,22 @@ class Relays:
         """Send an attempt at a batch."""
         users = self._authenticator.revision
         if leader == self.channel.node_id:
-            self.serve(leader, attempt, users, commands, scripts)
+            self.serve(leader, attempt, users, commands, scripts, None)
         else:
-            body = relay_frames.encode_request(attempt, users, commands, scripts)
+            kind, database, _, _, _ = attempt
+            witness = None if kind == WRITES else self._witness(database)
+            body = relay_frames.encode_request(attempt, users, commands, scripts, witness)
             self.channel.send(leader, frames.RELAY, body)
+
+    def _witness(self, database: int) -> Witness | None:
+        """Return the witness for the reads that have come so far, if this node has a replica.
+
+        It must not be kept for later reads: by then another leader may have been elected.
+        """
+        replica = self._router.follower_here(databases.BUCKET_OF[database])
+        if replica is None or self._router.protocol < features.READ_WITNESSES:
+            return None
+        return replica.gid, replica.replica_id, replica.raft.witness_term()
 
     def answer(
         self,

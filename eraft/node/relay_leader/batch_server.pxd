@@ -16,7 +16,7 @@ cdef class BatchServer:
     cdef readonly dict _newest, _requests
 
     @cython.locals(batch=LoggedBatch, shard=ShardReplica)
-    cpdef _serve(self, front, tuple attempt, users, bytes commands, list texts)
+    cpdef _serve(self, front, tuple attempt, users, bytes commands, list texts, witness)
 
     @cython.locals(before=Request, newest=tuple)
     cdef bint _is_new(self, tuple key, tuple attempt, bytes commands) except -1

@@ -15,7 +15,7 @@ from eraft._impl import frames
 from eraft.errors import ProtocolError
 from eraft.node.admission.batch_admission import Admission
 from eraft.node.relay import relay_frames
-from eraft.node.relay.relay_frames import WRITES, Answer, AttemptId
+from eraft.node.relay.relay_frames import WRITES, Answer, AttemptId, Witness
 from eraft.node.relay_leader.context import LeaderContext
 from eraft.node.relay_leader.logged_batch import LoggedBatch
 from eraft.node.relay_leader.read_batch import ReadBatch, RefusedBatch
@@ -50,11 +50,17 @@ class BatchServer:
                 request.answer(Answer.AGAIN)
 
     def _on_frame(self, front: int, body: bytes) -> None:
-        attempt, users, commands, texts = relay_frames.decode_request(body)
-        self._serve(front, attempt, users, commands, texts)
+        attempt, users, commands, texts, witness = relay_frames.decode_request(body)
+        self._serve(front, attempt, users, commands, texts, witness)
 
     def _serve(
-        self, front: int, attempt: AttemptId, users: int, commands: bytes, texts: list[bytes]
+        self,
+        front: int,
+        attempt: AttemptId,
+        users: int,
+        commands: bytes,
+        texts: list[bytes],
+        witness: Witness | None,
     ) -> None:
         kind, database, _, _, _ = attempt
         key = front, kind, database
@@ -81,7 +87,7 @@ class BatchServer:
                     raise
         else:
             reads = self._requests[key] = ReadBatch(self._context, shard, front, attempt, commands)
-            reads.begin()
+            reads.begin(witness)
 
     def _on_next_piece(self, front: int, body: bytes) -> None:
         attempt, offset = relay_frames.decode_next_piece(body)

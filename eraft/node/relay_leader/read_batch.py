@@ -23,7 +23,7 @@ from eraft.node.execution import reading
 from eraft.node.execution.reading import Deferred
 from eraft.node.legacy import probes
 from eraft.node.relay import relay_frames
-from eraft.node.relay.relay_frames import READS, Answer
+from eraft.node.relay.relay_frames import READS, Answer, Witness
 from eraft.node.relay_leader.request import Request
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.shards.shard_base import ShardBase
@@ -38,6 +38,7 @@ from eraft.shardkv.watching import Watched
 
 RELAY_PIECES_KEPT_S = 10.0  # for a front that does not ask for the next piece
 _KINDS: Final = (Kind.READ, Kind.KEYSPACE)
+_NO_WITNESS: Final = (-1, 0, 0)
 
 
 class ReadBatch(Request):
@@ -50,8 +51,8 @@ class ReadBatch(Request):
     """The reply in pieces, once it is complete."""
     _sent_bytes = 0
 
-    def begin(self) -> None:
-        """Ask for the read index."""
+    def begin(self, witness: Witness | None = None) -> None:
+        """Ask for the read index, which the front's replica may confirm as a witness."""
         self.after_writes = self.reads_large = self._is_sliced = False
         self.barrier = self.now_ms = self._size_bytes = 0
         self._scanner = relayed.Scanner(
@@ -64,7 +65,12 @@ class ReadBatch(Request):
         self._first_offset = self._scanner.offset
         self._parts: list[bytes] = []
         """The encoded replies so far."""
-        self.shard.read(self)
+        gid, replica_id, term = witness or _NO_WITNESS
+        # During a move, the front may have looked at another group.
+        if gid == self.shard.gid and self.shard.members.nodes.get(replica_id) == self.front:
+            self.shard.read_witnessed(self, replica_id, term)
+        else:
+            self.shard.read(self)
 
     @property
     def client(self) -> ReadBatch:

@@ -245,6 +245,15 @@ class Replica:
         self.reads.collecting.append(read)
         self.reads.on_first()
 
+    def read_witnessed(self, read: Read, replica_id: int, term: int) -> None:
+        """Serve a read that waits for no writes, without a round if this witness is enough."""
+        index = 0 if self.retired else self.raft.witnessed_index(replica_id, term)
+        if index:
+            self.reads.confirm(index, [read])
+            self.turn.apply_later(self)
+        else:
+            self.read(read)
+
     def serve_reads(self, reads: list[Read]) -> None:
         """Serve reads whose confirmed read index is applied."""
         self.reads.serve(reads)

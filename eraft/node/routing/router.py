@@ -278,6 +278,11 @@ class Router:
                 return group
         return None
 
+    def follower_here(self, bucket: int) -> ShardReplica | None:
+        """Return the replica on this node that follows in the group of a bucket, if any."""
+        group = self.groups.get(self._owners[bucket])
+        return group if group is not None and group.following else None
+
     def _likely_owner(self, bucket: int) -> int | None:
         """Return the group that has a bucket; None if a leader on this node has frozen it."""
         owner = self._owners[bucket]
