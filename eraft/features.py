@@ -62,3 +62,4 @@ DRAINS: Final = 7  # the table has the drained machines, and the replicas that g
 ZONE_CHOICES: Final = 7  # `leader-zones` can have several choices
 DATABASE_SIZES: Final = 7  # the setting `database-sizes`; nodes announce how full those are
 READ_WITNESSES: Final = 7  # a front sends the term of its replica with its reads
+VALUE_TRANSACTIONS: Final = 7  # `_EXEC_VALUE` is logged

@@ -24,6 +24,7 @@ from eraft.shardkv.handlers import READS, WRITES
 from eraft.shardkv.moves import bucket_transfer
 from eraft.shardkv.ownership import Ownership
 from eraft.shardkv.tickets.ticket_table import TicketTable
+from eraft.shardkv.transactions import EXEC_VALUE
 from eraft.shardkv.types.keyspace import Data, TurnOver
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
@@ -32,6 +33,8 @@ _BUCKET_HIGH = layout.PREFIX_BYTES
 _BUCKET_LOW = layout.PREFIX_BYTES + 1
 UNKNOWN = resp.ReplyError(b"ERR unknown command in the log")
 NO_ROOM = resp.ReplyError(b"TRYAGAIN The command was not executed, other replies are too large")
+WEIGHED = frozenset((*WRITES, EXEC_VALUE))
+"""The commands whose large replies take the room of an entry. Logs depend on it."""
 
 _KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
     **{name: (it, ALL_COMMANDS[name].first_key) for name, it in (READS | WRITES).items()},
@@ -127,7 +130,7 @@ class EntryExecutor:
 
     def _new_entry(self, index: int, payload: bytes) -> Entry:
         entry = Entry(index, payload, self._open, apply.COMMANDS_OFFSET)
-        entry.tickets, entry.weighed = self.tickets.index, WRITES
+        entry.tickets, entry.weighed = self.tickets.index, WEIGHED
         return entry
 
     def apply(
@@ -280,7 +283,7 @@ class EntryExecutor:
         if replies is not None:
             if type(reply) is bytes or elements_bytes:
                 entry.left_bytes -= len(reply) if type(reply) is bytes else elements_bytes
-                if entry.left_bytes < 0 and entry.weighed is not WRITES:
+                if entry.left_bytes < 0 and entry.weighed is not WEIGHED:
                     reply = entry.too_large
                 elif entry.left_bytes < 0 and entry.name in READS:  # followers skip riding reads
                     reply = NO_ROOM
@@ -350,7 +353,7 @@ class EntryExecutor:
 def returns_values(args: list[bytes]) -> bool:
     """Return whether a command is a write whose reply can be large. Logs depend on it."""
     if args[0] not in WRITES:
-        return False
+        return args[0] == EXEC_VALUE
     spec = ALL_COMMANDS[args[0]]
     returns_string = spec.group == "string" and "access" in spec.key_uses[0]
     return spec.elements is not None or (returns_string and spec.copies_value(args))

@@ -14,9 +14,10 @@ def keys_read(
 ) -> list[bytes]:
     """Return the keys whose rows an admitted command needs, or one of the log.
 
-    The reads in the log are only executed by the replica that `answers`. Of a script only the
-    declared keys are known, and these still lack the `tag` of their database. In the databases
-    whose tags are `measured`, each write needs the size of the old row.
+    The reads in the log are only executed by the replica that `answers`, unless all have to weigh
+    their replies. Of a script only the declared keys are known, and these still lack the `tag` of
+    their database. In the databases whose tags are `measured`, each write needs the size of the old
+    row.
     """
     name = args[0]
     if name == batches.BATCH:  # each replica keeps its replies
@@ -30,10 +31,10 @@ def keys_read(
     if name == takes.TAKE:
         return keys_read(args[takes.WRITE_AT :], True, measured=measured)
     if name in INTERNAL:
-        is_transaction = name in (transactions.EXEC, transactions.READ)
+        is_transaction = name in (*transactions.LOGGED, transactions.READ)
         keys = watching.watched_keys(args[2]) if is_transaction else []
         for part in transactions.split(args[-1]):
-            keys += keys_read(part, answers, tag, measured)
+            keys += keys_read(part, answers or name == transactions.EXEC_VALUE, tag, measured)
         return keys
     spec = ALL_COMMANDS.get(name)
     if spec is not None and spec.kind is Kind.SCRIPT:

@@ -13,9 +13,9 @@ from eraft._impl import apply, resp
 from eraft.shardkv.batches import BATCH
 from eraft.shardkv.idempotency import ONCE
 from eraft.shardkv.replay import REPLAY
-from eraft.shardkv.transactions import ERROR, EXEC
+from eraft.shardkv.transactions import ERROR, EXEC, EXEC_VALUE
 
-_CONTAINERS: Final = {BATCH: 5, EXEC: 4, ONCE: 6, REPLAY: 5}
+_CONTAINERS: Final = {BATCH: 5, EXEC: 4, EXEC_VALUE: 4, ONCE: 6, REPLAY: 5}
 """The commands whose last argument has further ones, with the number of their arguments."""
 _SKIPPED: Final = [ERROR, b"ERR an operator has skipped this command"]
 """The digest covers the text if the command has an idempotency token, so it must never change."""

@@ -11,12 +11,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from eraft import limits
+from eraft import features, limits
 from eraft._impl import resp
 from eraft.fast_syntax import FAST_ARGS, PATTERN_ELEMENTS, READ, WRITE, KeyPattern
 from eraft.metaserver.users import RuleError, User
 from eraft.shardkv import pubsub
 from eraft.shardkv.command_table import redis_names
+from eraft.shardkv.command_table.bounded import ONE_VALUE
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.inspection import CACHED_TABLES, inspectors
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, CATEGORIES, CommandSpec, KeyUse
@@ -86,7 +87,9 @@ def table_of(
 ) -> resp.CommandTable:
     """Return the parser's table of the commands `names`. Users with the same rules share it."""
     fast = [it for it in fast_path_commands(protocol) if it.name in names]
-    return resp.CommandTable(fast, prefixes, allowed, patterns, inspectors(names, protocol))
+    one_value = ONE_VALUE if protocol >= features.VALUE_TRANSACTIONS else None
+    inspected = inspectors(names, protocol)
+    return resp.CommandTable(fast, prefixes, allowed, patterns, inspected, one_value)
 
 
 class Permissions:

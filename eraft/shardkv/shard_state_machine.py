@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import sys
 from contextlib import closing
 from functools import partial
 from math import inf
 from typing import Any
 
 from eraft import features, limits
-from eraft._impl import hashing, reply_codec, resp
+from eraft._impl import apply, hashing, reply_codec, resp
 from eraft._impl import row_codec as codec
 from eraft._shared import pending_replies
 from eraft.shardkv import (
@@ -25,10 +26,16 @@ from eraft.shardkv import (
 from eraft.shardkv.changed_keys import EVERYTHING, note_change
 from eraft.shardkv.command_table.bounded import REPLY_PER_BYTE
 from eraft.shardkv.commands import hash_expiry
-from eraft.shardkv.entry_executor import UNKNOWN, Entry, EntryExecutor, NotOwned, execute_in_turns
-from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError, parse_int
+from eraft.shardkv.entry_executor import (
+    UNKNOWN,
+    WEIGHED,
+    Entry,
+    EntryExecutor,
+    NotOwned,
+    execute_in_turns,
+)
+from eraft.shardkv.errors import REPLY_TOO_LARGE, Aborted, CommandError, is_limit_error, parse_int
 from eraft.shardkv.fiber import Steps, YieldTurn, in_slices
-from eraft.shardkv.handlers import WRITES
 from eraft.shardkv.moves import bucket_transfer
 from eraft.shardkv.moves.bucket_transfer import Import, Moves
 from eraft.shardkv.moves.sweeping import Sweeper
@@ -96,7 +103,7 @@ class ShardStateMachine(EntryExecutor):
             messages.EVICT: self._evict,
             takes.TAKE: self._take,
             records.COPY: self._copy_ticket,
-            transactions.EXEC: self._exec,
+            **dict.fromkeys(transactions.LOGGED, self._exec),
             idempotency.ONCE: self._once,
             replay.REPLAY: self._replay,
             idempotency.COPY: self._copy_token,
@@ -216,7 +223,7 @@ class ShardStateMachine(EntryExecutor):
         return execute_in_turns(_measure, self._data, args, row_key)
 
     def _exec(self, args: list[bytes]) -> Steps:
-        """`_EXEC`: execute the commands of a transaction, unless a watched key has changed."""
+        """`_EXEC` and `_EXEC_VALUE`: execute a transaction, unless a watched key has changed."""
         entry, bucket = self._entry, hashing.bucket_of(args[1])
         if rejected := self._reject_unowned(bucket, args):
             return rejected
@@ -224,8 +231,13 @@ class ShardStateMachine(EntryExecutor):
             return resp.NO_ARRAY
         inner, replies = entry.enter(args[3])
         inner.left_bytes, inner.too_large = entry.left_bytes, entry.too_large
-        if entry.weighed is WRITES:  # other clients' values must not take the room of its reply
+        if entry.weighed is WEIGHED:  # other clients' values must not take the room of its reply
             inner.left_bytes = max(inner.left_bytes, REPLY_PER_BYTE * len(args[3]))
+        if args[0] == transactions.EXEC_VALUE and not inner.offset:
+            value = yield from self._execute_first(inner)
+            if is_limit_error(value):
+                return Aborted(value).reply
+            replies = [value]
         if replies is None and self._answers:
             replies = []
         budget = self._data.budget
@@ -233,6 +245,19 @@ class ShardStateMachine(EntryExecutor):
         left_bytes = yield from self._execute_within(inner, replies)
         entry.left_bytes, budget.is_waived = min(entry.left_bytes, left_bytes), False
         return replies
+
+    def _execute_first(self, inner: Entry) -> Steps:
+        """Execute the first command of a transaction as if it were alone; return its reply.
+
+        All replicas make that reply, and the room that this one has left must not change it.
+        """
+        _, inner.offset = apply.read_command(inner.payload, 0)
+        first = Entry(inner.index, inner.payload[: inner.offset], inner.served, 0)
+        first.left_bytes = sys.maxsize
+        replies: list[Any] = []
+        left_bytes = yield from self._execute_within(first, replies)
+        self._entry.left_bytes -= sys.maxsize - left_bytes
+        return replies[0]
 
     def _once(self, args: list[bytes]) -> Steps:
         """`_ONCE`: execute a request, unless its token is known; see `tokens`."""

@@ -5,6 +5,10 @@
 `key` is any key of the only bucket that they use. `commands` has them as in the payload of an
 entry, `watched` the keys that may not have changed, as `watching.py` explains.
 
+`_EXEC_VALUE` has the same arguments, and its first command returns one value (`bounded.py`). An
+entry weighs and refuses it as a whole, as it does a GETSET. That needs a name of its own, because
+an `_EXEC` may have the writes of a script, whose client has been promised their effect.
+
 A transaction that only reads is not logged. As `_EXEC_RO` it waits for a read index instead.
 """
 
@@ -15,6 +19,7 @@ from typing import Final, TypeAlias
 from eraft import limits
 from eraft._impl import apply, reply_codec, resp
 from eraft.shardkv import internal_errors, pubsub
+from eraft.shardkv.command_table.bounded import is_bounded, returns_one_value
 from eraft.shardkv.command_table.grammar import Syntax
 from eraft.shardkv.command_table.specs import INTERNAL, CommandSpec, Kind
 from eraft.shardkv.errors import REPLY_TOO_LARGE, wrong_arity
@@ -26,6 +31,8 @@ Keyless: TypeAlias = Callable[[list[bytes], int], Reply]
 """Answers a command from its arguments and the time."""
 
 EXEC: Final = b"_EXEC"
+EXEC_VALUE: Final = b"_EXEC_VALUE"
+LOGGED: Final = (EXEC, EXEC_VALUE)
 READ: Final = b"_EXEC_RO"
 ERROR: Final = b"_ERROR"
 """Stands for a command that is answered with its argument, an error."""
@@ -43,8 +50,24 @@ def declare(name: bytes, arguments: str, kind: Kind) -> None:
 
 
 def command(name: bytes, key: bytes, commands: bytes, watched: Watched | None) -> list[bytes]:
-    """Return `_EXEC` or `_EXEC_RO` with commands in canonical form."""
+    """Return the command for a transaction, with its commands in canonical form."""
     return [name, key, b"" if watched is None else watched.encode(), commands]
+
+
+def is_value_transaction(commands: bytes) -> bool:
+    """Return whether a client's transaction may be logged as an `_EXEC_VALUE`.
+
+    It has to be small, so that its other replies fit a frame beside the largest value.
+    """
+    if not 0 < len(commands) <= limits.CACHED_ROW_BYTES:
+        return False
+    each = split(commands)
+    return returns_one_value(next(each)) and all(map(meets_no_limit, each))
+
+
+def meets_no_limit(args: list[bytes]) -> bool:
+    """Return whether a command may be anywhere in a transaction that is logged as it is."""
+    return args[0] in WITHOUT_ROWS or is_bounded(args)
 
 
 def with_origin(commands: bytes, origin: int) -> bytes:
@@ -71,6 +94,7 @@ def parts(args: list[bytes]) -> Iterator[list[bytes]]:
 
 
 declare(EXEC, "key watched commands", Kind.WRITE)
+declare(EXEC_VALUE, "key watched commands", Kind.WRITE)
 declare(READ, "key watched commands", Kind.READ)
 
 

@@ -140,7 +140,7 @@ def _warnings(entry: str, command: Command) -> Iterator[str]:
         yield "it is an internal command: without it, a bucket move may lose keys or never end"
     for outer in command.within:
         name, position = outer.args[0], f"{entry}:{outer.number}"
-        if name == transactions.EXEC:
+        if name in transactions.LOGGED:
             yield (
                 "it is part of a transaction or script, whose other writes take effect without it;"
                 f" {position} skips all of them"

@@ -23,6 +23,7 @@ from tests.shardkv.types.trees import check_trees, make_tiny
 NAMES = [name for name in handler_table.NAMES if name in ALL_COMMANDS]
 NAMES = [name for name in NAMES if ALL_COMMANDS[name].on_collections]
 SCORES = [b"0", b"-0", b"-0.0", b"1", b"-1.5", b"007", b"0.1", b"9" * 32, b"1700000000000.25"]
+BOUNDS = [*SCORES, b"-inf", b"-inf", b"+inf", b"(1", b"+INF"]
 ODD = [b"1.", b".5", b"1e3", b"-", b"", b"inf", b"nan", b"1.2.3", b"9" * 400, b"--1", b"NX", b"1_0"]
 TIMEOUTS = [b"0", b"1", b"1", b"-1", b"0.5", b"9" * 18]
 STREAMS = [b"XADD", b"XADD", b"XREADGROUP", b"XREADGROUP", b"XACK", b"XDEL"]
@@ -83,8 +84,10 @@ def draw(rng: random.Random, now_ms: int) -> list[bytes]:
     if name == b"XTRIM":
         sign, length = rng.choice((b"~", b"~", b"=")), rng.choice((b"3", b"9", b"0", b"-1"))
         return [name, key, rng.choice((b"MAXLEN", b"maxlen", b"MINID")), sign, length]
-    if name == b"ZRANGEBYSCORE":
-        bounds = [rng.choice(SCORES if rng.random() < 0.9 else ODD) for _ in range(2)]
+    if name in (b"ZRANGEBYSCORE", b"ZREMRANGEBYSCORE"):
+        bounds = [rng.choice(BOUNDS if rng.random() < 0.9 else ODD) for _ in range(2)]
+        if name == b"ZREMRANGEBYSCORE":
+            return [name, key, bounds[0], rng.choice(bounds)]
         options = rng.choice(("", "LIMIT 0 9", "LIMIT x 9", "LIMIT 0 x", "LIMIT 0", "WITHSCORES"))
         return [name, key, *bounds, *options.encode().split()]
     if name == b"LTRIM":
@@ -130,7 +133,8 @@ def test_handlers_make_the_same_replies_and_rows(
             group.configure()  # streams follow other rules in the newest protocol
         commands = [draw(rng, fast.wall_ms) for _ in range(10)]
         if rng.random() < 0.2:
-            commands = [[b"_EXEC", b"k", b"", b"".join(command(*args) for args in commands)]]
+            name = rng.choice((b"_EXEC", b"_EXEC_VALUE"))
+            commands = [[name, b"k", b"", b"".join(command(*args) for args in commands)]]
         step_ms, found = rng.choice((0, 0, 0, 1, 300)), []
         for group, implementation in ((fast, compiled), (reference, pure)):
             monkeypatch.setattr(apply, "apply_fast_path", implementation.apply_fast_path)
@@ -165,7 +169,7 @@ def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyP
         BLMOVE {k}l {k}m RIGHT RIGHT 1 | BRPOPLPUSH {k}m {k}l 0
         ZADD z 1 a 2 b | ZPOPMIN z | XREADGROUP GROUP g c COUNT 1 STREAMS q > | XACK q g 1-1
         BZPOPMIN z 5 | ZPOPMIN z | ZADD z 1 a 2 b | ZRANGE z 0 0 WITHSCORES | ZREVRANGE z 1 -1
-        ZREMRANGEBYRANK z 0 -2
+        ZREMRANGEBYRANK z 0 -2 | ZREMRANGEBYSCORE z -inf 5 | ZRANGEBYSCORE z -inf +inf
     """
     commands = [it.encode().split() for it in lines.replace("\n", "|").split("|") if it.strip()]
     replies: list[Any] = group.entry(*commands)

@@ -6,6 +6,8 @@ import pytest
 
 from eraft import features, limits
 from eraft._impl import apply, reply_codec, resp
+from eraft.shardkv import transactions
+from eraft.shardkv.command_table.bounded import REPLY_PER_BYTE
 from eraft.shardkv.entry_executor import NO_ROOM
 from eraft.shardkv.errors import REPLY_TOO_LARGE
 from eraft.shardkv.types.budget import EXCEEDED
@@ -35,6 +37,7 @@ def test_a_batch_stops_behind_the_reply_that_uses_its_room(monkeypatch, is_inter
     lines = "SET #s v", "GET #s", "RPUSH #l abc", "LPOP #l 2", "INCR #s", "INCRBYFLOAT #f 1"
     parts = [*map(encoded, lines)]
     parts += [resp.encode_command([b"_EXEC", TAG, b"", it + parts[0]]) for it in parts[::2]]
+    parts.append(resp.encode_command([b"_EXEC_VALUE", TAG, b"", parts[1] + parts[0]]))
     if is_interpreted:
         monkeypatch.setattr(apply, "apply_fast_path", lambda *_: 0)
     for seed in range(60):
@@ -132,3 +135,47 @@ def test_the_memory_budget_halves_no_logged_transaction(monkeypatch):
     group, push = Group(), "RPUSH l" + f" {'x' * 500}" * 100
     group.configure(budget_bytes=1)
     assert group.entry(transaction(f"DEL l | {push}"), *admitted(push)) == [[0, 100], EXCEEDED]
+
+
+def value_transaction(line):
+    return [transactions.EXEC_VALUE, *transaction(line)[1:]]
+
+
+@pytest.mark.parametrize("is_interpreted", [False, True])
+@pytest.mark.parametrize("first", ["GET s", "HGET h f", "LPOP l"])
+def test_a_full_entry_refuses_a_whole_transaction_with_a_value(monkeypatch, first, is_interpreted):
+    monkeypatch.setattr(limits, "ENTRY_REPLY_BYTES", 2 * len(LARGE))
+    if is_interpreted:
+        monkeypatch.setattr(apply, "apply_fast_path", lambda *_: 0)
+    leader, follower = group_of(), group_of()
+    fill = [b"RPUSH", b"l", *[LARGE] * 9], [b"SET", b"s", LARGE], [b"HSET", b"h", b"f", LARGE]
+    leader.entry(*fill), follower.entry(*fill)
+    entry = [value_transaction(f"{first} | INCR n | HINCRBYFLOAT h n 1")] * 3
+    assert leader.entry(*entry) == [[LARGE, 1, b"1"], [LARGE, 2, b"2"], NO_ROOM]
+    follow(follower, *entry)
+    assert leader.execute("GET", "n") == b"2"
+    assert leader.rows.digest == follower.rows.digest
+
+
+def test_riding_reads_of_the_leader_take_no_room_of_a_transactions_value(monkeypatch):
+    monkeypatch.setattr(limits, "ENTRY_REPLY_BYTES", 2 * len(LARGE))
+    group = group_of()
+    group.execute("SET", "s", LARGE)
+    replies = group.entry(*admitted("GET s") * 3, value_transaction("GET s | INCR n"))
+    assert replies == [LARGE, LARGE, NO_ROOM, [LARGE, 1]]
+
+
+@pytest.mark.parametrize("first", ["GET s", "GETDEL s", "GETSET s v"])
+def test_a_limit_in_the_first_command_ends_a_transaction_on_all_replicas(first):
+    leader, follower = group_of(), group_of()
+    grow = admitted(f"SETRANGE s {limits.REPLY_SIZE_BYTES} x")
+    leader.entry(*grow), follower.entry(*grow)
+    digest, entry = leader.rows.digest, value_transaction(f"{first} | INCR n")
+    assert leader.entry(entry) == [REPLY_TOO_LARGE + b"; nothing was executed"]
+    follow(follower, entry)
+    assert leader.rows.digest == follower.rows.digest == digest
+
+
+def test_the_largest_reply_of_a_transaction_with_a_value_fits_behind_a_full_batch():
+    reply_bytes = limits.REPLY_SIZE_BYTES + REPLY_PER_BYTE * limits.CACHED_ROW_BYTES
+    assert limits.BATCH_REPLY_BYTES + reply_bytes <= limits.RELAY_REPLIES_BYTES

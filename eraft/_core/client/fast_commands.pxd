@@ -86,12 +86,14 @@ cdef class CommandTable:
     cdef const FastCommand *_heads[HEADS]
     cdef int _count
     cdef int _option_count
+    cdef dict _one_value
     cdef tuple _kept
     cdef tuple _prefixes, _patterns
 
     cdef int _add(self, command) except -1
     cdef bint covers(self, const unsigned char *key, Py_ssize_t size, int rights) except -1
     cdef bint allows(self, const Call *call, Measure measure, const unsigned char *data) except -1
+    cdef bint returns_one_value(self, const Call *call, Measure measure) except -1
     cdef int bucket_of(
         self, const Call *call, Measure measure, const unsigned char *data
     ) except -2

@@ -62,8 +62,11 @@ cdef class _Pattern:
 
 
 cdef class CommandTable:
-    def __init__(self, fast, prefixes=(), wrappers=(), patterns=(), inspectors=None):
+    def __init__(
+        self, fast, prefixes=(), wrappers=(), patterns=(), inspectors=None, one_value=None
+    ):
         self.inspectors = dict(inspectors or {})
+        self._one_value = dict(one_value or {})
         self._kept = checked(fast)  # the words of the table point into these commands
         self._prefixes = tuple(prefixes)
         self._patterns = tuple([_Pattern(*it) for it in patterns])
@@ -117,6 +120,9 @@ cdef class CommandTable:
             if not self.covers(data + measure.offsets[at], measure.sizes[at], rights):
                 return False
         return True
+
+    cdef bint returns_one_value(self, const Call *call, Measure measure) except -1:
+        return self._one_value.get(<object>call.command.text) == measure.args
 
     cdef int bucket_of(
         self, const Call *call, Measure measure, const unsigned char *data

@@ -25,6 +25,7 @@ cdef class Multi:
     # The client's commands in canonical form.
     cdef WriteBatch _inner
     cdef bint _writes
+    cdef bint _begins_with_value
     # A pair (key, `takes_whole`) for each key whose old value a command copies or returns.
     cdef list _copied
     # The arguments of the `_EXEC` or `_ONCE`, except for the last one, which is `_inner`.

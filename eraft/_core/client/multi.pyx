@@ -85,7 +85,7 @@ cdef class Multi:
             return 0
         self._tag, self.bucket = tag, -1
         self.values = 0
-        self.appends = self._writes = False
+        self.appends = self._writes = self._begins_with_value = False
         self.names = []
         self._args = []
         self._copied = []
@@ -123,7 +123,7 @@ cdef class Multi:
         self.name = b"EXEC"
         self.names.append(self.name)
         self.replies = b"+OK\r\n" + b"+QUEUED\r\n" * self._inner.count
-        self._args = [b"_EXEC", self._args[0], b""]
+        self._args = [b"_EXEC_VALUE" if self._begins_with_value else b"_EXEC", self._args[0], b""]
         return True
 
     cdef bint _once(
@@ -172,8 +172,12 @@ cdef class Multi:
             return False
         if measure.args > FAST_ARGS or not table.find(measure, data, &call):
             return False
-        if only_bounded and not is_bounded(&call, measure, data):
-            return False
+        if not self._inner.count and table.returns_one_value(&call, measure):
+            self._begins_with_value = True
+        elif (only_bounded or self._begins_with_value) and not is_bounded(&call, measure, data):
+            if only_bounded:
+                return False
+            self._begins_with_value = False
         if self._tag:
             bucket = 0 if table.allows(&call, measure, data) else -1
         else:
@@ -221,7 +225,7 @@ cdef class Multi:
         return True
 
     cdef int write(self, WriteBatch batch) except -1:
-        """Append the request to a write batch, as one `_EXEC` or `_ONCE`."""
+        """Append the request to a write batch, as one command."""
         cdef Py_ssize_t inner_size = self._inner.size_bytes
         cdef size_t size = eraft_bulk_bytes(<size_t>inner_size) + 4  # *N CR LF
         cdef unsigned char *pos

@@ -20,6 +20,9 @@ cdef class Scanner:
     cpdef Py_ssize_t skip_cheap(
         self, WriteBatch batch, Py_ssize_t max_values, bint only_bounded=*
     ) except -1
+    cpdef Py_ssize_t skip_requests(self, WriteBatch batch, Py_ssize_t max_values) except -1
+    cdef Py_ssize_t _skip_transaction(self, WriteBatch batch, Py_ssize_t max_values) except -2
+    cdef Py_ssize_t _skip_first_value(self, WriteBatch batch) except -1
     cdef bytes _look_up(
         self, RowFinder finder, Py_ssize_t run_keys, uint64_t clock_ms, uint64_t now_ms,
         Counts counts,

@@ -1,9 +1,9 @@
 """The leader's scanner of relayed commands.
 
 In standalone mode, a front sends its clients' commands to the leader in batches. The leader has to
-check each of them, which would be slow in Python. So it calls `skip_cheap` to pass over the writes
-that need no estimate of their cost, and `answer_reads` to answer the small reads. Both stop at the
-first command that needs Python.
+check each of them, which would be slow in Python. So it calls `skip_requests` to pass over the
+writes that need no estimate of their cost, and `answer_reads` to answer the small reads. Both stop
+at the first command that needs Python.
 
 The twin `eraft._pure.client.relayed` documents the interface.
 """
@@ -22,7 +22,7 @@ from eraft._core.client.row_finder cimport RowFinder
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
-from eraft._core.kv.row_codec cimport Bulk, new_key
+from eraft._core.kv.row_codec cimport Bulk, bulk_of, new_key, text_of
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 from eraft._core.wire.reply_codec cimport encode as encode_cached
 
@@ -55,6 +55,10 @@ cdef FastCommand _inspected
 cdef object _syntax
 
 
+cdef inline bint _begins_with(const Bulk *text, bytes start) noexcept:
+    return text.size >= len(start) and not memcmp(text.data, <char *>start, <size_t>len(start))
+
+
 cdef class Scanner:
     def __cinit__(
         self, CommandTable table not None, bytes tag not None, bytes commands not None,
@@ -82,6 +86,56 @@ cdef class Scanner:
             self.offset += _measure.size
             self.count += 1
         return values
+
+    cpdef Py_ssize_t skip_requests(self, WriteBatch batch, Py_ssize_t max_values) except -1:
+        cdef Py_ssize_t values = 0, own
+        while True:
+            values += self.skip_cheap(batch, max_values - values)
+            own = self._skip_transaction(batch, max_values - values)
+            if own < 0:
+                return values
+            values += own
+
+    cdef Py_ssize_t _skip_transaction(self, WriteBatch batch, Py_ssize_t max_values) except -2:
+        """Pass over a transaction that may be logged as it is; return its values, or else -1."""
+        cdef Bulk rest = bulk_of(self._commands)
+        cdef const unsigned char *start = rest.data
+        cdef const unsigned char *end
+        cdef Py_ssize_t values = 0
+        cdef int count = 0
+        cdef Scanner inner
+        if not 0 <= self.offset < rest.size:
+            return -1
+        rest = Bulk(start + self.offset, rest.size - self.offset)
+        cdef bint has_value = _begins_with(&rest, b"*4\r\n$11\r\n_EXEC_VALUE\r\n")
+        if not (has_value or _begins_with(&rest, b"*4\r\n$5\r\n_EXEC\r\n")):
+            return -1
+        end = read_args(rest.data, rest.data + rest.size, _args, &count)
+        if end == NULL or not _begins_with(&_args[1], self._tag):
+            return -1
+        if _args[2].size or _args[3].size > _max_bytes:
+            return -1
+        inner = Scanner.__new__(Scanner, self._table, self._tag, text_of(&_args[3]))
+        if has_value:
+            values = inner._skip_first_value(batch)
+            if not values:
+                return -1
+        values += inner.skip_cheap(batch, max_values - values, True)
+        if inner.offset != len(inner._commands) or values > max(max_values, 0):
+            return -1
+        self.offset = end - start
+        self.count += 1
+        return values
+
+    cdef Py_ssize_t _skip_first_value(self, WriteBatch batch) except -1:
+        """Pass over a command that returns one small value; return how many that were."""
+        cdef int bucket = eraft_bucket(self._tag, <size_t>len(self._tag))
+        if not (self._read() and self._table.returns_one_value(&_call, _measure)):
+            return 0
+        if may_be_large(&_call, batch, bucket, _measure, _start):
+            return 0
+        self.offset += _measure.size
+        return 1
 
     def answer_reads(
         self, rows, uint64_t clock_ms, uint64_t now_ms, list parts not None,

@@ -1,9 +1,9 @@
 """Compiled handlers of messages, idempotent requests, transactions and relayed batches.
 
-`_ONCE`, `_EXEC` and `_BATCH` wrap the commands of clients, and relayed writes arrive in a `_BATCH`.
-With these handlers, `apply` reaches the inner commands without leaving compiled code.
+`_ONCE`, `_EXEC` and `_EXEC_VALUE` wrap the commands of clients, and relayed writes arrive in a
+`_BATCH`. With these handlers, `apply` reaches the inner commands without leaving compiled code.
 
-`handler_table` has the rules, with one exception: `_EXEC` and `_BATCH` may raise `SlowPath`
+`handler_table` has the rules, with one exception: transactions and batches may raise `SlowPath`
 half-way. They then leave their progress in `Key.begun`, from where Python continues.
 """
 
@@ -26,6 +26,7 @@ from eraft._core.kv.ticket_handlers cimport serve
 from eraft import limits
 from eraft._core.kv.handler_table import alias
 from eraft._core.kv.key_cursor import SlowPath
+from eraft._core.wire.reply import ReplyError
 
 cdef extern from * nogil:
     uint64_t __builtin_bswap64(uint64_t number)
@@ -36,6 +37,11 @@ cdef enum:
     BATCHES = 16  # `eraft.storage.rows.BATCHES`
     NODE_BYTES = 8
     SEQUENCE_BYTES = 16
+
+cdef enum Wrapper:
+    EXEC
+    EXEC_VALUE
+    BATCH
 
 eraft_checksum_init()
 
@@ -146,8 +152,8 @@ cdef object _once(Key key, const Bulk *args, int count):
 register(b"_ONCE", 6, 6, _once)
 
 
-cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
-    """Execute the commands within an `_EXEC` or `_BATCH`; return their replies if needed.
+cdef list _execute_all(Key key, const Bulk *commands, Wrapper wrapper):
+    """Execute the commands within a transaction or a batch; return their replies if needed.
 
     After SlowPath, Python continues at `key.begun`. It also takes over the rest of a batch whose
     replies have reached limits.BATCH_REPLY_BYTES.
@@ -160,6 +166,7 @@ cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
     cdef const Command *found
     cdef list replies = None
     cdef Py_ssize_t offset, room_bytes
+    cdef bint is_batch = wrapper == BATCH
     cdef object reply
     if key.begun is not None:
         offset, replies, key.begun = key.begun
@@ -173,7 +180,7 @@ cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
             found = find_command(inner, inner_count) if next_pos != NULL else NULL
             if found == NULL or not (
                 inner[0].data[0] != b"_" or found.function == _publish
-                or (is_batch and found.function == _exec)
+                or (is_batch and (found.function == _exec or found.function == _exec_value))
             ):
                 raise SlowPath
             if key.work_bytes > key.turn_bytes or room_bytes <= 0:
@@ -183,6 +190,8 @@ cdef list _execute_all(Key key, const Bulk *commands, bint is_batch):
                 if not key.owned:
                     raise SlowPath
             reply = found.function(key, inner, inner_count)
+            if wrapper == EXEC_VALUE and pos == commands.data and type(reply) is ReplyError:
+                raise SlowPath  # it has changed nothing, and Python knows the errors of limits
             if replies is not None:
                 replies.append(reply)
                 room_bytes -= weight(reply) if is_batch else 0
@@ -200,10 +209,25 @@ cdef object _exec(Key key, const Bulk *args, int count):
     """`_EXEC key watched commands` without watched keys: see `eraft.shardkv.transactions`."""
     if args[2].size:
         raise SlowPath
-    return _execute_all(key, &args[3], is_batch=False)
+    return _execute_all(key, &args[3], EXEC)
 
 
 register(b"_EXEC", 4, 4, _exec)
+
+
+cdef object _exec_value(Key key, const Bulk *args, int count):
+    """`_EXEC_VALUE` without watched keys. Every replica makes the reply, in order to weigh it."""
+    cdef bint answers = key.answers
+    if args[2].size:
+        raise SlowPath
+    key.answers = True
+    try:
+        return _execute_all(key, &args[3], EXEC_VALUE)
+    finally:
+        key.answers = answers
+
+
+register(b"_EXEC_VALUE", 4, 4, _exec_value)
 
 
 cdef object _batch(Key key, const Bulk *args, int count):
@@ -225,7 +249,7 @@ cdef object _batch(Key key, const Bulk *args, int count):
     key.answers, key.reply_bytes = args[3].size == 0, _batch_reply_bytes
     key.tag = args[1].data[:args[1].size]
     try:
-        replies = _execute_all(key, &args[4], is_batch=True)
+        replies = _execute_all(key, &args[4], BATCH)
     finally:
         key.answers, key.reply_bytes, key.tag = answers, reply_bytes, b""
     cached = args[3].data[:args[3].size] if args[3].size else encode_cached(replies)

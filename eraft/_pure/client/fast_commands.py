@@ -120,6 +120,7 @@ class CommandTable:
     `wrappers` says which of MULTI, EXEC and ERAFT.ONCE the user may call. An *inspector* is a
     Python function that works out the syntax of a single call, for a command that the table cannot
     describe. `inspectors` maps the first word of such a command, in upper case, to that function.
+    `one_value` has the commands that may begin an `_EXEC_VALUE`, with their number of arguments.
 
     Raises:
         ValueError: a command that the parser could not tell apart or read, or too many of them.
@@ -132,8 +133,10 @@ class CommandTable:
         wrappers: Collection[bytes] = (),
         patterns: Iterable[KeyPattern] = (),
         inspectors: Mapping[bytes, Inspector] | None = None,
+        one_value: Mapping[bytes, int] | None = None,
     ) -> None:
         self.inspectors = dict(inspectors or {})
+        self._one_value = dict(one_value or {})
         self._prefixes = tuple(prefixes)
         self._patterns = tuple(patterns)
         self.transactions = b"MULTI" in wrappers and b"EXEC" in wrappers
@@ -157,6 +160,10 @@ class CommandTable:
     def matches(self, key: bytes, rights: int) -> bool:
         """Return whether a prefix or a pattern gives these rights on this key."""
         return bool(self._prefixes or self._patterns) and self.covers(key, rights)
+
+    def returns_one_value(self, call: Call, args: Sequence[bytes]) -> bool:
+        """Return whether a command may begin an `_EXEC_VALUE`."""
+        return self._one_value.get(call.command.name) == len(args)
 
     def allows(self, call: Call) -> bool:
         """Return whether all keys of a command are covered."""

@@ -2,9 +2,10 @@
 
 That is a whole transaction from MULTI to EXEC, as most clients send it, or a command with an
 idempotency token. In cluster mode the parser admits a transaction of bounded fast-path commands
-with a write among them, and a token with a fast-path write that returns no value. In standalone
-mode it admits only transactions, whose keys get the tag of their database. These may also publish,
-and need not be bounded: the leader checks that when it gets them.
+with a write among them, whose first command may return one value instead. It also admits a token
+with a fast-path write that returns no value. In standalone mode it admits only transactions, whose
+keys get the tag of their database. These may also publish, and need not be bounded: the leader
+checks that when it gets them.
 `eraft.shardkv.transactions` and `idempotency` say what the log has.
 """
 
@@ -103,10 +104,18 @@ def _transaction(
     calls: list[Call] = []
     names: list[bytes] = []
     commands = b""
+    wrapper = b"_EXEC"
     args, end = next(sent, _NO_COMMAND)
     while True:
         logged = None
-        if (call := table.find(args)) and (tag or call.is_bounded(args)):
+        call = table.find(args)
+        if call and not names and table.returns_one_value(call, args):
+            wrapper = b"_EXEC_VALUE"
+        elif call and not call.is_bounded(args):
+            if not tag:
+                return None
+            wrapper = b"_EXEC"
+        if call:
             calls.append(call)
             logged = call.tagged(tag, args)
         elif log_message and len(args) == _PUBLISH_ARGS and args[0].upper() == b"PUBLISH":
@@ -126,7 +135,7 @@ def _transaction(
         return None
     return Multi(
         [b"MULTI", *names, b"EXEC"],
-        [b"_EXEC", tag + calls[0].keys[0], b"", commands],
+        [wrapper, tag + calls[0].keys[0], b"", commands],
         bucket,
         calls,
         b"+OK\r\n" + b"+QUEUED\r\n" * len(names),

@@ -17,6 +17,8 @@ from eraft.fast_syntax import FAST_ARGS
 
 __all__ = ["Scanner"]
 
+_TRANSACTIONS = (b"*4\r\n$5\r\n_EXEC\r\n", b"*4\r\n$11\r\n_EXEC_VALUE\r\n")
+
 
 class Scanner:
     """A position in the commands of one database; `table` has all fast-path commands.
@@ -52,6 +54,52 @@ class Scanner:
             self.offset = end
             self.count += 1
         return values
+
+    def skip_requests(self, batch: WriteBatch, max_values: int) -> int:
+        """Like `skip_cheap`, but also pass over small transactions that may be logged as they are.
+
+        These watch no keys, and their commands are cheap and bounded. Only the first command of an
+        `_EXEC_VALUE` is not bounded: it returns one value.
+        """
+        values = 0
+        while True:
+            values += self.skip_cheap(batch, max_values - values)
+            own = self._skip_transaction(batch, max_values - values)
+            if own is None:
+                return values
+            values += own
+
+    def _skip_transaction(self, batch: WriteBatch, max_values: int) -> int | None:
+        """Pass over a transaction that may be logged as it is; return its values, or else None."""
+        if self.offset < 0 or not self._commands.startswith(_TRANSACTIONS, self.offset):
+            return None
+        try:
+            (name, key, watched, commands), end = read_command(self._commands, self.offset)
+        except InvariantViolation:
+            return None
+        if not key.startswith(self._tag) or watched or len(commands) > limits.CACHED_ROW_BYTES:
+            return None
+        inner = Scanner(self._table, self._tag, commands)
+        values = 0
+        if name == b"_EXEC_VALUE":
+            values = inner._skip_first_value(batch)
+            if not values:
+                return None
+        values += inner.skip_cheap(batch, max_values - values, only_bounded=True)
+        if inner.offset != len(commands) or values > max(max_values, 0):
+            return None
+        self.offset = end
+        self.count += 1
+        return values
+
+    def _skip_first_value(self, batch: WriteBatch) -> int:
+        """Pass over a command that returns one small value; return how many that were."""
+        for call, args, end in self._calls():
+            if not self._table.returns_one_value(call, args) or may_be_large(batch, call):
+                break
+            self.offset = end
+            return 1
+        return 0
 
     def answer_reads(
         self,

@@ -9,7 +9,7 @@ knows no such commands. Their arguments are described where they are executed:
 
     _EXPIRE, _TICK                        `eraft.shardkv.shard_state_machine`
     _DISCARD                              `eraft.shardkv.eviction`
-    _EXEC                                 `eraft.shardkv.transactions`
+    _EXEC, _EXEC_VALUE                    `eraft.shardkv.transactions`
     _ONCE, _TOKEN, _FORGET                `eraft.shardkv.idempotency`
     _SWEEP, _ROW                          `eraft.shardkv.types.pages`
     _MEASURE                              `eraft.shardkv.types.measuring`

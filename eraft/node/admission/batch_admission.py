@@ -79,7 +79,8 @@ class Admission:
         """Admit the next commands for as long as the scanner finds them cheap."""
         takes_values = self._is_weighed or self.needs_write_set
         max_values = self._left_bytes // _VALUE_BYTES if takes_values else 0
-        self._left_bytes -= self._scanner.skip_cheap(self._shard.batch, max_values) * _VALUE_BYTES
+        values = self._scanner.skip_requests(self._shard.batch, max_values)
+        self._left_bytes -= values * _VALUE_BYTES
 
     def _admit(self, commands: bytes) -> int:
         """Go on from a command that is not cheap; return where the admitted ones end."""

@@ -17,6 +17,7 @@ from eraft.fast_syntax import FastSyntax
 from eraft.node.relay.relay_frames import decode_command, read_command
 from eraft.shardkv import flushes, idempotency, pubsub, scan, transactions, watching
 from eraft.shardkv.command_table import validation
+from eraft.shardkv.command_table.bounded import ONE_VALUE
 from eraft.shardkv.command_table.fast_commands import fast_path_commands
 from eraft.shardkv.command_table.inspection import inspectors
 from eraft.shardkv.command_table.specs import Kind
@@ -32,7 +33,8 @@ _SMALL_VALUES.large_rows = set()
 def batch_commands() -> resp.CommandTable:
     """Return the scanner's table for batches of writes: fast-path commands and pub/sub messages."""
     messages = (FastSyntax(name, b"kvvi", bounded=True) for name in pubsub.LOGGED)
-    return resp.CommandTable((*fast_path_commands(), *messages), inspectors=inspectors())
+    commands = (*fast_path_commands(), *messages)
+    return resp.CommandTable(commands, inspectors=inspectors(), one_value=ONE_VALUE)
 
 
 def read_next(scanner: relayed.Scanner, commands: bytes) -> list[bytes]:
@@ -70,6 +72,8 @@ class Checker:
             if given or not (digest.isdigit() and self._are_tagged([key])):
                 return False
             args = decode_command(command)
+        elif args[0] == transactions.EXEC_VALUE and writes:
+            return self._is_transaction(args)
         if args[0] == (transactions.EXEC if writes else transactions.READ):
             return self._is_transaction(args)
         return self._is_command(args) and not (writes and args[0] == b"WATCH")

@@ -16,10 +16,9 @@ from eraft import limits
 from eraft.node.admission.cost import count_values
 from eraft.node.replica.proposals import Waiter
 from eraft.node.shards.shard_replica import ShardReplica
-from eraft.shardkv import idempotency, replay
-from eraft.shardkv.command_table.bounded import is_bounded
+from eraft.shardkv import idempotency, replay, transactions
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, INTERNAL
-from eraft.shardkv.transactions import EXEC, WITHOUT_ROWS, parts, split
+from eraft.shardkv.transactions import EXEC, EXEC_VALUE, WITHOUT_ROWS, parts, split
 from eraft.shardkv.watching import has_absent_key
 
 
@@ -54,13 +53,13 @@ _NO_COST: Final = Estimate(_CHEAP)
 
 
 def classify(shard: ShardReplica, args: list[bytes], is_small: bool = False) -> Estimate:
-    """Return the estimate for an admitted command, `_EXEC` or `_ONCE`.
+    """Return the estimate for an admitted command, transaction or `_ONCE`.
 
     A transaction `is_small` if the parser or the scanner has found its commands cheap and bounded.
     """
     name = args[0]
-    if name == EXEC and has_absent_key(args[2]):  # only the leader knows if it has been deleted
-        return Estimate(_WRITE_SET)
+    if name in transactions.LOGGED and has_absent_key(args[2]):
+        return Estimate(_WRITE_SET)  # only the leader knows if that key has been deleted
     if is_small or name == replay.REPLAY:  # an import sends one at a time, and its reply is short
         return _NO_COST
     is_compound = name in INTERNAL
@@ -97,10 +96,12 @@ def _is_lone_command(request: list[bytes]) -> bool:
 
 
 def _may_meet_limit(request: list[bytes]) -> bool:
-    """Return whether an `_EXEC` or `_ONCE` could meet a limit after some of its writes."""
+    """Return whether a transaction or `_ONCE` could meet a limit after some of its writes."""
     if request[0] == idempotency.ONCE and (  # cached replies have a limit of their own
         count_values(request) or any(it[0] in (b"ECHO", b"PING") for it in parts(request))
     ):
         return True
-    is_safe = all(it[0] in WITHOUT_ROWS or is_bounded(it) for it in parts(request))
+    if request[0] == EXEC_VALUE:
+        return not transactions.is_value_transaction(request[3])
+    is_safe = all(map(transactions.meets_no_limit, parts(request)))
     return not (is_safe or _is_lone_command(request))

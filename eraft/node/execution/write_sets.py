@@ -28,7 +28,7 @@ from eraft.shardkv import idempotency, transactions
 from eraft.shardkv.command_table.specs import spec_of
 from eraft.shardkv.errors import Aborted, CommandError
 from eraft.shardkv.tickets import takes
-from eraft.shardkv.transactions import EXEC
+from eraft.shardkv.transactions import EXEC, EXEC_VALUE
 from eraft.shardkv.write_set import WriteSet
 
 _ONCE: Final = idempotency.ONCE
@@ -58,6 +58,8 @@ class WriteSetRequest:
         """Reuse this object for another request. `invocation` stays, as batches repeat scripts."""
         if args[0] == _ONCE:
             once, args = idempotency.Token(*args[1:4]), next(transactions.split(args[-1]))
+        elif args[0] == EXEC_VALUE:  # a write set needs no help to undo it
+            args = [EXEC, *args[1:]]
         self.args, self.once = args, once
         self.ticket: tuple[int, int, int] | None = None
         """The node, the start and the serial number of a script's ticket, if it may take one."""

@@ -209,14 +209,23 @@ class Transaction:
         first = next(transactions.split(self.commands), [b""])
         return Token.of(first[1], first[2], self.commands) if first[0] == _ONCE else None
 
-    def request(self, watched: Watched | None) -> list[bytes]:
+    def request(self, watched: Watched | None, protocol: int) -> list[bytes]:
         """Return the one command that executes the transaction, unless it `needs_write_set`."""
         key = self._key
         if key is None and watched is not None:
             key = next(iter(watched.versions))
         if key is None:  # commands from the parser begin with their key
             key = next(it[1] for it in transactions.split(self.commands) if it[0] not in KEYLESS)
-        return self.wrap(transactions.EXEC if self.is_logged else transactions.READ, key, watched)
+        return self.wrap(self._wrapper(protocol), key, watched)
+
+    def _wrapper(self, protocol: int) -> bytes:
+        """Return the name of its `request`, under the version that the cluster uses."""
+        if not self.is_logged:
+            return transactions.READ
+        is_known = protocol >= features.VALUE_TRANSACTIONS
+        if is_known and transactions.is_value_transaction(self.commands):
+            return transactions.EXEC_VALUE
+        return transactions.EXEC
 
     @property
     def is_logged(self) -> bool:
@@ -224,7 +233,7 @@ class Transaction:
         return self._writes or self.once is not None
 
     def wrap(self, name: bytes, key: bytes, watched: Watched | None) -> list[bytes]:
-        """Return all commands in an `_EXEC` or `_EXEC_RO`, with their token if they have one."""
+        """Return all commands in the command of this name, with their token if they have one."""
         return self._with_token(transactions.command(name, key, self.commands, watched))
 
     def with_receivers(

@@ -7,6 +7,9 @@ looks at rows, because writes that are not applied yet may change those in any w
 A command that is missing here is only slower in transactions. One that is wrongly here can halve a
 transaction. So these are left out: commands that return values or elements, that store the result
 of a computation, that enlarge a string, or that remove any number of elements one by one.
+
+The first command alone need not be bounded, if it returns at most one value. Should it meet a
+limit, nothing has happened yet, and its error ends the transaction.
 """
 
 from collections.abc import Callable, Mapping
@@ -43,6 +46,17 @@ BOUNDED: Final[Mapping[bytes, bool | Callable[[list[bytes]], bool]]] = {
     b"XTRIM": _trims_at_once,
 }
 """By name: True, or the condition on the arguments. The fast path uses the same table."""
+
+ONE_VALUE: Final[Mapping[bytes, int]] = {
+    **dict.fromkeys((b"GET", b"GETDEL", b"LPOP", b"RPOP"), 2),
+    **dict.fromkeys((b"GETSET", b"HGET", b"LINDEX"), 3),
+}
+"""The commands that return at most one value, if they have so many arguments with their name."""
+
+
+def returns_one_value(args: list[bytes]) -> bool:
+    """Return whether an admitted command may begin a transaction of bounded commands."""
+    return ONE_VALUE.get(args[0]) == len(args)
 
 
 def is_bounded(args: list[bytes]) -> bool:

@@ -11,13 +11,16 @@ from tests.hot.parsing import FAST_COMMANDS, PREFIXES, Connection, command
 NAMES = (b"MULTI", b"EXEC", b"ERAFT.ONCE")
 MULTI, EXEC = command(b"MULTI"), command(b"EXEC")
 SET = command(b"SET", b"{a}1", b"x")
+GET = command(b"GET", b"{a}1")
 INCR = command(b"INCR", b"{a}2")
 
 
 @pytest.fixture
 def connection(twin: Any) -> Connection:
     found = Connection(twin.resp)
-    found.parser.table = twin.resp.CommandTable(FAST_COMMANDS, wrappers=NAMES)
+    found.parser.table = twin.resp.CommandTable(
+        FAST_COMMANDS, wrappers=NAMES, one_value={b"GET": 2}
+    )
     found.parser.admits_multi = True
     return found
 
@@ -32,6 +35,30 @@ def test_a_transaction(connection: Connection) -> None:
     assert connection.batched(2) == SET + command(b"_EXEC", b"{a}1", b"", SET + INCR) + SET
     calls = {name: count for name, (count, _, _) in connection.calls.items()}
     assert calls == {b"SET": 3, b"MULTI": 1, b"INCR": 1, b"EXEC": 1}
+
+
+@pytest.mark.parametrize(
+    ("tag", "commands", "name"),
+    [
+        (b"", GET + SET, b"_EXEC_VALUE"),
+        (b"", SET + GET, None),
+        (b"", GET + SET + GET, None),
+        (b"", GET, None),
+        (b"{db1}", GET + SET, b"_EXEC_VALUE"),
+        (b"{db1}", SET + GET, b"_EXEC"),
+        (b"{db1}", GET + SET + GET, b"_EXEC"),
+    ],
+)
+def test_only_its_first_command_may_return_a_value(twin, connection, tag, commands, name) -> None:
+    parser, relayed = connection.parser, [twin.resp.WriteBatch(b"", 10_000) for _ in range(2)]
+    parser.tag, parser.relayed = tag, tuple(relayed)
+    connection.batches[2].large_rows = set()
+    items = parser.feed_and_parse(MULTI + commands + EXEC, False)
+    if name is None:
+        assert items[0][1] == [b"MULTI"]
+    else:
+        logged = relayed[0].commands if tag else connection.batched(2)
+        assert logged.split()[2] == name
 
 
 def test_a_parser_that_admits_no_tokens_still_admits_transactions(connection: Connection) -> None:

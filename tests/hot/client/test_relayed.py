@@ -37,3 +37,41 @@ def test_the_values_are_limited(twin):
 
 def test_writes_without_values_are_passed_over_when_the_room_is_overdrawn(twin):
     assert scan(twin, CHEAP, -1)[:2] == (0, 1)
+
+
+SET, GET = command(b"SET", b"{db1}k", b"v"), command(b"GET", b"{db1}k")
+BOUNDED = command(b"_EXEC", b"{db1}k", b"", SET + SET)
+WITH_VALUE = command(b"_EXEC_VALUE", b"{db1}k", b"", GET + SET)
+OTHER_TRANSACTIONS = {
+    "foreign key": command(b"_EXEC", b"{db2}k", b"", SET),
+    "foreign command": command(b"_EXEC", b"{db1}k", b"", SET + STOPS["foreign"]),
+    "watched": command(b"_EXEC", b"{db1}k", command(b"1", b"{db1}k", b"1"), SET),
+    "unbounded": command(b"_EXEC", b"{db1}k", b"", GET + SET),
+    "nested": command(b"_EXEC", b"{db1}k", b"", BOUNDED),
+    "cut": BOUNDED[:-1],
+    "cut within": command(b"_EXEC", b"{db1}k", b"", SET[:-2]),
+    "large": command(b"_EXEC", b"{db1}k", b"", SET * limits.CACHED_ROW_BYTES),
+    "no value": command(b"_EXEC_VALUE", b"{db1}k", b"", SET + SET),
+    "empty": command(b"_EXEC_VALUE", b"{db1}k", b"", b""),
+    "two values": command(b"_EXEC_VALUE", b"{db1}k", b"", GET + GET + SET),
+    "large value": command(b"_EXEC_VALUE", b"{db1}k", b"", STOPS["large value"] + SET),
+}
+
+
+def scan_requests(twin, commands: bytes, max_values: int) -> tuple[int, int, int]:
+    batch = twin.resp.WriteBatch(PREFIXES[1], 1)
+    batch.large_rows = {twin.row_codec.data_key(PREFIXES[1], b"{db1}large")}
+    table = twin.resp.CommandTable(FAST_COMMANDS, one_value={b"GET": 2})
+    scanner = twin.relayed.Scanner(table, b"{db1}", commands)
+    return scanner.skip_requests(batch, max_values), scanner.count, scanner.offset
+
+
+@pytest.mark.parametrize("name", OTHER_TRANSACTIONS)
+def test_only_transactions_that_may_be_logged_are_passed_over(twin, name):
+    passed = BOUNDED + CHEAP + WITH_VALUE
+    assert scan_requests(twin, passed + OTHER_TRANSACTIONS[name], 9) == (2, 4, len(passed))
+
+
+@pytest.mark.parametrize(("max_values", "count"), [(-1, 0), (0, 0), (2, 2)])
+def test_the_values_of_transactions_are_limited(twin, max_values, count):
+    assert scan_requests(twin, 5 * WITH_VALUE, max_values)[:2] == (count, count)

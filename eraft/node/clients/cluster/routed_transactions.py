@@ -33,7 +33,7 @@ def execute(
     if transaction.needs_write_set:
         _submit_to_write_set(connection, transaction, watched, bucket, spec, args, since_s)
     else:
-        logged = transaction.request(watched)
+        logged = transaction.request(watched, connection.service.router.protocol)
         cheap = transaction.cheap and sum(map(len, logged)) <= limits.CHEAP_WRITE_BYTES
         key_commands.execute(connection, spec_of(logged), logged, connection.turn.now_s, cheap)
 

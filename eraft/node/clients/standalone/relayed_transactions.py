@@ -59,7 +59,8 @@ def execute(
         request = transaction.wrap(transactions.EXEC, tag, watched)
         send_to_write_set(connection, queue, request, transaction.scripts, since_s)
     else:
-        send(connection, queue, transaction.request(watched), since_s)
+        request = transaction.request(watched, connection.service.router.protocol)
+        send(connection, queue, request, since_s)
 
 
 def once(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
