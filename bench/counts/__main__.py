@@ -32,8 +32,8 @@ def _names(known: Collection[str], text: str) -> list[str]:
 
 
 def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
-    lines = ["loads:", *(f"  {name:9} {it.title}" for name, it in LOADS.items())]
-    lines += ["", "roles:", *(f"  {name:9} {it.title}" for name, it in ROLES.items())]
+    lines = ["loads:", *(f"  {name:14} {it.title}" for name, it in LOADS.items())]
+    lines += ["", "roles:", *(f"  {name:14} {it.title}" for name, it in ROLES.items())]
     parser = argparse.ArgumentParser(
         "python -m bench.counts",
         description=__doc__,

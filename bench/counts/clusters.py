@@ -81,7 +81,7 @@ class Cluster(LockStep):
             command = [*eraft, "serve", *_settings(ports[index])]
             if setup.tls:
                 ca, cert, key = certificates.files(certs, machine)
-                command += ["--tls-ca", ca, "--tls-cert", cert, "--tls-key", key]
+                command += ["--tls-ca", ca, "--tls-cert", cert, "--tls-key", key, "--tls-only"]
             commands[home] = self._wrap(index, command)
         self.start(commands)
         self._client_ports = [it["client-tls" if setup.tls else "client"] for it in ports]

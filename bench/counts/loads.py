@@ -55,6 +55,10 @@ def _list(title: str, clients: int, *, tls: bool = False) -> Load:
     return Load(title, clients, ("BRPOP queue 0",), 40, "LPUSH queue VALUE", setup=Setup(tls=tls))
 
 
+def _multi(title: str, mode: str) -> Load:
+    return Load(title, 16, ("MULTI, GET k#, SET k# VALUE, EXEC",), 80, setup=Setup(mode))
+
+
 LOADS = {
     "list": _list("LPUSH, BRPOP; 32 + 32 clients", 32),
     "list-1": _list("LPUSH, BRPOP; 1 + 1 clients", 1),
@@ -74,6 +78,7 @@ LOADS = {
         scripts=(LIMITER,),
     ),
     "set-1": Load("SET; 1 client", 1, ("SET k VALUE",), step_us=50),
+    "get-1": Load("GET; 1 client", 1, ("GET k",), step_us=50, before=(f"SET k {VALUE}",)),
     "scripts": Load(
         "two scripts like BullMQ's; 32 clients",
         32,
@@ -93,8 +98,20 @@ LOADS = {
         ),
         step_us=60,
     ),
-    "multi": Load(
-        "MULTI, GET, SET, EXEC; 16 clients", 16, ("MULTI, GET k#, SET k# VALUE, EXEC",), step_us=80
+    "multi": _multi("MULTI, GET, SET, EXEC; 16 clients", STANDALONE),
+    "multi-cluster": _multi("the same in cluster mode", CLUSTER),
+    "watch": Load(
+        "WATCH of a key that exists, and a transaction; 16 clients",
+        16,
+        ("WATCH k#", "MULTI, SET k# VALUE, EXEC"),
+        step_us=150,
+        before=tuple(f"SET k{number} {VALUE}" for number in range(16)),
+    ),
+    "window": Load(
+        "a sliding-window limiter whose range is empty; 16 clients",
+        16,
+        ("MULTI, ZREMRANGEBYSCORE w# -inf 1, ZADD w# RANDOM m, ZCARD w#, EXPIRE w# 600, EXEC",),
+        step_us=150,
     ),
     "mixed": Load(
         "GET or SET, half each, in cluster mode; 64 clients",
