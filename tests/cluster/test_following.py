@@ -302,12 +302,17 @@ def test_an_option_that_eraft_lacks_costs_a_file_its_keys_and_a_follower_nothing
                 pipeline.execute_command("ZUNIONSTORE", name, 1, "z", "AGGREGATE", "COUNT")
                 pipeline.rpush("queue", name)
             pipeline.zunionstore("derived", ["z", "two"]).execute()
-        assert moving.cut_over(redis)[0] == 0
+            # A follower that is killed before it has repaired a failed batch has to begin again.
+            # The first mark may share that batch, but the second comes behind the repair.
+            moving.wait_for_writes(redis)
+            moving.wait_for_writes(redis)
+        status, output = moving.cut_over(redis)
+        assert status == 0, output
         assert migration.contents(moving.front, 0) == migration.contents(redis, 0)
     call(moving.front, "FLUSHALL")
     assert moving.run(home)[0] == 1
     assert moving.left_out() == ['0 "derived"', '0 "one"', '0 "two"']
-    assert sorted(call(moving.front, "KEYS", "*")) == [b"queue", b"z"]
+    assert sorted(call(moving.front, "KEYS", "*")) == [b"mark", b"queue", b"z"]
 
 
 @pytest.mark.parametrize(
