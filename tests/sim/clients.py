@@ -335,7 +335,9 @@ class SimulatedClient:
             operation.lapses = (earliest, latest + moment - operation.called)
         self.executed += 1
         operation.result = result_of(operation, key, reply)
-        if operation.value:
+        # A conditional write that has had no effect need not be in the log.
+        is_declined = operation.name in ("SETNX", "SETXX") and operation.result == 0
+        if operation.value and not is_declined:
             self.world.checks.commits.acknowledged(operation.value, f"client {self.number}")
         return 0
 
