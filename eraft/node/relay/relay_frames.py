@@ -190,8 +190,11 @@ def read_command(data: bytes, offset: int) -> tuple[list[bytes], int]:
 
 
 def first_commands(commands: bytes, max_bytes: int, max_count: int | None) -> bytes:
-    """Return as many commands of a batch as these limits allow, but at least one."""
-    if len(commands) <= max_bytes and max_count is None:
+    """Return as many commands of a batch as these limits allow, but at least one.
+
+    A batch that is repeated after a timeout has none.
+    """
+    if not commands or (len(commands) <= max_bytes and max_count is None):
         return commands
     end = read_command(commands, 0)[1]
     count = 1

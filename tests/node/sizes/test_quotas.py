@@ -3,10 +3,20 @@
 import pytest
 
 from eraft import limits
+from eraft._impl import frames
 from tests.jobs.payloads import celery
 from tests.node.clients.steering import transfer
 from tests.node.monitoring.site import SAMPLE
-from tests.node.relay.fronts import OK, gid_of, move, shard_of
+from tests.node.relay.fronts import (
+    OK,
+    answer,
+    gid_of,
+    intercept,
+    leader_of,
+    move,
+    release,
+    shard_of,
+)
 from tests.node.sizes.cache_site import OOM, SIZE, VALUE, CacheSite
 from tests.sim.conversation import encoded
 
@@ -232,3 +242,15 @@ def test_short_disks_do_not_stop_a_live_import_into_a_cache(monkeypatch):
     site.do("SET __eraft_replay__ 1")
     site.measure(-1)
     assert site.ask("SET k v") == OK
+
+
+def test_a_full_database_takes_the_empty_repeat_of_a_batch_that_has_timed_out(site):
+    site.fill(PUSH)
+    world = site.world
+    front = world.others(leader_of(world, 1))[0]
+    client = world.connect(front)
+    answer(world, client, "SELECT 1", "DEL none")
+    intercept(world, front, frames.RELAY)
+    assert answer(world, client, "DEL none").startswith(b"-TIMEOUT")
+    release(world, front)
+    assert answer(world, client, "DEL jobs") == b":1\r\n"
