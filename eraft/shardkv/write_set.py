@@ -23,7 +23,6 @@ class WriteSet(Data):
     """The keys as commands of the next entry see and change them."""
 
     __slots__ = (
-        "_notifications",
         "_served",
         "_served_bytes",
         "absences",
@@ -58,7 +57,6 @@ class WriteSet(Data):
         """The latest expiry time of a key that a command has found expired."""
         self.absences: dict[bytes, int] = {}
         """Those that `note_absences` has noted for the present request."""
-        self._notifications = 0
         self._served: set[Ticket] = set()
         self._served_bytes = 0
 
@@ -66,11 +64,6 @@ class WriteSet(Data):
     def size_bytes(self) -> int:
         """The approximate size of the changed rows."""
         return self.rows.size_hint + self.fast.size_bytes
-
-    @property
-    def changes(self) -> int:
-        """A number that grows with each write that has an effect. Only a flush can lower it."""
-        return len(self.rows.rows) + self.rows.replaced + self.fast.replaced + self._notifications
 
     @property
     def copy_limit_bytes(self) -> int:
@@ -109,7 +102,7 @@ class WriteSet(Data):
     def notify(self, name: bytes, row_key: bytes) -> None:
         """Count a notification. A SET whose time has passed has some, even if it changes no row."""
         super().notify(name, row_key)
-        self._notifications += 1
+        self.fast.notifications += 1
 
     def clear(self, bucket: int) -> None:
         super().clear(bucket)

@@ -120,7 +120,7 @@ def changes_a_write_set(group: Group, args: list[bytes]) -> bool:
     data = new_write_set(group.rows, group.index + 1, group.wall_ms)
     calls = ScriptCalls(data, hashing.bucket_of(KEYS[0]), lambda _: 1)
     AdmittedCalls(None, calls)(args)
-    return data.changes > 0
+    return data.fast.count_changes() > 0
 
 
 @pytest.mark.ci

@@ -10,7 +10,8 @@ from eraft._core.kv.row_codec cimport Bulk
 
 cdef class FastCalls:
     cdef public Py_ssize_t left_bytes
-    cdef readonly Py_ssize_t size_bytes, replaced
+    cdef readonly Py_ssize_t size_bytes
+    cdef public Py_ssize_t notifications
     cdef Key _key
     cdef KeyIndex _index
     cdef dict _changed
@@ -19,6 +20,7 @@ cdef class FastCalls:
     cdef WriteBatch _encoded, _logged
     cdef Measure _measure
 
+    cpdef Py_ssize_t count_changes(self) except -1
     cdef bint _encode(self, const Bulk *words, int count) except -1
     cdef object _execute(
         self, CommandTable table, const Bulk *words, int count, int bucket, bytes tag,

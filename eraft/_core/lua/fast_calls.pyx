@@ -53,6 +53,10 @@ cdef class FastCalls:
         self._encoded, self._logged = WriteBatch(b"", _max_bytes), WriteBatch(b"", _max_bytes)
         self._measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
 
+    cpdef Py_ssize_t count_changes(self) except -1:
+        cdef Py_ssize_t replaced = self._key._rows.replaced + self._key._replaced
+        return len(self._changed) + replaced + self.notifications
+
     cdef bint _encode(self, const Bulk *words, int count) except -1:
         """Encode the command into `_encoded`, and measure it; return False if it is too large."""
         cdef Measure measure = self._measure
@@ -134,7 +138,6 @@ cdef class FastCalls:
         self.left_bytes -= logged.size_bytes + key.work_bytes
         key.work_bytes = 0
         self.size_bytes = key._size_bytes
-        self.replaced = key._replaced
         if existing:
             writes.add([name, *reversed(existing)])
         elif is_write and existing is None:

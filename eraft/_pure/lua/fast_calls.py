@@ -6,13 +6,22 @@ import.
 """
 
 from abc import abstractmethod
-from typing import Any
+from typing import Any, Protocol
 
 from eraft._pure.client.fast_commands import CommandTable
 from eraft._pure.client.write_batch import WriteBatch
 from eraft._pure.kv.apply import Rows
 
 __all__ = ["CallsBase", "FastCalls"]
+
+
+class ChangedRows(Rows, Protocol):
+    """The rows of a write set."""
+
+    rows: dict[bytes, bytes | None]
+    """The rows that were set or deleted."""
+    replaced: int
+    """How many changes have replaced one of these."""
 
 
 class FastCalls:
@@ -26,14 +35,22 @@ class FastCalls:
         clock_ms: The time of that entry.
     """
 
-    def __init__(self, write_set: Rows, rows: Rows, index: int, clock_ms: int) -> None:
+    def __init__(self, write_set: ChangedRows, rows: Rows, index: int, clock_ms: int) -> None:
         self.left_bytes = 0
         """The work that the fast path may still do. After that, commands take the slow path, which
         checks the script's limits."""
         self.size_bytes = 0
         """The size of the rows that were changed here; the write set does not count them."""
-        self.replaced = 0
-        """How many changes here have replaced a changed row; it does not count these either."""
+        self.notifications = 0
+        """How many keyspace notifications the declared functions have made on the write set."""
+        self._write_set = write_set
+
+    def count_changes(self) -> int:
+        """Return a number that grows with each write that has an effect, on either path.
+
+        Only the flush of a bucket can lower it.
+        """
+        return len(self._write_set.rows) + self._write_set.replaced + self.notifications
 
 
 class CallsBase:

@@ -1,5 +1,6 @@
 cimport cython
 
+from eraft._core.lua.fast_calls cimport FastCalls
 from eraft.node.execution.invocation cimport Invocation
 from eraft.node.routing.router cimport Router
 from eraft.node.shards.script_calls cimport ScriptCalls
@@ -30,6 +31,8 @@ cdef class WriteSetRequest:
     cpdef run(self, ScriptCalls calls)
 
     cdef _run(self, ScriptCalls calls)
+
+    @cython.locals(fast=FastCalls, changes=Py_ssize_t, has_effect=bint)
     cpdef Outcome execute(self, ShardReplica shard, QueuedRequest script, ScriptCalls calls, data)
     cdef list _pop(self, ScriptCalls calls, reply)
     cdef Outcome _with_ticket(self, shard, ScriptCalls calls, list pop, reply)

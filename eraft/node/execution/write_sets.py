@@ -101,6 +101,7 @@ class WriteSetRequest:
             Aborted: it has met a limit, but `script` may run it again with more room.
         """
         once = self.once
+        fast = data.fast
         if self._is_timed:
             script.timed = self
         if once is not None:
@@ -111,11 +112,11 @@ class WriteSetRequest:
                 return Outcome(script.encode(idempotency.answer(known, once.digest), None))
             data.tokens.add(once.name)
         try:
-            changes = data.changes
+            changes = fast.count_changes()
             reply = self.run(calls)
             # The writes are kept or dropped together. A removal that has found nothing still tells
             # a full disk that the other writes are a worker's.
-            has_effect = calls.has_events or data.changes != changes
+            has_effect = calls.has_events or fast.count_changes() != changes
             writes = calls.writes.commands if has_effect else b""
             if calls.origin and writes:
                 writes = transactions.with_origin(writes, calls.origin)
