@@ -6,6 +6,7 @@ ERAFT_CACHE_MIB gives Django's cache another size, such as 2048.
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -68,8 +69,12 @@ def measured(url: str, application: Application, measure: Measure) -> Iterator[l
 
     def repeat() -> None:
         with Redis.from_url(url) as client:
-            while not ended.wait(0.2):
+            took_s = 0.0
+            # Measuring a large cache takes seconds, and holds back its writers meanwhile.
+            while not ended.wait(max(0.2, 10 * took_s)):
+                began_s = time.monotonic()
                 sizes_bytes.append(measure(client, application))
+                took_s = time.monotonic() - began_s
 
     with ThreadPoolExecutor(1) as pool:
         measuring = pool.submit(repeat)
