@@ -14,11 +14,19 @@ VALUES = [b"", b"0", b"7", b"-12", b"007", b"word", b"9" * 18, b"9" * 19, b"-" +
 LONG = [b"x" * limits.KIB, b"x" * limits.CACHED_ROW_BYTES]
 TIMES = [b"1", b"2", b"40", b"1000", b"9999999999", b"10000000000", b"0", b"-1", b"01", b"x"]
 STRANGE_OPTIONS = [b"PERSIST", b"KEEPTTL", b"EX", b"NY", b""]
+_NOT_DRAWN = (
+    b"_BATCH",
+    b"_EXEC_VALUE",
+    b"_EXPIRE",
+    b"_ROW",
+    b"_PUBLISH",
+    b"_SPUBLISH",
+    b"_TICKETS",
+)
 COMPILED = [
     name
     for name in handler_table.NAMES
-    if name not in (b"_BATCH", b"_EXPIRE", b"_ROW", b"_PUBLISH", b"_SPUBLISH", b"_TICKETS")
-    and not (name in ALL_COMMANDS and ALL_COMMANDS[name].on_collections)
+    if name not in _NOT_DRAWN and not (name in ALL_COMMANDS and ALL_COMMANDS[name].on_collections)
 ]
 """The commands on strings with a compiled handler. `_EXPIRE` comes from the state machine."""
 PUT = Syntax("_PUT key unix-time-milliseconds value", {})

@@ -109,9 +109,9 @@ def after_change(spec: CommandSpec, on_write_sets: bool = False) -> AbstractCont
     """
 
     def bug(data: Data) -> int:
+        data.put(row_codec.data_key(data.prefix, data.tag + b"{k}torn"), b"torn")
         if isinstance(data, WriteSet) and not on_write_sets:
             return 0
-        data.put(row_codec.data_key(data.prefix, data.tag + b"{k}torn"), b"torn")
         raise Planted(spec.name)
 
     return _planted(spec, bug)

@@ -290,7 +290,7 @@ def test_before_the_upgrade_a_front_asks_for_nothing_new(small_pieces, monkeypat
     cluster.world.until(lambda: bool(sent))
     requests = [relay_frames.decode_request(body) for _, body in sent]
     assert {attempt[0] for attempt, *_ in requests} == {relay_frames.LONG_READS}
-    assert not any(b"_PIECES" in commands for _, _, commands, _ in requests)
+    assert not any(b"_PIECES" in commands for _, _, commands, *_ in requests)
 
 
 # Waiting for others
