@@ -129,7 +129,8 @@ def test_a_declaration_shrinks_a_database_and_its_end_stops_the_eviction(monkeyp
 def test_a_leader_with_outdated_settings_evicts_nothing(site):
     site.world.nodes[leader_of(site.world, 1)].authenticator._is_behind = lambda: True
     site.tick(SAMPLE)
-    assert b"evictions lag behind" in site.fill()
+    why = b"finds too few keys to evict" if site.policy == SPARING else b"evictions lag behind"
+    assert why in site.fill()
     assert site.do("DBSIZE") == b":%d\r\n" % site.written
 
 
