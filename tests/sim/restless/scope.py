@@ -22,16 +22,21 @@ PATTERNS = (
 )
 FILES = {path for it in PATTERNS for path in NODE_TESTS.glob(it)}
 MECHANISMS = {
-    # They count entries, calls or reads of the disk.
+    # They count entries, calls, rounds, write sets or reads of the disk.
     "test_prefetch.py",
     "test_script_loop.py",
     "test_small_keys.py",
+    "test_witnessed_reads.py",
     "test_a_front_leaves_the_histograms_of_metrics_to_the_leader",
     "test_a_mixed_pipeline_takes_one_entry",
     "test_a_note_and_its_receipt_are_one_entry",
     "test_a_receipt_shares_its_entry_with_the_next_pop",
     "test_a_script_that_only_reads_is_not_logged",
+    "test_any_other_value_needs_one",
     "test_it_skips_dispatch_and_counts_its_receivers",
+    "test_one_value_at_the_beginning_needs_no_write_set",
+    "test_so_does_an_unfinished_upgrade",
+    "test_writes_that_find_nothing_are_not_logged",
     # They need commands to arrive in the same turn, or to be unfinished.
     "test_carryover.py",
     "test_lingering.py",
