@@ -10,7 +10,7 @@ SANITIZED := build/sanitized
 SOURCES := $(shell find eraft -name '*.pyx' -o -name '*.pxd' -o -name '*.h')
 SOURCES += $(wildcard $(SOURCES:.pxd=.py)) setup.py
 
-.PHONY: help build demo check test test-ci test-system test-timed test-clients test-containers release-check generate sim swarm soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-counts bench-redis bench-peers bench-memory bench-move bench-scale lint format docs dist clean
+.PHONY: help build demo check test test-ci test-system test-timed test-clients test-containers release-check generate sim swarm soak mutations spec chaos sanitized sanitize fuzz coverage profile bench bench-counts bench-traffic bench-redis bench-peers bench-memory bench-move bench-scale lint format docs dist clean
 
 help:
 	@echo "make build        make .venv with eraft, its compiled modules and the development tools"
@@ -35,6 +35,7 @@ help:
 	@echo "make profile      show where the processor time of a command goes, by node and part"
 	@echo "make bench        compare compiled and pure Python, per hot path"
 	@echo "make bench-counts count a node's instructions for an operation; needs valgrind (ARGS='--loads list --top 20')"
+	@echo "make bench-traffic record the traffic of the job libraries again, which bench-counts replays"
 	@echo "make bench-redis  compare eraft with Redis; long (ARGS='--only mixed --short' takes 10 minutes)"
 	@echo "make bench-peers  compare eraft with etcd, Valkey, Kvrocks and others that are installed"
 	@echo "make bench-memory measure CPU and memory of idle nodes, and memory over 10 minutes of load"
@@ -171,6 +172,9 @@ bench: build
 
 bench-counts: build
 	$(PY) -m bench.counts $(ARGS)
+
+bench-traffic: build
+	$(PY) -m bench.counts.traffic $(ARGS)
 
 bench-redis: build
 	$(PY) -m bench.redis $(ARGS)

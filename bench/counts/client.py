@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 from bench.clients import HOST
+from bench.counts import replies
 from bench.counts.lock_step import LockStep
 from eraft.tools.cluster_client import admin
 
@@ -35,34 +36,30 @@ class Client:
     def send(self, data: bytes) -> None:
         self._socket.sendall(data)
 
-    def call(self, *command: str | int) -> Any:
+    def call(self, *command: str | bytes | int) -> Any:
         self.send(admin.encode(*command))
         return self.read()
 
     def read(self) -> Any:
         """Return the next reply; Refused if it is an error, or has one."""
-        while b"\r\n" not in self._received:
-            self._receive()
-        line = self._take(self._received.index(b"\r\n"))
-        match line[:1], line[1:]:
-            case b"-", text:
-                raise admin.Refused(text.decode())
-            case b"$" | b"*", b"-1":
-                return None
-            case b"$", size:
-                return self._take(int(size))
-            case b"*", count:
-                return [self.read() for _ in range(int(count))]
-        return line[1:]
+        reply = self.read_any()
+        if error := replies.find_error(reply):
+            raise error
+        return reply
+
+    def read_any(self) -> Any:
+        """Return the next reply, even if it is an error."""
+        while True:
+            try:
+                reply, end = replies.parse(self._received)
+            except replies.Incomplete:
+                self._receive()
+            else:
+                self._received = self._received[end:]
+                return reply
 
     def close(self) -> None:
         self._socket.close()
-
-    def _take(self, size: int) -> bytes:
-        while len(self._received) < size + 2:
-            self._receive()
-        taken, self._received = self._received[:size], self._received[size + 2 :]
-        return taken
 
     def _receive(self) -> None:
         data = self._complete(lambda: self._socket.recv(READ_BYTES))

@@ -7,7 +7,6 @@ is drawn. `#` stands for the number of the client, and `Clients` replaces words 
 from __future__ import annotations
 
 import hashlib
-import json
 from collections.abc import Callable
 from dataclasses import dataclass
 from random import Random
@@ -15,6 +14,8 @@ from typing import Any, NamedTuple
 
 from bench.counts.client import Client
 from bench.counts.lock_step import LockStep
+from bench.counts.traffic.recorder import LIBRARIES
+from bench.counts.traffic.replay import COPIES, Replay
 from eraft.databases import CLUSTER, STANDALONE
 from eraft.tools.bench.jobs import JOBS
 from eraft.tools.cluster_client import admin
@@ -50,6 +51,20 @@ class Load:
     scripts: tuple[str, ...] = ()
     setup: Setup = Setup()  # noqa: RUF009
 
+    def clients_for(self, lock_step: LockStep, connect: Callable[[], Client]) -> Clients:
+        return Clients(self, lock_step, connect)
+
+
+class RecordedLoad(NamedTuple):
+    """The traffic of a stock library. One operation is a job."""
+
+    library: str
+    title: str
+    setup: Setup = Setup()
+
+    def clients_for(self, lock_step: LockStep, connect: Callable[[], Client]) -> Replay:
+        return Replay(self.library, lock_step, connect)
+
 
 def _list(title: str, clients: int, *, tls: bool = False) -> Load:
     return Load(title, clients, ("BRPOP queue 0",), 40, "LPUSH queue VALUE", setup=Setup(tls=tls))
@@ -59,7 +74,7 @@ def _multi(title: str, mode: str) -> Load:
     return Load(title, 16, ("MULTI, GET k#, SET k# VALUE, EXEC",), 80, setup=Setup(mode))
 
 
-LOADS = {
+LOADS: dict[str, Load | RecordedLoad] = {
     "list": _list("LPUSH, BRPOP; 32 + 32 clients", 32),
     "list-1": _list("LPUSH, BRPOP; 1 + 1 clients", 1),
     "stream": Load(
@@ -86,18 +101,6 @@ LOADS = {
         step_us=150,
         scripts=JOBS["scripts"].scripts,
     ),
-    "celery": Load(
-        "Celery's commands for a job and its result; 16 clients",
-        16,
-        (
-            "LPUSH celery MESSAGE",
-            "BRPOP celery celery3 celery6 celery9 1",
-            "MULTI, ZADD unacked_index 1 TAG, HSET unacked TAG NOTE, EXEC",
-            "MULTI, SETEX result# 86400 VALUE, PUBLISH result# VALUE, EXEC",
-            "MULTI, ZREM unacked_index TAG, HDEL unacked TAG, EXEC",
-        ),
-        step_us=60,
-    ),
     "multi": _multi("MULTI, GET, SET, EXEC; 16 clients", STANDALONE),
     "multi-cluster": _multi("the same in cluster mode", CLUSTER),
     "watch": Load(
@@ -122,18 +125,11 @@ LOADS = {
         setup=Setup(CLUSTER),
     ),
     "tls": _list("the list, with TLS to clients and between nodes", 32, tls=True),
+    **{
+        name: RecordedLoad(name, f"recorded: {library.title}; {COPIES} copies")
+        for name, library in LIBRARIES.items()
+    },
 }
-
-
-def _tag(number: int) -> str:
-    return f"{number:036}"
-
-
-def _message(number: int) -> str:
-    """Return a message of Celery's usual size, with the tag by which a node finds its note."""
-    headers = {f"header_{index}": None for index in range(36)}
-    properties = {"delivery_tag": _tag(number)}
-    return json.dumps({"body": VALUE, "headers": headers, "properties": properties})
 
 
 class Clients:
@@ -152,9 +148,6 @@ class Clients:
             "KEY": lambda _: f"key:{self._chance.randrange(KEYS)}",
             "RANDOM": lambda _: self._chance.randrange(10**8, 10**9),
             "ID": lambda number: self._replies[number][0][1][0][0],
-            "TAG": _tag,
-            "MESSAGE": _message,
-            "NOTE": lambda number: f'[{_message(number)}, "", "celery"]',
         }
 
     def prepare(self) -> None:

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from bench.counts.charging import Account
 from bench.counts.clusters import TICK_NS, Cluster
-from bench.counts.loads import LOADS, Clients, Setup
+from bench.counts.loads import LOADS, Setup
 from bench.counts.meters import Meter
 from bench.programs import BUILD, say
 from eraft.databases import STANDALONE
@@ -109,7 +109,7 @@ class Run:
     def _count_load(self, cluster: Cluster, load: str, clients_at: int, roles: list[str]) -> Counts:
         servers = {Case(load, it): cluster.servers[ROLES[it].counted] for it in roles}
         connect = partial(cluster.connect, clients_at)
-        with closing(Clients(LOADS[load], cluster, connect)) as clients:
+        with closing(LOADS[load].clients_for(cluster, connect)) as clients:
             clients.prepare()
             for _ in range(QUIET_PERIODS):
                 cluster.pass_periodic_work()

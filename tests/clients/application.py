@@ -6,6 +6,7 @@ and prints the list of results. All processes have these environment variables:
     NODES    host:port,...
     MASTER   the name to ask these nodes for as sentinels; if empty, the first node is the Redis
     JOURNAL  a file to which each run of a job appends its number
+    QUEUE    the name of the queue, for the applications whose traffic is recorded
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ import signal
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -76,6 +77,11 @@ _OTHERS = {
     "symfony": lambda: tagged_cache("symfony", "Symfony/Component/Cache"),
     "laravel": lambda: tagged_cache("laravel", "Illuminate"),
     "limits": lambda: python("limits_app"),
+    "connections": lambda: python("connections_app"),
+    "bullmq without events": lambda: Programs([*build_node("node_applications"), "bullmq-alone"]),
+    "sidekiq 8": lambda: Programs(
+        ["ruby", "sidekiq_8_app.rb"], ["sidekiq", "--require", "./sidekiq_8_app.rb"]
+    ),
 }
 
 
@@ -94,7 +100,14 @@ def end_group(process: subprocess.Popen[bytes]) -> None:
 class Application(ExitStack):
     """A context in which an application runs."""
 
-    def __init__(self, name: str, directory: Path, nodes: Sequence[str], master: str = "") -> None:
+    def __init__(
+        self,
+        name: str,
+        directory: Path,
+        nodes: Sequence[str],
+        master: str = "",
+        variables: Mapping[str, str] | None = None,
+    ) -> None:
         super().__init__()
         self.done = 0
         """The jobs below this number have returned their results."""
@@ -104,6 +117,7 @@ class Application(ExitStack):
             "NODES": ",".join(nodes),
             "MASTER": master,
             "JOURNAL": str(self._journal),
+            **(variables or {}),
         }
 
     def __enter__(self) -> Self:

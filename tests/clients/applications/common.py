@@ -6,6 +6,7 @@ NODES = [
     (host, int(port)) for host, port in (it.split(":") for it in os.environ["NODES"].split(","))
 ]
 MASTER = os.environ["MASTER"]
+QUEUE = os.environ.get("QUEUE")
 URL = "redis://{}:{}/0".format(*NODES[0])
 
 

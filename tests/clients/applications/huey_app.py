@@ -1,14 +1,15 @@
 """huey."""
 
-from common import MASTER, NODES, URL, work
+from common import MASTER, NODES, QUEUE, URL, work
 from huey import RedisHuey
 from redis import Sentinel
 
+name = QUEUE or "huey"
 if MASTER:
     master = Sentinel(NODES).master_for(MASTER)
-    huey = RedisHuey(connection_pool=master.connection_pool)
+    huey = RedisHuey(name, connection_pool=master.connection_pool)
 else:
-    huey = RedisHuey(url=URL)
+    huey = RedisHuey(name, url=URL)
 square = huey.task()(work)
 
 

@@ -1,6 +1,6 @@
 """RQ. This module is also the settings file of `rq worker`."""
 
-from common import MASTER, NODES, URL, work
+from common import MASTER, NODES, QUEUE, URL, work
 from rq import Queue
 from rq.cli.helpers import get_redis_from_config
 
@@ -8,7 +8,8 @@ if MASTER:
     SENTINEL = {"INSTANCES": NODES, "MASTER_NAME": MASTER}
 else:
     REDIS_URL = URL
-queue = Queue(connection=get_redis_from_config(globals()))
+QUEUES = [QUEUE or "default"]
+queue = Queue(QUEUES[0], connection=get_redis_from_config(globals()))
 
 
 def run(numbers: list[int]) -> list[int]:

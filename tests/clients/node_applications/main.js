@@ -1,9 +1,10 @@
 // BullMQ and socket.io with their default settings, as ../application.py runs them.
 //
-// Usage: node main.js bullmq | socket.io
+// Usage: node main.js bullmq | bullmq-alone | socket.io
 "use strict";
 
 const assert = require("node:assert/strict");
+const { randomUUID } = require("node:crypto");
 const { once } = require("node:events");
 const { appendFileSync } = require("node:fs");
 const { createServer } = require("node:http");
@@ -38,6 +39,21 @@ const APPLICATIONS = {
     const worker = new Worker("jobs", async (job) => work(job.data.number), options);
     for (const it of [queue, events, worker]) it.on("error", (error) => console.error("error:", error));
     return async (number) => (await queue.add("square", { number })).waitUntilFinished(events);
+  },
+
+  // The worker tells the result, so the server gets no requests for events.
+  async "bullmq-alone"() {
+    const { Queue, Worker } = require("bullmq");
+    const options = { connection: connection() };
+    const queue = new Queue(process.env.QUEUE, options);
+    const worker = new Worker(process.env.QUEUE, async (job) => work(job.data.number), options);
+    return async (number) => {
+      const completed = once(worker, "completed");
+      // A replay can replace such an id, but not one that the server has counted.
+      await queue.add("square", { number }, { jobId: randomUUID() });
+      const [, result] = await completed;
+      return result;
+    };
   },
 
   // A job is a broadcast, which the browser at each server has to get once.

@@ -1,0 +1,50 @@
+"""Record the traffic of stock libraries again, for `make bench-counts`. Needs redis-server."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Sequence
+
+from bench.clients import LoadFailed
+from bench.counts.traffic.recorder import LIBRARIES, record
+from bench.counts.traffic.recording import path_of
+from bench.programs import say
+from eraft.cli.main import INTERRUPTED
+from eraft.errors import ConfigError, EraftError
+from eraft.tools.failures import interruptible
+
+
+def _parse(arguments: Sequence[str] | None) -> list[str]:
+    parser = argparse.ArgumentParser("python -m bench.counts.traffic", description=__doc__)
+    known = ", ".join(LIBRARIES)
+    parser.add_argument("libraries", nargs="*", help=f"any of {known} (default: all)")
+    names = parser.parse_args(arguments).libraries
+    if unknown := [it for it in names if it not in LIBRARIES]:
+        parser.error(f"there is no {unknown[0]!r}, only {known}")
+    return names or list(LIBRARIES)
+
+
+def _record_all(names: list[str]) -> None:
+    for name in names:
+        recording = record(name)
+        recording.write(path_of(name))
+        commands = sum(len(step.commands) for step in recording.job)
+        print(f"{name}: a job has {commands} commands in {len(recording.job)} steps", flush=True)
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    try:
+        with interruptible():
+            _record_all(_parse(arguments))
+    except (EraftError, LoadFailed, OSError) as error:
+        say(f"bench: {error}")
+        return 2 if isinstance(error, ConfigError) else 1
+    except KeyboardInterrupt:
+        say("bench: interrupted")
+        return INTERRUPTED
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
