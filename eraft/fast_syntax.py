@@ -62,8 +62,9 @@ class FastSyntax(NamedTuple):
     """A client's command that needs no more checks than these; the parser admits it by itself.
 
     The kinds of arguments are `k` for a key, `v` for any bytes, `i` for an integer of at most 18
-    digits, `t` for a positive number of at most 15, `o` for an offset of at most 9, and `b` for a
-    bit. In a table, the first argument is a key.
+    digits, `t` for a positive number of at most 15, `o` for an offset of at most 9, `b` for a bit,
+    and `f` for a decimal fraction of at most 32 characters, without an exponent. In a table,
+    the first argument is a key.
     """
 
     name: bytes

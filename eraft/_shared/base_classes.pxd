@@ -30,7 +30,10 @@ cdef class SessionBase:
     cdef public double active_s
     cdef public int protocol
     cdef public object account, blocked, database, last_command, reply_mode, socket, tracker
-    cdef public bint has_popped, input_ended
+    cdef public object id, port, subscriptions, transaction, watched
+    cdef public Py_ssize_t barriers
+    cdef public bint has_popped, input_ended, finishes_exec, is_stale, sends_tokens
+    cdef public bint standalone, stored, watch_failed
 
 
 cdef class MemoryBase:

@@ -65,8 +65,10 @@ class SessionBase:
 
     # The dataclass makes no slots of its own for these, which would hide the C fields.
     __slots__ = (
-        *("account", "active_s", "blocked", "database", "has_popped", "input_ended"),
-        *("last_command", "protocol", "reply_mode", "socket", "tracker"),
+        *("account", "active_s", "barriers", "blocked", "database", "finishes_exec", "has_popped"),
+        *("id", "input_ended", "is_stale", "last_command", "port", "protocol", "reply_mode"),
+        *("sends_tokens", "socket", "standalone", "stored", "subscriptions", "tracker"),
+        *("transaction", "watch_failed", "watched"),
     )
 
     def __init__(self, now_s: float) -> None:
@@ -75,6 +77,7 @@ class SessionBase:
         self.protocol = 2
         """The version of RESP that the client speaks."""
         self.account: Any
+        self.watched: Any
 
     @property
     def user(self) -> bytes:

@@ -64,6 +64,7 @@ class Entry:
     __slots__ = (
         *("begun", "cached_bytes", "index", "is_serving", "left_bytes", "offset", "payload"),
         *("name", "room_bytes", "served", "steps", "tag", "tickets", "too_large", "weighed"),
+        "epoch_of",
     )
 
     def __init__(self, index: int, payload: bytes, served: bytearray, offset: int) -> None:
@@ -95,12 +96,15 @@ class Entry:
         """Whether `steps` are the latter, and so end without a reply."""
         self.tickets: ticket_index.TicketIndex | None = None
         """The tickets that are served after each command; None within a transaction."""
+        self.epoch_of: Callable[[int], int] | None = None
+        """`Ownership.epoch_of`, with which compiled code validates watched keys."""
 
     def enter(self, commands: bytes) -> tuple[Entry, list[Any] | None]:
         """Return the rest of the commands in an argument, and the replies to those before."""
         (offset, replies, begun), self.begun = self.begun or (0, None, None), None
         inner = Entry(self.index, commands, self.served, offset)
         inner.begun = begun
+        inner.epoch_of = self.epoch_of
         return inner, replies
 
 
@@ -131,6 +135,7 @@ class EntryExecutor:
     def _new_entry(self, index: int, payload: bytes) -> Entry:
         entry = Entry(index, payload, self._open, apply.COMMANDS_OFFSET)
         entry.tickets, entry.weighed = self.tickets.index, WEIGHED
+        entry.epoch_of = self._ownership.epoch_of
         return entry
 
     def apply(

@@ -227,7 +227,8 @@ class ShardStateMachine(EntryExecutor):
         entry, bucket = self._entry, hashing.bucket_of(args[1])
         if rejected := self._reject_unowned(bucket, args):
             return rejected
-        if changed(self._data, args[2], self.ownership.epoch_of(bucket)):
+        # If compiled code has begun the transaction, its own writes would count as changes.
+        if entry.begun is None and changed(self._data, args[2], self.ownership.epoch_of(bucket)):
             return resp.NO_ARRAY
         inner, replies = entry.enter(args[3])
         inner.left_bytes, inner.too_large = entry.left_bytes, entry.too_large

@@ -15,6 +15,7 @@ from eraft.shardkv import entry_executor
 from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import ALL_COMMANDS
 from eraft.shardkv.notifications import Notifier
+from eraft.shardkv.types import longdouble
 from eraft.storage.replica_rows import RocksStore
 from tests.hot.parsing import command
 from tests.shardkv.group import Group
@@ -41,6 +42,14 @@ def text(rng: random.Random, names: int = 40) -> bytes:
     sizes = (limits.ITEM_BYTES - rng.randrange(20), limits.ITEM_NAME_BYTES - rng.randrange(14), 90)
     size = limits.CACHED_ROW_BYTES + 1 if rng.random() < 0.002 else rng.choice((*sizes, *[0] * 9))
     return (b"%d" % rng.randrange(-2, names)).ljust(size, b".")
+
+
+def fraction(rng: random.Random) -> bytes:
+    """Return a decimal number, often with runs of zeros or nines, at which rounding carries."""
+    digits = rng.choice(("0123456789", "0123456789", "0", "09", "05", "00000001"))
+    whole, decimals = ("".join(rng.choices(digits, k=rng.randint(0, it))) for it in (16, 21))
+    text = rng.choice(("", "-")) + (whole or "0") + (f".{decimals}" if decimals else "")
+    return text.encode()
 
 
 def _admitted(line: str, key: bytes, group: bytes) -> list[bytes]:
@@ -110,6 +119,8 @@ def draw(rng: random.Random, now_ms: int) -> list[bytes]:
         return [name, key, other, *ends, *rng.choices(TIMEOUTS, k=name != b"LMOVE")]
     if name == b"HINCRBY":
         return [name, key, text(rng, 3), rng.choice((b"1", b"-7", b"9" * 18, b"9" * 19))]
+    if name == b"HINCRBYFLOAT":
+        return [name, key, text(rng, 3), rng.choice((b"1e3", b"9" * 30, *[fraction(rng)] * 9))]
     arguments = spec.syntax.arguments[1:]
     arguments += arguments[len(arguments) - spec.syntax.repeated :] * (len(repeats) - 1)
     return [name, key, *(other if it.is_key else text(rng) for it in arguments)]
@@ -153,6 +164,18 @@ def test_handlers_make_the_same_replies_and_rows(
     rocks.close()
 
 
+def test_fractions_are_added_with_the_rounding_of_a_long_double(monkeypatch) -> None:
+    monkeypatch.setattr(apply, "apply_fast_path", compiled.apply_fast_path)
+    rng, group = random.Random(0), Group()
+    pairs = [(fraction(rng), fraction(rng)) for _ in range(4000)]
+    pairs += [(old, b"-" + old.lstrip(b"-")[:-1] + b"1") for old, _ in pairs[:1000]]
+    commands = []
+    for old, increment in pairs:
+        commands += [b"HSET", b"h", b"f", old], [b"HINCRBYFLOAT", b"h", b"f", increment]
+    for pair, reply in zip(pairs, group.entry(*commands)[1::2], strict=True):
+        assert reply == longdouble.to_text(longdouble.add(*map(longdouble.parse, pair))), pair
+
+
 def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(apply, "apply_fast_path", compiled.apply_fast_path)
     group = Group()
@@ -161,6 +184,7 @@ def test_ordinary_commands_need_no_declared_function(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(entry_executor, "_KEYED", {})
     lines = """
         HSET h f v | HMSET h g w | HINCRBY h n 2 | HGET h f | HMGET h f x | HEXISTS h f | HLEN h
+        HINCRBYFLOAT h n 0.25 | SMEMBERS none
         HGETALL h | EXPIRE h 100 | HDEL h f | SADD s a | SISMEMBER s a | SCARD s | SREM s a
         LPUSH {k}l a b | RPUSH {k}l c d | LLEN {k}l | LPOP {k}l | RPOP {k}l | RPOPLPUSH {k}l {k}m
         ZADD z 1.5 a | ZSCORE z a | ZCARD z | ZREM z a | XADD x MAXLEN ~ 10 * f v | DEL h

@@ -45,6 +45,29 @@ def test_the_same_version_in_another_epoch_counts_as_changed() -> None:
     assert executes(source, watched)
 
 
+def test_a_transaction_is_not_aborted_by_its_own_write_when_python_takes_it_over() -> None:
+    group = owner(1)
+    # Only Python makes the error of the second command.
+    commands = command(b"SET", b"k", b"x") + command(b"INCR", b"k") + command(b"SET", b"k", b"y")
+    [replies] = group.entry(transactions.command(b"_EXEC", b"k", commands, watch(group)))
+    assert [type(it) for it in replies] == [resp.Simple, resp.ReplyError, resp.Simple]
+
+
+@pytest.mark.parametrize("change", ["SET k 1", "DEL k", "PEXPIRE k 9000"])
+def test_a_change_in_the_same_entry_aborts_a_transaction(change: str) -> None:
+    group = owner(1)
+    transaction = transactions.command(b"_EXEC", b"k", command(b"SET", b"k", b"v"), watch(group))
+    assert group.entry(change.encode().split(), transaction)[1] is resp.NO_ARRAY
+
+
+def test_a_key_that_has_expired_counts_as_changed() -> None:
+    group = owner(1)
+    group.execute("PEXPIRE", "k", 10)
+    watched = watch(group)
+    group.wall_ms += 11
+    assert not executes(group, watched)
+
+
 def test_a_second_watch_does_not_hide_a_move_since_the_first() -> None:
     source, target = owner(1), owner(2)
     watched = watch(source)

@@ -54,7 +54,7 @@ LIBRARIES = {
 def record(name: str) -> Recording:
     """Run a library, and keep the texts of its scripts in the cache."""
     library = LIBRARIES[name]
-    with tempfile.TemporaryDirectory() as scratch, _proxied_redis(Path(scratch)) as proxy:
+    with tempfile.TemporaryDirectory() as scratch, proxied_redis(Path(scratch)) as proxy:
         try:
             jobs = _run_jobs(library, proxy, Path(scratch))
         except Missing as why:
@@ -80,7 +80,8 @@ def scripts_of(name: str, recording: Recording) -> list[bytes]:
 
 
 @contextmanager
-def _proxied_redis(directory: Path) -> Iterator[Proxy]:
+def proxied_redis(directory: Path) -> Iterator[Proxy]:
+    """Yield a proxy in front of a new Redis, whose files are in the directory."""
     redis = Redis("redis", "Redis", replicas=0)
     try:
         redis.start(directory)

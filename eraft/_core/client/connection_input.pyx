@@ -170,6 +170,8 @@ cdef class ConnectionInput:
                 self._read_keys(item[1], item[2])
             elif kind == _ANSWERED:
                 prefix = item[1]
+                if item[2]:
+                    self.session.watched = None
             elif kind == _MOVED:
                 self._callbacks.on_redirected(self, item[1])
             elif kind == _COMMAND:

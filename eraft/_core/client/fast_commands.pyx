@@ -345,6 +345,19 @@ cdef inline bint _is_word(Word word, Word upper) noexcept:
     return True
 
 
+cdef bint _is_fraction(const unsigned char *text, Py_ssize_t size) noexcept:
+    """Whether a text is digits, perhaps behind a minus, and with at most one point between two."""
+    cdef Py_ssize_t first = 1 if size > 0 and text[0] == b"-" else 0
+    cdef Py_ssize_t i
+    cdef bint has_point = False
+    for i in range(first, size):
+        if text[i] == b"." and first < i < size - 1 and not has_point:
+            has_point = True
+        elif not b"0" <= text[i] <= b"9":
+            return False
+    return size > first
+
+
 cdef inline bint _fits(unsigned char kind, const unsigned char *arg, Py_ssize_t size) noexcept:
     """Whether an argument is of that kind: see `FastSyntax`."""
     cdef int64_t number = 0
@@ -356,6 +369,8 @@ cdef inline bint _fits(unsigned char kind, const unsigned char *arg, Py_ssize_t 
         return size <= 15 and read_number(arg, size, &number) and number > 0
     if kind == b"o":
         return size <= 9 and read_number(arg, size, &number) and number >= 0
+    if kind == b"f":
+        return size <= 32 and _is_fraction(arg, size)
     if kind == b"b":
         return size == 1 and (arg[0] == b"0" or arg[0] == b"1")
     return size <= 18 + (size > 0 and arg[0] == b"-") and read_number(arg, size, &number)

@@ -36,7 +36,7 @@ cdef class Multi:
         Py_ssize_t size, log_message,
     ) except -1
     cdef bint cheap(self, WriteBatch batch) except -1
-    cdef int write(self, WriteBatch batch) except -1
+    cdef int write(self, WriteBatch batch, bytes watched) except -1
 
     cdef bint _add(
         self, CommandTable table, const unsigned char *data, Py_ssize_t size, bint only_bounded

@@ -27,6 +27,8 @@ cdef enum:
     # ERAFT.ONCE key token
     TOKEN_ARGS = 3
     PUBLISH_ARGS = 3
+    # _EXEC key watched
+    WATCHED_AT = 2
 
 eraft_checksum_init()
 
@@ -224,11 +226,16 @@ cdef class Multi:
                 return False
         return True
 
-    cdef int write(self, WriteBatch batch) except -1:
-        """Append the request to a write batch, as one command."""
+    cdef int write(self, WriteBatch batch, bytes watched) except -1:
+        """Append the request to a write batch, as one command.
+
+        Only a relayed transaction can have `watched` keys.
+        """
         cdef Py_ssize_t inner_size = self._inner.size_bytes
         cdef size_t size = eraft_bulk_bytes(<size_t>inner_size) + 4  # *N CR LF
         cdef unsigned char *pos
+        if watched:
+            self._args[WATCHED_AT] = watched
         for arg in self._args:
             size += eraft_bulk_bytes(<size_t>len(arg))
         pos = batch.room(<Py_ssize_t>size)

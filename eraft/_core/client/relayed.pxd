@@ -28,5 +28,6 @@ cdef class Scanner:
         Counts counts,
     )
     cdef bytes _handle(self, Key key, Counts counts)
+    cdef bytes _watch(self, Key key)
     cdef bint _read(self) except -1
     cdef bint _inspect(self) except -1

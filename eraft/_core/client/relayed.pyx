@@ -23,6 +23,7 @@ from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, new_key, text_of
+cimport eraft._core.kv.watching as watching
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 from eraft._core.wire.reply_codec cimport encode as encode_cached
 
@@ -113,7 +114,9 @@ cdef class Scanner:
         end = read_args(rest.data, rest.data + rest.size, _args, &count)
         if end == NULL or not _begins_with(&_args[1], self._tag):
             return -1
-        if _args[2].size or _args[3].size > _max_bytes:
+        if _args[3].size > _max_bytes:
+            return -1
+        if _args[2].size and not watching.are_present(&_args[2], self._tag):
             return -1
         inner = Scanner.__new__(Scanner, self._table, self._tag, text_of(&_args[3]))
         if has_value:
@@ -139,15 +142,19 @@ cdef class Scanner:
 
     def answer_reads(
         self, rows, uint64_t clock_ms, uint64_t now_ms, list parts not None,
-        Counts counts not None, Py_ssize_t limit_bytes,
+        Counts counts not None, Py_ssize_t limit_bytes, epoch_of=None,
     ):
         cdef RowFinder finder = RowFinder.__new__(RowFinder)
         cdef Py_ssize_t work_bytes = 0, run_keys = RUN_KEYS
         cdef Key key = None
         cdef bytes data
+        cdef bint is_fast
         finder.open(rows)
-        while work_bytes < limit_bytes and self._read() and _call.shape:
-            if _call.shape & 0xFF < _call_shape:
+        while work_bytes < limit_bytes:
+            is_fast = self._read() and _call.shape != 0
+            if not is_fast and (epoch_of is None or self.offset == len(self._commands)):
+                break
+            if is_fast and _call.shape & 0xFF < _call_shape:
                 data = self._look_up(finder, run_keys, clock_ms, now_ms, counts)
                 if not data and run_keys > 1:  # a key needs Python: answer those before it singly
                     run_keys = 1
@@ -158,9 +165,11 @@ cdef class Scanner:
                     key = Key(rows, _served)
                     key.begin(0, clock_ms)
                     key.answers, key.now_ms, key.tag = True, now_ms, self._tag
-                data = self._handle(key, counts)
+                    key.epoch_of = epoch_of
+                data = self._handle(key, counts) if is_fast else self._watch(key)
                 work_bytes += _command_bytes + key.work_bytes + len(data)
-                work_bytes += _inspection_bytes * _call.is_inspected
+                if is_fast and _call.is_inspected:
+                    work_bytes += _inspection_bytes
             if not data:
                 break
             parts.append(data)
@@ -208,6 +217,25 @@ cdef class Scanner:
         self.offset += _measure.size
         self.count += 1
         return encode_cached(reply)
+
+    cdef bytes _watch(self, Key key):
+        """Answer the present command if it is a WATCH; empty if it is left to Python."""
+        cdef Bulk commands = bulk_of(self._commands)
+        cdef const unsigned char *end
+        cdef int count = 0
+        key.work_bytes = 0
+        if not 0 <= self.offset < commands.size:
+            return b""
+        end = read_args(commands.data + self.offset, commands.data + commands.size, _args, &count)
+        if end == NULL or text_of(&_args[0]) != b"WATCH":
+            return b""
+        try:
+            watched = watching.watch(key, &_args[1], count - 1, self._tag)
+        except SlowPath:
+            return b""
+        self.offset = end - commands.data
+        self.count += 1
+        return encode_cached(watched)
 
     cdef bint _read(self) except -1:
         """Read the command at `offset`; return whether it is a small fast-path one."""

@@ -36,6 +36,7 @@ cdef class Parser:
     cdef public CBatch queue
     cdef public int queue_bucket
     cdef public bytes tag
+    cdef public bytes watched
     cdef public tuple relayed
     cdef public Queue replies
     cdef public int64_t reserved_bytes

@@ -142,6 +142,7 @@ cdef class Parser:
         self.last_fast_command = b""
         self.queue_bucket = -1
         self.tag = b""
+        self.watched = b""
         self.relayed = ()
         self._repeated_bytes = b""
         self._batches = batches
@@ -506,7 +507,7 @@ cdef class Parser:
         if self._waits(k, batch):
             return HELD
         size_bytes = batch.size_bytes
-        command.write(batch)
+        command.write(batch, self.watched)
         if self.tag:
             batch._charged_bytes += _relayed_bytes * len(command.names)
         else:
@@ -519,7 +520,8 @@ cdef class Parser:
             calls.admitted += 1
         if command.replies is not None:
             self._end_run()
-            self._items.append((_ANSWERED, command.replies, 0))
+            self._items.append((_ANSWERED, command.replies, int(bool(self.watched))))
+            self.watched = b""
         self._written(k, command.name)
         self._writing = k
         measure.size = size

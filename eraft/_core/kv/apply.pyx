@@ -91,6 +91,7 @@ def apply_fast_path(rows, entry, uint64_t clock_ms, list replies, Py_ssize_t wor
     key.answers = replies is not None
     key.reply_bytes, key.room_bytes = entry.left_bytes, entry.room_bytes
     key.begun, key.tag, key.tickets = entry.begun, entry.tag, entry.tickets
+    key.epoch_of = entry.epoch_of
     PyObject_GetBuffer(entry.payload, &view, PyBUF_SIMPLE)
     try:
         if not 0 <= offset <= view.len:
@@ -122,6 +123,7 @@ def apply_entries(
     cdef uint32_t digest = key._digest
     key.answers = replies is not None
     key.reply_bytes, key.tag, key.tickets = entry.left_bytes, entry.tag, entry.tickets
+    key.epoch_of = entry.epoch_of
     while end - pos >= <Py_ssize_t>sizeof(Header) and work_bytes > 0 and not key.fetched:
         memcpy(&header, pos, sizeof(Header))
         payload = pos + sizeof(Header)

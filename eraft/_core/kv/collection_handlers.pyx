@@ -18,6 +18,7 @@ from libc.string cimport memchr, memcmp, memcpy
 
 from eraft._core.kv.celery_messages cimport is_note
 from eraft._core.kv.cursor_view cimport run_declared
+cimport eraft._core.kv.decimal_sums as decimal_sums
 from eraft._core.kv.handler_table cimport MAX_ARGS, is_word, read_integer, register
 from eraft._core.kv.key_cursor cimport HASH, LIST, SET, SORTED_SET, Key
 from eraft._core.kv.primitives cimport score_of, stored_score
@@ -28,7 +29,7 @@ from eraft._core.wire.resp_h cimport ERAFT_LINE_BYTES
 from eraft._shared.ticket_index cimport Ticket
 
 from eraft._core.kv.key_cursor import SlowPath
-from eraft._core.wire.reply import OK, Pairs
+from eraft._core.wire.reply import OK, Pairs, Set
 
 cdef extern from "Python.h":
     double PyOS_string_to_double(const char *text, char **end, void *overflow) except? -1
@@ -56,6 +57,7 @@ eraft_checksum_init()
 
 cdef object _ok = OK
 cdef Bulk _nothing = Bulk(b"", 0)
+cdef Bulk _zero = Bulk(b"0", 1)
 
 
 cdef const Bulk *_named(
@@ -197,6 +199,23 @@ cdef object _hincrby(Key key, const Bulk *args, int count):
 register(b"HINCRBY", 4, 4, _hincrby)
 
 
+cdef object _hincrbyfloat(Key key, const Bulk *args, int count):
+    cdef Tree tree = key.open(HASH)
+    cdef Name name
+    cdef const Bulk *field = _hashed(key, &name, b"f", &args[2])
+    cdef bytes old = tree.lookup(field)
+    cdef Bulk text = _zero if old is None else bulk_of(old)
+    cdef bytes total = decimal_sums.add(&text, &args[3])
+    if total is None:
+        return run_declared(key, args, count)
+    text = bulk_of(key.returned(total))
+    tree.change(field, &text)
+    key.store(tree, HASH, b"hincrbyfloat")
+    return total
+
+register(b"HINCRBYFLOAT", 4, 4, _hincrbyfloat)
+
+
 cdef object _hget(Key key, const Bulk *args, int count):
     return key.returned(_lookup(key, HASH, b"f", &args[2])) if key.answers else None
 
@@ -264,6 +283,17 @@ cdef object _sismember(Key key, const Bulk *args, int count):
     return 1 if key.answers and _lookup(key, SET, b"f", &args[2]) is not None else 0
 
 register(b"SISMEMBER", 3, 3, _sismember)
+
+
+cdef object _smembers(Key key, const Bulk *args, int count):
+    """Handle only a missing key: job libraries look for the dependents of each job."""
+    if not key.answers:
+        return None
+    if key.open(SET).count():
+        return _read_declared(key, args, count)
+    return _read(key, Set())
+
+register(b"SMEMBERS", 2, 2, _smembers)
 
 
 cdef object _scard(Key key, const Bulk *args, int count):
@@ -659,16 +689,21 @@ cdef object _zrevrange(Key key, const Bulk *args, int count):
 register(b"ZREVRANGE", 4, 5, _zrevrange)
 
 
+cdef object _remove_rank(Key key, Tree tree, int64_t rank, int64_t number, bytes notification):
+    """Remove the member at a rank if `number` is 1, and none if it is 0; return that number."""
+    if number:
+        _remove_member(key, tree, rank, _scored(key, tree, rank)[0])
+    key.store(tree, SORTED_SET, notification)
+    return number
+
+
 cdef object _zremrangebyrank(Key key, const Bulk *args, int count):
     """Handle only one rank or none: job queues keep their last results that way."""
     cdef Tree tree = key.open(SORTED_SET)
     cdef int64_t first = 0, number = _ranks_between(args + 2, <int64_t>tree.count() // 2, &first)
     if number > 1:
         return run_declared(key, args, count)
-    if number:
-        _remove_member(key, tree, first, _scored(key, tree, first)[0])
-    key.store(tree, SORTED_SET, b"zremrangebyrank")
-    return number
+    return _remove_rank(key, tree, first, number, b"zremrangebyrank")
 
 register(b"ZREMRANGEBYRANK", 4, 4, _zremrangebyrank)
 
@@ -682,10 +717,7 @@ cdef object _zremrangebyscore(Key key, const Bulk *args, int count):
     cdef int64_t number = _scores_between(key, tree, args + 2, &first)
     if number > 1:
         return run_declared(key, args, count)
-    if number:
-        _remove_member(key, tree, first, _scored(key, tree, first)[0])
-    key.store(tree, SORTED_SET, b"zremrangebyscore")
-    return number
+    return _remove_rank(key, tree, first, number, b"zremrangebyscore")
 
 register(b"ZREMRANGEBYSCORE", 4, 4, _zremrangebyscore)
 

@@ -51,6 +51,8 @@ cdef class Key:
     cdef bytes tag
     # The `TicketIndex` whose tickets are served after each command, or None.
     cdef object tickets
+    # `Ownership.epoch_of`. While it is None, watched keys take the slow path.
+    cdef object epoch_of
     cdef KeyIndex index
 
     # Whether this group serves the bucket of the present key.

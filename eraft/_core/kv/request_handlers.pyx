@@ -22,6 +22,7 @@ from eraft._core.kv.handler_table cimport (
 from eraft._core.kv.key_cursor cimport Key
 from eraft._core.kv.row_codec cimport Bulk, digest_row
 from eraft._core.kv.ticket_handlers cimport serve
+cimport eraft._core.kv.watching as watching
 
 from eraft import limits
 from eraft._core.kv.handler_table import alias
@@ -205,10 +206,16 @@ cdef list _execute_all(Key key, const Bulk *commands, Wrapper wrapper):
     return replies
 
 
-cdef object _exec(Key key, const Bulk *args, int count):
-    """`_EXEC key watched commands` without watched keys: see `eraft.shardkv.transactions`."""
-    if args[2].size:
+cdef int _check_watched(Key key, const Bulk *watched) except -1:
+    """Raise SlowPath if a transaction may have to be aborted, unless it has begun already."""
+    if watched.size and key.begun is None and not watching.are_unchanged(key, watched):
         raise SlowPath
+    return 0
+
+
+cdef object _exec(Key key, const Bulk *args, int count):
+    """`_EXEC key watched commands`: see `eraft.shardkv.transactions`."""
+    _check_watched(key, &args[2])
     return _execute_all(key, &args[3], EXEC)
 
 
@@ -216,10 +223,9 @@ register(b"_EXEC", 4, 4, _exec)
 
 
 cdef object _exec_value(Key key, const Bulk *args, int count):
-    """`_EXEC_VALUE` without watched keys. Every replica makes the reply, in order to weigh it."""
+    """`_EXEC_VALUE key watched commands`. Every replica makes the reply, in order to weigh it."""
     cdef bint answers = key.answers
-    if args[2].size:
-        raise SlowPath
+    _check_watched(key, &args[2])
     key.answers = True
     try:
         return _execute_all(key, &args[3], EXEC_VALUE)

@@ -230,6 +230,8 @@ class ConnectionInput:
                 self._read_keys(subject, detail)
             elif kind == ANSWERED:  # the client has sent EXEC already, so one send is enough
                 prefix = subject
+                if detail:
+                    self.session.watched = None
             elif kind == MOVED:
                 self._callbacks.on_redirected(self, subject)
             elif kind == COMMAND:

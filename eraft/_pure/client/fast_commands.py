@@ -43,6 +43,7 @@ _FITS: Final[dict[int, Callable[[bytes], object]]] = {
     ord("t"): re.compile(rb"[1-9]\d{0,14}").fullmatch,
     ord("o"): re.compile(rb"0|[1-9]\d{0,8}").fullmatch,
     ord("b"): re.compile(rb"[01]").fullmatch,
+    ord("f"): re.compile(rb"(?=.{1,32}\Z)-?\d+(\.\d+)?").fullmatch,
 }
 """For each kind of argument, the function that checks an argument of that kind."""
 
@@ -266,7 +267,7 @@ def _problem(command: FastSyntax) -> str:
     kinds, options = command.kinds, command.options
     if not _NAME.fullmatch(command.name):
         return "not an upper-case name"
-    if kinds[:1] != b"k" or kinds.strip(b"kvitob") or len(kinds) >= FAST_ARGS:
+    if kinds[:1] != b"k" or kinds.strip(b"kvitobf") or len(kinds) >= FAST_ARGS:
         return f"no arguments {kinds!r}"
     if not 0 <= command.repeats <= len(kinds) or (command.repeats and options):
         return f"{command.repeats} arguments and {len(options)} options cannot repeat"

@@ -4,7 +4,8 @@ These commands are in canonical form, and their keys have the tag of their datab
 stops at the first command that needs the checks in Python, which includes any malformed one.
 """
 
-from collections.abc import Iterator
+import re
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 
 from eraft import limits
@@ -17,6 +18,9 @@ from eraft.fast_syntax import FAST_ARGS
 
 __all__ = ["Scanner"]
 
+WATCHED_KEYS = 16
+"""A transaction with more is left to Python."""
+_NATURAL = re.compile(rb"0|[1-9]\d{0,17}")
 _TRANSACTIONS = (b"*4\r\n$5\r\n_EXEC\r\n", b"*4\r\n$11\r\n_EXEC_VALUE\r\n")
 
 
@@ -58,8 +62,8 @@ class Scanner:
     def skip_requests(self, batch: WriteBatch, max_values: int) -> int:
         """Like `skip_cheap`, but also pass over small transactions that may be logged as they are.
 
-        These watch no keys, and their commands are cheap and bounded. Only the first command of an
-        `_EXEC_VALUE` is not bounded: it returns one value.
+        These watch no absent key, and their commands are cheap and bounded. Only the first command
+        of an `_EXEC_VALUE` is not bounded: it returns one value.
         """
         values = 0
         while True:
@@ -77,7 +81,9 @@ class Scanner:
             (name, key, watched, commands), end = read_command(self._commands, self.offset)
         except InvariantViolation:
             return None
-        if not key.startswith(self._tag) or watched or len(commands) > limits.CACHED_ROW_BYTES:
+        if not key.startswith(self._tag) or len(commands) > limits.CACHED_ROW_BYTES:
+            return None
+        if watched and not self._are_present(watched):
             return None
         inner = Scanner(self._table, self._tag, commands)
         values = 0
@@ -91,6 +97,20 @@ class Scanner:
         self.offset = end
         self.count += 1
         return values
+
+    def _are_present(self, watched: bytes) -> bool:
+        """Return whether a few watched keys are well-formed, of the database, and have versions."""
+        try:
+            (epoch, *pairs), end = read_command(watched, 0)
+        except InvariantViolation:
+            return False
+        keys, versions = pairs[::2], pairs[1::2]
+        return (
+            end == len(watched)
+            and 0 < len(keys) == len(versions) <= WATCHED_KEYS
+            and all(key.startswith(self._tag) for key in keys)
+            and all(map(_NATURAL.fullmatch, (epoch, *versions)))
+        )
 
     def _skip_first_value(self, batch: WriteBatch) -> int:
         """Pass over a command that returns one small value; return how many that were."""
@@ -109,10 +129,12 @@ class Scanner:
         parts: list[bytes],
         counts: Counts,
         limit_bytes: int,
+        epoch_of: Callable[[int], int] | None = None,
     ) -> int:
         """Answer the next fast-path reads, within `limit_bytes` of work; return the work done.
 
-        `parts` takes their replies, as `reply_codec` encodes them.
+        `parts` takes their replies, as `reply_codec` encodes them. With `Ownership.epoch_of`, this
+        includes a WATCH of a few keys.
         Pure Python has no faster way than their declared functions, so it leaves all to those.
         """
         return 0

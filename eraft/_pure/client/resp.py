@@ -172,7 +172,9 @@ class Parser(RequestReader):
         """How often each fast-path command was met, by name; several parsers may share it."""
         self.admits_multi = False
         """Whether transactions and commands with a token are admitted, as far as the table allows:
-        the cluster has them, and the client watches no keys."""
+        the cluster has them, and the client watches no other keys than `watched`."""
+        self.watched = b""
+        """With a `tag`: the encoded keys that the next transaction watches, and then clears."""
         self.admits_tokens = True
         """False to limit `admits_multi` to transactions."""
         self.queue: WriteBatch | None = None
@@ -244,8 +246,8 @@ class Parser(RequestReader):
             (WRITES, QUEUE, names): fast-path commands were appended to `queue`.
             (READS, k | shape << 8, row_keys): fast-path reads of these rows, in the group of
                 `batches[k]`, with that `ReplyShape`. VALUES and COUNT have one reply for all.
-            (ANSWERED, replies, 0): the encoded replies to MULTI and the commands behind it. A write
-                with the name EXEC follows.
+            (ANSWERED, replies, watches): the encoded replies to MULTI and the commands behind it. A
+                write with the name EXEC follows. `watches` is 1 if that has taken `watched`.
             (MOVED, replies, 0): the encoded replies to fast-path commands that other nodes serve.
             (COMMAND, args, 0): any other command, as sent; always the last item.
             (OVERSIZED, name, limit): a command beyond a `Limit` was discarded; the last item too.
@@ -454,7 +456,7 @@ class Parser(RequestReader):
         if found is None:
             return None
         if found.replies:
-            self._items.append((ANSWERED, found.replies, 0))
+            self._items.append((ANSWERED, found.replies, int(bool(self.watched))))
         if not (self._relay_multi(found) if self.tag else self._write_multi(found)):
             if found.replies:
                 self._items.pop()
@@ -475,7 +477,9 @@ class Parser(RequestReader):
     def _relay_multi(self, found: multi.Multi) -> bool:
         if not self._enter_relay(RELAYED_WRITES, len(found.names)):
             return False
-        self.relayed[0].add(found.args)
+        name, key, _, commands = found.args
+        self.relayed[0].add([name, key, self.watched, commands])
+        self.watched = b""
         self._names(RELAYED_WRITES).append(found.names[-1])
         return True
 

@@ -25,7 +25,7 @@ knows no such commands. Their arguments are described where they are executed:
 
 import re
 import struct
-from collections.abc import Container
+from collections.abc import Callable, Container
 from typing import Final, Protocol, TypeAlias
 
 from eraft._pure.kv.key_index import KeyIndex
@@ -108,6 +108,8 @@ class Entry(Protocol):
     """Within a relayed batch, the tag of its database. Replies name keys without the tag."""
     tickets: TicketIndex | None
     """The tickets that are served after each command; None within a transaction."""
+    epoch_of: Callable[[int], int] | None
+    """Returns the epoch of a bucket. Without it, watched keys take the slow path."""
     begun: Begun | None
     """Set if the next command is partly executed. No read may see the rows until it is done."""
 

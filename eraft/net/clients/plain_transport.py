@@ -90,7 +90,7 @@ class PlainTransport(sockets.Socket):
     def get_extra_info(self, name: str) -> object:
         """Return the address of either end. As in Redis, both ends of a Unix socket are path:0."""
         try:
-            if self._sock.family == socket.AF_UNIX:
+            if self.is_local:
                 return self._sock.getsockname(), 0
             return self._sock.getpeername() if name == "peername" else self._sock.getsockname()
         except OSError:

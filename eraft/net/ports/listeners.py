@@ -234,13 +234,14 @@ def accept_some(
     listener: socket.socket, accept: Accept, max_count: int = limits.ACCEPTED_AT_ONCE
 ) -> None:
     """Accept a few connections: a thousand at once would hold up everything else."""
+    is_tcp = listener.family != socket.AF_UNIX
     for _ in range(max_count):
         try:
             sock = listener.accept()[0]
         except (BlockingIOError, InterruptedError, ConnectionAbortedError):
             return
         sock.setblocking(False)
-        if sock.family != socket.AF_UNIX:
+        if is_tcp:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         accept(sock)
 

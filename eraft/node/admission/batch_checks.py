@@ -73,7 +73,7 @@ class Checker:
                 return False
             args = decode_command(command)
         elif args[0] == transactions.EXEC_VALUE and writes:
-            return self._is_transaction(args)
+            return self._is_transaction(args)  # no `_ONCE` may contain one
         if args[0] == (transactions.EXEC if writes else transactions.READ):
             return self._is_transaction(args)
         return self._is_command(args) and not (writes and args[0] == b"WATCH")

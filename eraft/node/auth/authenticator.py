@@ -345,4 +345,4 @@ class Authenticator:
 def _is_local(addr: str, laddr: str) -> bool:
     """Return whether a connection comes from the node's own machine."""
     host = split_address(addr)[0]
-    return is_loopback(host) or host == split_address(laddr)[0]
+    return host == split_address(laddr)[0] or is_loopback(host)

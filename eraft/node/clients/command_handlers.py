@@ -58,7 +58,9 @@ from eraft.shardkv.waits import BLOCKING_COMMANDS
 
 Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
 
-_LOCAL, _SENTINEL = Kind.LOCAL, Port.SENTINEL  # a global is found faster than an enum's member
+# A global is found faster than an enum's member.
+_LOCAL, _ONCE, _SCRIPT = Kind.LOCAL, Kind.ONCE, Kind.SCRIPT
+_SENTINEL = Port.SENTINEL
 _VALIDATED_BY_HANDLER: Final = (Kind.LOCAL, Kind.SCRIPT, Kind.ONCE, Kind.PUBLISH, Kind.SUBSCRIBE)
 _ON_KEYS: Final = (Kind.READ, Kind.WRITE, Kind.KEYSPACE, Kind.SCRIPT, Kind.ONCE)
 _NEED_NEWEST_USERS = frozenset(
@@ -175,8 +177,8 @@ def _look_up(connection: Connection, args: list[bytes], since_s: float) -> Comma
             authorize(connection, spec, args)
         if is_early:
             raise validation.CommandError(router.NOT_SERVED)
-        if session.subscriptions and session.only_listens:
-            subscribe_commands.check_allowed(spec)
+        if session.subscriptions:
+            subscribe_commands.check_allowed(session, spec)
         return spec
     return None
 
@@ -184,7 +186,7 @@ def _look_up(connection: Connection, args: list[bytes], since_s: float) -> Comma
 def _admit(connection: Connection, spec: CommandSpec, args: list[bytes]) -> None:
     """Queue an authorized command in the transaction, or execute it."""
     session, turn, before_bytes = connection.session, connection.turn, connection.replies.size_bytes
-    if spec.kind is Kind.ONCE and not session.sends_tokens:
+    if spec.kind is _ONCE and not session.sends_tokens:
         session.sends_tokens = True
         session.patience_s = min(session.patience_s, limits.TOKEN_PATIENCE_S)
         connection.sync_session()
@@ -267,9 +269,9 @@ def _needs_newest_users(session: Session, spec: CommandSpec, args: list[bytes]) 
 
 def _runs_scripts_at_once(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
     """Return whether a command may compile or run a script before a group has its turn."""
-    if spec.kind is Kind.SCRIPT:  # without keys, it runs to find the group
+    if spec.kind is _SCRIPT:  # without keys, it runs to find the group
         return _has_new_script(connection, args) or args[2] == b"0"
-    if spec.kind is Kind.ONCE:
+    if spec.kind is _ONCE:
         return _has_new_script(connection, args[3:])
     transaction = connection.session.transaction
     return spec.group == "scripting" or (transaction is not None and bool(transaction.scripts))

@@ -4,6 +4,7 @@ cimport eraft._core.client.connection_input as connection_input
 from eraft._core.client.resp cimport Parser
 cimport eraft._core.constants as limits
 from eraft._shared.pending_replies cimport PendingReply as CPendingReply, Queue
+cimport eraft.node.clients.parser_setup as parser_setup
 from eraft.node.relay.relays cimport Relays
 from eraft.node.routing.router cimport Router
 from eraft.node.scripts.script_cache cimport Scripts
@@ -26,6 +27,8 @@ cdef class Connection(connection_input.ConnectionInput):
     cdef object _retry, _reroute, _on_close
     cdef object __weakref__
 
+    cpdef sync_session(self)
+    cpdef end_transaction(self)
     cpdef remember(self, repeated, list args)
     cpdef pause(self)
     cpdef resume(self)
@@ -37,6 +40,8 @@ cdef class Connection(connection_input.ConnectionInput):
     cpdef block(self, command, spec, args)
     cpdef unblock(self)
     cdef bint _end_hold(self) except -1
+
+    cpdef reply(self, value)
 
     @cython.locals(muted=bint, deadline_s=double)
     cpdef CPendingReply open_reply(self, double since_s, kind=*)

@@ -216,6 +216,10 @@ class Connection(connection_input.ConnectionInput):
         """Let the parser follow the session, and the mode of the cluster."""
         parser_setup.follow_session(self.parser, self.session, self.service)
 
+    def sync_subscriber(self) -> None:
+        """Let the parser follow the subscriptions and barriers of the session."""
+        parser_setup.follow_fast_path(self.parser, self.session, self.service)
+
     def sync_account(self) -> None:
         """Let the parser admit the commands that the connection's user may call."""
         account = self.session.account

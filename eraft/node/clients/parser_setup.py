@@ -6,10 +6,15 @@ from eraft.metaserver.cluster_settings import Redeliver
 from eraft.node.auth.authenticator import Account
 from eraft.node.clients.service import Service
 from eraft.node.relay.relay_frames import READS, WRITES
-from eraft.node.session.session import Session
+from eraft.node.session.session import Port, ReplyMode, Session
+from eraft.shardkv.watching import Watched
 
 _NO_COMMANDS = resp.CommandTable(())
 """The fast-path commands of a client without permissions."""
+_FAST_WATCHED_KEYS = 8
+_FAST_WATCHED_KEY_BYTES = 1024
+"""Each change of a session encodes its watched keys again, so the parser gets only a few."""
+_ON, _SENTINEL = ReplyMode.ON, Port.SENTINEL  # a global is found faster than an enum's member
 
 
 def new_parser(service: Service) -> resp.Parser:
@@ -30,18 +35,54 @@ def new_parser(service: Service) -> resp.Parser:
 def follow_session(parser: resp.Parser, session: Session, service: Service) -> None:
     """Let the parser admit fast-path commands to the transaction, or to their groups."""
     router, database = service.router, session.database
-    needs_dispatch = service.monitors.active or service.context.pause.stops(True)
-    parser.fast = session.allows_fast_path and router.table.opened and not needs_dispatch
+    follow_fast_path(parser, session, service)
     parser.queue = None if session.transaction is None else session.transaction.batch
-    parser.admits_multi = router.logs_transactions and not session.watching
     parser.admits_tokens = session.sends_tokens and not session.is_stale
     session.standalone = router.standalone and not session.stored
     if session.standalone:
-        queue = service.relays.queue
+        relays = service.relays
         parser.tag, parser.queue_bucket = databases.TAGS[database], databases.BUCKET_OF[database]
-        parser.relayed = queue(database, WRITES).batch, queue(database, READS).batch
+        parser.relayed = relays.queue(database, WRITES).batch, relays.queue(database, READS).batch
     else:
         parser.tag, parser.queue_bucket = b"", -1
+    parser.watched = _encode_watched(session.watched, parser.tag)
+    is_watch_known = not session.watch_failed and (session.watched is None or bool(parser.watched))
+    parser.admits_multi = is_watch_known and router.logs_transactions
+
+
+def follow_fast_path(parser: resp.Parser, session: Session, service: Service) -> None:
+    """Turn the parser's fast path on or off. Subscriptions and barriers change nothing else."""
+    parser.fast = _allows_fast_path(session) and _is_undisturbed(service)
+
+
+def _allows_fast_path(session: Session) -> bool:
+    """Return whether all commands are executed and answered, as the fast path assumes."""
+    if session.account is None or session.port is _SENTINEL or session.reply_mode is not _ON:
+        return False
+    if session.barriers or session.finishes_exec:
+        return False
+    if session.tracker is not None and session.tracker.needs_dispatch:
+        return False
+    return not (session.subscriptions and session.only_listens)
+
+
+def _is_undisturbed(service: Service) -> bool:
+    """Return whether the cluster is open, and neither MONITOR nor CLIENT PAUSE is in effect."""
+    needs_dispatch = service.monitors.active or service.context.pause.stops(True)
+    return service.router.table.opened and not needs_dispatch
+
+
+def _encode_watched(watched: Watched | None, tag: bytes) -> bytes:
+    """Return the watched keys for the next transaction; b"" if that needs the slow path for them.
+
+    In cluster mode it does, because its path into the log depends on their buckets and versions.
+    """
+    if watched is None or not tag or len(watched.versions) > _FAST_WATCHED_KEYS:
+        return b""
+    for key in watched.versions:
+        if not key.startswith(tag) or len(key) > _FAST_WATCHED_KEY_BYTES:
+            return b""
+    return watched.encode()
 
 
 def follow_redirects(parser: resp.Parser, session: Session, service: Service) -> None:

@@ -17,6 +17,8 @@ from eraft.shardkv.command_table.specs import CommandSpec, Kind
 from eraft.shardkv.errors import CommandError, error
 from eraft.shardkv.pubsub import Scope
 
+# A global is found faster than an enum's member.
+_SUBSCRIBE, _SHARD, _SKIP = Kind.SUBSCRIBE, Scope.SHARD, ReplyMode.SKIP
 _ALLOWED: Final = frozenset((b"PING", b"QUIT", b"RESET"))
 _NOT_ALLOWED: Final = (
     b"Can't execute '%b': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed"
@@ -24,9 +26,9 @@ _NOT_ALLOWED: Final = (
 )
 
 
-def check_allowed(spec: CommandSpec) -> None:
-    """Raise CommandError if a connection that only listens may not call a command."""
-    if spec.kind is not Kind.SUBSCRIBE and spec.name not in _ALLOWED:
+def check_allowed(session: Session, spec: CommandSpec) -> None:
+    """Raise CommandError if a subscriber only listens, and so may not call a command."""
+    if spec.kind is not _SUBSCRIBE and spec.name not in _ALLOWED and session.only_listens:
         raise CommandError(error(_NOT_ALLOWED % spec.name.lower()))
 
 
@@ -36,7 +38,7 @@ def may_follow_barrier(session: Session, spec: CommandSpec) -> bool:
     Clients such as Celery subscribe without waiting for replies. If their commands queued behind a
     slow group, they would miss the messages of the others.
     """
-    return spec.kind is Kind.SUBSCRIBE or (spec.name == b"PING" and any(session.subscriptions))
+    return spec.kind is _SUBSCRIBE or (spec.name == b"PING" and any(session.subscriptions))
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
@@ -50,16 +52,14 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         names = list(islice(session.subscriptions[scope], limits.SUBSCRIBED_AT_ONCE + 1))
     now = names[: limits.SUBSCRIBED_AT_ONCE]
     if spec.name in pubsub.UNSUBSCRIBING:
-        with events.barriers.opened(connection) as barrier:
-            events.subscriptions.unsubscribe(barrier.subscriber, scope, now, barrier)
+        events.barriers.unsubscribe(connection, scope, now)
     else:
         pubsub.check_names(scope, now)
         groups = _follow(connection, scope, now)
         if isinstance(groups, router.Hold):
             _hold(connection, spec, args, since_s, groups)
             return
-        with events.barriers.opened(connection, groups) as barrier:
-            events.subscriptions.subscribe(barrier.subscriber, scope, now, barrier)
+        events.barriers.subscribe(connection, groups, scope, now)
     connection.turn.answer_budget.left_bytes -= len(now) * limits.REQUEST_WORK_BYTES
     if connection.closed:
         return
@@ -67,9 +67,9 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         del args[1 : 1 + len(now)]
         connection.hold(spec, args)
         connection.resume_next_turn()
-    elif session.reply_mode is ReplyMode.SKIP:  # pushes are never skipped
+    elif session.reply_mode is _SKIP:  # pushes are never skipped
         session.reply_mode = ReplyMode.ON
-    connection.sync_session()
+    connection.sync_subscriber()
 
 
 def hold_for_messages(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
@@ -82,11 +82,11 @@ def hold_for_messages(connection: Connection, spec: CommandSpec, args: list[byte
         return False
     if _hold_for_earlier(connection, spec, args):
         return True
-    with connection.service.events.barriers.opened(connection) as barrier:
-        barrier.is_last = spec.name != b"PING"
-    if barrier.is_last:
+    is_last = spec.name != b"PING"
+    connection.service.events.barriers.await_messages(connection, is_last)
+    if is_last:
         connection.hold_for_replies(spec, args)
-    return barrier.is_last
+    return is_last
 
 
 def _hold_for_earlier(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
@@ -114,7 +114,7 @@ def _follow(connection: Connection, scope: Scope, names: list[bytes]) -> Groups 
     CommandError if another node serves the names.
     """
     service, groups = connection.service, ALL_GROUPS
-    if scope is not Scope.SHARD or connection.session.standalone:
+    if scope is not _SHARD or connection.session.standalone:
         has_begun = service.events.fetcher.follow_all()
     else:
         validation.check_bucket(names)

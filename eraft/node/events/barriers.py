@@ -20,8 +20,7 @@ from __future__ import annotations
 
 import logging
 from collections import deque
-from collections.abc import Generator, Iterator
-from contextlib import contextmanager
+from collections.abc import Generator
 from itertools import takewhile
 
 from eraft import features, limits
@@ -33,6 +32,7 @@ from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.patience import postponed
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.turn import Job, Turn
+from eraft.shardkv.pubsub import Scope
 
 logger = logging.getLogger("eraft.node")
 
@@ -65,27 +65,52 @@ class Barriers:
         """Return whether one of these groups has let a barrier time out, and is still silent."""
         return self._fetcher.owes(self._overdue, groups)
 
-    @contextmanager
-    def opened(self, client: ConnectedClient, groups: Groups = NO_GROUPS) -> Iterator[Barrier]:
-        """Open a barrier around a command, which may add subscriptions in these groups."""
-        subscriber = self._subscriptions.subscriber_of(client)
-        subscriber.add_groups(groups)
-        groups = subscriber.groups if self._router.protocol >= features.BARRIERS else NO_GROUPS
+    def subscribe(
+        self, client: ConnectedClient, groups: Groups, scope: Scope, names: list[bytes]
+    ) -> None:
+        """Add subscriptions in these groups behind a new barrier; CommandError without room."""
         version = self._exchange.version
-        deadline_s = self._turn.now_s + limits.HOLD_LONGEST_S
-        barrier = subscriber.open_barrier(self._fetcher.open_barrier(groups), deadline_s)
+        barrier = self._open(client, groups)
         try:
-            yield barrier
+            self._subscriptions.subscribe(barrier.subscriber, scope, names, barrier)
         finally:
-            self._note_counts(barrier, version)
-            self._unpassed.setdefault(groups, deque()).append(barrier)
-            self.advance()
+            self._enqueue(barrier, version)
+
+    def unsubscribe(self, client: ConnectedClient, scope: Scope, names: list[bytes]) -> None:
+        """Remove subscriptions behind a new barrier."""
+        version = self._exchange.version
+        barrier = self._open(client, NO_GROUPS)
+        self._subscriptions.unsubscribe(barrier.subscriber, scope, names, barrier)
+        self._enqueue(barrier, version)
+
+    def await_messages(self, client: ConnectedClient, is_last: bool) -> None:
+        """Put a subscriber's next reply behind a new barrier, which may end all subscriptions."""
+        barrier = self._open(client, NO_GROUPS)
+        barrier.is_last = is_last
+        self._enqueue(barrier, self._exchange.version)
+
+    def _open(self, client: ConnectedClient, new_groups: Groups) -> Barrier:
+        subscriber = self._subscriptions.subscriber_of(client)
+        subscriber.add_groups(new_groups)
+        groups = subscriber.groups if self._router.protocol >= features.BARRIERS else NO_GROUPS
+        deadline_s = self._turn.now_s + limits.HOLD_LONGEST_S
+        return subscriber.open_barrier(self._fetcher.open_barrier(groups), groups, deadline_s)
+
+    def _enqueue(self, barrier: Barrier, version: int) -> None:
+        """Let a barrier wait behind its command, before which the counts had `version`."""
+        self._note_counts(barrier, version)
+        queue = self._unpassed.get(barrier.groups)
+        if queue is None:
+            queue = self._unpassed[barrier.groups] = deque()
+        queue.append(barrier)
+        self.advance()
 
     def advance(self) -> None:
         """Let the replies leave that may: a slice now, and the rest in the next turns."""
         if (self._unpassed or self._uncounted) and not self._busy:
             self._busy = True
-            self._turn.start_now(Job(self._advance_all(), do_nothing))
+            if self._advance_slice():
+                self._turn.start(Job(self._advance_rest(), do_nothing))
 
     def tick(self) -> None:
         """Close the connections whose barriers are overdue."""
@@ -93,7 +118,7 @@ class Barriers:
         closed = 0
         for groups, queue in list(self._unpassed.items()):
             for barrier in self._find_overdue(queue, groups):
-                self._remove(barrier, groups)
+                self._remove(barrier)
                 self._overdue = max(self._overdue, barrier.number)
                 replies = barrier.subscriber.client.replies
                 closed += not replies.closed
@@ -108,33 +133,38 @@ class Barriers:
         late = takewhile(lambda it: it.deadline_s <= now_s, queue)
         return [it for it in late if postponed(it.pending, it.deadline_s) <= now_s]
 
-    def _advance_all(self) -> Generator[None, None, None]:
+    def _advance_rest(self) -> Generator[None, None, None]:
+        while self._advance_slice():
+            yield
+
+    def _advance_slice(self) -> bool:
+        """Do the work of one turn; return whether there may be more."""
         left = limits.SUBSCRIBED_AT_ONCE
-        while count := self._advance_one():
+        while left > 0 and self._busy:
+            count = self._advance_one()
             left -= count
-            if left <= 0:
-                yield
-                left = limits.SUBSCRIBED_AT_ONCE
-        self._busy = False
+            self._busy = count > 0
+        return self._busy
 
     def _advance_one(self) -> int:
         """Take the next step of a barrier; return its work in names, 0 if all have to wait."""
         if self._uncounted and self._exchange.has_told(self._uncounted[0].counts_version):
-            self._uncounted.popleft().release()
+            barrier = self._uncounted.popleft()
+            barrier.release()
             return 1
         for groups, queue in self._unpassed.items():
             barrier = queue[0]
-            if barrier.is_next and self._fetcher.has_passed(barrier.number, groups):
-                self._remove(barrier, groups)
+            if barrier.is_next() and self._fetcher.has_passed(barrier.number, groups):
+                self._remove(barrier)
                 self._on_passed(barrier)
                 return 1 + len(barrier.changed)
         return 0
 
-    def _remove(self, barrier: Barrier, groups: Groups) -> None:
-        queue = self._unpassed[groups]
+    def _remove(self, barrier: Barrier) -> None:
+        queue = self._unpassed[barrier.groups]
         queue.remove(barrier)
         if not queue:
-            del self._unpassed[groups]
+            del self._unpassed[barrier.groups]
 
     def _on_passed(self, barrier: Barrier) -> None:
         version = self._exchange.version

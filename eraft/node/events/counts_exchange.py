@@ -8,7 +8,6 @@ A frame that completes new counts asks for an ack, for which the reply to SUBSCR
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
-from dataclasses import dataclass, field
 from math import inf
 
 from eraft import features, limits
@@ -27,18 +26,18 @@ from eraft.node.turn import Job, Turn
 from eraft.shardkv.pubsub import Scope
 
 
-@dataclass(slots=True)
 class _Stream:
     """The frames to one node."""
 
-    unsent: list[list[bytes]]
-    """By scope: the names that had subscribers at its beginning, and are not told yet."""
-    changed: dict[tuple[Scope, bytes], None] = field(default_factory=dict)
-    sequence: int = 0
-    acknowledged: int = 0
-    """The newest version of the counts that the node is known to have."""
-    until_s: float = inf
-    """Until when replies wait for its next ack; inf while it owes none."""
+    def __init__(self, unsent: list[list[bytes]]) -> None:
+        self.unsent = unsent
+        """By scope: the names that had subscribers at its beginning, and are not told yet."""
+        self.changed: dict[tuple[Scope, bytes], None] = {}
+        self.sequence = 0
+        self.acknowledged = 0
+        """The newest version of the counts that the node is known to have."""
+        self.until_s = inf
+        """Until when replies wait for its next ack; inf while it owes none."""
 
     @property
     def is_told(self) -> bool:
@@ -47,7 +46,10 @@ class _Stream:
     def pop(self) -> tuple[Scope, bytes] | None:
         if self.changed:
             return self.changed.popitem()[0]
-        return next(((it, self.unsent[it].pop()) for it in Scope if self.unsent[it]), None)
+        for number, names in enumerate(self.unsent):
+            if names:
+                return Scope(number), names.pop()
+        return None
 
 
 class CountsExchange:
@@ -89,12 +91,11 @@ class CountsExchange:
 
     def has_told(self, version: int) -> bool:
         """Return whether each connected node has this version of the counts, or is too slow."""
-        now_s = self._turn.now_s
-        return not self._has_acks or all(
-            it.acknowledged >= version or now_s >= it.until_s for it in self._streams.values()
-        )
+        for stream in self._streams.values():
+            if stream.acknowledged < version and self._turn.now_s < stream.until_s:
+                return not self._has_acks()
+        return True
 
-    @property
     def _has_acks(self) -> bool:
         return self._router.table.protocol >= features.BARRIERS
 
@@ -176,7 +177,7 @@ class CountsExchange:
     def _next_frame(self, stream: _Stream) -> bytes:
         body = encode_channels(stream.sequence, self._take(stream))
         stream.sequence += 1
-        if stream.acknowledged == self.version or not self._has_acks:
+        if stream.acknowledged == self.version or not self._has_acks():
             return body
         stream.until_s = min(stream.until_s, self._turn.now_s + limits.COUNTS_WAIT_S)
         return body + encode_ack(self.version) if stream.is_told else body

@@ -22,6 +22,7 @@ from eraft.shardkv.pubsub import Scope
 UNFLUSHED_BYTES = 4 * limits.MIB  # of the messages that subscribers collect for one push each
 Slices: TypeAlias = Generator[None, None, None]
 
+_CHANNEL = Scope.CHANNEL  # a global is found faster than an enum's member
 _BODY: Final = b"$%d\r\n%b\r\n$%d\r\n%b\r\n"
 _MESSAGE: Final = b"3\r\n$7\r\nmessage\r\n" + _BODY
 _SHARD_MESSAGE: Final = b"3\r\n$8\r\nsmessage\r\n" + _BODY
@@ -62,7 +63,7 @@ class Delivery:
         self._left_bytes -= limits.ELEMENT_WORK_BYTES
         body = len(channel), channel, len(message), message
         if channel in self._channels:
-            self._add(Scope.CHANNEL, channel, _MESSAGE % body, passed, only)
+            self._add(_CHANNEL, channel, _MESSAGE % body, passed, only)
         for pattern in self._subscriptions.patterns.candidates(channel) if self._patterns else ():
             text, work_bytes = pattern.text, pattern.work_bytes(channel)
             if text not in self._patterns:  # since the last slice

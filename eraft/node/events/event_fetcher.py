@@ -10,7 +10,6 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Callable, Generator, Iterable
-from dataclasses import dataclass, field
 from math import inf
 from random import Random
 from typing import TypeAlias
@@ -35,7 +34,6 @@ Handler: TypeAlias = Callable[[int, Event], Iterable[None]]
 """Delivers an event of a group, and yields between turns; ValueError if it is malformed."""
 
 
-@dataclass(slots=True)
 class BarrierIndexes:
     """The indexes in one group's log at which this node's barriers lie; see `barriers`.
 
@@ -43,21 +41,22 @@ class BarrierIndexes:
     opened also serves all barriers before it.
     """
 
-    wanted: int = 0
-    """The newest barrier that waits for this group."""
-    asked: int = 0
-    """The newest barrier whose request has left."""
-    answered: int = 0
-    """The newest barrier whose index is known."""
-    passed: int = 0
-    """The newest barrier up to whose index all events are delivered."""
-    awaited: int = 0
-    """The events that have arrived wait for this barrier's index: they may lie behind it."""
-    leader: int = 0
-    """The node that has the newest request."""
-    asked_s: float = 0.0
-    _indexes: deque[tuple[int, int]] = field(default_factory=deque)
-    """Number and index of the answers behind `passed`."""
+    def __init__(self) -> None:
+        self.wanted = 0
+        """The newest barrier that waits for this group."""
+        self.asked = 0
+        """The newest barrier whose request has left."""
+        self.answered = 0
+        """The newest barrier whose index is known."""
+        self.passed = 0
+        """The newest barrier up to whose index all events are delivered."""
+        self.awaited = 0
+        """The events that have arrived wait for this barrier's index: they may lie behind it."""
+        self.leader = 0
+        """The node that has the newest request."""
+        self.asked_s = 0.0
+        self._indexes: deque[tuple[int, int]] = deque()
+        """Number and index of the answers behind `passed`."""
 
     def on_answer(self, number: int, index: int) -> None:
         """Called with the index of a barrier. Answers may be late, doubled, or of an old start."""
@@ -73,29 +72,29 @@ class BarrierIndexes:
         return self.passed > before
 
 
-@dataclass(slots=True)
 class _Cursor:
     """This node's position in the log of a group."""
 
-    request: Follow
-    """All events up to its index have arrived."""
-    delivered: int
-    """All events up to this index are delivered."""
-    events: deque[Event] = field(default_factory=deque)
-    """The events between the two."""
-    barriers: BarrierIndexes = field(default_factory=BarrierIndexes)
-    frozen: dict[int, int] = field(default_factory=dict)
-    """By the epoch of each move from this group whose last events here are delivered: the number
-    of the last barrier before its freeze."""
-    freeze_index: int = 0
-    """No freeze behind this index has been delivered or skipped."""
-    has_shard_channels: bool = False
-    """Whether it is followed for shard channels of cluster clients."""
-    leader: int = 0
-    """The node that has the request."""
-    asked_s: float = 0.0
-    timeout_s: float = 0.0
-    arrived_s: float = 0.0
+    def __init__(self, request: Follow, delivered: int) -> None:
+        self.request = request
+        """All events up to its index have arrived."""
+        self.delivered = delivered
+        """All events up to this index are delivered."""
+        self.events: deque[Event] = deque()
+        """The events between the two."""
+        self.barriers = BarrierIndexes()
+        self.frozen: dict[int, int] = {}
+        """By the epoch of each move from this group whose last events here are delivered: the
+        number of the last barrier before its freeze."""
+        self.freeze_index = 0
+        """No freeze behind this index has been delivered or skipped."""
+        self.has_shard_channels = False
+        """Whether it is followed for shard channels of cluster clients."""
+        self.leader = 0
+        """The node that has the request."""
+        self.asked_s = 0.0
+        self.timeout_s = 0.0
+        self.arrived_s = 0.0
 
 
 class EventFetcher:
@@ -263,8 +262,10 @@ class EventFetcher:
 
     def owes(self, number: int, groups: Groups) -> bool:
         """Return whether a barrier up to this number waits for one of these groups."""
-        indexes = (cursor.barriers for cursor in self._cursors_of(groups))
-        return any(it.passed < min(number, it.wanted) for it in indexes)
+        for cursor in self._cursors_of(groups):
+            if cursor.barriers.passed < min(number, cursor.barriers.wanted):
+                return True
+        return False
 
     def _cursors_of(self, groups: Groups) -> list[_Cursor]:
         gids = self._publishing if groups is None else groups

@@ -80,7 +80,7 @@ def decode_events(body: bytes) -> tuple[Follow, int, list[Event]]:
 
 def encode_channels(sequence: int, counts: Iterable[Count]) -> bytes:
     """Return the body of a CHANNELS frame."""
-    items = (_COUNT.pack(scope, count, len(name)) + name for scope, name, count in counts)
+    items = [_COUNT.pack(scope, count, len(name)) + name for scope, name, count in counts]
     return _SEQUENCE.pack(sequence) + b"".join(items)
 
 

@@ -11,13 +11,14 @@ from eraft.node.events.pattern_index import PatternIndex, compiled_bytes
 from eraft.node.turn import Budget
 from eraft.shardkv.pubsub import Scope
 
+_CHANNEL, _PATTERN = Scope.CHANNEL, Scope.PATTERN  # a global is found faster than an enum's member
 _NAME_BYTES = 100
 """The memory of a counted name besides its bytes."""
 
 
 def name_bytes(scope: Scope, name: bytes) -> int:
     """Return how much memory it takes to count the subscribers of a name."""
-    return _NAME_BYTES + len(name) + (compiled_bytes(name) if scope is Scope.PATTERN else 0)
+    return _NAME_BYTES + len(name) + (compiled_bytes(name) if scope is _PATTERN else 0)
 
 
 class NodeCounts:
@@ -34,13 +35,13 @@ class NodeCounts:
         table = self.tables[scope]
         if count and name not in table:
             self.size_bytes += name_bytes(scope, name)
-            if scope is Scope.PATTERN:
+            if scope is _PATTERN:
                 self.patterns.add(name)
         if count:
             table[name] = count
         elif table.pop(name, 0):
             self.size_bytes -= name_bytes(scope, name)
-            if scope is Scope.PATTERN:
+            if scope is _PATTERN:
                 self.patterns.remove(name)
 
 
@@ -71,7 +72,7 @@ class SubscriberCounts:
         total, left_bytes = 0, limits.RECEIVERS_WORK_BYTES
         for counts in self.nodes.values():
             total += counts.tables[scope].get(channel, 0)
-            if counts.patterns.by_prefix and scope is Scope.CHANNEL:
+            if counts.patterns.by_prefix and scope is _CHANNEL:
                 for pattern in counts.patterns.candidates(channel):
                     work_bytes = pattern.work_bytes(channel)
                     if work_bytes > left_bytes:

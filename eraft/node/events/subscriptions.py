@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Generator
-from dataclasses import dataclass, field
 from operator import attrgetter, itemgetter
 from typing import Final, TypeAlias
 
@@ -17,6 +16,7 @@ from eraft.node.turn import Job, Turn
 from eraft.shardkv.errors import CommandError, error
 from eraft.shardkv.pubsub import Scope
 
+_PATTERN, _SHARD = Scope.PATTERN, Scope.SHARD  # a global is found faster than an enum's member
 _SUBSCRIBED: Final = (b"subscribe", b"psubscribe", b"ssubscribe")
 _UNSUBSCRIBED: Final = (b"unsubscribe", b"punsubscribe", b"sunsubscribe")
 _TYPE_BYTES: Final = {2: b"*", 3: b">"}
@@ -31,26 +31,29 @@ ALL_GROUPS: Final = None
 NO_GROUPS: Final[frozenset[int]] = frozenset()
 
 
-@dataclass(slots=True, eq=False)
 class Barrier:
     """The position of a subscriber's command among its messages; `barriers` has the rules."""
 
-    subscriber: Subscriber
-    number: int
-    """Rises with each barrier of the node."""
-    pending: PendingReply
-    """Keeps back the reply to the command, and all behind it."""
-    deadline_s: float
-    changed: list[tuple[Scope, bytes]] = field(default_factory=list)
-    """The subscriptions that the command has added or removed."""
-    is_last: bool = False
-    """Whether all subscriptions end here."""
-    counts_version: int = 0
-    """The version of this node's counts that the other nodes need before the reply."""
+    def __init__(
+        self, subscriber: Subscriber, number: int, groups: Groups, pending: PendingReply
+    ) -> None:
+        self.subscriber = subscriber
+        self.number = number
+        """Rises with each barrier of the node."""
+        self.groups = groups
+        """The groups that it waits for."""
+        self.pending = pending
+        """Keeps back the reply to the command, and all behind it."""
+        self.deadline_s = pending.deadline_s
+        self.changed: list[tuple[Scope, bytes]] = []
+        """The subscriptions that the command has added or removed."""
+        self.is_last = False
+        """Whether all subscriptions end here."""
+        self.counts_version = 0
+        """The version of this node's counts that the other nodes need before the reply."""
 
-    @property
     def is_next(self) -> bool:
-        """Whether its connection waits for no earlier barrier."""
+        """Return whether its connection waits for no earlier barrier."""
         return self.pending.queue.closed or self.subscriber.barriers[0] is self
 
     def release(self) -> None:
@@ -59,7 +62,7 @@ class Barrier:
         client.session.barriers -= 1
         self.pending.fill(b"")
         if not client.closed:
-            client.sync_session()
+            client.sync_subscriber()
 
 
 class Subscriber:
@@ -94,11 +97,11 @@ class Subscriber:
         """Let further barriers wait for these groups, too."""
         self.groups = ALL_GROUPS if groups is None or self.groups is None else self.groups | groups
 
-    def open_barrier(self, number: int, deadline_s: float) -> Barrier:
+    def open_barrier(self, number: int, groups: Groups, deadline_s: float) -> Barrier:
         """Return a new barrier behind all messages and replies so far."""
         self.flush()
         pending = self.client.replies.open(0, 2, deadline_s)
-        self.barriers.append(Barrier(self, number, pending, deadline_s))
+        self.barriers.append(Barrier(self, number, groups, pending))
         self.client.session.barriers += 1
         return self.barriers[-1]
 
@@ -106,7 +109,8 @@ class Subscriber:
         """Forget the oldest barrier and its changes: all messages in front of it have come."""
         self._collect_before(None)
         self.flush()
-        for key in self.barriers.pop(0).changed:
+        barrier = self.barriers.pop(0)
+        for key in barrier.changed:
             del self.changes[key][0]
             if not self.changes[key]:
                 del self.changes[key]
@@ -138,16 +142,19 @@ class Subscriber:
 
     def confirm(self, word: bytes, scope: Scope, name: bytes | None) -> None:
         """Tell the client of a change of its subscriptions, behind the messages so far."""
-        channels, patterns, shards = map(len, self.names)
-        count = shards if scope is Scope.SHARD else channels + patterns
+        channels, patterns, shards = self.names
+        count = len(shards) if scope is _SHARD else len(channels) + len(patterns)
         protocol = self.client.session.protocol
         self._collect_before(None)
         self.unsent.append(resp.encode_one([word, name, count], protocol)[1:])
 
     def flush(self) -> int:
         """Put the pushes into the connection's queue of replies; return their size."""
-        client, unsent, self.unsent = self.client, self.unsent, []
-        if not unsent or (client.closed and self._before is None):
+        if not self.unsent:
+            return 0
+        client, unsent = self.client, self.unsent
+        self.unsent = []
+        if client.closed and self._before is None:
             return 0
         data = _TYPE_BYTES[client.session.protocol].join([b"", *unsent])
         if self._before is None:
@@ -245,7 +252,8 @@ class Subscriptions:
             client.session.subscriptions = ()
             if subscriber.barriers:
                 client.replies.abort("its subscriptions have ended before a reply")
-            self._turn.start_now(Job(self._remove_all(subscriber), do_nothing))
+            if subscriber.changes or any(subscriber.names):
+                self._turn.start_now(Job(self._remove_all(subscriber), do_nothing))
 
     def close_impatient(self, why: str, waited_s: float) -> int:
         """Close the subscribers whose patience is over, behind their messages; return how many."""
@@ -270,11 +278,11 @@ class Subscriptions:
                 client.close("its user may no longer use one of its channels")
 
     def _check_room(self, scope: Scope, names: list[bytes]) -> None:
-        size_bytes = sum(_size_bytes(scope, name) for name in names)
+        size_bytes = sum([_size_bytes(scope, name) for name in names])
         if self.size_bytes + size_bytes > limits.SUBSCRIPTIONS_BYTES:
             raise CommandError(error(_FULL % b"%d bytes" % limits.SUBSCRIPTIONS_BYTES))
         table = self.tables[scope]
-        if scope is Scope.PATTERN:
+        if scope is _PATTERN:
             count = len(table) + len({name for name in names if name not in table})
             if count > limits.SUBSCRIBED_PATTERNS:
                 raise CommandError(error(_FULL % b"%d patterns" % limits.SUBSCRIBED_PATTERNS))
@@ -282,7 +290,8 @@ class Subscriptions:
     def _remove_all(self, subscriber: Subscriber) -> Generator[None, None, None]:
         changes = subscriber.changes
         while changes:
-            self._remove_unused(subscriber, *changes.popitem()[0])
+            (scope, name), _ = changes.popitem()
+            self._remove_unused(subscriber, scope, name)
             if changes and not len(changes) % limits.SUBSCRIBED_AT_ONCE:
                 yield
         for scope, names in zip(Scope, subscriber.names, strict=True):
@@ -298,14 +307,14 @@ class Subscriptions:
         if subscriber not in subscribers:
             subscribers[subscriber] = None
             self.size_bytes += _size_bytes(scope, name)
-            if scope is Scope.PATTERN:
+            if scope is _PATTERN:
                 self.patterns.add(name)
 
     def _remove(self, subscriber: Subscriber, scope: Scope, name: bytes) -> None:
         table = self.tables[scope]
         del table[name][subscriber]
         self.size_bytes -= _size_bytes(scope, name)
-        if scope is Scope.PATTERN:
+        if scope is _PATTERN:
             self.patterns.remove(name)
         if not table[name]:
             del table[name]

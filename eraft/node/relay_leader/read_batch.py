@@ -119,6 +119,7 @@ class ReadBatch(Request):
                 self._parts,
                 self.turn.counts,
                 limits.REPLY_PIECE_BYTES - self._size_bytes,
+                shard.state_machine.ownership.epoch_of,
             )
             budget.left_bytes -= work_bytes
             self._size_bytes += work_bytes

@@ -40,6 +40,9 @@ class ConnectedClient(Protocol):
     def sync_session(self) -> None:
         """Let the connection follow its session, and the mode of the cluster."""
 
+    def sync_subscriber(self) -> None:
+        """Let the connection follow the subscriptions and barriers of its session."""
+
     def evict(self, why: str, at_once: bool = False) -> None:
         """Close the connection because of its cost, by default with an error as last reply."""
 

@@ -97,11 +97,12 @@ class ReplyQueue(pending_replies.Queue):
 
         It overtakes a blocked command, which is the only unanswered one and may wait for ever.
         """
-        pending, head = PendingReply(self, 0, 2, 0.0), self.head
-        if head is not None and self.session is not None and self.session.blocked is not None:
+        is_blocked = self.session is not None and self.session.blocked is not None
+        if is_blocked and (head := self.head) is not None:
+            pending = PendingReply(self, 0, 2, 0.0)
             self.add_before(head, pending)
         else:
-            self.add(pending)
+            pending = self.open(0, 2, 0.0)
         pending.fill(data)
 
     def send_before(self, pending: PendingReply, piece: bytes) -> None:

@@ -1,6 +1,6 @@
 """The session of a client connection: its user, its name, the protocol."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import Protocol
 
@@ -62,7 +62,7 @@ class Session(base_classes.SessionBase):
     the connection once the current reply has left.
     """
 
-    id: int
+    id: int = field()  # or the slot of the base class would pass for a default
     addr: str
     laddr: str
     created_s: float
@@ -137,15 +137,6 @@ class Session(base_classes.SessionBase):
     def has_held_longest(self, since_s: float, now_s: float) -> bool:
         """Return whether a command, held since then, has waited as long as any may."""
         return now_s - self.postponed(since_s) >= limits.HOLD_LONGEST_S
-
-    @property
-    def allows_fast_path(self) -> bool:
-        """Whether all commands are executed and answered, as the fast path assumes."""
-        if self.tracker is not None and self.tracker.needs_dispatch:
-            return False
-        is_free = self.account is not None and not self.barriers and not self.finishes_exec
-        is_free = is_free and self.port is not Port.SENTINEL
-        return is_free and self.reply_mode is ReplyMode.ON and not self.only_listens
 
     @property
     def only_listens(self) -> bool:

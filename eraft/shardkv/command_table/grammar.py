@@ -50,8 +50,9 @@ Values: TypeAlias = tuple[list[Any], dict[str, Any]]
 
 TOO_FEW_KEYS: Final = error(b"Number of keys can't be greater than number of args")
 _NO_KEYS: Final = error(b"numkeys should be greater than 0")
-_CODES: Final = {"int": b"i", "offset": b"o", "bit": b"b", "wanted": b"b"}
-"""By kind of argument: one of `FastSyntax` whose texts are all valid."""
+_CODES: Final = {"int": b"i", "offset": b"o", "bit": b"b", "wanted": b"b", "number": b"f"}
+"""By kind of argument: one of `FastSyntax` whose texts are all valid. The `number` of blocking
+commands is stricter, but the parser admits none of those."""
 _WORD: Final = "[A-Z][A-Z0-9_.-]*"
 _ARGUMENT: Final = "[a-z][a-z0-9_-]*(:[a-z]+)?"
 _OPTION: Final = f"{_WORD}( {_ARGUMENT})*"

@@ -27,6 +27,9 @@ Check: TypeAlias = Callable[[list[bytes]], None]
 class Kind(Enum):
     """The part of eraft that executes a command."""
 
+    # Dispatch needs the hash for each command, and that of Enum is interpreted.
+    __hash__ = object.__hash__
+
     LOCAL = "local"
     """The node itself, for one connection: the command has no keys and is not logged."""
     READ = "read"

@@ -40,6 +40,7 @@ __all__ = [
     "lookup",
 ]
 
+_KEYSPACE, _SCRIPT, _WRITE = Kind.KEYSPACE, Kind.SCRIPT, Kind.WRITE  # members are slow to look up
 _SCRIPT_KEYS = 3
 """Where the keys of a script begin."""
 _NEGATIVE = error(b"Number of keys can't be negative")
@@ -79,7 +80,7 @@ def lookup(args: list[bytes], protocol: int = PROTOCOL) -> CommandSpec:
         raise CommandError(not_yet(b"'%b'" % spec.name.lower()))
     if not spec.accepts(len(args)):
         raise CommandError(wrong_arity(spec.name), spec.name)
-    if spec.kind is Kind.LOCAL and len(args) > limits.SERVER_COMMAND_ARGS:
+    if len(args) > limits.SERVER_COMMAND_ARGS and spec.kind is Kind.LOCAL:
         raise CommandError(_TOO_MANY_ARGS, spec.name)
     if spec.check_protocol is not None:
         spec.check_protocol(args, protocol)
@@ -108,7 +109,7 @@ def check_keys(spec: CommandSpec, args: list[bytes], tag: bytes = b"") -> None:
         raise CommandError(internal_errors.report(spec.name, bug)) from None
     if keys:
         check_key_list(keys, tag)
-        if spec.kind is Kind.WRITE and max(map(len, args)) > limits.LARGEST_VALUE_BYTES:
+        if spec.kind is _WRITE and max(map(len, args)) > limits.LARGEST_VALUE_BYTES:
             raise CommandError(VALUE_TOO_LARGE)
 
 
@@ -120,7 +121,7 @@ def check_arguments(spec: CommandSpec, args: list[bytes]) -> list[bytes]:
         spec.syntax.read(args)
     except internal_errors.BUGS as bug:
         raise CommandError(internal_errors.report(spec.name, bug)) from None
-    if spec.kind is Kind.KEYSPACE and "write" in spec.flags:
+    if spec.kind is _KEYSPACE and "write" in spec.flags:
         logged: list[bytes] = spec.function()
         return logged
     return args if args[0] == spec.name else [spec.name, *args[1:]]
@@ -128,7 +129,7 @@ def check_arguments(spec: CommandSpec, args: list[bytes]) -> list[bytes]:
 
 def keys_of(spec: CommandSpec, args: list[bytes]) -> list[bytes]:
     """Return the keys of a command, in order, each as often as it is named."""
-    if spec.kind is Kind.SCRIPT:
+    if spec.kind is _SCRIPT:
         return args[_SCRIPT_KEYS : _SCRIPT_KEYS + count_script_keys(args)]
     return spec.syntax.keys(args)
 

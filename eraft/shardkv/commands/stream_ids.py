@@ -8,6 +8,8 @@ from eraft.shardkv.errors import CommandError, error, parse_int
 from eraft.shardkv.types.streams import MAX_ID, SEQUENCES, Entry, id_text
 
 _ID_CHARS: Final = 127
+_SHORT_DIGITS: Final = 19
+"""Any number with so many digits is below `SEQUENCES`."""
 _NUMBER: Final = re.compile(rb"\s*[+-]?[0-9]+")
 _INVALID: Final = error(b"Invalid stream ID specified as stream command argument")
 _ENDS: Final = {b"-": 0, b"+": MAX_ID}
@@ -24,6 +26,8 @@ def parse_id(text: bytes, missing_sequence: int = 0) -> int | None:
 
 def _parse_part(text: bytes) -> int | None:
     """Read a number as C's strtoull does, but for the usual form of a negative one."""
+    if len(text) <= _SHORT_DIGITS and text.isdigit():
+        return int(text)
     if not _NUMBER.fullmatch(text) or abs(int(text)) >= SEQUENCES or (parse_int(text) or 0) < 0:
         return None
     return int(text) % SEQUENCES

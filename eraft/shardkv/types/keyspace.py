@@ -1,7 +1,6 @@
 """The keys of one replica as commands see them: without expired keys."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import islice
 from typing import Any, TypeAlias
 
 from eraft import limits
@@ -294,13 +293,7 @@ class View:
 
     def watch_absence(self, row_key: bytes) -> int:
         """Note deletions of a key that does not exist, from now on; return the applied index."""
-        index, absent = self._rows.applied()[0], self._rows.key_index.absent
-        if len(absent) >= limits.ABSENT_KEYS:
-            for oldest in list(islice(absent, limits.ABSENT_KEYS // 2)):
-                del absent[oldest]
-        hashed = row_key[: layout.NAME_OFFSET]
-        absent[hashed] = absent.pop(hashed, index)
-        return index
+        return self._rows.watch_absence(row_key)
 
     def stayed_absent(self, row_key: bytes, index: int) -> bool:
         """Return whether a key has certainly not existed since `watch_absence` returned `index`."""

@@ -1,4 +1,4 @@
-"""A program that opens a connection of redis-py for each job, as a script or a forked worker does."""
+"""A program that opens a connection of redis-py for each job, as a forked worker does."""
 
 from common import URL, work
 from redis import Redis

@@ -212,7 +212,18 @@ BY_KIND = {
     ord("t"): st.integers(1, 10**15 - 1).map(lambda number: b"%d" % number),
     ord("o"): st.integers(0, 10**9 - 1).map(lambda number: b"%d" % number),
     ord("b"): st.sampled_from([b"0", b"1"]),
+    ord("f"): st.from_regex(rb"-?[0-9]{1,15}(\.[0-9]{1,15})?", fullmatch=True),
 }
+
+
+@pytest.mark.parametrize("text", [b"", b"-", b"1.", b".5", b"-.5", b"1.2.3", b"1e3", b"9" * 33])
+def test_only_a_plain_fraction_takes_the_fast_path(twin: Any, text: bytes) -> None:
+    connection = Connection(twin.resp, admit=bytearray(b"\1") * BUCKETS)
+    connection.parser.table = twin.resp.CommandTable(FAST_COMMANDS)
+    kinds = [
+        connection.parse(command(b"HINCRBYFLOAT", KEY, b"f", it))[0][0] for it in (b"-1.5", text)
+    ]
+    assert kinds == ["WRITES", "COMMAND"]
 
 
 @st.composite

@@ -61,6 +61,18 @@ def test_only_its_first_command_may_return_a_value(twin, connection, tag, comman
         assert logged.split()[2] == name
 
 
+def test_only_the_next_relayed_transaction_has_the_watched_keys(twin, connection) -> None:
+    parser, writes = connection.parser, twin.resp.WriteBatch(b"", 10_000)
+    parser.tag, parser.relayed = b"{db1}", (writes, twin.resp.WriteBatch(b"", 10_000))
+    parser.watched = watched = command(b"1", b"{db1}k", b"7")
+    items = connection.parse(2 * (MULTI + command(b"INCR", b"n") + EXEC))
+    assert [it[2] for it in items if it[0] == "ANSWERED"] == [1, 0]
+    logged = (
+        command(b"_EXEC", b"{db1}n", it, command(b"INCR", b"{db1}n")) for it in (watched, b"")
+    )
+    assert writes.commands == b"".join(logged)
+
+
 def test_a_parser_that_admits_no_tokens_still_admits_transactions(connection: Connection) -> None:
     connection.parser.admits_tokens = False
     items = connection.parse(MULTI + SET + EXEC + command(b"ERAFT.ONCE", b"a", b"t", b"INCR", b"a"))

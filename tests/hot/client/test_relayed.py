@@ -42,10 +42,22 @@ def test_writes_without_values_are_passed_over_when_the_room_is_overdrawn(twin):
 SET, GET = command(b"SET", b"{db1}k", b"v"), command(b"GET", b"{db1}k")
 BOUNDED = command(b"_EXEC", b"{db1}k", b"", SET + SET)
 WITH_VALUE = command(b"_EXEC_VALUE", b"{db1}k", b"", GET + SET)
+
+
+def watching(*watched: bytes) -> bytes:
+    return command(b"_EXEC", b"{db1}k", command(*watched), SET)
+
+
 OTHER_TRANSACTIONS = {
     "foreign key": command(b"_EXEC", b"{db2}k", b"", SET),
     "foreign command": command(b"_EXEC", b"{db1}k", b"", SET + STOPS["foreign"]),
-    "watched": command(b"_EXEC", b"{db1}k", command(b"1", b"{db1}k", b"1"), SET),
+    "absent watched": watching(b"1", b"{db1}k", b"1", b"{db1}j", b"-1"),
+    "foreign watched": watching(b"1", b"{db1}k", b"1", b"{db2}k", b"1"),
+    "watched without a version": watching(b"1", b"{db1}k", b"1", b"{db1}j"),
+    "no number as version": watching(b"1", b"{db1}k", b"x"),
+    "no number as epoch": watching(b"x", b"{db1}k", b"1"),
+    "no watched key": watching(b"1"),
+    "many watched": watching(b"1", *[b"{db1}k", b"1"] * 17),
     "unbounded": command(b"_EXEC", b"{db1}k", b"", GET + SET),
     "nested": command(b"_EXEC", b"{db1}k", b"", BOUNDED),
     "cut": BOUNDED[:-1],
@@ -68,8 +80,8 @@ def scan_requests(twin, commands: bytes, max_values: int) -> tuple[int, int, int
 
 @pytest.mark.parametrize("name", OTHER_TRANSACTIONS)
 def test_only_transactions_that_may_be_logged_are_passed_over(twin, name):
-    passed = BOUNDED + CHEAP + WITH_VALUE
-    assert scan_requests(twin, passed + OTHER_TRANSACTIONS[name], 9) == (2, 4, len(passed))
+    passed = BOUNDED + CHEAP + WITH_VALUE + watching(b"0", *[b"{db1}k", b"7"] * 16)
+    assert scan_requests(twin, passed + OTHER_TRANSACTIONS[name], 9) == (2, 5, len(passed))
 
 
 @pytest.mark.parametrize(("max_values", "count"), [(-1, 0), (0, 0), (2, 2)])

@@ -31,6 +31,7 @@ class Entry:
     begun: Any = None
     tag: bytes = b""
     tickets: Any = None
+    epoch_of: Any = None
 
 
 def test_the_commands_follow_the_timestamp(twin: Any) -> None:

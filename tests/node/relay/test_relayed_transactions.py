@@ -9,6 +9,7 @@ from eraft.limits import RELAY_COUNTED_MESSAGES
 from eraft.node.admission.batch_admission import Admission
 from eraft.node.relay import relay_frames
 from eraft.shardkv import transactions
+from eraft.shardkv.errors import TWO_DATABASES
 from tests.node.relay.fronts import FRONT, OK, answer, intercept, release, replies, shard_of
 from tests.sim.conversation import encoded
 
@@ -54,6 +55,50 @@ def test_it_waits_for_the_reads_before_it(ask):
 def test_it_depends_on_a_watch_in_the_same_pipeline(ask):
     received = ask(whole("WATCH n", "INCR n", "MULTI", "INCR n", "EXEC", "GET n"))
     assert received == OK + replies(1) + OK + QUEUED + b"*-1\r\n" + replies(b"1")
+
+
+INCR = whole("MULTI", "INCR n", "EXEC")
+ABORTED = OK + QUEUED + b"*-1\r\n"
+
+
+@pytest.mark.parametrize("exists", [False, True])
+@pytest.mark.parametrize("count", [1, 9, 17])
+def test_only_the_next_one_depends_on_an_earlier_watch(world, ask, exists, count):
+    keys = [f"k{number}" for number in range(count)]
+    other = world.connect(FRONT)
+    if exists:
+        ask(*(f"SET {key} 1" for key in keys))
+    assert ask(f"WATCH {' '.join(keys)}") == OK
+    assert ask(INCR) == OK + QUEUED + replies([1])
+    ask(f"WATCH {' '.join(keys)}")
+    answer(world, other, f"SET {keys[-1]} 2", f"DEL {keys[-1]}")
+    assert ask(INCR + INCR) == ABORTED + OK + QUEUED + replies([2])
+    assert ask("MULTI", "INCR n", "EXEC") == OK + QUEUED + replies([3])
+
+
+def test_a_later_command_does_not_bring_back_its_watched_keys(ask):
+    ask("SET n 0")
+    ask("WATCH n")
+    assert ask(INCR + whole("PING") + INCR).endswith(replies([2]))
+
+
+def test_it_depends_on_a_second_watch_that_is_not_answered_yet(ask):
+    ask("MSET a 1 b 1")
+    ask("WATCH a")
+    assert ask(whole("WATCH b", "INCR b") + INCR).endswith(ABORTED)
+
+
+def test_it_does_not_depend_on_keys_that_are_no_longer_watched(ask):
+    ask("SET a 1")
+    ask("WATCH a")
+    assert ask(whole("INCR a", "UNWATCH") + INCR).endswith(replies([1]))
+
+
+def test_it_cannot_depend_on_a_key_of_another_database(ask):
+    ask("SET a 1")
+    ask("WATCH a")
+    ask("SELECT 1")
+    assert ask(INCR) == OK + QUEUED + b"-%b\r\n" % TWO_DATABASES
 
 
 def test_its_keys_are_authorized_without_the_tag(ask):
