@@ -520,7 +520,7 @@ cdef class Parser:
             calls.admitted += 1
         if command.replies is not None:
             self._end_run()
-            self._items.append((_ANSWERED, command.replies, int(bool(self.watched))))
+            self._items.append((_ANSWERED, command.replies, 1 if self.watched else 0))
             self.watched = b""
         self._written(k, command.name)
         self._writing = k
