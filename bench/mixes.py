@@ -62,13 +62,13 @@ def ratio(sets: int, gets: int) -> tuple[str, ...]:
 SETS, GETS = (f"1 {SET}",), (f"1 {GET}",)
 ALTERNATING = f"1 {SET}", f"then {GET}"
 ONE_GROUP = Setup(groups=1)
-WITH_TLS = Setup(groups=3, tls=True)
-"""TLS needs `eraft up`, which makes a group for each node. So the load beside it has three too."""
+WITH_TLS = Setup(tls=True)
 FEW_KEYS = 10_000
 
 MIXES = (
     Mix("get-p16", "GET, pipelines of 16", GETS, pipeline=16),
     Mix("1:10", "SET:GET 1:10", ratio(1, 10)),
+    Mix("1:10-tls", "SET:GET 1:10 with TLS", ratio(1, 10), WITH_TLS),
     Mix("1:1-zipf", "SET:GET 1:1, zipfian", ratio(1, 1), zipf=ZIPF),
     Mix("1:10-p16", "1:10, 16 clients, pipelines of 16", ratio(1, 10), clients=16, pipeline=16),
     Mix(
@@ -90,10 +90,11 @@ MIXES = (
     Mix("ycsb-b", "YCSB B: 5% writes", ratio(5, 95), zipf=ZIPF),
     Mix("ycsb-c", "YCSB C: only reads", GETS, zipf=ZIPF),
     Mix("ycsb-f", "YCSB F: 50% read-modify-write", (*GETS, *GETS, f"same {SET}"), zipf=ZIPF),
+    # `eraft up` makes a group for each node, so these have three.
     Mix("tls", "SET:GET 1:10 with TLS", ratio(1, 10), Setup(3, FEW_KEYS, tls=True)),
     Mix("no-tls", "the same without TLS", ratio(1, 10), Setup(3, FEW_KEYS)),
-    Mix("tls-million", "SET:GET 1:10 with TLS", ratio(1, 10), WITH_TLS),
-    Mix("no-tls-million", "the same without TLS", ratio(1, 10), replace(WITH_TLS, tls=False)),
+    Mix("tls-million", "SET:GET 1:10 with TLS", ratio(1, 10), Setup(3, tls=True)),
+    Mix("no-tls-million", "the same without TLS", ratio(1, 10), Setup(3)),
     Mix(
         "limiter",
         "a rate limiter as a script",
@@ -124,7 +125,7 @@ MIXES = (
         sustained=True,
     ),
 )
-PORTABLE = {mix.name for mix in MIXES if mix.setup in (Setup(), WITH_TLS)}
+PORTABLE = {mix.name for mix in MIXES if mix.setup in (Setup(), WITH_TLS, Setup(3, tls=True))}
 """The loads that share a million keys, with TLS or without. They need nothing but SET and GET."""
 ALL = "mixed"
 WORDS = (ALL, "ycsb", *(mix.name for mix in MIXES))

@@ -348,11 +348,14 @@ class Eraft:
         if done.returncode != 0:
             raise CommandFailed(f"{' '.join(command)}: {done.stderr.strip()}")
 
+    def _entries(self) -> list[cluster_file.NodeEntry]:
+        """Return the nodes as the cluster's file lists them."""
+        assert self._directory is not None
+        return cluster_file.read(self._directory).nodes
+
     def _nodes(self) -> list[status_report.Status]:
         """Return the STATUS of all nodes; CommandFailed if one does not answer."""
-        assert self._directory is not None
-        cluster = cluster_file.read(self._directory)
-        answers = status_report.ask_all({node.id: node.admin for node in cluster.nodes})
+        answers = status_report.ask_all({node.id: node.admin for node in self._entries()})
         for node_id, answer in answers.items():
             if "error" in answer:
                 raise CommandFailed(f"{self.title}: node {node_id}: {answer['error']}")
@@ -382,7 +385,8 @@ class Eraft:
     def _spread_routes(self) -> list[Route] | None:
         """Return the routes if each group has a node of its own: until then leaders will move."""
         node = self._nodes()[0]
-        with admin.Connection(node["client"] or node["client_tls"], login=self.login) as connection:
+        where = node["client_tls" if self.login.context else "client"]
+        with admin.Connection(where, login=self.login) as connection:
             ranges: Any = connection.call("CLUSTER", "SLOTS")
         routes = [Route(first, last, leader[1]) for first, last, leader, *_ in ranges]
         complete = sum(it.last + 1 - it.first for it in routes) == SLOTS
@@ -397,8 +401,7 @@ class Eraft:
         wait_until(applied, SETTLE_S, lambda: f"the followers of {self.title}")
 
     def pids(self) -> list[int]:
-        assert self._directory is not None
-        return [node.pid or 0 for node in cluster_file.read(self._directory).nodes]
+        return [node.pid or 0 for node in self._entries()]
 
     def stop(self) -> None:
         if self._directory is not None and cluster_file.exists(self._directory):

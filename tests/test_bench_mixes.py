@@ -14,14 +14,15 @@ import pytest
 from bench import mix_client, mix_report, mixes, redis
 from bench.clients import HOST, LoadFailed
 from bench.comparison import running, save
+from bench.eraft_tls import EraftWithTls
 from bench.etcd import Etcd
 from bench.kvrocks import Kvrocks
 from bench.mix_client import Run
 from bench.mix_report import Results, Row
 from bench.mix_rounds import MixRounds
 from bench.mixes import Mix, Setup
-from bench.systems import Route
-from eraft._impl import hashing
+from bench.systems import Eraft, Route
+from eraft._impl import IMPL, TRACED, hashing
 from eraft.errors import ConfigError
 from eraft.tools.cluster_client.credentials import Credentials
 from eraft.tools.failures import CommandFailed
@@ -205,7 +206,7 @@ def test_saved_results_are_printed_and_drawn(
 
 @pytest.mark.parametrize(
     ("text", "count", "points"),
-    [("", 22, 8), ("mixed", 22, 0), ("eraft", 0, 8), ("ycsb,tls", 5, 0), ("1:10,set", 1, 4)],
+    [("", 23, 8), ("mixed", 23, 0), ("eraft", 0, 8), ("ycsb,tls", 5, 0), ("1:10,set", 1, 4)],
 )
 def test_the_argument_only_chooses_mixed_loads(text: str, count: int, points: int) -> None:
     found = redis.chosen(text)
@@ -216,6 +217,29 @@ def test_other_stores_get_only_loads_that_they_can_serve() -> None:
     loads = mixes.named(["get-p16", "1:10", "tls-million", "limiter"])
     served = [[it.name for it in loads if mix_client.serves(to, it)] for to in (Kvrocks(), Etcd())]
     assert served == [["get-p16", "1:10", "tls-million"], ["1:10", "tls-million"]]
+
+
+@pytest.mark.skipif(
+    TRACED or IMPL != "cython", reason="only a compiled build without tracing is measured"
+)
+def test_tls_is_all_that_its_cluster_has_more_than_a_plain_one_beside_it(tmp_path: Path) -> None:
+    mix = replace(*mixes.named(["1:10-tls"]), clients=2).with_at_most(100)
+    plain, encrypted = (
+        kind(kind.__name__, "eraft", "cython", groups=2) for kind in (Eraft, EraftWithTls)
+    )
+    with running([encrypted, plain], str(tmp_path)):
+        mix_client.fill(encrypted, mix.setup)
+        assert mix_client.run(encrypted, mix, 0.1, 0).ops_per_s > 0
+        assert len(encrypted.routes()) == len(plain.routes())
+        more = flags(encrypted) - flags(plain)
+    assert "--tls-only" in more
+    assert all("tls" in flag for flag in more)
+
+
+def flags(cluster: Eraft) -> set[str]:
+    """Return the flags of a node, with the values that do not name its files and ports."""
+    words = Path(f"/proc/{cluster.pids()[0]}/cmdline").read_text().split("\0")
+    return {word for word in words if "/" not in word and ":" not in word}
 
 
 @pytest.mark.skipif(not shutil.which("etcd"), reason="etcd is not installed")
