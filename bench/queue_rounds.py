@@ -21,6 +21,7 @@ from bench.mix_rounds import wait_for_quiet
 from bench.part_rounds import QUICK_SCALE, Rounds, cell
 from bench.programs import say
 from bench.queues import KVROCKS, LEADER_US, MAIN_US, RATE, VALKEY
+from bench.redisraft import REDISRAFT
 from bench.standalone import Relayed, Standalone
 from bench.systems import DEFAULTS, OLDER, Redis, Store
 from eraft.errors import EraftError
@@ -33,6 +34,8 @@ OLDER_OF = {ERAFT: OLDER, RELAYED: OLDER_RELAYED}
 RELAYED_SHARE = 0.8
 """The part of a goal that is left at a node that does not lead."""
 PEERS = (VALKEY, KVROCKS)
+NO_LIBRARIES = (*PEERS, REDISRAFT)
+"""Job libraries send no WAITAOF, and need commands that RedisRaft refuses."""
 
 
 class Load(NamedTuple):
@@ -56,34 +59,42 @@ def _of(job: Job, clients: int) -> Callable[[Store, float], Figures]:
     return partial(queues.measure_jobs, job, clients)
 
 
+def _of_library(name: str, workers: int, jobs: int) -> Callable[[Store, float], Figures]:
+    return partial(queues.measure_application, name, workers, jobs)
+
+
 GENERATED = {
     "queue-list": Load("LPUSH, BRPOP; 32 + 32 clients", _of(JOBS["list"], 32), 0.65),
     "queue-list-1": Load("LPUSH, BRPOP; 1 + 1 clients", _of(JOBS["list"], 1), 0.65),
-    # At each XADD, Kvrocks ends the wait of all workers of a group.
+    # At each XADD, Kvrocks ends the wait of all workers of a group. RedisRaft has no streams.
     "queue-stream": Load(
-        "XADD, XREADGROUP, XACK; 32 + 32 clients", _of(JOBS["stream"], 32), 0.55, without=(KVROCKS,)
+        "XADD, XREADGROUP, XACK; 32 + 32 clients",
+        _of(JOBS["stream"], 32),
+        0.55,
+        without=(KVROCKS, REDISRAFT),
     ),
     "queue-zset": Load("ZADD, ZPOPMIN; 64 clients", _of(JOBS["zset"], 64), 0.6),
-    # Kvrocks 2.14 fails these scripts with "value is not an integer".
+    # Kvrocks 2.14 fails these scripts with "value is not an integer". RedisRaft refuses their XADD.
     "queue-scripts": Load(
-        "two scripts like BullMQ's; 32 clients", _of(JOBS["scripts"], 32), 0.6, without=(KVROCKS,)
+        "two scripts like BullMQ's; 32 clients",
+        _of(JOBS["scripts"], 32),
+        0.6,
+        without=(KVROCKS, REDISRAFT),
     ),
     "queue-limiter": Load("a rate limiter as a script; 64 clients", _of(JOBS["limiter"], 64), 0.55),
     "queue-mixed": Load("SET:GET 1:1; 64 clients", queues.measure_mixed, without=PEERS),
     "queue-set": Load("SET; 1 client", _of(queues.WRITE, 1)),
     "queue-get": Load("GET; 1 client", _of(queues.GET, 1), 0.22, relayed_share=None),
     "queue-leased-get": Load(
-        "GET with lease-reads; 1 client", queues.measure_leased_get, 0.65, None
+        "GET with lease-reads; 1 client", queues.measure_leased_get, 0.65, None, (REDISRAFT,)
     ),
 }
 LIBRARIES = {
-    "bullmq": Load("BullMQ", queues.measure_bullmq, 0.7, without=PEERS),
-    "celery": Load(
-        "Celery", partial(queues.measure_application, "celery", 1000), 0.7, without=PEERS
-    ),
-    "rq": Load("RQ", partial(queues.measure_application, "rq", 400), 0.7, without=PEERS),
+    "bullmq": Load("BullMQ", queues.measure_bullmq, 0.7, without=NO_LIBRARIES),
+    "celery": Load("Celery", _of_library("celery", 1, 1000), 0.7, without=NO_LIBRARIES),
+    "celery-16": Load("Celery; 16 workers", _of_library("celery", 16, 1600), without=NO_LIBRARIES),
+    "rq": Load("RQ", _of_library("rq", 1, 400), 0.7, without=NO_LIBRARIES),
 }
-"""They send no WAITAOF, so they are not run on PEERS."""
 LOADS = GENERATED | LIBRARIES
 
 
@@ -168,7 +179,7 @@ def table(load: Load, found: dict[Figure, Rounds], stores: Sequence[Store]) -> l
         pairs = zip(found[figure][name], found[figure][other], strict=True)
         return median(one / two if two else nan for one, two in pairs)
 
-    others = [it for it in stores if it.name in (BASE, DEFAULTS, *PEERS)]
+    others = [it for it in stores if it.name in (BASE, DEFAULTS, REDISRAFT, *PEERS)]
     against = (RATE, LEADER_US) if OLDER in found[RATE] else ()
     titles = ["", *(figure.title for figure in found), *(f"x {it.title}" for it in others)]
     titles += ["x older", "leader us x older"] if against else []

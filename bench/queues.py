@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import re
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from math import ceil
 from pathlib import Path
 from statistics import median
 
@@ -15,7 +18,7 @@ from bench.clients import HOST, KEYS, VALUE_BYTES, LoadFailed, output
 from bench.goals import Figure, Figures, Goal
 from bench.mixes import Mix, Setup, ratio
 from bench.pipelines import connected, receive
-from bench.systems import SETTLE_S, Eraft, Store, System, wait_until
+from bench.systems import SETTLE_S, START_S, Eraft, Store, System, wait_until
 from eraft.errors import ConfigError
 from eraft.tools.bench import jobs
 from eraft.tools.bench.jobs import Job
@@ -43,6 +46,7 @@ RATE = Figure("jobs per second")
 LEADER_US, SERVERS_US = Figure("leader us"), Figure("all servers us")
 MAIN_US = Figure("its main thread")
 CLIENT_BUSY = Figure("client, % of a core")
+MEDIAN_MS = Figure("p50 ms")
 
 VALUE = "v" * VALUE_BYTES
 SET, PUSH = admin.encode("SET", "string", VALUE), admin.encode("LPUSH", "queue", VALUE)
@@ -109,6 +113,7 @@ def _figures(run: mix_client.Run) -> Figures:
     assert run.main_thread_us_per_op is not None
     return {
         RATE: run.ops_per_s,
+        MEDIAN_MS: run.p50_ms,
         LEADER_US: run.leader_cpu_us_per_op,
         MAIN_US: run.main_thread_us_per_op,
         SERVERS_US: run.cpu_us_per_op,
@@ -149,22 +154,50 @@ def measure_bullmq(store: Store, scale: float) -> Figures:
     return figures
 
 
-def measure_application(name: str, count: int, store: Store, scale: float) -> Figures:
-    """Return the rate and the costs of a producer that reads all results, and one stock worker."""
-    count = round(count * scale)
-    with tempfile.TemporaryDirectory() as directory:
-        try:
-            with Application(name, Path(directory), [f"{HOST}:{store.routes()[0].port}"]) as app:
-                app.run(WARM_UP_JOBS)
-                with _costs(store, count) as figures:
-                    before_s = time.perf_counter()
-                    app.run(count)
-                    figures[RATE] = count / (time.perf_counter() - before_s)
-        except Missing as why:
-            raise ConfigError(f"{name} cannot be installed: {why}") from why
-        except JobsFailed as error:
-            raise LoadFailed(str(error)) from error
+def measure_application(name: str, workers: int, count: int, store: Store, scale: float) -> Figures:
+    """Return the rate and the costs of so many jobs, for stock workers on one queue.
+
+    Each worker comes with a producer, which enqueues its share of the jobs and reads their results.
+    """
+    share = ceil(count * scale / workers)
+    try:
+        with _applications(name, workers, store) as apps:
+            _run_jobs(apps, WARM_UP_JOBS)
+            with _costs(store, share * workers) as figures:
+                before_s = time.perf_counter()
+                _run_jobs(apps, share)
+                figures[RATE] = share * workers / (time.perf_counter() - before_s)
+    except Missing as why:
+        raise ConfigError(f"{name} cannot be installed: {why}") from why
+    except JobsFailed as error:
+        raise LoadFailed(str(error)) from error
     return figures
+
+
+@contextmanager
+def _applications(name: str, count: int, store: Store) -> Iterator[list[Application]]:
+    """Start so many copies of an application, and yield them when all workers wait for jobs."""
+    where = f"{HOST}:{store.routes()[0].port}"
+    with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
+        apps = [
+            stack.enter_context(Application(name, Path(directory), [where])) for _ in range(count)
+        ]
+        # The first worker could do all jobs of the warm-up while the others still start.
+        wait_until(lambda: _count_blocked(where) >= count, START_S, lambda: f"{name}'s workers")
+        yield apps
+
+
+def _count_blocked(where: str) -> int:
+    with admin.Connection(where) as connection:
+        found = re.search(rb"\bblocked_clients:(\d+)", connection.call("INFO", "clients"))
+    assert found is not None
+    return int(found[1])
+
+
+def _run_jobs(apps: list[Application], share: int) -> None:
+    with ThreadPoolExecutor(len(apps)) as pool:
+        for running in [pool.submit(app.run, share) for app in apps]:
+            running.result()
 
 
 @contextmanager

@@ -12,6 +12,8 @@ with its default settings. `steady-jobs` and so on are single loads.
 queues in standalone mode, at the leader and at another node. They are compared with Redis+2, and
 with Valkey and Kvrocks if these are installed and --only names no system. `queue-list` and so on
 are single loads. `bullmq`, `celery` and `rq` add these libraries, which npm and pip install.
+`celery-16` has 16 workers, each with a producer. `--redisraft FILE` adds three nodes of RedisRaft.
+`python -m bench.delayed` runs any of this with the delays of a real network and a real disk.
 
 `--only library-commands` records what Celery, RQ, Sidekiq, BullMQ, Django and a rate limiter send
 to Redis, and lists the cost of each such command. `--only cliffs` (about 5 minutes) does that for
@@ -95,6 +97,7 @@ from bench.loads import Measurement
 from bench.mix_rounds import MixRounds
 from bench.mixes import Mix, Setup
 from bench.queue_rounds import QueueRounds
+from bench.redisraft import REDISRAFT, RedisRaft
 from bench.standalone import Standalone
 from bench.systems import DEFAULTS, OLDER, DefaultRedis, Eraft, Redis, Store, all_systems, built
 from eraft.cli.arguments import positive
@@ -306,6 +309,14 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument(
         "--against", type=Path, metavar="DIR", help="a checkout of an older eraft, built there"
     )
+    parser.add_argument(
+        "--redisraft", type=Path, metavar="FILE", help="RedisRaft's module, for the job queues"
+    )
+    parser.add_argument(
+        "--redisraft-server",
+        metavar="PROGRAM",
+        help="the Redis 7.2 that loads this module (default redis-server)",
+    )
     parser.add_argument("--dir", help="where all systems keep their data (default build/)")
     parser.add_argument("--json", metavar="FILE", help="write the figures to a file too")
     parser.add_argument(
@@ -343,6 +354,17 @@ def queue_stores(names: list[str], older: str | None) -> list[Store]:
     return found + queue_rounds.peers() if names == list(NAMES) else found
 
 
+def redisraft_stores(args: argparse.Namespace) -> list[Store]:
+    """Return RedisRaft if its module is named; ConfigError if its flags would have no effect."""
+    if args.redisraft is None:
+        if args.redisraft_server:
+            raise ConfigError("--redisraft-server needs --redisraft")
+        return []
+    if all(REDISRAFT in queue_rounds.LOADS[name].without for name in args.only.queues):
+        raise ConfigError("RedisRaft runs none of these loads: name queues in --only")
+    return [RedisRaft(args.redisraft, args.redisraft_server or "redis-server")]
+
+
 def steady_stores(names: list[str], older: str | None) -> list[Store]:
     """Return the systems for loads of real sizes: those that --only names, or else all."""
     known: list[Store] = [Standalone(), part_rounds.REPLICAS(), DefaultRedis()]
@@ -362,7 +384,8 @@ def compare(args: argparse.Namespace) -> None:
     rounds = args.rounds or (1 if args.quick else 3)
     mixing = MixRounds(args, rounds, partial(stores, names, older))
     found: dict[str, object] = {"mixed": mixing.results} if mixed else {}
-    queueing = QueueRounds(queue_stores(names, older), rounds, quick=args.quick)
+    queue_systems = queue_stores(names, older) + redisraft_stores(args)
+    queueing = QueueRounds(queue_systems, rounds, quick=args.quick)
     if queues:
         for name, figures in queueing.measure(queues, args.dir):
             found[name] = figures

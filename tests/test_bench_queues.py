@@ -10,7 +10,7 @@ from bench import cliffs, forms, library_commands, queue_rounds, queues, steady
 from bench.cliffs import Sample
 from bench.comparison import running
 from bench.part_rounds import REPLICAS
-from bench.queues import LEADER_US, MAIN_US, RATE, SERVERS_US
+from bench.queues import LEADER_US, MAIN_US, MEDIAN_MS, RATE, SERVERS_US
 from bench.standalone import Standalone
 from eraft._impl import IMPL, TRACED
 from eraft.tools.bench.jobs import JOBS
@@ -80,6 +80,20 @@ def test_a_worker_acknowledges_the_entry_that_it_got(eraft: Standalone) -> None:
 def test_the_main_thread_is_a_part_of_the_leader(eraft: Standalone, name: str) -> None:
     stats = queue_rounds.LOADS[name].measure(eraft, 0.5)
     assert 0 < stats[MAIN_US] < stats[LEADER_US]
+
+
+def test_a_load_has_its_median_latency(eraft: Standalone) -> None:
+    assert queue_rounds.LOADS["queue-get"].measure(eraft, 0)[MEDIAN_MS] > 0
+
+
+@pytest.mark.downloads
+def test_each_worker_of_a_library_has_a_producer_with_its_share(eraft: Standalone) -> None:
+    with cliffs.connect(eraft) as connection:
+        connection.call("FLUSHALL")
+        stats = queues.measure_application("celery", 2, 10, eraft, 1)
+        results = connection.call("KEYS", "celery-task-meta-*")
+    assert len(results) == 2 * queues.WARM_UP_JOBS + 10
+    assert 0 < stats[LEADER_US] < stats[SERVERS_US]
 
 
 @pytest.mark.usefixtures("eraft")
