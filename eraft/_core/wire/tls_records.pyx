@@ -9,6 +9,7 @@ The twin `eraft._pure.wire.tls_records` documents the interface.
 
 import ssl
 
+from cpython.bytearray cimport PyByteArray_AS_STRING, PyByteArray_FromStringAndSize
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
 from eraft import limits
@@ -42,6 +43,15 @@ cdef class RecordLayer:
 
     def decrypt(self, bytes data not None, buffer):
         return self.decrypt_from(data, len(data), buffer)
+
+    def plaintext(self, bytes data not None):
+        # The buffer stays uninitialized. It has room for a whole record, and most frames of a peer
+        # are so small that zeroing it would take more instructions than decrypting them.
+        buffer = PyByteArray_FromStringAndSize(
+            NULL, self.incoming.pending + len(data) + _record_bytes
+        )
+        cdef Py_ssize_t size = self.decrypt_from(data, len(data), memoryview(buffer))
+        return PyBytes_FromStringAndSize(PyByteArray_AS_STRING(buffer), size)
 
     cdef Py_ssize_t decrypt_from(self, const char *data, Py_ssize_t size, buffer) except -1:
         cdef Py_ssize_t at = 0, filled = 0, piece

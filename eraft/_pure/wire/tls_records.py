@@ -49,13 +49,18 @@ class RecordLayer:
         Raises:
             ssl.SSLError: the other end has sent an alert, or something that is no valid record.
         """
+        plaintext = self.plaintext(data)
+        buffer[: len(plaintext)] = plaintext
+        return len(plaintext)
+
+    def plaintext(self, data: bytes) -> bytes:
+        """Do the work of `decrypt` for a caller without a buffer, and return the plaintext."""
         plaintext = self._read()
         for at in range(0, len(data), limits.TLS_READ_BYTES):
             if not self.ended:
                 self.incoming.write(data[at : at + limits.TLS_READ_BYTES])
                 plaintext += self._read()
-        buffer[: len(plaintext)] = plaintext
-        return len(plaintext)
+        return plaintext
 
     def _read(self) -> bytes:
         plaintext = b""

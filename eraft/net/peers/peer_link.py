@@ -22,7 +22,6 @@ from eraft.net.node_connection import NodeConnection, closes_on_error
 from eraft.net.peers.dialler import Dialler
 from eraft.net.ports.advertised import reason
 from eraft.net.shell import Shell
-from eraft.net.tls.records import plaintext
 from eraft.net.tls.remote_certificate import check_certificate
 from eraft.node.peers import addresses, handshake
 from eraft.types import NodeAddress, split_address
@@ -232,7 +231,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         try:
             if records is not None and self._wire is not None:
                 self._wire.hold()  # one thread at a time may use the record layer
-                data = plaintext(records, data)
+                data = records.plaintext(data)
             for kind, body in self._reader.feed(data):
                 if kind != frames.HELLO or self._forget is not None:
                     raise ProtocolError(f"sent an unexpected frame of kind {kind}")

@@ -18,7 +18,6 @@ from eraft.net.node_connection import NodeConnection, closes_on_error
 from eraft.net.ports.refusal_log import RefusalLog
 from eraft.net.ports.wrong_protocol import SHOWN_BYTES, in_http
 from eraft.net.shell import Shell
-from eraft.net.tls.records import plaintext
 from eraft.net.tls.remote_certificate import check_certificate
 from eraft.node.inbound import FOR_CLIENTS, Inbound
 from eraft.node.peers import handshake
@@ -148,7 +147,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         records, self.heard_s = self._records, self._turn.now_s
         try:
             if records is not None:
-                data = plaintext(records, data)
+                data = records.plaintext(data)
             if self._fast_path is None:
                 self._take_handshake(data)
             elif arrived := self._fast_path.take(self._reader.feed(data)):

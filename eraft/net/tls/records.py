@@ -32,12 +32,6 @@ async def shake_hands(connect: Connect, factory: Factory, records: tls_records.R
         raise
 
 
-def plaintext(records: tls_records.RecordLayer, data: bytes) -> bytes:
-    """Return what is complete with this input; ssl.SSLError as from `decrypt`."""
-    buffer = memoryview(bytearray(records.incoming.pending + len(data) + tls_records.RECORD_BYTES))
-    return bytes(buffer[: records.decrypt(data, buffer)])
-
-
 class _Handshake(asyncio.Protocol):
     """Makes the TLS handshake, and passes the connection on to its protocol.
 
