@@ -23,10 +23,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from statistics import median
+from typing import NoReturn
 
 from bench.clients import HOST
-from bench.programs import compiled, program, say
-from eraft.errors import ConfigError, EraftError
+from bench.comparison import exit_code
+from bench.programs import compiled, program
+from eraft.errors import ConfigError
 
 DEVICE = "delayed"
 ROUTING = f"""
@@ -125,17 +127,17 @@ def round_trip_us() -> float:
     return median(times_s) * 1e6
 
 
-def compare(args: argparse.Namespace, others: Sequence[str]) -> int:
-    """Run the comparison as a child, as only a new process loads the library; return its status."""
+def compare(args: argparse.Namespace, others: Sequence[str]) -> NoReturn:
+    """Run the comparison, and exit with its status. Only a new process can preload the library."""
     environment = delayed_syncs(args.sync_ms)
     with delayed_network(args.round_trip_ms):
         print(f"a round trip on the idle network: {round_trip_us():.0f} us", flush=True)
         command = [sys.executable, "-m", "bench.redis", *others]
         with subprocess.Popen(command, env=environment) as child:
-            # The child stops its servers at a signal, and needs the network until then.
-            for number in signal.SIGINT, signal.SIGTERM:
-                signal.signal(number, lambda *_: child.terminate())
-            return child.wait()
+            # The child needs the network to stop its servers. A Ctrl-C reaches it by itself.
+            signal.signal(signal.SIGINT, signal.SIG_IGN)
+            signal.signal(signal.SIGTERM, lambda *_: child.terminate())
+            sys.exit(child.wait())
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -150,11 +152,8 @@ def main(argv: Sequence[str] | None = None) -> int:
         "--round-trip-ms", type=milliseconds, default=0.3, metavar="MS", help="default 0.3"
     )
     parser.add_argument("--sync-ms", type=milliseconds, default=1.0, metavar="MS", help="default 1")
-    try:
-        return compare(*parser.parse_known_args(argv))
-    except (EraftError, OSError) as error:
-        say(f"bench: {error}")
-        return 2 if isinstance(error, ConfigError) else 1
+    args, others = parser.parse_known_args(argv)
+    return exit_code(lambda: compare(args, others))
 
 
 if __name__ == "__main__":

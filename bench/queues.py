@@ -162,7 +162,6 @@ def measure_application(name: str, workers: int, count: int, store: Store, scale
     share = ceil(count * scale / workers)
     try:
         with _applications(name, workers, store) as apps:
-            _run_jobs(apps, WARM_UP_JOBS)
             with _costs(store, share * workers) as figures:
                 before_s = time.perf_counter()
                 _run_jobs(apps, share)
@@ -176,13 +175,14 @@ def measure_application(name: str, workers: int, count: int, store: Store, scale
 
 @contextmanager
 def _applications(name: str, count: int, store: Store) -> Iterator[list[Application]]:
-    """Start so many copies of an application, and yield them when all workers wait for jobs."""
+    """Start so many copies of an application, and yield them when they are warm and idle."""
     where = f"{HOST}:{store.routes()[0].port}"
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
         apps = [
             stack.enter_context(Application(name, Path(directory), [where])) for _ in range(count)
         ]
-        # The first worker could do all jobs of the warm-up while the others still start.
+        _run_jobs(apps, WARM_UP_JOBS)
+        # Some workers can do all jobs of the warm-up while the others still start.
         wait_until(lambda: _count_blocked(where) >= count, START_S, lambda: f"{name}'s workers")
         yield apps
 

@@ -65,10 +65,6 @@ class RedisRaft(Redis):
         self.check()
         return all(_raft_info(port, "num_voting_nodes") == NODES for port in self._ports)
 
-    def lag_bytes(self) -> int:
-        """Return 0: a failover loses nothing."""
-        return 0
-
     def settle(self) -> None:
         def applied() -> bool:
             last_index = _raft_info(self._ports[0], "current_index")

@@ -12,7 +12,7 @@ from bench import delayed
 pytestmark = pytest.mark.system
 
 ROOT = Path(__file__).parent.parent
-DELAY_MS = 4.0
+DELAY_MS = 20.0
 """The tests check only that nothing is faster, which holds on a busy machine too."""
 
 
@@ -52,9 +52,9 @@ def test_a_sync_takes_its_time_and_still_reports_errors(call: str, tmp_path: Pat
         "print(time.monotonic() - before_s)\n"
         "os.close(file)\n"
         f"os.{call}(file)",
-        env=delayed.delayed_syncs(delayed.MAX_DELAY_MS),
+        env=delayed.delayed_syncs(DELAY_MS),
     )
-    assert float(done.stdout) >= delayed.MAX_DELAY_MS / 1000
+    assert float(done.stdout) >= DELAY_MS / 1000
     assert "Bad file descriptor" in done.stderr
 
 
