@@ -23,7 +23,7 @@ from eraft.errors import ConfigError
 from eraft.tools.bench import chart
 from eraft.tools.bench.chart import Panel
 
-LINE = "{:<14}{:<15}{:>10}{:>8}{:>11}{:>9}{:>9}{:>9}  {}"
+LINE = "{:<16}{:<15}{:>10}{:>8}{:>11}{:>9}{:>9}{:>9}  {}"
 HEAD = LINE.format("", "", "ops/s", "CPU us", "client us", "p50 ms", "p99", "p99.9", "eraft has")
 SUBJECT = "eraft"
 CLIENTS = "64 clients unless a load says otherwise."

@@ -46,7 +46,7 @@ class Load(NamedTuple):
     goal: float | None = None
     relayed_share: float | None = RELAYED_SHARE
     without: tuple[str, ...] = ()
-    """The systems that cannot run it."""
+    """The systems that do not run it."""
 
     def verdict(self, system: str, ratio: float | None) -> str:
         share = {ERAFT: 1.0, RELAYED: self.relayed_share}.get(system)
@@ -92,7 +92,12 @@ GENERATED = {
 LIBRARIES = {
     "bullmq": Load("BullMQ", queues.measure_bullmq, 0.7, without=NO_LIBRARIES),
     "celery": Load("Celery", _of_library("celery", 1, 1000), 0.7, without=NO_LIBRARIES),
-    "celery-16": Load("Celery; 16 workers", _of_library("celery", 16, 1600), without=NO_LIBRARIES),
+    # So many workers take long to start, so they run only at the leader.
+    "celery-16": Load(
+        "Celery; 16 workers",
+        _of_library("celery", 16, 1600),
+        without=(*NO_LIBRARIES, RELAYED, OLDER_RELAYED),
+    ),
     "rq": Load("RQ", _of_library("rq", 1, 400), 0.7, without=NO_LIBRARIES),
 }
 LOADS = GENERATED | LIBRARIES
