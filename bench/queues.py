@@ -160,12 +160,12 @@ def measure_application(name: str, workers: int, count: int, store: Store, scale
     Each worker comes with a producer, which enqueues its share of the jobs and reads their results.
     """
     share = ceil(count * scale / workers)
+    jobs_run = share * workers
     try:
-        with _applications(name, workers, store) as apps:
-            with _costs(store, share * workers) as figures:
-                before_s = time.perf_counter()
-                _run_jobs(apps, share)
-                figures[RATE] = share * workers / (time.perf_counter() - before_s)
+        with _applications(name, workers, store) as apps, _costs(store, jobs_run) as figures:
+            before_s = time.perf_counter()
+            _run_jobs(apps, share)
+            figures[RATE] = jobs_run / (time.perf_counter() - before_s)
     except Missing as why:
         raise ConfigError(f"{name} cannot be installed: {why}") from why
     except JobsFailed as error:
