@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 __all__ = ["IMPL", "__version__"]
 
-__version__ = "0.27.0"
+__version__ = "0.28.0"
 
 
 def __getattr__(name: str) -> Any:
