@@ -36,6 +36,7 @@ WRITE_SET_BYTES = 256 * MIB  # of changed rows, beyond which no further command 
 TRANSACTION_WORK_BYTES = 72 * MIB  # cost of a transaction or script in one turn: copies, or an LCS
 WATCHED_KEYS = 16 * 1024  # of a connection: EXEC looks at all of them in one turn
 WATCHED_BYTES = 4 * MIB  # of their names
+FAST_WATCHED_KEYS = 16  # With more keys, a WATCH and its transaction take the slow path.
 ABSENT_KEYS = 64 * 1024  # of watched keys that do not exist, for which a replica notes deletions
 TOKEN_BYTES = 128  # of an idempotency token
 TOKEN_MS = 120_000  # TTL of an idempotency token and its cached reply, on all replicas alike

@@ -89,7 +89,7 @@ class Entry:
         """`View.tag`, for compiled code."""
         self.begun: tuple[int, list[Any] | None, Any] | None = None
         """How much of a transaction, a batch or `_TICKETS` compiled code has executed; the rest
-        follows at once."""
+        follows at once. For any other command it is None, or `_EXEC` would skip watched keys."""
         self.steps: Steps | None = None
         """The command before `offset`, or the serving of tickets behind it, while not done."""
         self.is_serving = False

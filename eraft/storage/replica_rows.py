@@ -4,7 +4,6 @@ from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from itertools import islice
 from types import SimpleNamespace
 from typing import Generic, Protocol, TypeAlias, TypeVar, cast
 
@@ -214,16 +213,6 @@ class ReplicaRows(Overlay):
             add_range(self._ranges, start, end)
             self.size_hint += len(start) + len(end)
             self.digest = digest_deleted_range(self.digest, start, end)
-
-    def watch_absence(self, row_key: bytes) -> int:
-        """Note deletions of a key that does not exist, from now on; return the applied index."""
-        index, absent = self.applied()[0], self.key_index.absent
-        if len(absent) >= limits.ABSENT_KEYS:
-            for oldest in list(islice(absent, limits.ABSENT_KEYS // 2)):
-                del absent[oldest]
-        hashed = row_key[: layout.NAME_OFFSET]
-        absent[hashed] = absent.pop(hashed, index)
-        return index
 
     def _find_absent(self, start: bytes, end: bytes) -> list[tuple[bytes, int]]:
         """Return the newest items of `key_index.absent` in a range that still have no row."""

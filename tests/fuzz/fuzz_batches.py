@@ -11,6 +11,7 @@ from eraft._pure.kv.row_codec import data_key
 from eraft._shared.pending_replies import Counts
 from eraft.shardkv import batches, transactions
 from eraft.shardkv.command_table.specs import spec_of
+from eraft.shardkv.watching import Watched
 from tests.fuzz.client_commands import EXAMPLES, canonical, command_table
 from tests.fuzz.inputs import Target, number, steps
 from tests.fuzz.oracle import same
@@ -36,11 +37,17 @@ def _scanner(replica: Replica, commands: bytes) -> Any:
     return replica.impl.relayed.Scanner(command_table(replica.impl.resp), _TAG, commands, 64)
 
 
-def _skip_cheap(replica: Replica, commands: bytes) -> Any:
+def _skip_requests(replica: Replica, commands: bytes) -> Any:
     batch = replica.impl.resp.WriteBatch(replica.rows.data_prefix, 0)
     batch.large_rows = {data_key(batch.prefix, _TAG + b"large")}
     scanner = _scanner(replica, commands)
-    return scanner.skip_cheap(batch, _MAX_VALUES), scanner.count, scanner.offset
+    return scanner.skip_requests(batch, _MAX_VALUES), scanner.count, scanner.offset
+
+
+def _with_repeated_keys(watched: Watched, keys: list[bytes]) -> bytes:
+    """Encode the reply to a WATCH as the scanner does, which repeats a key that is named twice."""
+    pairs = (it for key in keys for it in (key, b"%d" % watched.versions[key]))
+    return command(b"%d" % watched.epoch, *pairs)
 
 
 def _compare_reads(compiled: Replica, python: Replica, commands: bytes) -> None:
@@ -48,12 +55,15 @@ def _compare_reads(compiled: Replica, python: Replica, commands: bytes) -> None:
     times_ms = compiled.now_ms, compiled.now_ms + _CLOCK_LAG_MS
     scanner, parts = _scanner(compiled, commands), []
     counts, expected_counts = Counts(), Counts()
-    scanner.answer_reads(compiled.rows, *times_ms, parts, counts, _READ_BYTES)
+    epoch_of = compiled.machine.ownership.epoch_of
+    scanner.answer_reads(compiled.rows, *times_ms, parts, counts, _READ_BYTES, epoch_of)
     expected, offset = b"", 0
     for _ in range(scanner.count):
         args, offset = read_command(commands, offset)
         assert spec_of(args).key_of(args).startswith(_TAG), args
         reply = python.machine.read(args, *times_ms, expected_counts, _TAG)
+        if isinstance(reply, Watched):
+            reply = _with_repeated_keys(reply, args[1:])
         expected += python.impl.reply_codec.encode(reply)
     assert (b"".join(parts), scanner.offset) == (expected, offset), (parts, expected)
     assert (counts.hits, counts.misses) == (expected_counts.hits, expected_counts.misses)
@@ -69,7 +79,7 @@ class _Database:
         self.log(b"")  # a node's first batch is left to Python
 
     def scan(self, commands: bytes) -> None:
-        same(self._replicas, _skip_cheap, commands)
+        same(self._replicas, _skip_requests, commands)
         _compare_reads(*self._replicas, commands)
 
     def scan_commands(self, text: bytes) -> None:

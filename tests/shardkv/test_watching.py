@@ -2,9 +2,10 @@
 
 import pytest
 
-from eraft._impl import resp
+from eraft._impl import IMPL, relayed, reply_codec, resp
 from eraft._shared import pending_replies
 from eraft.shardkv import transactions
+from eraft.shardkv.command_table.fast_commands import all_commands
 from eraft.shardkv.ownership import Run, State
 from eraft.shardkv.types.keyspace import EntryUnfinished
 from eraft.shardkv.watching import Watched
@@ -66,6 +67,26 @@ def test_a_key_that_has_expired_counts_as_changed() -> None:
     watched = watch(group)
     group.wall_ms += 11
     assert not executes(group, watched)
+
+
+@pytest.mark.parametrize("lines", ["", "SET k 1", "HSET k f 1", "SET k 1 PX 1", "SET k 1 PX 9999"])
+@pytest.mark.parametrize("is_partial", [False, True])
+def test_the_scanner_answers_watch_as_python_does_or_not_at_all(lines, is_partial) -> None:
+    group = owner(3)
+    group.execute("DEL", "k")
+    if lines:
+        group.execute(*lines.split())
+    machine, now_ms, parts = group.state_machine, group.wall_ms + 5, []
+    group.rows.partial = is_partial
+    scanner = relayed.Scanner(all_commands(), b"", command(b"WATCH", b"k"))
+    counts, epoch_of = pending_replies.Counts(), machine.ownership.epoch_of
+    scanner.answer_reads(group.rows, machine.clock_ms, now_ms, parts, counts, 9999, epoch_of)
+    is_noted = bool(group.rows.key_index.absent)
+    if is_partial or lines.endswith("PX 1") or IMPL == "python":
+        assert not parts
+    else:
+        assert Watched.decode(reply_codec.decode(parts[0])) == watch(group)
+        assert is_noted == (not lines)
 
 
 def test_a_second_watch_does_not_hide_a_move_since_the_first() -> None:

@@ -12,26 +12,27 @@ from libc.string cimport memcmp
 from eraft._core.kv.handler_table cimport MAX_ARGS, read_args, read_integer
 from eraft._core.kv.key_cursor cimport FIELD_EXPIRY, Key
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, text_of
-from eraft._core.kv.row_codec_h cimport eraft_row_version
+from eraft._core.kv.row_codec_h cimport ERAFT_KEY_HEADER_BYTES, eraft_row_version
 from eraft._core.wire.reply cimport encode_command
 
+from eraft import limits
 from eraft._core.kv.key_cursor import SlowPath
-from eraft._pure.client.relayed import WATCHED_KEYS
+from eraft._shared import absent_keys
 
-cdef int _max_keys = WATCHED_KEYS
+cdef int _max_keys = limits.FAST_WATCHED_KEYS
 
 
 cdef bytes watch(Key key, const Bulk *names, int count, bytes tag):
     """Return the encoded versions of these keys of a database, or raise SlowPath."""
     cdef list pairs = []
     cdef int i
-    # All changes of an entry have the same version, so none of them may be missing yet.
+    # An entry that is applied in part could change a key again, under the same version.
     if not 0 < count <= _max_keys or key._rows.partial:
         raise SlowPath
     for i in range(count):
         if not _has_tag(&names[i], tag):
             raise SlowPath
-        version = _version(key, &names[i]) or ~key._rows.watch_absence(key._row_key)
+        version = _version(key, &names[i]) or ~_watch_absence(key)
         pairs.append(text_of(&names[i]))
         pairs.append(b"%d" % version)
     return encode_command([b"%d" % key.epoch_of(key._named_bucket), *pairs])
@@ -89,6 +90,14 @@ cdef int64_t _version(Key key, const Bulk *name) except? -1:
         raise SlowPath
     key.read_row(FIELD_EXPIRY)
     return <int64_t>eraft_row_version(bulk_of(key._row).data)
+
+
+cdef object _watch_absence(Key key):
+    """Note deletions of the present key, which does not exist; return the applied index."""
+    index = key._rows.applied()[0]
+    hashed_key = key._row_key[:len(key._prefix) + ERAFT_KEY_HEADER_BYTES]
+    absent_keys.watch(key._rows.key_index.absent, hashed_key, index)
+    return index
 
 
 cdef inline bint _has_tag(const Bulk *name, bytes tag) noexcept:

@@ -18,8 +18,6 @@ from eraft.fast_syntax import FAST_ARGS
 
 __all__ = ["Scanner"]
 
-WATCHED_KEYS = 16
-"""A transaction with more is left to Python."""
 _NATURAL = re.compile(rb"0|[1-9]\d{0,17}")
 _TRANSACTIONS = (b"*4\r\n$5\r\n_EXEC\r\n", b"*4\r\n$11\r\n_EXEC_VALUE\r\n")
 
@@ -107,7 +105,7 @@ class Scanner:
         keys, versions = pairs[::2], pairs[1::2]
         return (
             end == len(watched)
-            and 0 < len(keys) == len(versions) <= WATCHED_KEYS
+            and 0 < len(keys) == len(versions) <= limits.FAST_WATCHED_KEYS
             and all(key.startswith(self._tag) for key in keys)
             and all(map(_NATURAL.fullmatch, (epoch, *versions)))
         )

@@ -7,7 +7,7 @@ from eraft.node.routing.router cimport Router
 
 
 cdef object _ON, _SENTINEL
-cdef Py_ssize_t _FAST_WATCHED_KEYS, _FAST_WATCHED_KEY_BYTES
+cdef Py_ssize_t _FAST_WATCHED_KEY_BYTES
 
 
 @cython.locals(router=Router, relays=Relays, is_watch_known=bint)

@@ -11,9 +11,8 @@ from eraft.shardkv.watching import Watched
 
 _NO_COMMANDS = resp.CommandTable(())
 """The fast-path commands of a client without permissions."""
-_FAST_WATCHED_KEYS = 8
 _FAST_WATCHED_KEY_BYTES = 1024
-"""Each change of a session encodes its watched keys again, so the parser gets only a few."""
+"""Each change of a session encodes its watched keys again, so the parser gets only short ones."""
 _ON, _SENTINEL = ReplyMode.ON, Port.SENTINEL  # a global is found faster than an enum's member
 
 
@@ -77,7 +76,7 @@ def _encode_watched(watched: Watched | None, tag: bytes) -> bytes:
 
     In cluster mode it does, because its path into the log depends on their buckets and versions.
     """
-    if watched is None or not tag or len(watched.versions) > _FAST_WATCHED_KEYS:
+    if watched is None or not tag or len(watched.versions) > limits.FAST_WATCHED_KEYS:
         return b""
     for key in watched.versions:
         if not key.startswith(tag) or len(key) > _FAST_WATCHED_KEY_BYTES:

@@ -25,12 +25,17 @@ def fast_path_commands(protocol: int = PROTOCOL) -> tuple[FastSyntax, ...]:
 
 def has_short_reply(spec: CommandSpec, args: list[bytes]) -> bool:
     """Return whether a command is a fast-path write whose reply is never a value."""
-    writes = spec.kind is Kind.WRITE and _is_fast(spec)
+    writes = spec.kind is Kind.WRITE and _is_fast(spec) and not _returns_sum(spec)
     return writes and spec.elements is None and not (_returns(spec) and spec.copies_value(args))
 
 
 def _returns(spec: CommandSpec) -> bool:
     return "access" in spec.key_uses[0]
+
+
+def _returns_sum(spec: CommandSpec) -> bool:
+    """Return whether a command adds a fraction. Its reply is as long as the old value can be."""
+    return any(argument.code == b"f" for argument in spec.syntax.arguments)
 
 
 @cache
@@ -65,13 +70,14 @@ def _syntax(spec: CommandSpec) -> FastSyntax:
             if len(option.values) <= 1 and all(value.code for value in option.values)
         ),
         spec.shape or 0,
-        spec.copies is True,
+        spec.copies is True or _returns_sum(spec),
         _returns(spec),
         # The parser would not see that options name further keys, which need permissions.
         syntax.open
         and (spec.kind is Kind.READ or spec.elements is None)
         and spec.key_patterns is None,
-        bounded=BOUNDED.get(spec.name, False),
+        # The scanner reserves no room for the replies of bounded commands.
+        bounded=not _returns_sum(spec) and BOUNDED.get(spec.name, False),
     )
 
 

@@ -6,6 +6,7 @@ from typing import Any, TypeAlias
 from eraft import limits
 from eraft._impl import row_codec as codec
 from eraft._impl import tree
+from eraft._shared import absent_keys
 from eraft.errors import EraftError
 from eraft.shardkv.changed_keys import EVERYTHING, note_change
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError
@@ -293,7 +294,9 @@ class View:
 
     def watch_absence(self, row_key: bytes) -> int:
         """Note deletions of a key that does not exist, from now on; return the applied index."""
-        return self._rows.watch_absence(row_key)
+        index = self._rows.applied()[0]
+        absent_keys.watch(self._rows.key_index.absent, row_key[: layout.NAME_OFFSET], index)
+        return index
 
     def stayed_absent(self, row_key: bytes, index: int) -> bool:
         """Return whether a key has certainly not existed since `watch_absence` returned `index`."""

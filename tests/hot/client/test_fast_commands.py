@@ -11,7 +11,7 @@ from eraft._core.client import resp as compiled
 from eraft._pure.client import resp as pure
 from eraft.fast_syntax import FAST_ARGS, FastOption, FastSyntax, ReplyShape, range_of, range_shape
 from eraft.shardkv.command_table import validation
-from eraft.shardkv.command_table.fast_commands import fast_path_commands
+from eraft.shardkv.command_table.fast_commands import fast_path_commands, has_short_reply
 from eraft.shardkv.command_table.specs import COMMANDS, Kind
 from tests.hot.differential import thorough
 from tests.hot.parsing import BUCKETS, PREFIXES, Connection, command
@@ -220,10 +220,22 @@ BY_KIND = {
 def test_only_a_plain_fraction_takes_the_fast_path(twin: Any, text: bytes) -> None:
     connection = Connection(twin.resp, admit=bytearray(b"\1") * BUCKETS)
     connection.parser.table = twin.resp.CommandTable(FAST_COMMANDS)
+    connection.batches[1].large_rows = set()
     kinds = [
         connection.parse(command(b"HINCRBYFLOAT", KEY, b"f", it))[0][0] for it in (b"-1.5", text)
     ]
     assert kinds == ["WRITES", "COMMAND"]
+
+
+def test_the_sum_of_a_fraction_counts_as_a_value(twin: Any) -> None:
+    """A field such as 1e4900 makes a reply of 4,901 digits."""
+    args = [b"HINCRBYFLOAT", KEY, b"f", b"1"]
+    connection = Connection(twin.resp, admit=bytearray(b"\1") * BUCKETS)
+    connection.parser.table = twin.resp.CommandTable(FAST_COMMANDS)
+    connection.batches[1].large_rows = set()
+    assert connection.parse(command(*args))[0][0] == "WRITES"
+    assert connection.parser.reserved_bytes == limits.CACHED_ROW_BYTES
+    assert not has_short_reply(validation.lookup(args), args)
 
 
 @st.composite
@@ -257,7 +269,8 @@ def test_what_the_parser_admits_is_well_formed(resp: Any, args: list[bytes]) -> 
     assert validation.admit(spec, args) is args
     assert item[0] == ("WRITES" if spec.kind is Kind.WRITE else "READS")
     connection.batches[1].large_rows = None
-    assert (connection.parse(command(*args))[0][0] == "COMMAND") == spec.copies_value(args)
+    may_be_large = spec.copies_value(args) or spec.name == b"HINCRBYFLOAT"
+    assert (connection.parse(command(*args))[0][0] == "COMMAND") == may_be_large
 
 
 def test_fast_path_commands_are_commands() -> None:
