@@ -47,6 +47,8 @@ cdef enum:
     SEARCHED = 1024
     # The longest range that is read here, since each member costs a descent from the root.
     RANGED = 8
+    # The longest ZREM that is handled here. The declared function visits each page only once.
+    REMOVED_ARGS = 128
 
 cdef struct Name:
     Bulk bulk
@@ -529,7 +531,7 @@ cdef object _zrem(Key key, const Bulk *args, int count):
     key.store(tree, SORTED_SET, b"zrem")
     return removed
 
-register(b"ZREM", 3, MAX_ARGS, _zrem)
+register(b"ZREM", 3, REMOVED_ARGS, _zrem)
 
 
 cdef object _zscore(Key key, const Bulk *args, int count):

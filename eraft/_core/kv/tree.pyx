@@ -20,9 +20,9 @@ cimport eraft._core.constants as limits
 from eraft._core.kv.row_cache cimport cached_row
 from eraft._core.kv.row_codec cimport Bulk, bulk_of, read_big_endian, text_of, write_big_endian
 from eraft._core.kv.tree_page cimport (
-    IS_LONG, ITEM_HEAD, PAGE_HEAD, REFERENCE, UNNAMED, advance, count_before, count_below, count_of,
-    data_of, first_unnamed, is_empty, is_sound, length_of, number_of, rewind, seek, seek_floor,
-    seek_name, seek_rank, shared_size, skip_ranks, spliced, write_child, write_item,
+    IS_LONG, ITEM_HEAD, PAGE_HEAD, REFERENCE, UNNAMED, advance, compare, count_before, count_below,
+    count_of, data_of, first_unnamed, is_empty, is_sound, length_of, number_of, rewind, seek,
+    seek_floor, seek_name, seek_rank, shared_size, skip_ranks, spliced, write_child, write_item,
 )
 from eraft._core.wire.checksum_h cimport eraft_checksum_init, eraft_crc32
 
@@ -51,6 +51,8 @@ cdef enum:
     LAST = 1
     LONG_ROW = 255
     ELEMENTS_PER_MEASURED_PAGE = 4
+    # So many names of `remove_all` take as long as one element that the interpreter changes.
+    NAMES_PER_ELEMENT = 4
     RECENT_KEYS = 256
 
 eraft_checksum_init()
@@ -656,6 +658,16 @@ cdef class Tree:
                 return
             self._set_root(_split_root(self, page, LAST) if self._is_too_large(page) else page)
 
+    # Removing many names
+
+    def remove_all(self, names):
+        cdef _Removal removal = _Removal(names)
+        cdef bytes page = _without_names(self, self.page, removal, len(removal.names))
+        if page is not None:
+            self._set_root(page)
+            self.removed += len(removal.items)
+        return removal.items
+
     # Removing ranks
 
     cpdef remove_ranks(self, int64_t rank, int64_t count):
@@ -728,6 +740,80 @@ cdef bytes _leaf_named(Tree tree, const Bulk *name, Bulk *leaf, uint64_t *before
         page = bulk_of(holder)
     leaf[0] = page
     return holder
+
+
+@cython.final
+cdef class _Removal:
+    """The sorted names of `Tree.remove_all`, how many of them are done, and the removed items."""
+
+    cdef list names, items
+    cdef Py_ssize_t done
+
+    def __cinit__(self, names):
+        self.names = sorted(names)
+        self.items = []
+
+    cdef Bulk name_at(self, Py_ssize_t index) except *:
+        if type(self.names[index]) is not bytes:
+            raise TypeError("a name is not bytes")
+        return bulk_of(<bytes>self.names[index])
+
+
+cdef bytes _without_names(Tree tree, Bulk page, _Removal removal, Py_ssize_t end):
+    """Return a page without the next names, up to the index `end`; None if it has none of them."""
+    cdef bytes made = None, changed
+    while removal.done < end:
+        if page.data[0]:
+            changed = _without_names_of_child(tree, page, removal, end)
+        else:
+            changed = _without_next_name(tree, page, removal)
+        if changed is not None:
+            made = changed
+            page = bulk_of(made)
+    return made
+
+
+cdef bytes _without_names_of_child(Tree tree, Bulk page, _Removal removal, Py_ssize_t end):
+    """Return an inner page after the child with the next name has lost all of its names."""
+    cdef Bulk name = removal.name_at(removal.done)
+    cdef Py_ssize_t removed = len(removal.items)
+    cdef bytes old, child
+    cdef Cursor at
+    if not seek_floor(&at, page, &name):
+        raise tree._pages.damaged("an inner page has no children")
+    old = tree._child(&at, page.data[0])
+    child = _without_names(tree, bulk_of(old), removal, _end_of_child(at, removal, end))
+    if child is None:
+        return None
+    if is_empty(bulk_of(child)):
+        tree._pages.write(number_of(&at), None)
+        return first_unnamed(spliced(page, at.start, at.next, 0, -1))
+    tree._pages.write(number_of(&at), child)
+    removed = len(removal.items) - removed
+    return _recounted(page, &at, count_below(&at) - <uint64_t>removed)
+
+
+cdef Py_ssize_t _end_of_child(Cursor at, _Removal removal, Py_ssize_t end) except -1:
+    """Return the index of the first name that belongs to a later child than `at`, or `end`."""
+    cdef Py_ssize_t index
+    cdef Bulk name
+    if advance(&at):
+        for index in range(removal.done + 1, end):
+            name = removal.name_at(index)
+            if compare(&name, &at.name) >= 0:
+                return index
+    return end
+
+
+cdef bytes _without_next_name(Tree tree, Bulk leaf, _Removal removal):
+    cdef Bulk name = removal.name_at(removal.done)
+    cdef Change change = Change(&name, 0, True, NULL, False, 0, NEITHER, True)
+    cdef bytes made = tree._changed_leaf(leaf, &change, False, False)
+    if made is not None:
+        removal.items.append((removal.names[removal.done], tree._taken))
+    removal.done += 1
+    tree._pages.add_work(tree._pages._element_bytes // NAMES_PER_ELEMENT)
+    return made
 
 
 cdef bytes _extended(Tree tree, bytes page, object items):

@@ -365,6 +365,19 @@ class Tree:
             self.remove_ranks(sum(_count(it.height, it.items[: it.at]) for it in path), 1)
         return found
 
+    def remove_all(self, names: Iterable[bytes]) -> list[tuple[bytes, bytes]]:
+        """Remove names, and return those that were there, sorted and with their values.
+
+        Pages are never merged, so the rows are the same in whichever order names are removed. The
+        compiled tree uses that to visit each page once. This is not for an unordered tree.
+        """
+        removed = []
+        for name in sorted(names):
+            if (value := self.get(name)) is not None:
+                self.remove(name)
+                removed.append((name, value))
+        return removed
+
     def remove_ranks(self, rank: int, count: int) -> None:
         """Remove `count` existing ranks from `rank` on.
 

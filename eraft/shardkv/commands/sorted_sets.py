@@ -257,7 +257,7 @@ def zincrby(data: Data, key: bytes, args: list[bytes]) -> Reply:
     "ZREM key member [member ...]", "1.2.0", "Removes members", flags="fast", use="RW delete"
 )
 def zrem(data: Data, key: bytes, members: list[bytes]) -> Reply:
-    return sum(map(SortedSet.open(data, key).notifying(b"zrem").remove, members))
+    return SortedSet.open(data, key).notifying(b"zrem").remove_all(members)
 
 
 def _take(found: SortedSet, count: int, *, lowest: bool) -> list[Scored]:

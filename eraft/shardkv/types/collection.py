@@ -106,6 +106,12 @@ class Collection:
         """Remove a name; return whether it was there."""
         return self._tree.remove(self._stored(name))
 
+    def _remove_all(self, names: list[bytes]) -> list[tuple[bytes, bytes]]:
+        """Remove names from an ordered tree; return those that were there, with their values."""
+        if max(map(len, names), default=0) <= limits.ITEM_NAME_BYTES:
+            return self._tree.remove_all(names)
+        return [*map(self._whole, self._tree.remove_all(map(self._stored, names)))]
+
     def _rank_of(self, name: bytes) -> int:
         """Return the number of items before where a name is, or would be."""
         return self._tree.rank_of(self._stored(name))

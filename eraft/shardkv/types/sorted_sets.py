@@ -10,20 +10,24 @@ set, and a negative one all bits inverted. -0 is stored as 0.
 import struct
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
+from functools import partial
+from itertools import chain
 from typing import Final
 
 from eraft import limits
 from eraft._impl import primitives
 from eraft.shardkv.types.collection import Hashed, gather, name_of_item
-from eraft.shardkv.types.value_types import SORTED_SET
+from eraft.shardkv.types.value_types import HASHED_BYTES, SORTED_SET
 
 _BITS = struct.Struct(">Q")
+_BY_MEMBER = b"m"
 _BY_SCORE = b"s"
 _BATCH = 256
 """Short members that are read at a time while they are removed."""
 _MEMBER_AT = len(_BY_SCORE) + _BITS.size
 ORDERED_BYTES: Final = limits.ITEM_NAME_BYTES - _MEMBER_AT
 """So many bytes of a member decide its order among those with the same score."""
+_by_member = partial(primitives.hashed_name, _BY_MEMBER)
 
 
 class SortedSet(Hashed):
@@ -32,7 +36,7 @@ class SortedSet(Hashed):
     __slots__ = ()
 
     type = SORTED_SET
-    _section = b"m"
+    _section = _BY_MEMBER
 
     def __len__(self) -> int:
         return len(self._tree) // 2
@@ -55,13 +59,15 @@ class SortedSet(Hashed):
         self._put(self._name(member), stored)
         self._put(_BY_SCORE + stored + member, b"")
 
-    def remove(self, member: bytes) -> bool:
-        """Remove a member; return whether it was there."""
-        name = self._name(member)
-        stored = self._get(name)
-        return (
-            stored is not None and self._remove(name) and self._remove(_BY_SCORE + stored + member)
-        )
+    def remove_all(self, members: list[bytes]) -> int:
+        """Remove members; return how many were there."""
+        count = 0
+        for start in range(0, len(members), limits.SORTED_AT_ONCE):
+            part = members[start : start + limits.SORTED_AT_ONCE]
+            items = self._remove_all([*map(_by_member, part)])
+            self._remove_all([_BY_SCORE + score + name[HASHED_BYTES:] for name, score in items])
+            count += len(items)
+        return count
 
     def rank_of(self, score: float, member: bytes = b"") -> int:
         """Return the number of members before where this one is, or would be."""
@@ -112,19 +118,19 @@ class SortedSet(Hashed):
         elif count > max(left, limits.REMOVED_AT_ONCE):
             tree.remove_ranks(length + rank, count)
             tree.remove_ranks(0, length)
-            for name in self._by_score(0, left, shift=1):
+            for name in chain.from_iterable(self._by_score(0, left, shift=1)):
                 if len(name) > limits.ITEM_NAME_BYTES and self.view.budget.is_logged:
                     gather(self.view, len(name))  # it gets a row that is no page
                 self._put(self._name(name[_MEMBER_AT:]), name[1:_MEMBER_AT])
         else:
-            for name in self._by_score(length + rank, count, shift=-1):
-                self._remove(self._name(name[_MEMBER_AT:]))
+            for names in self._by_score(length + rank, count, shift=-1):
+                self._remove_all([_by_member(name[_MEMBER_AT:]) for name in names])
             tree.remove_ranks(left + rank, count)
 
-    def _by_score(self, rank: int, count: int, shift: int) -> Iterator[bytes]:
-        """Yield names of the second section; after each one the first has `shift` more items."""
+    def _by_score(self, rank: int, count: int, shift: int) -> Iterator[list[bytes]]:
+        """Yield batches of names of the second section; each adds `shift` items to the first."""
         done = 0
         while done < count:
             batch = min(count - done, 1 if self._tree.largest_bytes else _BATCH)
-            yield from [name for name, _ in self._items(rank + done * (1 + shift), batch)]
+            yield [name for name, _ in self._items(rank + done * (1 + shift), batch)]
             done += batch

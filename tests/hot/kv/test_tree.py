@@ -149,6 +149,38 @@ def test_appended_items_make_the_rows_of_single_puts(sizes: None) -> None:
     assert sides[0].run()[3] > 1, "inner pages were split too"
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_removing_many_names_makes_the_rows_of_single_removals_in_any_order(
+    sizes: None, seed: int
+) -> None:
+    rng, sides = random.Random(seed), [Stored(twin) for twin in TWINS]
+    single = Stored(TWINS[0])
+    model = {b"%03d" % it: value_of(rng) for it in rng.sample(range(400), 300)}
+    both(sides, ("extend", sorted(model.items())))
+    single.run(("extend", sorted(model.items())))
+    while model:
+        start = rng.randrange(-100, 400)
+        names = [b"%03d" % it for it in range(start, start + rng.choice((0, 1, 30, 300)))]
+        names += rng.choices([*model], k=rng.choice((0, 1, 20)))
+        rng.shuffle(names)
+        removed = [(it, model.pop(it)) for it in sorted({*names} & model.keys())]
+        compiled, pure = (side.run(("remove_all", names)) for side in sides)
+        assert compiled == pure
+        assert compiled[0] == [removed]
+        assert compiled[1:] == single.run(*(("remove", it) for it in names))[1:]
+        check_trees(sides[0].stored)
+
+
+def test_removing_many_names_reads_each_page_once() -> None:
+    stored, names = Stored(TWINS[0]), [b"%05d" % number for number in range(20_000)]
+    stored.run(("extend", [(it, b"value") for it in names]))
+    told: list[int] = []
+    pages = stored.twin.Pages(stored.rows, stored.key, told.append)
+    stored.twin.Tree(pages, stored.root).remove_all(names[::20])
+    all_pages_bytes = sum(map(len, stored.stored.values()))
+    assert sum(told) < all_pages_bytes + len(names[::20]) * limits.ELEMENT_WORK_BYTES // 2
+
+
 @pytest.mark.parametrize("twin", TWINS)
 def test_a_queue_fills_its_pages_and_leaves_none(twin: Any) -> None:
     side = Stored(twin, 2)
