@@ -192,6 +192,7 @@ SCRIPT_INSTRUCTIONS = 50_000_000  # on most machines, the time ends first
 SCRIPT_TIME_S = 0.08  # of CPU time; the last step may take some milliseconds more
 SCRIPT_COMPILE_S = 0.02  # of that, as a script may have to be compiled again before it runs
 TURN_SCRIPTS_S = 0.01  # of CPU time, after which the other scripts wait for the next turn
+BACKLOG_BATCHES = 4  # Short requests overtake scripts that would fill so many more batches.
 TRANSACTION_SCRIPTS = 1000
 TRANSACTION_SCRIPTS_S = 0.1  # of CPU time, for all of them
 SCRIPT_MEMORY_BYTES = 16 * MIB  # of Lua's whole heap: interning more strings can take seconds

@@ -89,9 +89,9 @@ def size_of(commands: list[bytes]) -> int:
     return sum(map(len, commands)) + limits.RELAY_COMMAND_BYTES * len(commands)
 
 
-def put_last(carryover: list[Run], replies: object) -> None:
-    """Move the commands of the connection that has this `ReplyQueue` behind all others."""
-    carryover.sort(key=lambda run: run.waiter.queue is replies)
+def put_last(carryover: list[Run], queues: set[ReplyQueue]) -> None:
+    """Move the commands of the connections that have these queues behind all others."""
+    carryover.sort(key=lambda run: run.waiter.queue in queues)
 
 
 def next_batch(

@@ -27,7 +27,7 @@ cdef class _Flight:
 cdef class RelayQueue(Lingering):
     cdef readonly object mark
     cdef readonly WriteBatch batch
-    cdef object _front, _database, _start, _number, _served
+    cdef object _front, _database, _start, _number, _served, _overtaking
     cdef LeaderRoute _route
     cdef int _kind
     cdef double _delay_s

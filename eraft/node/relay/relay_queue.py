@@ -9,7 +9,8 @@ ticks.
   batch is known by its lower number.
 - A batch is sent again, with its number, until a list of replies answers it. The group executes a
   number once, so a leader's death only delays the replies.
-- The list may be shorter than the batch. The other commands were not executed, and begin the next.
+- The list may be shorter than the batch. The other commands were not executed, and are carried
+  over. Those of one connection keep their order, but may pass the slow scripts of others.
 - Once a command has timed out or is withdrawn, the batch is repeated without any commands. If an
   earlier attempt was executed, the leader answers with its replies. Otherwise the empty batch uses
   up the number, so that none can be. This also ends a long script or read whose client has gone.
@@ -23,6 +24,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from math import inf
+from operator import attrgetter
 from typing import Any, Final, Protocol
 
 from eraft import limits
@@ -39,6 +41,7 @@ from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, OUTCO
 from eraft.node.session.large_reply import LargeReply
 from eraft.node.session.patience import postponed
 from eraft.node.session.reply_queue import PendingReply, ReplyQueue, session_of
+from eraft.node.shards.overtaking import Overtaking
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
 
@@ -70,7 +73,9 @@ class Front(Protocol):
 class PendingScripts(PendingReply):
     """A pending reply with the texts of its command's scripts, in case the leader lacks them."""
 
-    __slots__ = ("texts",)
+    __slots__ = ("script", "texts")
+    script: bytes
+    """The SHA1, text or name of the command's last script; b"" for a transaction without any."""
     texts: list[bytes]
 
 
@@ -142,8 +147,9 @@ class RelayQueue(Lingering):
         """How long the queued commands have waited for a fault. They time out so much sooner."""
         self._carryover: list[Run] = []
         """Commands that come before those of `batch`."""
-        self._served: object = None
-        """The first connection of a partly answered batch. It goes last, so all take turns."""
+        self._served: set[ReplyQueue] = set()
+        """The connections that began a cut batch, or have overtaken. They go last, in turn."""
+        self._overtaking = Overtaking(_script_of, attrgetter("waiter.queue"))
         self._dropped: set[Sender] = set()
         """Waiters whose commands go into no further batch."""
 
@@ -248,12 +254,16 @@ class RelayQueue(Lingering):
             return _Flight(waiters, commands, count, now_s) if count else None
         self._spill()
         self._dropped.clear()
-        served, self._served = self._served, None
-        carryover.put_last(self._carryover, served)
+        carryover.put_last(self._carryover, self._served)
+        self._served.clear()
         runs, left_bytes = carryover.next_batch(self._carryover, self._front.is_stalled)
         self.batch.charge(left_bytes)
         if not runs:
             return None
+        runs, overtaken = self._overtaking.split(runs)
+        if overtaken:
+            self._carryover[:0] = overtaken
+            self._served.update([run.waiter.queue for run in runs])
         parts = [command for run in runs for command in run.commands]
         flight = _Flight([run.waiter for run in runs], b"".join(parts), len(parts), now_s)
         flight.runs = runs
@@ -436,7 +446,7 @@ class RelayQueue(Lingering):
         self._time(flight, 1, 0)
         pending, flight.pieces = carryover.take_first(flight.split()), None
         self._finish(flight, [])
-        self._served = replies
+        self._served.add(replies)
         pieces.send(self._turn, partial(replies.send_before, pending), pending.fill)
 
     def _note_slow(self, flight: _Flight, count: int) -> None:
@@ -475,10 +485,18 @@ class RelayQueue(Lingering):
         if len(replies) == flight.count:
             pending_replies.resolve_all(flight.waiters, replies)
         else:
-            self._carryover[:0] = list(carryover.resolve_first(flight.split(), replies))
-            self._served = flight.waiters[0].queue if replies else None
+            self._carry_over(flight.split(), replies)
         self._time(flight, len(replies), counts.ridden - ridden)
         self.wake()
+
+    def _carry_over(self, runs: list[Run], replies: list[Any]) -> None:
+        """Answer the first commands of a batch that the leader has cut, and keep the others."""
+        left = list(carryover.resolve_first(runs, replies))
+        self._carryover[:0] = left
+        if replies:
+            self._served.add(runs[0].waiter.queue)
+        if done := len(runs) - len(left):
+            self._overtaking.on_cut(runs[done - 1], done, len(left))
 
     def _pass_on(self, replies: ReplyQueue) -> None:
         """Move the reads of one connection to the queue of long ones."""
@@ -487,6 +505,10 @@ class RelayQueue(Lingering):
         if own:
             self._carryover = [run for run in self._carryover if run.waiter.queue is not replies]
             self._front.for_long_reads(self._database).adopt(own)
+
+
+def _script_of(run: Run) -> bytes:
+    return run.waiter.script if isinstance(run.waiter, PendingScripts) else b""
 
 
 def _is_late(waiter: Sender, deadline_s: float) -> bool:

@@ -30,7 +30,8 @@ cdef class QueuedRequest:
 @cython.final
 cdef class ScriptQueue:
     cdef ShardBase _shard
-    cdef object _expensive
+    cdef object _expensive, _overtaking
+    cdef bint _has_backlog
     cdef readonly object waiting
     cdef dict _parked
     cdef readonly dict timed
@@ -42,7 +43,8 @@ cdef class ScriptQueue:
     cpdef on_answered(self)
 
     @cython.locals(
-        script=QueuedRequest, usable=bint, has_room=bint, calls=ScriptCalls,
+        script=QueuedRequest, usable=bint, has_room=bint, calls=ScriptCalls, overtaken=list,
+        done=Py_ssize_t,
     )
     cpdef take(self, WriteBatch batch, index, clock_ms)
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import deque
 from functools import partial
+from operator import attrgetter
 from typing import Any, Protocol
 
 from eraft import limits
@@ -19,6 +20,7 @@ from eraft._impl import resp
 from eraft.node.admission.expensive_writes import ExpensiveWrites
 from eraft.node.replica.proposals import Waiter
 from eraft.node.replica.read_request import Read
+from eraft.node.shards.overtaking import Overtaking
 from eraft.node.shards.script_calls import ScriptCalls, TooLong
 from eraft.node.shards.shard_base import TICK, NoReply, ShardBase
 from eraft.shardkv import idempotency
@@ -81,6 +83,11 @@ class QueuedRequest:
         self.timed: Timed | None = None
         """Its request once that has run, unless a front has relayed it."""
 
+    @property
+    def script(self) -> bytes:
+        """Its script's SHA1, text or name. A relayed batch has none: its front sets the order."""
+        return b""
+
     def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
         """Run it; TooLong if it has to run again as a long one."""
         raise NotImplementedError
@@ -111,6 +118,9 @@ class ScriptQueue:
         self.waiting: deque[QueuedRequest] = deque()
         self._parked: dict[QueuedRequest, None] = {}
         """The scripts that wait until their rows are prefetched."""
+        self._overtaking = Overtaking[QueuedRequest](attrgetter("script"), attrgetter("client"))
+        self._has_backlog = False
+        """Whether the last entry has left scripts waiting. If not, none has to be overtaken."""
         self.running = False
         """Whether scripts run for the next entry: their clients' next commands come behind it."""
         self.runs = 0
@@ -162,7 +172,10 @@ class ScriptQueue:
         data = new_write_set(shard.rows, index, clock_ms)
         calls = ScriptCalls(data, -1, shard.ownership.epoch_of)
         later: deque[QueuedRequest] = deque()
+        overtaken = self._take_overtaken() if self._has_backlog else []
         usable = True
+        last = None
+        done = 0
         self.running, self.runs = True, self.runs + 1
         while self.waiting:
             script = self.waiting.popleft()
@@ -176,13 +189,26 @@ class ScriptQueue:
             elif script.is_long:
                 self.long, usable = script, False
             else:
+                last = script
+                done += 1
                 try:
                     usable = self._run(script, calls, data, batch, index)
                 except Retry:
                     later.append(script)
+        if later and last is not None:
+            self._overtaking.on_cut(last, done, len(later))
+        if overtaken:
+            later.extendleft(reversed(overtaken))
         self.waiting, self.running = later, False
+        self._has_backlog = bool(later)
         if later:
             turn.touch(shard)
+
+    def _take_overtaken(self) -> list[QueuedRequest]:
+        """Remove and return the slow scripts, if it is the turn of the short ones."""
+        short, overtaken = self._overtaking.split([*self.waiting])
+        self.waiting = deque(short)
+        return overtaken
 
     def _run(
         self,

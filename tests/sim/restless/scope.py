@@ -40,6 +40,7 @@ MECHANISMS = {
     # They need commands to arrive in the same turn, or to be unfinished.
     "test_carryover.py",
     "test_lingering.py",
+    "test_overtaking.py",
     "test_a_batch_lingers_only_for_many_clients",
     "test_a_client_that_does_not_read_gets_no_more_and_delays_nobody",
     "test_a_long_read_delays_only_its_own_connection",

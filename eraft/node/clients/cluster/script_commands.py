@@ -13,7 +13,7 @@ from eraft.node.clients.cluster.deposed_requests import Deposed
 from eraft.node.clients.connection import Connection, PendingScript
 from eraft.node.clients.shard_reads import SettledRead
 from eraft.node.execution import reading
-from eraft.node.execution.invocation import Invocation
+from eraft.node.execution.invocation import SCRIPTS, Invocation
 from eraft.node.execution.write_sets import WriteSetRequest
 from eraft.node.replica.disk_space import Role
 from eraft.node.replica.proposals import CLUSTER_DOWN, Waiter
@@ -116,6 +116,11 @@ class ClientScript(QueuedRequest):
     shard: ShardReplica
     owner: takes.Owner | None
     """That of its ticket, if its last run has popped."""
+
+    @property
+    def script(self) -> bytes:
+        args = self.request.args
+        return args[1] if args[0].upper() in SCRIPTS else b""
 
     def row_keys(self) -> list[bytes]:
         name, *rest = self.request.args
