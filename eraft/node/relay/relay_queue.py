@@ -73,9 +73,7 @@ class Front(Protocol):
 class PendingScripts(PendingReply):
     """A pending reply with the texts of its command's scripts, in case the leader lacks them."""
 
-    __slots__ = ("script", "texts")
-    script: bytes
-    """The SHA1, text or name of the command's last script; b"" for a transaction without any."""
+    __slots__ = ("texts",)
     texts: list[bytes]
 
 
@@ -508,7 +506,11 @@ class RelayQueue(Lingering):
 
 
 def _script_of(run: Run) -> bytes:
-    return run.waiter.script if isinstance(run.waiter, PendingScripts) else b""
+    """Return the SHA1s in a run's `_AS`, or else its command's first argument; b"" without one."""
+    if not isinstance(run.waiter, PendingScripts):
+        return b""
+    _, _, sha1s, *_, command = relay_frames.decode_command(run.commands[0])
+    return sha1s or relay_frames.decode_command(command)[1]
 
 
 def _is_late(waiter: Sender, deadline_s: float) -> bool:

@@ -3,6 +3,7 @@
 import pytest
 
 from eraft import limits
+from eraft.scripting import Script
 from tests.node.execution.places import FRONTS, only_in
 from tests.node.relay.fronts import answer
 from tests.sim.conversation import encoded
@@ -59,6 +60,14 @@ def test_a_short_request_waits_for_one_slow_script(place, world, short):
 def test_a_short_request_stays_behind_the_slow_script_of_its_connection(place, world, short):
     *_, last, _ = send_at_once(place, [*[SLOW] * WORKERS, SLOW + short, short])
     assert counts_of(world, last) == [WORKERS + 1] * 2
+
+
+def test_scripts_are_told_apart_by_their_sha1(place, world):
+    slow, short = (
+        encoded(b"EVALSHA", Script.sha1_of(it), b"1", b"runs") for it in (filling(0), COUNT)
+    )
+    *_, last = send_at_once(place, [*[slow] * WORKERS, short])
+    assert counts_of(world, last) == [1]
 
 
 def test_a_few_slow_scripts_cost_no_extra_batch(place, world):

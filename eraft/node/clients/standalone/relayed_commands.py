@@ -197,9 +197,7 @@ def send_to_write_set(
     sha1s: list[bytes] = []
     texts: list[bytes] = []
     size_bytes = len(encoded)
-    last_script = b""
     for script in scripts:
-        last_script = script[1]
         if script[0] in BY_SHA1:
             cached = known.get(script[1])
             if cached is not None and (sha1 := cached.sha1) not in sha1s:
@@ -219,5 +217,4 @@ def send_to_write_set(
         pending.is_first = connection.replies.head is pending
     else:
         pending = send(connection, queue, wrapper, since_s, PendingScripts)
-    pending.script = last_script
     pending.texts = texts
