@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -32,6 +33,8 @@ class RedisRaft(Redis):
             raise ConfigError(f"--redisraft: {module} is no file; name the built redisraft.so")
         # The servers run in directories of their own.
         self._module = module.absolute()
+        if shutil.which(server) is None:
+            raise ConfigError(f"--redisraft-server: {server} is no program that you can run")
         server = str(Path(program(server)).absolute())
         _check_version(server)
         super().__init__(REDISRAFT, "RedisRaft", replicas=NODES - 1, server=server)

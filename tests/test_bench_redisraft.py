@@ -32,7 +32,7 @@ def _files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ("arguments", "text"),
     [
         ("--redisraft missing.so", "--redisraft: missing.so is no file"),
-        ("--redisraft module.so --redisraft-server ./missing", "./missing is not installed"),
+        ("--redisraft module.so --redisraft-server ./missing", "./missing is no program"),
         ("--redisraft module.so --redisraft-server ./7.0.15", "needs Redis 7.2 or newer"),
         ("--redisraft module.so --redisraft-server false", "needs Redis 7.2 or newer"),
         ("--redisraft module.so --only queue-stream,celery", "runs none of these loads"),

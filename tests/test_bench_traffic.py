@@ -13,6 +13,7 @@ from bench.counts.traffic import recorder, recording
 from bench.counts.traffic.__main__ import main
 from bench.counts.traffic.recording import Recording, Step, path_of
 from bench.counts.traffic.replay import COPIES, ID, Replay, renamed
+from eraft.errors import ConfigError
 from eraft.tools.cluster_client import admin
 from eraft.tools.failures import CommandFailed
 
@@ -68,9 +69,17 @@ def test_a_recording_has_a_job_and_no_text_of_a_script(library):
     assert "redis.call" not in path_of(library).read_text()
 
 
+@pytest.mark.parametrize("text", [None, "{", "{}", "[]", '{"source": "", "setup": [], "job": []}'])
+def test_a_damaged_recording_is_named_with_its_remedy(tmp_path, text):
+    if text is not None:
+        (tmp_path / "rq.json").write_text(text)
+    with pytest.raises(ConfigError, match=r"rq\.json .* `make bench-traffic ARGS=rq`"):
+        Recording.read(tmp_path / "rq.json")
+
+
 def test_an_unknown_library_is_refused(capsys):
     with pytest.raises(SystemExit, match="2"):
-        main(["celery", "absent"])
+        main(["celery", "rq,absent"])
     assert "there is no 'absent'" in capsys.readouterr().err
 
 

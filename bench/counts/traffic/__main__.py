@@ -19,7 +19,8 @@ def _parse(arguments: Sequence[str] | None) -> list[str]:
     parser = argparse.ArgumentParser("python -m bench.counts.traffic", description=__doc__)
     known = ", ".join(LIBRARIES)
     parser.add_argument("libraries", nargs="*", help=f"any of {known} (default: all)")
-    names = parser.parse_args(arguments).libraries
+    # The other benchmarks take names with commas between them.
+    names = [it for word in parser.parse_args(arguments).libraries for it in word.split(",")]
     if unknown := [it for it in names if it not in LIBRARIES]:
         parser.error(f"there is no {unknown[0]!r}, only {known}")
     return names or list(LIBRARIES)

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from bench.counts.replies import find_error
+from eraft.errors import ConfigError
 from eraft.tools.failures import CommandFailed
 
 DIRECTORY = Path(__file__).with_name("recordings")
@@ -69,10 +70,18 @@ class Recording(NamedTuple):
 
     @classmethod
     def read(cls, path: Path) -> Recording:
-        fields = json.loads(path.read_text())
-        setup = [_decode(*step) for step in fields["setup"]]
-        job = [_decode(*step) for step in fields["job"]]
-        return cls(fields["source"], setup, job)
+        """Read a file; ConfigError if it is missing or damaged."""
+        remedy = f"restore it, or run `make bench-traffic ARGS={path.stem}`"
+        try:
+            fields = json.loads(path.read_text())
+            setup = [_decode(*step) for step in fields["setup"]]
+            job = [_decode(*step) for step in fields["job"]]
+            source = fields["source"]
+        except (OSError, ValueError, LookupError, TypeError, AttributeError) as error:
+            raise ConfigError(f"{path} is no recording ({error!r}): {remedy}") from error
+        if not job:
+            raise ConfigError(f"{path} has no job: {remedy}")
+        return cls(source, setup, job)
 
     def write(self, path: Path) -> None:
         """Write JSON with a step in each line."""
