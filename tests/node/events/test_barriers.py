@@ -254,7 +254,9 @@ def test_barriers_on_different_groups_are_passed_in_the_order_of_their_connectio
     assert world.connect(follower).ask("PUBSUB NUMSUB brief") == replies([b"brief", 0])
 
 
-@pytest.mark.parametrize(("command", "count"), [("SUBSCRIBE news", 2), ("UNSUBSCRIBE news", 0)])
+@pytest.mark.parametrize(
+    ("command", "count"), [("SUBSCRIBE news", 2), ("UNSUBSCRIBE news", 0), ("RESET", 0)]
+)
 def test_publish_at_another_node_counts_what_is_confirmed(command: str, count: int) -> None:
     world, leader, front = small()
     first = subscribed(world, front)

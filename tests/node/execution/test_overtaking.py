@@ -62,6 +62,14 @@ def test_a_short_request_stays_behind_the_slow_script_of_its_connection(place, w
     assert counts_of(world, last) == [WORKERS + 1] * 2
 
 
+@only_in(*FRONTS)
+def test_a_request_beyond_a_full_batch_stays_behind_its_slow_script(place, world, monkeypatch):
+    monkeypatch.setattr(limits, "RELAY_BATCH_BYTES", 8 * limits.KIB)
+    large = encoded(b"SET", b"large", bytes(limits.RELAY_BATCH_BYTES))
+    *_, last = send_at_once(place, [*[SLOW] * WORKERS, WRITE, SLOW + large + SHORT_SCRIPT])
+    assert counts_of(world, last) == [WORKERS + 1] * 2
+
+
 def test_scripts_are_told_apart_by_their_sha1(place, world):
     slow, short = (
         encoded(b"EVALSHA", Script.sha1_of(it), b"1", b"runs") for it in (filling(0), COUNT)

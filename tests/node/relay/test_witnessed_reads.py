@@ -2,7 +2,7 @@
 
 import pytest
 
-from eraft import features
+from eraft import features, limits
 from eraft._impl import frames
 from eraft.errors import ProtocolError
 from eraft.node.relay import relay_frames
@@ -64,6 +64,19 @@ def test_a_leader_that_is_cut_off_trusts_only_a_fitting_witness(world, ask, wron
     witness = gid + (wrong == "group"), replica.replica_id, replica.raft.term + (wrong == "term")
     sender = FRONT if wrong == "node" else front
     assert ask_old_leader(world, old, sender, witness) == ([] if wrong else [replies([b"v"])])
+
+
+def test_a_witnessed_read_waits_until_all_that_is_committed_is_applied(world, ask, monkeypatch):
+    ask("SET k old")
+    reader, shard = world.connect(followers_of(world)[0]), shard_of(world)
+    with monkeypatch.context() as patch:
+        patch.setattr(limits, "APPLY_WORK_BYTES", 0)
+        for client, command in (world.connect(FRONT), "SET k new"), (reader, "GET k"):
+            client.send(command)
+            for _ in range(30):  # the world would never settle
+                world.step()
+            assert shard.applying.applied < shard.raft.commit
+    assert answer(world, reader) == replies(b"new")
 
 
 def test_each_batch_has_the_term_of_its_own_time(world):

@@ -49,6 +49,7 @@ MECHANISMS = {
     "test_a_pipeline_of_large_reads_lets_other_reads_in",
     "test_a_read_behind_a_long_one_sees_no_older_state",
     "test_a_slow_reader_gets_no_errors_for_the_lost_frame_of_another_client",
+    "test_a_witnessed_read_waits_until_all_that_is_committed_is_applied",
     "test_client_kill_ends_a_pipeline_of_long_scripts",
     # They tamper with certain nodes, or look into them.
     "test_state_in_memory.py",
