@@ -27,7 +27,8 @@ cdef class _Flight:
 cdef class RelayQueue(Lingering):
     cdef readonly object mark
     cdef readonly WriteBatch batch
-    cdef object _front, _database, _start, _number, _served, _overtaking
+    cdef object _front, _database, _start, _number, _overtaking
+    cdef readonly set _served, _overtakers
     cdef LeaderRoute _route
     cdef int _kind
     cdef double _delay_s

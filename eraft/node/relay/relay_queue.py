@@ -146,7 +146,10 @@ class RelayQueue(Lingering):
         self._carryover: list[Run] = []
         """Commands that come before those of `batch`."""
         self._served: set[ReplyQueue] = set()
-        """The connections that began a cut batch, or have overtaken. They go last, in turn."""
+        """The connections that began a cut batch. They go last, so that all take turns."""
+        self._overtakers: set[ReplyQueue] = set()
+        """Those of a batch that has overtaken. They return behind the carryover, but stay before
+        commands that have come since: otherwise a stream of these could starve them."""
         self._overtaking = Overtaking(_script_of, attrgetter("waiter.queue"))
         self._dropped: set[Sender] = set()
         """Waiters whose commands go into no further batch."""
@@ -248,8 +251,11 @@ class RelayQueue(Lingering):
         """Return the next batch, None if no command can leave."""
         now_s, count = self._turn.now_s, self.batch.count
         if not (self._carryover or self._dropped):
+            self._served.clear()
             waiters, commands = self._take_batch()
             return _Flight(waiters, commands, count, now_s) if count else None
+        carryover.put_last(self._carryover, self._overtakers)
+        self._overtakers.clear()
         self._spill()
         self._dropped.clear()
         carryover.put_last(self._carryover, self._served)
@@ -261,7 +267,7 @@ class RelayQueue(Lingering):
         runs, overtaken = self._overtaking.split(runs)
         if overtaken:
             self._carryover[:0] = overtaken
-            self._served.update([run.waiter.queue for run in runs])
+            self._overtakers.update([run.waiter.queue for run in runs])
         parts = [command for run in runs for command in run.commands]
         flight = _Flight([run.waiter for run in runs], b"".join(parts), len(parts), now_s)
         flight.runs = runs

@@ -95,3 +95,33 @@ def test_requests_that_fill_their_batches_starve_no_slow_script(place, world):
     overtaken, overtaking = clients[1], clients[-1]
     assert counts_of(world, overtaken) == [3]
     assert counts_of(world, overtaking) > [3]
+
+
+@only_in("bare-front")
+def test_a_write_that_its_batch_has_not_reached_stays_before_later_scripts(place, world):
+    other = call(filling(1))
+    newcomers = [place.connect() for _ in range(60)]
+    relays = world.nodes[place.node_id].relays
+    send = relays.send
+
+    def send_and_bring_more(leader, attempt, commands, scripts):
+        send(leader, attempt, commands, scripts)
+        if newcomers and b"-- 0" not in commands[:400]:  # the batch overtakes
+            newcomers.pop().client.receive(other)
+            newcomers.pop().client.receive(SLOW)
+
+    relays.send = send_and_bring_more
+    *_, last = send_at_once(place, [*[SLOW] * WORKERS, other, WRITE])
+    assert counts_of(world, last)[0] <= WORKERS + 1
+
+
+@only_in("bare-front")
+def test_the_turns_of_long_reads_keep_no_closed_connections(place, world, client, monkeypatch):
+    answer(world, client, *(encoded(b"SET", b"%1000d" % it, b"v") for it in range(30)))
+    monkeypatch.setattr(limits, "REPLY_PIECE_BYTES", 4096)
+    for _ in range(5):
+        reader = place.connect()
+        assert len(answer(world, reader, "KEYS *")) > 30_000
+        reader.hang_up()
+    queues = world.nodes[place.node_id].relays.queues.values()
+    assert max(len(it._served) for it in queues) == 1
