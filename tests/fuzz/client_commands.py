@@ -14,7 +14,7 @@ from eraft.shardkv.permissions import _fast_patterns, _key_rule
 from tests.hot.parsing import command
 
 _MAX_BYTES: Final = 2 * limits.CHEAP_WRITE_BYTES
-_ARGUMENTS: Final = dict(zip(b"kvitob", b"{a}x value -5 100 7 1".split(), strict=True))
+_ARGUMENTS: Final = dict(zip(b"kvitobf", b"{a}x value -5 100 7 1 0.25".split(), strict=True))
 EXAMPLES = [
     b" ".join([it.name, *(_ARGUMENTS[kind] for kind in it.kinds), *more])
     for it in fast_path_commands()
