@@ -221,7 +221,7 @@ def test_a_key_expires_once_whichever_command_finds_it(
 
 
 @pytest.mark.parametrize(
-    ("line", "name"), [("RENAME k {k}2", b"rename_from"), ("HINCRBYFLOAT h f 1", b"hincrbyfloat")]
+    ("line", "name"), [("RENAME k {k}2", b"rename_from"), ("HINCRBYFLOAT h f 1e1", b"hincrbyfloat")]
 )
 def test_an_undeclared_notification_fails_a_test_but_no_command_of_a_node(
     monkeypatch: pytest.MonkeyPatch, line: str, name: bytes
