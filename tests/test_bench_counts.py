@@ -206,9 +206,11 @@ def test_every_load_runs_on_three_nodes_and_meets_no_work_of_earlier_ones():
     cases = possible_cases(LOADS, ["leader", "follower", "front", "behind"])
     counts = Run(sys.executable, Calls()).count(cases)
     assert {case.load for case in counts} == set(LOADS)
-    # A count has exactly one tick, and the ticker is interpreted.
+    # A count has exactly one tick, and the ticker is interpreted. RQ's last job, which takes a
+    # quarter of a tick, may reach into a second one.
     for case, profile in counts.items():
-        assert profile[Account("net/ticker", "Ticker._tick", "")] == min(profile.values()), case
+        ticks = profile[Account("net/ticker", "Ticker._tick", "")] / min(profile.values())
+        assert ticks in ((1, 2) if case.load == "rq" else (1,)), case
         assert Account("net/ticker", "Ticker._measure", "") not in profile, case
     late = [case for case in cases if case.load == "multi"]
     for case, profile in Run(sys.executable, Calls()).count(late).items():
