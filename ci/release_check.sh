@@ -32,6 +32,7 @@ check_pure() {
         tests/node/clients/test_many_keys.py::test_a_write_of_many_keys_is_atomic_over_several_turns
     )
     ERAFT_IMPL=python make check ARGS="${compiled[*]/#/--deselect=}"
+    ERAFT_IMPL=python make test-ci ARGS=tests/node/clients/test_errors_end_connections.py
 }
 
 check_seeds() { make sim SEEDS=180; }

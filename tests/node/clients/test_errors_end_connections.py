@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from eraft._impl import IMPL
 from eraft.errors import StorageError
 from eraft.node.clients import (
     command_handlers,
@@ -36,10 +37,10 @@ FILES = {
     )
 }
 NOT_HERE = {
-    *("take", "close", "on_lost", "input_bytes"),
-    *("close_on_error", "abort", "_abort", "count_memory", "do_nothing"),
+    *("take", "close", "on_lost", "input_bytes", "gone"),
+    *("close_on_error", "abort", "_abort", "count_memory", "_watched_bytes", "do_nothing"),
 }
-"""What the shell calls, and what ends a connection because of an error."""
+"""What the shell calls, what read queues ask, and what ends a connection because of an error."""
 
 OWNERS = ("self", "connection", "client", "parser")
 """The arguments that tell for whom a function works."""
@@ -88,7 +89,8 @@ def test_an_error_at_any_line_ends_one_connection(monkeypatch: pytest.MonkeyPatc
     world.connect(1).send("SET {a}n 0", "SET {b}n 0", "SET {b}first 0", "SET {a}last 0")
     with recorded(victim.concerns) as found:
         exchange(world, victim, 1, nullcontext())
-    assert len(found) > 50  # the lines of `connection` are among them only if it is interpreted
+    # Compiled modules have no lines to trace, so the release check repeats this in pure Python.
+    assert len(found) > (30 if IMPL == "cython" else 150)
     for number, place in enumerate(found, 2):
         injection = injected(place, victim.concerns)
         assert exchange(world, victim, number, injection).startswith("Injected"), place
