@@ -10,18 +10,16 @@ from collections.abc import Collection, Sequence
 from functools import partial
 from pathlib import Path
 
-from bench.clients import LoadFailed
 from bench.counts import record, report, saved
+from bench.counts.exit_status import status_of
 from bench.counts.loads import LOADS
 from bench.counts.meters import Calls, Instructions, Meter
 from bench.counts.record import Record
 from bench.counts.runs import REDIS, ROLES, Case, Counts, Run, possible_cases
-from bench.programs import BUILD, program, say
+from bench.programs import BUILD, program
 from bench.systems import built
 from eraft.cli.arguments import positive
-from eraft.cli.main import INTERRUPTED
-from eraft.errors import ConfigError, EraftError
-from eraft.tools.failures import interruptible
+from eraft.errors import ConfigError
 
 
 def _names(known: Collection[str], text: str) -> list[str]:
@@ -132,16 +130,7 @@ def _run(args: argparse.Namespace) -> None:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    try:
-        with interruptible():
-            _run(_parse(arguments))
-    except (EraftError, LoadFailed, OSError) as error:
-        say(f"bench: {error}")
-        return 2 if isinstance(error, ConfigError) else 1
-    except KeyboardInterrupt:
-        say("bench: interrupted")
-        return INTERRUPTED
-    return 0
+    return status_of(lambda: _run(_parse(arguments)))
 
 
 if __name__ == "__main__":

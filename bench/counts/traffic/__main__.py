@@ -6,13 +6,9 @@ import argparse
 import sys
 from collections.abc import Sequence
 
-from bench.clients import LoadFailed
+from bench.counts.exit_status import status_of
 from bench.counts.traffic.recorder import LIBRARIES, record
 from bench.counts.traffic.recording import path_of
-from bench.programs import say
-from eraft.cli.main import INTERRUPTED
-from eraft.errors import ConfigError, EraftError
-from eraft.tools.failures import interruptible
 
 
 def _parse(arguments: Sequence[str] | None) -> list[str]:
@@ -35,16 +31,7 @@ def _record_all(names: list[str]) -> None:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    try:
-        with interruptible():
-            _record_all(_parse(arguments))
-    except (EraftError, LoadFailed, OSError) as error:
-        say(f"bench: {error}")
-        return 2 if isinstance(error, ConfigError) else 1
-    except KeyboardInterrupt:
-        say("bench: interrupted")
-        return INTERRUPTED
-    return 0
+    return status_of(lambda: _record_all(_parse(arguments)))
 
 
 if __name__ == "__main__":

@@ -43,7 +43,7 @@ def outline(reply: Any) -> str:
 
 class Recording(NamedTuple):
     source: str
-    """The library and the server, with their versions."""
+    """The name of the library, and the server with its version."""
     setup: list[Step]
     job: list[Step]
 
