@@ -53,8 +53,7 @@ def test_four_fifths_come_back(
     if restart:
         store.close()
         store = RocksStore(str(tmp_path))
-    # A restart flushes the deletions, so a compaction of RocksDB's own may come first.
-    assert compacts(store) or restart
+    assert compacts(store)
     assert size_bytes(store) < before_bytes / 5
     assert [key for key, _ in store.scan(b"", b"\xff" * 9)] == sorted(keys[::10])
     assert not compacts(store)
