@@ -22,7 +22,7 @@ help:
 	@echo "make test-timed   run the tests that read a real clock; needs an idle machine"
 	@echo "make test-clients run the tests that download client libraries and packages, with npm, go and pip"
 	@echo "make test-containers build the image, and run the Compose file and the Helm chart with it; needs root"
-	@echo "make release-check run the checks that CI leaves out; long, needs root (STEPS='clients lowest', RESUME=1)"
+	@echo "make release-check run the checks that CI leaves out; long, needs root (STEPS='clients lowest', FRESH=1, STATUS=1)"
 	@echo "make chaos        test real processes under real faults, and measure; long, needs root (ARGS='run --seconds 60')"
 	@echo "make sim          simulate SEEDS=1000 clusters with random faults, on all cores (FIRST=1)"
 	@echo "make swarm        simulate crowds of clients against small limits, for SEEDS=100 (FIRST=1)"
@@ -98,7 +98,7 @@ test-containers: build
 	$(PYTEST) --suite=containers $(ARGS)
 
 release-check:
-	ci/release_check.sh $(if $(RESUME),--resume) $(STEPS)
+	ci/release_check.sh $(if $(filter-out 0,$(FRESH)),--fresh) $(if $(filter-out 0,$(STATUS)),--status) $(STEPS)
 
 chaos: build
 	$(PY) -m tests.chaos $(or $(ARGS),all)
@@ -113,6 +113,7 @@ sim: build
 	for mode in --standalone --sizes; do for kind in "" --moves --types "--types --moves"; do \
 		$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 44) / 45)) $$mode $$kind $(ARGS) || exit 1; \
 	done; done
+	$(PY) -m tests.sim --seed $(FIRST) --seeds $$((($(SEEDS) + 20) / 21)) --objects $(ARGS)
 	$(PY) -m tests.sim.swarm --seed $(FIRST) --seeds $$((($(SEEDS) + 20) / 21)) $(ARGS)
 
 swarm: SEEDS = 100
@@ -123,8 +124,9 @@ MINUTES ?= 60
 SOAK = $(PY) -m tests.sim --seed $$(date +%s)000 --keep soak-failed.txt
 soak: build
 	status=0; for mode in "" --standalone --sizes; do for kind in "" --moves --types "--types --moves"; do \
-		$(SOAK) --minutes $$((($(MINUTES) + 11) / 12)) $$mode $$kind $(ARGS) || status=1; \
-	done; done; exit $$status
+		$(SOAK) --minutes $$((($(MINUTES) + 12) / 13)) $$mode $$kind $(ARGS) || status=1; \
+	done; done; \
+	$(SOAK) --minutes $$((($(MINUTES) + 12) / 13)) --objects $(ARGS) || status=1; exit $$status
 
 mutations: build
 	$(PY) -m tests.sim.mutate $(ARGS)

@@ -1,4 +1,4 @@
-"""`python -m bench.library`: a replicated counter on `eraft.host` and on PySyncObj.
+"""`python -m bench.library`: a replicated counter on both interfaces of eraft, and on PySyncObj.
 
 Three processes on this machine keep the counter, with their logs on its disk. One of them writes,
 the leader or a follower. The command prints the table of docs/internals/benchmarks.md, with the
@@ -20,7 +20,7 @@ from statistics import median
 from typing import Any
 
 from bench.comparison import exit_code
-from bench.library_member import ERAFT, PYSYNCOBJ
+from bench.library_member import METHODS, PROPOSALS, PYSYNCOBJ
 from bench.programs import say
 from eraft.cli.arguments import positive
 from eraft.tools.failures import CommandFailed
@@ -29,7 +29,7 @@ from eraft.tools.supervisor.local_cluster.free_ports import choose_base_port
 from tests.clients.library import Missing, install_packages
 
 ROOT = Path(__file__).resolve().parents[1]
-SYSTEMS = (ERAFT, *PYSYNCOBJ)
+SYSTEMS = (METHODS, PROPOSALS, *PYSYNCOBJ)
 LOADS = tuple((role, in_flight) for role in ("leader", "follower") for in_flight in (1, 64))
 TITLES = ("Writer", "In flight", "Library", "Writes/s", "p50 ms", "p99 ms")
 MEMBERS = 3

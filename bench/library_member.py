@@ -15,18 +15,22 @@ import logging
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any
 
 import uvloop
 
+from eraft import objects
 from eraft.errors import RequestError
 from eraft.host import Host, ReplicaRows
 
 GID = 1
-ERAFT = "eraft"
+PROPOSALS = "eraft, `propose`"
+METHODS = "eraft, method"
+STEADY: dict[str, Any] = {"balance_interval_s": 86400}
+"""The leader has to stay where the load is."""
 PYSYNCOBJ: dict[str, dict[str, Any]] = {
     "PySyncObj": {},
     "PySyncObj, tuned": {
@@ -51,25 +55,34 @@ class Counter:
             replies.append(value)
 
 
-async def serve_eraft(node_id: int, directory: str, peers: dict[int, str]) -> None:
+async def serve_proposals(node_id: int, directory: str, peers: dict[int, str]) -> None:
+    async with Host.member(Counter, node_id, peers, directory, **STEADY) as host:
+        await serve_eraft(host, partial(host.propose, GID, b"1", forward=True))
+
+
+async def serve_methods(node_id: int, directory: str, peers: dict[int, str]) -> None:
+    async with objects.Member(node_id, peers, directory, **STEADY) as member:
+        counter = objects.Counter(member, "value")
+        await serve_eraft(member._host, lambda: counter.add.aio(1))
+
+
+async def serve_eraft(host: Host[Any], add_one: Callable[[], Awaitable[int]]) -> None:
     async def write(latencies_s: list[float], end_s: float) -> None:
         while (began_s := time.perf_counter()) < end_s:
             with suppress(RequestError):
-                await host.propose(GID, b"1", forward=True)
+                await add_one()
                 latencies_s.append(time.perf_counter() - began_s)
 
-    # The leader has to stay where the load is.
-    async with Host.member(Counter, node_id, peers, directory, balance_interval_s=86400) as host:
-        while words := (await asyncio.to_thread(sys.stdin.readline)).split():
-            if words[0] == "role":
-                leader = host.leader(GID)
-                answer(leader and ("leader" if leader.node_id == node_id else "follower"))
-                continue
-            latencies_s: list[float] = []
-            began_s = time.perf_counter()
-            end_s = began_s + float(words[2])
-            await asyncio.gather(*(write(latencies_s, end_s) for _ in range(int(words[1]))))
-            answer([latencies_s, time.perf_counter() - began_s])
+    while words := (await asyncio.to_thread(sys.stdin.readline)).split():
+        if words[0] == "role":
+            leader = host.leader(GID)
+            answer(leader and ("leader" if leader == host.address else "follower"))
+            continue
+        latencies_s: list[float] = []
+        began_s = time.perf_counter()
+        end_s = began_s + float(words[2])
+        await asyncio.gather(*(write(latencies_s, end_s) for _ in range(int(words[1]))))
+        answer([latencies_s, time.perf_counter() - began_s])
 
 
 def serve_pysyncobj(system: str, node_id: int, directory: str, peers: dict[int, str]) -> None:
@@ -117,8 +130,10 @@ def run_callbacks(write: Callable[..., None], in_flight: int, run_s: float) -> l
 def main(system: str, node_id: str, directory: str, *addresses: str) -> None:
     logging.getLogger("eraft").setLevel(logging.ERROR)  # not the loss of each peer at the end
     peers = dict(enumerate(addresses, 1))
-    if system == ERAFT:
-        uvloop.run(serve_eraft(int(node_id), directory, peers))
+    if system == METHODS:
+        uvloop.run(serve_methods(int(node_id), directory, peers))
+    elif system == PROPOSALS:
+        uvloop.run(serve_proposals(int(node_id), directory, peers))
     else:
         serve_pysyncobj(system, int(node_id), directory, peers)
 

@@ -36,6 +36,7 @@ suite=(
     tests/storage/test_rocksdb_settings.py tests/storage/test_rows.py  # rocksdict
     tests/cli/test_certs_command.py tests/net/tls                      # cryptography
     tests/net/http                                                     # h11, prometheus-client
+    tests/objects                                                      # msgpack
     tests/net/peers/test_links.py                                      # uvloop
     tests/compat/test_archives.py                                      # backports.zstd
     tests/scripting/test_lua.py                                        # lupa

@@ -1,22 +1,122 @@
 #!/usr/bin/env bash
 # The checks of a release that take too long for every change; ci/run.sh has the others.
-# Usage: ci/release_check.sh [--resume] [STEP...], all steps by default: see docs/internals/testing.md.
+# Usage: ci/release_check.sh [--fresh | --status] [STEP...], all steps by default.
+# A step runs only if it has no valid result: see docs/internals/testing.md.
 source "$(dirname "$0")/common.sh"
 source ci/steps.sh
+source ci/needs.sh
 results=build/release-check
 
 # Go's own installer puts it here. The tests of go-redis need it.
 PATH=$PATH:/usr/local/go/bin
+# The flags of the calling make must not reach the steps. With -i, for example, all would pass.
+unset MAKEFLAGS
 
 steps=(system timed counts pure seeds clients restless servers lowest newest containers moves operator drain spec mutations sanitize fuzz)
 
-# Install the servers once for all steps, and let the tests of this step find them.
-use_newer_servers() {
-    export ERAFT_NEWER_SERVERS=$work/servers
-    [ ! -e "$ERAFT_NEWER_SERVERS/complete" ] || return 0
-    ci/newer_servers.sh "$ERAFT_NEWER_SERVERS"
-    touch "$ERAFT_NEWER_SERVERS/complete"
+downloading="system clients restless servers lowest newest containers moves drain fuzz"
+
+needs=(
+    [system]="disk root loop tun btrfs micromamba"
+    [timed]="disk root"
+    [counts]=""
+    [pure]="root"
+    [seeds]=""
+    [clients]="disk root loop micromamba go npm maven history"
+    [restless]="disk root bullmq"
+    [servers]="disk micromamba"
+    [lowest]=""
+    [newest]="disk root newest_python"
+    [containers]="disk root micromamba"
+    [moves]="disk root loop go npm"
+    [operator]="disk root history"
+    [drain]="disk root memory"
+    [spec]=""
+    [mutations]=""
+    [sanitize]="disk gcc"
+    [fuzz]="disk gcc"
+)
+
+# Add to a step's entry only what you have shown that it cannot read. Mind that tests run the manual's
+# recipes, that pytest imports every test file, and that eraft's package has links into deploy/.
+BULLMQ=ERAFT_BULLMQ_SOURCE
+NOTES="CHANGELOG.md CONTRIBUTING.md"
+INTERNALS="$NOTES docs/internals"
+MANUAL="$NOTES README.md docs"
+# Only pytest reads these. tests/test_imports.py checks that nothing imports a test.
+TESTS="tests/test_*.py tests/*/test_*.py tests/sim/mutations"
+
+unread=(
+    [system]="$BULLMQ $INTERNALS"
+    [timed]="$BULLMQ $INTERNALS"
+    [counts]="$BULLMQ $MANUAL $TESTS"
+    [pure]="$BULLMQ"
+    [seeds]="$BULLMQ $MANUAL $TESTS"
+    [clients]="$BULLMQ $NOTES docs/internals/[!b]*" # a test compares a table with benchmarks.md
+    [restless]="$INTERNALS $TESTS"
+    [servers]="$BULLMQ"
+    [lowest]="$BULLMQ $INTERNALS"
+    [newest]="$BULLMQ"
+    [containers]="$BULLMQ $INTERNALS"
+    [moves]="$BULLMQ $INTERNALS $TESTS"
+    [operator]="$BULLMQ $INTERNALS $TESTS"
+    [drain]="$BULLMQ $INTERNALS $TESTS"
+    [spec]="$BULLMQ *.md bench deploy eraft examples $TESTS"
+    [mutations]="$BULLMQ $MANUAL" # its copies of the tree have no manual
+    [sanitize]="$BULLMQ $INTERNALS"
+    [fuzz]="$BULLMQ $INTERNALS $TESTS"
+)
+
+# Get the machine ready for these steps, so that none of them fails after hours for lack of a tool.
+prepare() {
+    local name
+    check_needs "$@"
+    step "tools from Debian" install_tools "$BUILD_TOOLS" "$TEST_TOOLS" "$RELEASE_TOOLS"
+    step build make build
+    for name; do
+        if declare -F "prepare_$name" >/dev/null; then "prepare_$name"; fi
+    done
 }
+
+prepare_system() { install_newer_servers; }
+
+prepare_servers() { install_newer_servers; }
+
+install_newer_servers() {
+    [ -e "$work/servers" ] || step "servers from conda-forge" ci/newer_servers.sh "$work/servers"
+}
+
+prepare_containers() {
+    step "Kubernetes from conda-forge" \
+        micromamba create --yes --quiet --prefix "$work/kubernetes" --override-channels --channel conda-forge \
+        etcd kubernetes-server kubernetes-client kubernetes-helm docker-compose
+}
+
+prepare_counts() {
+    .venv/bin/python - <<'END' || fail "no step has started. Is .venv of another Python? Then remove it."
+import sys
+
+from bench.counts import record
+from eraft.errors import ConfigError
+
+try:
+    record.Record.read(record.FILE).check_toolchain(record.toolchain())
+except ConfigError as error:
+    sys.exit(str(error))
+END
+}
+
+prepare_timed() { ask_for_idle timed; }
+
+prepare_restless() {
+    ask_for_idle restless
+    [ -n "${ERAFT_BULLMQ_SOURCE:-}" ] ||
+        echo "warning: ERAFT_BULLMQ_SOURCE names no checkout, so the step restless will skip BullMQ's suite"
+}
+
+ask_for_idle() { echo "note: the step $1 needs an idle machine; the load is $(cut -d ' ' -f 1 /proc/loadavg)"; }
+
+use_newer_servers() { export ERAFT_NEWER_SERVERS=$work/servers; }
 
 check_system() { use_newer_servers; make test-system; }
 
@@ -56,8 +156,6 @@ check_newest() {
 }
 
 check_containers() {
-    micromamba create --yes --quiet --prefix "$work/kubernetes" --override-channels --channel conda-forge \
-        etcd kubernetes-server kubernetes-client kubernetes-helm docker-compose
     .venv/bin/python -m tests.containers.image
     PATH=$PATH:$work/kubernetes/bin make test-containers
 }
@@ -79,12 +177,4 @@ check_sanitize() { make sanitize; }
 
 check_fuzz() { make fuzz MINUTES=10; }
 
-options=()
-[ "${1:-}" != --resume ] || { options=(--resume) && shift; }
-[ $# -gt 0 ] || set -- "${steps[@]}"
-for name; do
-    declare -F "check_$name" >/dev/null || fail "there is no step '$name', only: ${steps[*]}"
-done
-step "tools from Debian" install_tools "$BUILD_TOOLS" "$TEST_TOOLS" "$RELEASE_TOOLS"
-step build make build
-run_steps "${options[@]}" "$@"
+main "$@"

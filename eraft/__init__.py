@@ -12,11 +12,11 @@ if TYPE_CHECKING:
 
 __all__ = ["IMPL", "__version__"]
 
-__version__ = "0.28.0"
+__version__ = "0.29.0"
 
 
 def __getattr__(name: str) -> Any:
-    """Choose the implementation when it is asked for: a wrong choice is an error with a text."""
+    """Load `IMPL` on first use, so that a wrong ERAFT_IMPL does not fail `import eraft`."""
     if name != "IMPL":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     from eraft._impl import IMPL
@@ -25,16 +25,17 @@ def __getattr__(name: str) -> Any:
 
 
 class _SourceFinder:
-    """Imports the source of a module that is compiled in place, if the implementation is Python.
+    """An import hook that loads the `.py` of a compiled module if `IMPL` is "python".
 
-    Python itself would prefer the compiled module beside it.
+    A module with a `.pxd` is compiled in place, and Python would prefer that build to the source.
     """
 
     @staticmethod
     def find_spec(name: str, path: Sequence[str] | None, *_: object) -> ModuleSpec | None:
         if not name.startswith("eraft.") or not path:
             return None
-        stem = f"{path[0]}/{name.rpartition('.')[2]}"  # with pathlib, imports take a tenth longer
+        # This avoids pathlib, with which imports would take a tenth longer.
+        stem = f"{path[0]}/{name.rpartition('.')[2]}"
         has_both = os.path.exists(stem + EXTENSION_SUFFIXES[0]) and os.path.exists(f"{stem}.py")
         if has_both and __getattr__("IMPL") == "python":
             return spec_from_file_location(name, f"{stem}.py")

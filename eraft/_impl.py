@@ -51,6 +51,7 @@ if TYPE_CHECKING:
 
 
 def _choose() -> tuple[str, bool]:
+    """Return the name of the implementation, and whether its compiled modules are traced."""
     wanted = os.environ.get("ERAFT_IMPL", "")
     if wanted not in ("", "cython", "python"):
         raise ConfigError(f"ERAFT_IMPL={wanted!r}: must be 'cython' or 'python'")
@@ -62,20 +63,22 @@ def _choose() -> tuple[str, bool]:
         why = f"the compiled modules cannot be loaded: {error}"
         if wanted:
             raise ConfigError(f"ERAFT_IMPL=cython, but {why}") from error
-        if any(_sources.PACKAGE.glob("_core/**/*.so")):  # an install may have none, on purpose
+        # Warn only if there are compiled modules. An installation may lack them on purpose.
+        if any(_sources.PACKAGE.glob("_core/**/*.so")):
             warnings.warn(f"this is plain Python, and slower: {why}", RuntimeWarning, stacklevel=2)
         return "python", False
-    if _sources.digest() not in (stamp.SOURCES, 0):  # 0: an install that is stripped of them
+    # The digest is 0 in an installation without the sources, which cannot be checked.
+    if _sources.digest() not in (stamp.SOURCES, 0):
         raise ConfigError(
             "the compiled modules are outdated: run `make build`, or set ERAFT_IMPL=python"
         )
     return "cython", stamp.TRACED
 
 
-_CHOSEN: Final = _choose()
-IMPL: Final = _CHOSEN[0]
+_impl_name, _is_traced = _choose()
+IMPL: Final = _impl_name
 """The implementation that runs: "cython" or "python"."""
-TRACED: Final = _CHOSEN[1]
+TRACED: Final = _is_traced
 """Whether the compiled modules trace their lines, which is for coverage, never for speed."""
 
 
@@ -93,13 +96,18 @@ if not TYPE_CHECKING:
 
     @cache
     def __getattr__(name: str) -> ModuleType:
-        if name == "__path__":  # each import from here asks for it, and no error is cached
+        # Each import from this module asks for `__path__`, and `cache` does not keep errors. So
+        # that name is refused before the search.
+        if name == "__path__":
             raise AttributeError(name)
         return load_twin(name, IMPL)
 
 
 def preload_lua() -> None:
-    """Load all that `bind_lua` may need. By the first script, an upgrade may have replaced it."""
+    """Load all modules that `bind_lua` may need.
+
+    They are loaded early, because an upgrade may replace their files before the first script runs.
+    """
     for impl in (IMPL, "python"):
         load_twin("lua_guard", impl)
         load_twin("lua_calls", impl)
@@ -108,8 +116,8 @@ def preload_lua() -> None:
 def bind_lua(lua: Any) -> tuple["lua_guard.Guard", "lua_calls.Calls"]:
     """Return the guard and the calls for a new runtime of lupa.
 
-    The compiled modules cannot reach every build of lupa. The twins stand in for them then,
-    whatever `ERAFT_IMPL` says.
+    The compiled modules do not work with every build of lupa. With such a build, the Python twins
+    are used, whatever `ERAFT_IMPL` says.
     """
     try:
         return _bind_lua(lua, IMPL)

@@ -1,6 +1,8 @@
 """The sources that Cython compiles, and their digest for the build stamp.
 
-setup.py runs this file before eraft is installed, so it imports nothing of eraft.
+setup.py compiles the `sources`, and stores their `digest` in `_core/stamp`. At each start,
+`_impl.py` computes the digest again, and refuses a build that is outdated. setup.py runs this file
+before eraft is installed, so it imports nothing of eraft.
 """
 
 import os
@@ -14,7 +16,8 @@ PACKAGE: Final = Path(__file__).parent
 def sources() -> list[Path]:
     """Return all files that go into the compiled modules."""
     found = []
-    for folder, folders, names in os.walk(PACKAGE):  # each start pays for this: `rglob` is slower
+    # Each start of eraft runs this loop, so it uses `os.walk`, which is faster than `rglob`.
+    for folder, folders, names in os.walk(PACKAGE):
         folders[:] = {*folders} - {"__pycache__"}
         for name in names:
             stem, _, suffix = name.rpartition(".")

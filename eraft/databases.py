@@ -1,4 +1,8 @@
-"""The databases of standalone mode: each is one bucket, and its keys are stored behind its tag."""
+"""The two modes of a cluster, and the mapping of the 16 databases to buckets.
+
+In standalone mode, each key is stored behind the hash tag of its database: key `k` of database 3
+becomes `{db3}k`. So all keys of a database are in one bucket, and thus in one group.
+"""
 
 from binascii import crc_hqx
 from collections.abc import Iterable
@@ -13,15 +17,17 @@ MODES: Final = (CLUSTER, STANDALONE)
 
 DATABASES: Final = 16
 TAGS: Final = tuple(b"{db%d}" % number for number in range(DATABASES))
-"""By database. Only the first hash tag of a key counts, so a client's own tag changes nothing."""
+"""The hash tag of each database. Only the first tag of a key counts, so a tag in the client's own
+key does not change the bucket."""
 BUCKET_OF: Final = tuple(crc_hqx(tag[1:-1], 0) % BUCKETS for tag in TAGS)
-"""By database."""
+"""The bucket of each database."""
 BY_BUCKET: Final = {bucket: number for number, bucket in enumerate(BUCKET_OF)}
+"""The database in each of these buckets."""
 _BY_TAG: Final = {tag: number for number, tag in enumerate(TAGS)}
 
 
 def parts_of(mode: str) -> str:
-    """Return what the users of a mode call that which groups own."""
+    """Return the word for the parts that groups own, for messages to the users of a mode."""
     return "databases" if mode == STANDALONE else "buckets"
 
 

@@ -75,6 +75,10 @@ def stops_node(error: BaseException) -> bool:
     return isinstance(error, (InvariantViolation, StorageError))
 
 
+class BadReply(EraftError):
+    """A proposal was applied, but the program's `apply` has not appended exactly one reply."""
+
+
 class RequestError(EraftError):
     """A request has failed."""
 
@@ -93,6 +97,10 @@ class NotLeader(NotApplied):
     def __init__(self, text: str, leader: str = "") -> None:
         super().__init__(text)
         self.leader = leader
+
+
+class MemberRemoved(NotLeader):
+    """This member was removed from its cluster, or replaced. It never serves again."""
 
 
 class ConfChangeRefused(NotApplied):

@@ -1,7 +1,13 @@
 """Syntax of fast-path commands and reply shapes, shared by the command table and the parser.
 
-Releases have offered these in `eraft.types`, so fields and arguments keep their names: `form` is a
-reply shape.
+A *fast-path command* is one that the compiled parser checks and admits by itself, without calling
+Python. `shardkv/command_table/fast_commands.py` describes such commands with `FastSyntax`, and
+`shardkv/permissions.py` describes a user's keys with `KeyPattern`. A *reply shape* says how the
+reply to a fast-path read is built from its rows. A read *rides* if it goes through the log together
+with the writes of its pipeline.
+
+Earlier releases have exported these classes from `eraft.types`, so their fields and arguments keep
+the old names. In particular, `form` means a reply shape.
 """
 
 from collections.abc import Callable
@@ -9,9 +15,9 @@ from enum import IntEnum
 from typing import Final, NamedTuple, TypeAlias
 
 FAST_ARGS: Final = 128
-"""The most arguments of a fast-path command, with its name."""
+"""The maximum number of arguments of a fast-path command, including its name."""
 DELETIONS: Final = frozenset((b"DEL", b"UNLINK"))
-"""The commands that a write set logs with only those keys that existed."""
+"""The commands that delete keys. A write set logs them with only the keys that existed."""
 
 
 class ReplyShape(IntEnum):
@@ -30,19 +36,20 @@ class ReplyShape(IntEnum):
     VALUES = 10
     """One reply for all keys of a command: their values."""
     COUNT = 11
-    """One reply for all keys of a command: how many exist. So EXISTS answers several keys."""
+    """One reply for all keys of a command: how many of them exist, as for EXISTS with several."""
     CALL = 12
-    """The reply of the command's own handler or function. In place of the command's row key there
-    is that key up to its bucket, and from `CALL_OFFSET` on the command as the log would have it."""
+    """The command's own handler or function makes the reply. In place of a row key, the read
+    carries the first `CALL_OFFSET` bytes of that key, followed by the encoded command."""
     ELEMENT = 13
-    """A CALL whose reply is at most one element, and null without the key. So it may ride."""
+    """A CALL whose reply is at most one element, and null if the key is missing. It may ride."""
     NUMBER = 14
-    """The same for a reply that is an integer, and 0 without the key."""
+    """A CALL whose reply is an integer, and 0 if the key is missing. It may ride."""
 
 
 CALLS: Final = (ReplyShape.CALL, ReplyShape.ELEMENT, ReplyShape.NUMBER)
-"""Reads of these shapes that do not ride are all served as the first one."""
+"""The shapes whose reads are all served as CALL, unless they ride."""
 CALL_OFFSET: Final = 7
+"""The length of a row key up to and including its bucket."""
 
 
 class FastOption(NamedTuple):
@@ -51,7 +58,7 @@ class FastOption(NamedTuple):
     word: bytes
     """In upper case."""
     group: int
-    """Options of one group exclude each other. The same one may come again; the last counts."""
+    """Options of one group exclude each other. An option may be repeated, and the last counts."""
     value: bytes = b""
     """The kind of the argument behind it, empty for none."""
     copies: bool = False
@@ -59,12 +66,20 @@ class FastOption(NamedTuple):
 
 
 class FastSyntax(NamedTuple):
-    """A client's command that needs no more checks than these; the parser admits it by itself.
+    """The syntax of a fast-path command. A call that matches it needs no further checks.
 
-    The kinds of arguments are `k` for a key, `v` for any bytes, `i` for an integer of at most 18
-    digits, `t` for a positive number of at most 15, `o` for an offset of at most 9, `b` for a bit,
-    and `f` for a decimal fraction of at most 32 characters, without an exponent. In a table,
-    the first argument is a key.
+    Each argument has one of these kinds:
+
+        k   a key
+        v   any bytes
+        i   an integer of at most 18 digits
+        t   a positive number of at most 15 digits
+        o   an offset of at most 9 digits
+        b   a bit
+        f   a decimal fraction of at most 32 characters, without an exponent
+
+    A syntax is either in the parser's table, or an `Inspector` returns it for a single call. In the
+    table, the first argument is a key.
     """
 
     name: bytes
@@ -72,7 +87,7 @@ class FastSyntax(NamedTuple):
     kinds: bytes
     """The kind of each argument behind the name."""
     repeats: int = 0
-    """So many of the last kinds may come again and again."""
+    """The number of kinds at the end of `kinds` that may be repeated, as the pairs of MSET are."""
     options: tuple[FastOption, ...] = ()
     form: int = 0
     """0 for a write, otherwise the reply shape of a read."""
@@ -81,27 +96,32 @@ class FastSyntax(NamedTuple):
     returns: bool = False
     """Whether its reply may be the old value, if it copies that."""
     open: bool = False
-    """Whether any arguments may follow, which its function checks."""
+    """Whether any further arguments may follow. The command's function checks those."""
     values: int = 1
-    """How many values or elements the reply to a write may have. An inspected one always counts
-    them; one of a table only if it returns what it copies."""
+    """The maximum number of values or elements in the reply to a write. It always counts for the
+    syntax of an `Inspector`. For a syntax in the table, it counts only if the call copies the old
+    value and returns it."""
     whole: bool = False
     """Whether a write may take all elements of its keys. It is cheap only if they have no pages."""
     bounded: bool | Callable[[list[bytes]], bool] = False
-    """Its row in `eraft.shardkv.command_table.bounded`."""
+    """Whether the command is bounded, or a function of its arguments that decides this: see
+    `eraft.shardkv.command_table.bounded`."""
 
 
 Inspector: TypeAlias = Callable[..., FastSyntax | None]
-"""Returns the syntax of just this call, with only the kinds `k` and `v`; None for the slow path.
-Its name replaces the first argument. A script passes True behind the arguments: it executes the
-call at once, so no cost has to be foreseen."""
+"""A function that returns the syntax of one call, or None if the call needs the slow path.
+
+That syntax has only the kinds `k` and `v`, and its name replaces the call's first argument. A
+script passes True after the arguments. It executes the call at once, so no cost has to be
+estimated."""
 
 
 READ: Final = 1
 WRITE: Final = 2
 """The rights on a key, as bits."""
 PATTERN_ELEMENTS: Final = 63
-"""The automaton of a fast-path pattern has a bit for each element, and one for the start."""
+"""The maximum number of elements in a `KeyPattern`. Its automaton has 64 bits: one for each
+element, and one for the start."""
 
 
 class KeyPattern(NamedTuple):
@@ -114,20 +134,23 @@ class KeyPattern(NamedTuple):
     masks: bytes
     """For each byte, the elements that match it: 256 numbers of 64 bits, in the machine's order."""
     stars: int
+    """The bits of the states that stay set at any byte, because the pattern has a `*` there."""
     end: int
+    """The bit of the state in which the key matches."""
 
 
 _RANGE_MASK = 0xFFFFFF
 _RANGE_SIGN = 0x800000
 RANGE_LIMIT = 1 << 23
-"""A fast-path GETRANGE has a start and an end of at least minus this, and less than this."""
+"""A GETRANGE takes the fast path only if both offsets are in `range(-RANGE_LIMIT, RANGE_LIMIT)`."""
 
 
 def range_shape(start: int, end: int) -> int:
-    """Return the reply shape of a fast-path GETRANGE."""
+    """Return the reply shape of a fast-path GETRANGE: `start` is in bits 8 to 31, `end` above."""
     return ReplyShape.RANGE | (start & _RANGE_MASK) << 8 | end << 32
 
 
 def range_of(form: int) -> tuple[int, int]:
     """Return start and end of a fast-path GETRANGE."""
-    return (form >> 8 & _RANGE_MASK ^ _RANGE_SIGN) - _RANGE_SIGN, form >> 32
+    start = (form >> 8 & _RANGE_MASK ^ _RANGE_SIGN) - _RANGE_SIGN  # extends the sign of 24 bits
+    return start, form >> 32

@@ -3,7 +3,7 @@
 The node is the one that `eraft serve` runs: peer and admin port, log,
 metaserver, config table, snapshots, comparison of the replicas, membership.
 Two things differ: its data groups run your state machine in place of shardkv,
-and your program serves the clients. `docs/library/README.md` has complete programs.
+and your program serves the clients. `docs/library/host.md` has a complete program.
 """
 
 from __future__ import annotations
@@ -18,7 +18,15 @@ from contextlib import AsyncExitStack, ExitStack, closing, nullcontext, suppress
 from typing import Any, Generic, Self, TypeVar, cast
 
 from eraft import limits
-from eraft.errors import NotApplied, NotLeader, OutcomeUnknown, RequestError
+from eraft.errors import (
+    BadReply,
+    MemberRemoved,
+    NotApplied,
+    NotLeader,
+    OutcomeUnknown,
+    RequestError,
+)
+from eraft.metaserver.operation_kinds import Operation
 from eraft.net.disk_work import log_silent_disk
 from eraft.net.loop_thread import LoopThread
 from eraft.net.member_directory import Member
@@ -26,11 +34,14 @@ from eraft.net.patient_task import PatientTask, finished
 from eraft.net.process import dependencies, descriptors
 from eraft.net.process import signals as process_signals
 from eraft.net.server import EXIT_FAILED, Server
-from eraft.node.monitoring.health import unjoined_reasons
+from eraft.node.monitoring.health import removal, unjoined_reasons
 from eraft.node.node import Node
 from eraft.node.options import NodeOptions
+from eraft.node.peers.known import Peer
+from eraft.node.placement import member_removal
+from eraft.node.placement.member_removal import MemberStatus
 from eraft.node.placement.member_setup import MemberGoal, MemberSetup
-from eraft.node.shards.hosted_replica import HostedRead, HostedReplica, not_leader
+from eraft.node.shards.hosted_replica import HostedRead, HostedReplica, MissingReply, not_leader
 from eraft.storage.directory import DataDirectory, open_directory, unformat_directory
 from eraft.storage.hosted_rows import ReplicaRows, StateMachine
 from eraft.storage.replica_rows import MemoryStore
@@ -40,6 +51,7 @@ from eraft.types import METASERVER_GID, NodeAddress
 
 __all__ = [
     "Host",
+    "MemberStatus",
     "MemoryStore",
     "NodeOptions",
     "ReplicaRows",
@@ -50,6 +62,9 @@ __all__ = [
 
 STOPPED = "the node has stopped"
 _RETRY_PAUSE_S = 0.02
+"""The pause before a request that was certainly not applied is tried again."""
+_REMOVAL_PAUSE_S = 0.2
+"""The pause between two steps of a member's removal."""
 
 M = TypeVar("M", bound=StateMachine)
 T = TypeVar("T")
@@ -87,12 +102,16 @@ class Host(Generic[M]):
         self._retry_s = retry_s
         self._member: Member | None = None
         self._waiting: dict[asyncio.Future[Any], RequestError] = {}
+        """The futures of the calls in progress, each with the error that it gets if the node stops.
+        """
         self._lead_changed: asyncio.Event
         self._server: Server
         self._serving: asyncio.Task[int]
         self._status: asyncio.Future[int]
-        """No task, so that a program which cancels all tasks leaves it alone."""
+        """The node's exit status. It is not a task, so it survives if the program cancels all
+        tasks."""
         self._handlers: Mapping[signal.Signals, Any]
+        """The signal handlers that the program had when it entered the host."""
 
     @classmethod
     def member(
@@ -142,11 +161,13 @@ class Host(Generic[M]):
 
     async def __aenter__(self) -> Self:
         dependencies.check()
-        options, member = self._options, self._member
+        options = self._options
+        member = self._member
         descriptors.warn_if_few(options)
         with ExitStack() as undo:
             if member is not None and member.format_if_new(options):
-                # The directory would keep a list of peers that may be the cause of the failure.
+                # If the start fails, undo the formatting. The directory would otherwise keep a list
+                # of peers that may be the cause of the failure.
                 undo.callback(unformat_directory, options.data_dir)
             directory = undo.enter_context(open_directory(options.data_dir))
             if member is not None:
@@ -154,12 +175,13 @@ class Host(Generic[M]):
             server = Server(options, directory, self._state_machine)
             await server.start()
             undo.pop_all()
-        self._server, node = server, server.node
+        self._server = server
+        node = server.node
         if member is not None:
             node.setup = MemberSetup(member.goal, node.address, node.turn, node.meta)
         self._lead_changed = asyncio.Event()
-        node.on_leadership = self._lead_changed.set
-        node.on_torn = server.shell.fail
+        node.observers.on_leadership = self._lead_changed.set
+        node.observers.on_torn = server.shell.fail
         self._handlers = process_signals.handlers()
         self._run(directory)
         return self
@@ -171,8 +193,13 @@ class Host(Generic[M]):
             await finished(self._status)
 
     def _run(self, directory: DataDirectory) -> None:
-        """Serve until the node stops. The directory stays locked for as long as the disk works."""
-        loop, server = asyncio.get_running_loop(), self._server
+        """Start the task that serves until the node stops, and that then sets `_status`.
+
+        The directory stays locked until all disk work has ended. If the disk hangs at the stop, the
+        status is set after `limits.SHUT_DOWN_S` all the same.
+        """
+        loop = asyncio.get_running_loop()
+        server = self._server
         status = self._status = loop.create_future()
 
         def on_ended(_: object) -> None:
@@ -196,7 +223,8 @@ class Host(Generic[M]):
                 _failer(status)(error)
 
         server.shell.ended.add_done_callback(on_ended)
-        # `asyncio.run` cancels all tasks after a SystemExit, which may have torn an entry in two.
+        # `asyncio.run` cancels all tasks after a SystemExit, which may have interrupted an entry
+        # half applied. So a cancellation aborts the server, instead of stopping it cleanly.
         self._serving = PatientTask(server.run(), server.abort)
         self._serving.add_done_callback(on_closed)
 
@@ -224,6 +252,10 @@ class Host(Generic[M]):
     def _stopped_error(self) -> NotApplied:
         return NotApplied(f"{STOPPED}: {self._obstacle}" if self._obstacle else STOPPED)
 
+    def _check_not_removed(self) -> None:
+        if removed := removal(self._server.node):
+            raise MemberRemoved(removed)
+
     def _check_call(self, gid: int) -> None:
         if gid == METASERVER_GID:
             raise ValueError("group 0 is the metaserver's")
@@ -234,9 +266,10 @@ class Host(Generic[M]):
         """Wait until this node votes in all of its groups, and each of them has a leader.
 
         Raises:
-            NotApplied: the node has stopped.
+            NotApplied: the node has stopped, or was removed from the cluster.
         """
         while not self._has_ended:
+            self._check_not_removed()
             if _is_ready(self._server.node):
                 return
             await self._pause(self._options.tick_s)
@@ -289,6 +322,53 @@ class Host(Generic[M]):
         self._lead_changed.clear()
         await self._lead_changed.wait()
 
+    # Members
+
+    def members(self) -> list[MemberStatus]:
+        """Return the members of the cluster, by this node's copy of the config table."""
+        node = self._server.node
+        own = Peer(connected=True, quarantined=node.has_quarantine)
+        return member_removal.statuses(node.table, node.peers, node.node_id, own)
+
+    async def remove_member(self, node_id: int) -> None:
+        """Remove a member for good, and wait until that is done. It may be running, or this one.
+
+        If the call fails, repeat it on any member: it goes on where the last one has ended.
+
+        Raises:
+            ConfChangeRefused: there is no such member, or too few of the others are healthy.
+            NotApplied: this node has stopped, or was removed itself.
+            OutcomeUnknown: the removal was not finished within `limits.MEMBER_REMOVAL_S`.
+        """
+        node = self._server.node
+        loop = asyncio.get_running_loop()
+        is_own = node_id == node.node_id
+        if self._has_ended:
+            raise self._stopped_error()
+        if not is_own:
+            self._check_not_removed()
+        member_removal.check_removal(node.table, node_id, self.members())
+        deadline_s = loop.time() + limits.MEMBER_REMOVAL_S
+        while step := member_removal.next_removal_step(node.table, node_id):
+            if is_own and removal(node):
+                return
+            obstacle = step if isinstance(step, str) else await self._ask_metaserver(step)
+            if self._has_ended or loop.time() >= deadline_s:
+                why = STOPPED if self._has_ended else obstacle or "the config table is behind"
+                raise OutcomeUnknown(f"the removal of member {node_id} is not finished: {why}")
+            await self._pause(_REMOVAL_PAUSE_S)
+
+    async def _ask_metaserver(self, operation: Operation) -> str:
+        """Return the metaserver's error for an operation, "" if there is none."""
+        future = asyncio.get_running_loop().create_future()
+        if not self._has_ended:
+            self._server.shell.set_time()
+            node = self._server.node
+            node.meta.request(operation, _setter(future), gone=lambda: bool(removal(node)))
+            with suppress(NotApplied):
+                return str((await self._answer(future, NotApplied(STOPPED))).get("error", ""))
+        return STOPPED
+
     # Requests
 
     async def propose(self, gid: int, payload: bytes, *, forward: bool = False) -> Any:
@@ -305,6 +385,7 @@ class Host(Generic[M]):
             NotApplied: this and its other subclasses: the payload was not
                 applied and never will be. Retrying is safe.
             OutcomeUnknown: the payload was applied, or will be later, or never.
+            BadReply: the payload was applied, but `apply` has not appended exactly one reply.
             ValueError: `payload` is larger than `limits.HOSTED_PAYLOAD_BYTES`,
                 or `gid` is the metaserver's.
         """
@@ -324,9 +405,12 @@ class Host(Generic[M]):
                 forwarding.request(replica, payload, _setter(future), _failer(future))
             else:
                 replica.request(payload, _setter(future), _failer(future))
-            return await self._answer(future, OutcomeUnknown(STOPPED))
+            reply = await self._answer(future, OutcomeUnknown(STOPPED))
+            if type(reply) is MissingReply:
+                raise BadReply(str(reply))
+            return reply
 
-        return await (self._retried(attempt) if forward else attempt())
+        return await self._retried(attempt, self._retry_s if forward else 0)
 
     async def read(self, gid: int, function: Callable[[M, ReplicaRows], T]) -> T:
         """Return what `function` returns for the state of a group: a linearizable read.
@@ -349,21 +433,22 @@ class Host(Generic[M]):
             found: T = await self._answer(future, NotApplied(STOPPED))
             return found
 
-        return await self._retried(attempt)
+        return await self._retried(attempt, self._retry_s)
 
-    async def _retried(self, attempt: Callable[[], Awaitable[T]]) -> T:
+    async def _retried(self, attempt: Callable[[], Awaitable[T]], retry_s: float) -> T:
         loop = asyncio.get_running_loop()
-        deadline_s = loop.time() + self._retry_s
+        deadline_s = loop.time() + retry_s
         while True:
             try:
                 return await attempt()
             except NotApplied:
+                self._check_not_removed()
                 if self._has_ended or loop.time() + _RETRY_PAUSE_S > deadline_s:
                     raise
             await self._pause(_RETRY_PAUSE_S)
 
     async def _pause(self, duration_s: float) -> None:
-        """Sleep, but not beyond the node's stop: `SyncHost` cancels the calls that are left."""
+        """Sleep, but wake at the node's stop, so that a call ends before `SyncHost` cancels it."""
         loop = asyncio.get_running_loop()
         future = loop.create_future()
         loop.call_later(duration_s, _setter(future), None)
@@ -382,6 +467,7 @@ class Host(Generic[M]):
         return replica, asyncio.get_running_loop().create_future()
 
     async def _answer(self, future: asyncio.Future[Any], when_stopped: RequestError) -> Any:
+        """Give the node a turn, and wait for `future`. Raise `when_stopped` if the node stops."""
         self._waiting[future] = when_stopped
         self._server.shell.schedule()
         try:
@@ -460,6 +546,18 @@ class SyncHost(Generic[M]):
         """See `Host.deposed`."""
         self._call(lambda: self._host.deposed(gid, term), timeout_s)
 
+    def members(self) -> list[MemberStatus]:
+        """See `Host.members`."""
+
+        async def members() -> list[MemberStatus]:
+            return self._host.members()
+
+        return self._call(members)
+
+    def remove_member(self, node_id: int) -> None:
+        """See `Host.remove_member`."""
+        self._call(lambda: self._host.remove_member(node_id))
+
     def propose(self, gid: int, payload: bytes, *, forward: bool = False) -> Any:
         """See `Host.propose`."""
         return self._call(lambda: self._host.propose(gid, payload, forward=forward))
@@ -472,6 +570,9 @@ class SyncHost(Generic[M]):
 def hosted(node: Node, gid: int) -> HostedReplica:
     """Return the node's replica of a data group; NotLeader if the node has none."""
     replica = node.replicas.get(gid)
+    if gid in node.quarantines:
+        why = node.quarantines[gid].quarantined
+        raise NotLeader(f"the replica of group {gid} on node {node.node_id} is quarantined: {why}")
     if not isinstance(replica, HostedReplica):
         raise not_leader(node, gid)
     return replica
@@ -486,6 +587,8 @@ def _is_ready(node: Node) -> bool:
 
 
 def _setter(future: asyncio.Future[Any]) -> Callable[[Any], None]:
+    """Return a callback that sets the result of a future, unless that is done already."""
+
     def settle(value: Any) -> None:
         if not future.done():
             future.set_result(value)
@@ -494,6 +597,8 @@ def _setter(future: asyncio.Future[Any]) -> Callable[[Any], None]:
 
 
 def _failer(future: asyncio.Future[Any]) -> Callable[[Exception], None]:
+    """Return a callback that sets the exception of a future, unless that is done already."""
+
     def fail(error: Exception) -> None:
         if isinstance(error, StopIteration):  # no future or coroutine can raise it
             cause, error = error, RuntimeError("the function of a read raised StopIteration")

@@ -15,13 +15,15 @@ import pytest
 
 _COMMAND: Final = (sys.executable, "-P", "-m", "eraft", "dev", "--port", "0", "--json")
 _WAIT_S: Final = 60.0
+"""The maximum time to wait for the node's start, for its stop, and for a FLUSHALL."""
 
 
 @pytest.fixture(scope="session")
 def eraft_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """The URL of an eraft node that all tests share, such as redis://127.0.0.1:40000."""
     log = tmp_path_factory.mktemp("eraft") / "log"
-    command = [*_COMMAND, "--parent", str(os.getpid())]  # a pytest that is killed stops nothing
+    # With `--parent`, the node ends by itself if pytest is killed and cannot stop it.
+    command = [*_COMMAND, "--parent", str(os.getpid())]
     with (
         log.open("wb") as errors,
         subprocess.Popen(command, stdout=subprocess.PIPE, stderr=errors) as process,

@@ -1,8 +1,13 @@
-"""Counts and users' names, such as keys, as text that can do nothing to a terminal or a page."""
+"""Safe display of keys and other names that users have chosen, and counts with their nouns.
+
+A key can have any bytes, including control characters that a terminal would obey. So messages and
+the output of the command line escape such names here.
+"""
 
 from typing import Final
 
 _SHOWN_BYTES: Final = 60
+"""The length at which `shown` cuts a name."""
 
 
 def escaped(name: bytes) -> str:
@@ -13,9 +18,9 @@ def escaped(name: bytes) -> str:
 def printable(data: bytes) -> str:
     """Return bytes for reading: as `escaped`, but with quotes and backslashes as they are."""
     text = data.decode(errors="surrogateescape")
-    return (
-        text if text.isprintable() else "".join(it if it in '"\\' else _escaped(it) for it in text)
-    )
+    if text.isprintable():
+        return text
+    return "".join(it if it in '"\\' else _escaped(it) for it in text)
 
 
 def quoted(name: bytes) -> str:
@@ -25,13 +30,16 @@ def quoted(name: bytes) -> str:
 
 def shown(name: bytes) -> str:
     """Return the beginning of a name, for a message."""
-    return quoted(name[:_SHOWN_BYTES]) + "..." * (len(name) > _SHOWN_BYTES)
+    text = quoted(name[:_SHOWN_BYTES])
+    return text + "..." if len(name) > _SHOWN_BYTES else text
 
 
 def counted(count: int, singular: str, plural: str = "", *, grouped: bool = False) -> str:
     """Return a number with its noun, such as "1 key", or if `grouped` "2,000 keys"."""
     number = f"{count:,}" if grouped else count
-    return f"{number} {singular if count == 1 else plural or singular + 's'}"
+    if count == 1:
+        return f"{number} {singular}"
+    return f"{number} {plural or singular + 's'}"
 
 
 def _escaped(char: str) -> str:

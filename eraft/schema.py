@@ -85,7 +85,8 @@ def sequence(value: object, where: str, maximum: int) -> list[Any]:
 
 def integer(value: object, where: str, minimum: int, maximum: int) -> int:
     """Return a JSON number without a fraction, from `minimum` to `maximum`."""
-    if type(value) is not int:  # true and false are numbers, too
+    # `isinstance` would take true and false for numbers.
+    if type(value) is not int:
         raise ProtocolError(f"{where}: must be a whole number, not {short(value)}")
     if not minimum <= value <= maximum:
         raise ProtocolError(f"{where}: must be from {minimum} to {maximum}, not {short(value)}")
@@ -136,9 +137,8 @@ def whole(minimum: int, maximum: int) -> Reader[int]:
     """Return the reader of whole numbers from `minimum` to `maximum`."""
 
     def read(value: object, where: str) -> int:
-        if (
-            type(value) is int and minimum <= value <= maximum
-        ):  # saves a call for nearly all numbers
+        # This repeats the checks of `integer`, to save a call for nearly all numbers.
+        if type(value) is int and minimum <= value <= maximum:
             return value
         return integer(value, where, minimum, maximum)
 
@@ -162,14 +162,17 @@ _PLAIN: dict[object, Reader[Any]] = {bool: boolean, int: whole(0, U63), str: nam
 """The readers of fields whose annotation names none."""
 
 VERSION = 1
-"""The version of formats in which records are written; 0 is that of the first release (b6acc8a)."""
+"""The version of formats in which records are written by default. The first release has 0.
+
+It is not the cluster's protocol version. A field with a higher `Since` is written only if it
+differs from its default."""
 
 
 class Since(NamedTuple):
     """The first version of formats whose records always have a field.
 
-    Records of older versions have the field only if it differs from its default. So nodes that do
-    not know the field can read them, until the cluster uses the new format.
+    A record that is written in an older version has the field only if it differs from its default.
+    So nodes that do not know the field can read the record, as long as nothing uses that field.
     """
 
     version: int
@@ -179,12 +182,12 @@ class Codec(Generic[_V]):
     """The strict reader and the writer of one kind of record."""
 
     def __init__(self, kind: type[_V], **annotations: object) -> None:
-        """`annotations` are for a class that has none for JSON, as those in `eraft.types`."""
+        """`annotations` replace those of the fields, for a class that does not declare readers."""
         self._kind = kind
         self.readers: dict[str, Reader[Any]] = {}
         """The reader of each field, in field order."""
         self._since: dict[str, tuple[int, object]] = {}
-        """The version that a field came with, and the field's default."""
+        """For each field with a `Since`: that version, and the field's default."""
         hints = get_type_hints(kind, include_extras=True) | annotations
         for field, parameter in signature(kind).parameters.items():
             marks = getattr(hints[field], "__metadata__", ())
@@ -227,6 +230,7 @@ class Codec(Generic[_V]):
 
 
 _CODECS: dict[type, Codec[Any]] = {}
+"""The codec of each kind of record, by which `dumps` writes nested records."""
 
 
 def dumps(value: object, version: int = VERSION, option: int = 0) -> bytes:

@@ -1,4 +1,4 @@
-"""Plain data that several layers share."""
+"""Plain data that several layers share: Raft's messages and state, and the addresses of nodes."""
 
 import ipaddress
 from dataclasses import dataclass, field
@@ -43,8 +43,9 @@ class MessageKind(IntEnum):
     PRE_VOTE_REPLY = 2
     """reject. With reject, commit and log_term: the last entry known to be committed."""
     VOTE = 3
-    """index, log_term: the candidate's last entry; hint: 1 in a leadership transfer, so
-    that voters answer although they hear from the leader."""
+    """index, log_term: the candidate's last entry. hint: not 0 in a leadership transfer, so that
+    voters answer although they hear from the leader. It is then the lease stamp that the leader has
+    released, or 1 if there is none (see `eraft.raft.lease`)."""
     VOTE_REPLY = 4
     """As PRE_VOTE_REPLY."""
     APPEND = 5
@@ -55,20 +56,24 @@ class MessageKind(IntEnum):
     term where the leader should look next. With reject, index 0 and hint 1 the follower
     has no configuration yet, and needs a snapshot."""
     HEARTBEAT = 7
-    """commit: at most the last entry that is known to match; context: the round of reads."""
+    """commit: at most the last entry that is known to match; context: the round of reads; hint: the
+    leader's lease stamp, 0 for none."""
     HEARTBEAT_REPLY = 8
-    """context: echoed."""
+    """context: echoed; hint: the echoed lease stamp if the replica makes a promise, otherwise 0."""
     TIMEOUT_NOW = 9
-    """A leadership transfer: the receiver, which has all entries, campaigns at once."""
+    """A leadership transfer: the receiver, which has all entries, campaigns at once. hint: the
+    lease stamp that the leader has released, 0 for none."""
     SNAPSHOT = 10
     """index, log_term: the last entry in a snapshot that the leader offers; entries: its
     description by the leader's host. The answer is an APPEND_REPLY, once the snapshot is
     installed or not needed."""
     READ_INDEX = 11
-    """context: the follower's number for this request of a read index. Without one, the leader's
-    host is to bring the log's clock forward, as a read of the follower waits for that."""
+    """context: the follower's number for this request of a read index. A message without a context
+    is not for the core. It asks the leader's host to bring the log's clock forward, because a read
+    on the follower waits for that."""
     READ_INDEX_REPLY = 12
-    """index: the read index; context: echoed; reject: the replica does not lead."""
+    """index: the read index; commit: the leader's; context: echoed; reject: the replica does not
+    lead."""
 
 
 @dataclass(slots=True)
@@ -164,7 +169,7 @@ class NodeAddress:
 
 
 def cluster_name(cluster_id: str) -> str:
-    """Return the name in a cluster id, which `eraft up` makes unique with random digits."""
+    """Return the name in a cluster id, without the random suffix that `eraft up` adds."""
     return cluster_id.partition(":")[0]
 
 
@@ -175,7 +180,7 @@ def split_address(address: str) -> tuple[str, int]:
 
 
 def is_loopback(host: str) -> bool:
-    """Return whether only this machine can reach a host; of all names `localhost` alone counts."""
+    """Return whether only this machine can reach a host. The only such name is `localhost`."""
     return host == "localhost" or _is(host, "is_loopback")
 
 
@@ -190,6 +195,7 @@ def is_name(host: str) -> bool:
 
 
 def _is(host: str, kind: str) -> bool:
+    """Return whether a host is an IP address with this property of `ipaddress`."""
     ip = _ip(host)
     return ip is not None and bool(getattr(getattr(ip, "ipv4_mapped", None) or ip, kind))
 

@@ -35,13 +35,14 @@ LAYERS: tuple[tuple[str, ...], ...] = (
     ("tools",),
     ("client",),
     ("learn",),
+    ("objects",),
     ("host",),
     ("net",),
     ("node.admin",),
     ("node.monitoring",),
     ("node.inbound", "node.thawing"),
     ("node.assembly",),
-    ("node.replica_events",),
+    ("node.replica_events", "node.cluster_events"),
     ("node.node",),
     ("node.ticking",),
     ("node.placement",),
@@ -98,7 +99,7 @@ LEAVES = {"errors", "features", "limits", "fast_syntax"}
 
 # Packages that only decide. They get files, sockets, threads, randomness and time as arguments.
 DECIDING = {"learn", "node", "diagnosis", "jobs", "scripting", "shardkv", "metaserver", "raft"}
-WITH_IO = {"net", "host", "cli", "tools", "client"}
+WITH_IO = {"net", "host", "objects", "cli", "tools", "client"}
 SIMULATED_TOOLS = ("tools.archive.recording", "tools.archive.replaying")
 SHELL_MODULES = {"asyncio", "uvloop", "time", "threading", "socket", "selectors", "select"}
 IO_MODULES = SHELL_MODULES | {
@@ -293,6 +294,7 @@ def test_the_code_for_older_protocols_has_few_doors() -> None:
     uses = re.compile(r"^\s*(from|c?import) eraft\.node(\.| import .*)legacy", re.MULTILINE)
     users = {dotted(path) for path in modules() if uses.search(path.read_text())}
     assert {name for name in users if not name.startswith("node.legacy")} == {
+        "node.assembly",
         "node.clients.service",
         "node.execution.invocation",
         "node.relay_leader.read_batch",

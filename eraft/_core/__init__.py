@@ -9,4 +9,7 @@ compiled code does it, and the parts that have no twin.
 
 The four hot paths: log append (`log/entry_log`), commit index (`log/commit`), key hash
 (`wire/hashing`) and wire framing (`wire/frames`, and `client/resp` for RESP).
+
+A `Bulk` is a pointer and a size. It borrows its bytes, so their owner has to stay alive. The
+docstrings of the packages in `eraft._pure` define the words that both twins use.
 """

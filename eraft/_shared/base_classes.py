@@ -10,7 +10,8 @@ from typing import Any, Final
 
 UNBOUNDED_MS: Final = 2**63
 """A time that no clock reaches."""
-_unbounded_ms, _last_ms = UNBOUNDED_MS, UNBOUNDED_MS - 1
+_unbounded_ms = UNBOUNDED_MS
+_last_ms = UNBOUNDED_MS - 1
 
 
 class Budget:

@@ -11,6 +11,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Protocol
 
+from eraft.errors import InvariantViolation
+
 _SPARE_PLACES = 64  # a queue drops the used items before its head once they are this many
 
 
@@ -94,8 +96,12 @@ class PendingReply:
     def _begin(
         self, queue: Queue, count: int, protocol: int, deadline_s: float, muted: bool, name: bytes
     ) -> None:
-        self.queue, self.count, self.protocol = queue, count, protocol
-        self.deadline_s, self.muted, self.name = deadline_s, muted, name
+        self.queue = queue
+        self.count = count
+        self.protocol = protocol
+        self.deadline_s = deadline_s
+        self.muted = muted
+        self.name = name
         self.names: list[bytes] | None = None
         """The names of several commands whose errors are counted."""
         self.rides: dict[int, int | None] | None = None
@@ -104,6 +110,7 @@ class PendingReply:
         self.prefix = b""
         """Encoded replies that leave with these, and before them: those to MULTI and QUEUED."""
         self.data: bytes | None = None
+        """The encoded replies, None until it is filled. They never change afterwards."""
         self.editor: Editor | None = None
 
     @property
@@ -208,7 +215,7 @@ class Queue:
         self.receipts: list[Callable[[bool], None]] = []
         """Callbacks that wait for the output to leave: see `add_receipt`."""
         self.size_bytes = 0
-        """The size of the replies that wait."""
+        """The size of the replies that wait: the output, and the filled pending replies."""
         self.recount_above_bytes = 0
         """`on_large` is called when a reply raises `size_bytes` above this."""
         self.counted = False
@@ -216,8 +223,8 @@ class Queue:
         self.taken = 0
         """Number of times that replies have left."""
         self.writing = 0
-        """The number of the write batch of the last fast-path write or relayed command; 0 once
-        that is answered."""
+        """The number of the write batch of the last fast-path write or relayed command. It is 0
+        once that command and all before it are answered."""
         self.riding = 0
         """The number of the write batch of the unanswered riding reads, 0 if there are none."""
         self.on_ridden: Callable[[], None] | None = None
@@ -225,12 +232,15 @@ class Queue:
         self.read_errors: Mapping[Any, Any] = {}
         """Maps the error of a failed entry to the error that its riding reads get instead."""
         self._last_write: PendingReply | None = None
+        """The unfilled pending reply whose answer resets `writing`; None while that is 0."""
         self._rides = 0
         """The number of unfilled pending replies with riding reads."""
         self._pending: list[Any] = []
+        """In the order of the requests. The one at `_head` is unfilled, or it would have left."""
         self._head = 0
         """The pending replies before this index have left, and are None."""
-        self._encode, self._error_type = resp.encode, resp.ReplyError
+        self._encode = resp.encode
+        self._error_type = resp.ReplyError
 
     def __len__(self) -> int:
         return len(self._pending) - self._head
@@ -261,12 +271,14 @@ class Queue:
     ) -> PendingReply:
         """Return a new pending reply for commands that the parser has put into a write batch."""
         pending = self.open(len(names), protocol, deadline_s)
-        pending.names, pending.rides = names, rides
+        pending.names = names
+        pending.rides = rides
         if rides:
             self.riding = number
             self._rides += 1
         if rides is None or len(rides) < len(names):
-            self.writing, self._last_write = number, pending
+            self.writing = number
+            self._last_write = pending
         return pending
 
     def _count_errors(self, names: list[bytes], replies: list[Any], start: int) -> None:
@@ -291,21 +303,38 @@ class Queue:
     def _release(self, filled: PendingReply) -> None:
         """Count the writes and riding reads of a pending reply as answered."""
         if filled is self._last_write:
-            self.writing, self._last_write = 0, None
+            # A refusal can answer the last write while an earlier one is still under way. Later
+            # commands must not pass that one either, so it takes the last write's place.
+            self._last_write = None if self.first() is filled else self._unanswered_before(filled)
+            if self._last_write is None:
+                self.writing = 0
         if filled.rides:
             self._rides -= 1
             if not self._rides:
-                on_ridden, self.on_ridden, self.riding = self.on_ridden, None, 0
+                on_ridden = self.on_ridden
+                self.on_ridden = None
+                self.riding = 0
                 if on_ridden is not None:
                     on_ridden()
+
+    def _unanswered_before(self, later: PendingReply) -> PendingReply | None:
+        """Return the newest unfilled pending reply before another one, None if there is none."""
+        found = None
+        for pending in self.waiting:
+            if pending is later:
+                return found
+            if pending.data is None:
+                found = pending
+        return None
 
     def add(self, pending: PendingReply) -> None:
         """Put a pending reply that was made for this queue at its end."""
         self._pending.append(pending)
 
     def mark_last(self, number: int, pending: PendingReply) -> None:
-        """Set `writing` to `number`, until `pending` is filled."""
-        self.writing, self._last_write = number, pending
+        """Set `writing` to `number`, until `pending` and all before it are filled."""
+        self.writing = number
+        self._last_write = pending
 
     def add_before(self, pending: PendingReply, other: PendingReply) -> None:
         """Put `other`, which was made for this queue, right before `pending`."""
@@ -336,6 +365,16 @@ class Queue:
             if pending.data is None:
                 return pending
         return None
+
+    @property
+    def waiting(self) -> list[PendingReply]:
+        """The pending replies that have yet to become output, oldest first."""
+        return self._pending[self._head :]
+
+    @property
+    def last_write(self) -> PendingReply | None:
+        """The pending reply for which `writing` is set, None while that is 0."""
+        return self._last_write
 
     def _advance(self, filled: PendingReply) -> None:
         """Move the filled replies at the head of the queue to the output."""
@@ -387,7 +426,39 @@ class Queue:
         self.output = []
         self.on_answered = self.on_ridden = self._last_write = None
         self._pending.clear()
-        self.size_bytes = self._head = 0
+        self.size_bytes = 0
+        self._head = 0
+
+    def check_invariants(self) -> None:
+        """Raise InvariantViolation unless the fields agree with the pending replies. For tests."""
+        if self.closed:
+            return
+        head = self.first()
+        if head is not None and head.data is not None:
+            raise InvariantViolation("pending replies: a filled one stays at the head of its queue")
+        size_bytes = sum(map(len, self.output))
+        rides = 0
+        for pending in self.waiting:
+            if pending.queue is not self:
+                raise InvariantViolation("pending replies: one is in another connection's queue")
+            if pending.data is not None:
+                size_bytes += len(pending.data)
+            elif pending.rides:
+                rides += 1
+        if size_bytes != self.size_bytes:
+            raise InvariantViolation(
+                f"pending replies: {size_bytes} bytes wait, but {self.size_bytes} are counted"
+            )
+        if rides != self._rides or bool(rides) != bool(self.riding):
+            raise InvariantViolation(
+                f"pending replies: {rides} have riding reads, but {self._rides} are counted, in"
+                f" write batch {self.riding}"
+            )
+        is_writing = self._last_write is not None and self._last_write.data is None
+        if is_writing != bool(self.writing):
+            raise InvariantViolation(
+                f"pending replies: `writing` is {self.writing}, which does not fit the last write"
+            )
 
 
 class Waiter(Protocol):

@@ -39,7 +39,8 @@ class ShadowPages:
         `first_number` is that of the first page that the command has added, 0 for none.
         """
         old_bytes = self.sizes.get(key, 0) if self.sizes else 0
-        self.deletions += row is None
+        if row is None:
+            self.deletions += 1
         if not old_bytes and not (
             first_number
             and self.size_bytes < self.room_bytes

@@ -17,6 +17,8 @@ from itertools import count
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
+from eraft.errors import InvariantViolation
+
 KEY: Final = struct.Struct(">HI")
 """Behind the prefix of the rows: bucket and slot."""
 HEAD: Final = struct.Struct(">BQQQQI")
@@ -94,8 +96,11 @@ class Call:
         counts_key: bytes,
         marks_key: bytes,
     ) -> None:
-        self.encoded, self.tag, self.command = encoded, tag, encoded[len(tag) :]
-        self.args, self.is_move = args, is_move
+        self.encoded = encoded
+        self.tag = tag
+        self.command = encoded[len(tag) :]
+        self.args = args
+        self.is_move = is_move
         self.request = request
         """Its `BlockingRequest`, None if the command never waits."""
         self.conditions = conditions
@@ -156,7 +161,8 @@ class _Bucket:
         """The end of a doubly linked list, which is in the order of the places."""
         self.count = 0
         self.free_slots: list[int] = []
-        """A heap of all free slots below the highest that was taken."""
+        """A heap of all free slots below the highest that was taken. So if it is empty, the tickets
+        have the slots below `count`."""
         self.row_keys: dict[int, bytes] = {}
         """The row key of each slot. Jobs reuse a few slots, and a reused key is not hashed
         again."""
@@ -165,7 +171,8 @@ class _Bucket:
         return 0 if self.last is None else self.last.place + 1
 
     def append(self, ticket: Ticket) -> None:
-        ticket._home, ticket._earlier = self, self.last
+        ticket._home = self
+        ticket._earlier = self.last
         if self.last is not None:
             self.last._later = ticket
         self.last = ticket
@@ -181,12 +188,22 @@ class _Bucket:
         ticket._home = ticket._earlier = ticket._later = None
         self.count -= 1
 
+    def check_invariants(self, tickets: list[Ticket]) -> None:
+        """Raise InvariantViolation unless the next place and slot are free. For tests."""
+        places = [it.place for it in tickets]
+        if not tickets or len(tickets) != self.count or places != sorted(set(places)):
+            raise InvariantViolation(f"ticket index: {self.count} tickets have the places {places}")
+        slots = sorted([it.slot for it in tickets] + self.free_slots)
+        if slots != list(range(len(slots))):
+            raise InvariantViolation(f"ticket index: the taken and the free slots are {slots}")
+
 
 class TicketIndex:
     """The tickets of one replica, by bucket, by front, and by the keys that they wait for.
 
     The last of these is `rows.awaited`, which maps a row key and a condition to a `Line`. The
-    UNNOTED tickets are also in `rows.unnoted`, by their delivery tags.
+    UNNOTED tickets are also in `rows.unnoted`, by their delivery tags. Between two commands, all of
+    these follow from the lists of the buckets, so a replica that has restarted has the same.
 
     `read_call` and `put_row` are `calls.read` and `Records.put_row` of `eraft.shardkv.tickets`,
     which this layer cannot import.
@@ -199,20 +216,25 @@ class TicketIndex:
         read_call: Callable[..., Call],
         put_row: Callable[..., None],
     ) -> None:
-        self._read_call, self._put_row = read_call, put_row
+        self._read_call = read_call
+        self._put_row = put_row
         self._last_call: Call | None = None
         self.filled: list[Ticket] = []
         """Newly settled tickets. The node clears the list when it takes them for delivery."""
-        self.entry_index = self.entry_bytes = 0
-        """The last entry that has filled a ticket, and the size of its replies."""
+        self.entry_index = 0
+        """The last entry that has filled a ticket."""
+        self.entry_bytes = 0
+        """The size of the replies with which that entry has filled tickets."""
         self.of_fronts: dict[tuple[int, int], dict[int, Ticket]] = {}
         """By bucket and node, then by serial number. None of these is empty."""
         self.waiting = 0
+        """How many tickets are WAITING. Each is in the lines of all its conditions."""
         self.keys = 0
         """The sum of `Call.keys` of the tickets that wait."""
         self.ending: OrderedDict[tuple[bytes, Any], Line] = OrderedDict()
         """The lines whose conditions `can_end`, with their row keys."""
-        self._rows, self._awaited = rows, rows.awaited
+        self._rows = rows
+        self._awaited = rows.awaited
         self._prefix = prefix
         self._buckets: dict[int, _Bucket] = {}
         self._unnoted = rows.unnoted
@@ -232,7 +254,8 @@ class TicketIndex:
 
     def of_bucket(self, number: int) -> list[Ticket]:
         """Return the tickets of one of the `buckets`, by their places."""
-        found, ticket = [], self._buckets[number].last
+        found = []
+        ticket = self._buckets[number].last
         while ticket is not None:
             found.append(ticket)
             ticket = ticket._earlier
@@ -269,7 +292,8 @@ class TicketIndex:
     def _add(self, bucket: _Bucket, of_front: dict[int, Ticket], ticket: Ticket) -> None:
         if (key := bucket.row_keys.get(ticket.slot)) is None:
             key = bucket.row_keys[ticket.slot] = self._prefix + KEY.pack(ticket.bucket, ticket.slot)
-        ticket.key, ticket._of_front = key, of_front
+        ticket.key = key
+        ticket._of_front = of_front
         bucket.append(ticket)
         of_front[ticket.serial] = ticket
 
@@ -319,7 +343,8 @@ class TicketIndex:
         """Do the part of `settle` that changes no row."""
         bucket = ticket._home
         assert bucket is not None, "the index holds it"
-        ticket.state, ticket.place = state, bucket.next_place()
+        ticket.state = state
+        ticket.place = bucket.next_place()
         bucket.unlink(ticket)
         bucket.append(ticket)
         self.filled.append(ticket)
@@ -363,7 +388,8 @@ class TicketIndex:
 
     def forget(self, ticket: Ticket) -> None:
         """Drop a ticket from memory."""
-        bucket, tickets = ticket._home, ticket._of_front
+        bucket = ticket._home
+        tickets = ticket._of_front
         assert bucket is not None, "the index holds it"
         if ticket.state is _WAITING:
             self.leave_lines(ticket)
@@ -384,6 +410,42 @@ class TicketIndex:
         )
         ticket.reply_bytes = len(reply)
         self._put_row(ticket.key, head + call, reply)
+
+    def check_invariants(self) -> None:
+        """Raise InvariantViolation unless all ways to the tickets agree. For tests."""
+        tickets: list[Ticket] = []
+        of_fronts: dict[tuple[int, int], dict[int, Ticket]] = {}
+        for number, bucket in self._buckets.items():
+            own = self.of_bucket(number)
+            bucket.check_invariants(own)
+            tickets += own
+        for ticket in tickets:
+            of_fronts.setdefault((ticket.bucket, ticket.node), {})[ticket.serial] = ticket
+        if of_fronts != self.of_fronts:
+            raise InvariantViolation("ticket index: fronts and buckets have different tickets")
+        self._check_lines([it for it in tickets if it.state is _WAITING])
+        unnoted = {(it.delivery_tag, it) for it in tickets if it.state is _UNNOTED}
+        if unnoted != {(tag, it) for tag, awaiting in self._unnoted.items() for it in awaiting}:
+            raise InvariantViolation("ticket index: other tickets than the UNNOTED await notes")
+
+    def _check_lines(self, waiting: list[Ticket]) -> None:
+        keys = sum([it.call.keys for it in waiting])
+        if (len(waiting), keys) != (self.waiting, self.keys):
+            raise InvariantViolation(
+                f"ticket index: {len(waiting)} tickets wait for {keys} keys, but {self.waiting} and"
+                f" {self.keys} are counted"
+            )
+        expected: dict[tuple[bytes, Any], list[Ticket]] = {}
+        for ticket in waiting:
+            for awaited in ticket.call.conditions:
+                expected.setdefault(awaited, []).append(ticket)
+        found = {
+            (row_key, condition): list(line)
+            for row_key, lines in self._awaited.items()
+            for condition, line in lines.items()
+        }
+        if found != expected:
+            raise InvariantViolation("ticket index: the lines are not the waiting tickets in order")
 
 
 def ready(

@@ -31,6 +31,8 @@ class _Store(argparse.Action):
     """Stores an argument. The lists of a repeated flag are joined; other values get a warning."""
 
     _given: tuple[argparse.Namespace, Any] | None = None
+    """The namespace and the value of the last call. The same namespace again means a repeated
+    flag."""
 
     def __call__(
         self,
@@ -64,6 +66,8 @@ class Parser(argparse.ArgumentParser):
         if unknown:
             from eraft.tools.settings.node_settings import misplaced
 
+            # If an unknown flag names a setting of the whole cluster, `misplaced` advises CONFIG
+            # SET.
             advice = (f"{it} {misplaced(it)}" for it in unknown if misplaced(it))
             self.error(next(advice, f"unrecognized arguments: {' '.join(unknown)}"))
         return parsed
@@ -147,7 +151,8 @@ def add_mode(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--mode",
         choices=MODES,
-        help="whether a new cluster acts as a Redis Cluster (default) or as a standalone Redis",
+        help="whether a new cluster acts as a Redis Cluster (default), or as a standalone Redis,"
+        " which job libraries need",
     )
 
 

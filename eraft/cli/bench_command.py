@@ -32,13 +32,15 @@ MAX_KEYS = 10_000_000
 MAX_RATE = 100_000_000
 MAX_CLIENTS = 100_000
 MAX_UNANSWERED = 5_000_000
-"""Commands of all clients together, which take about 300 bytes each and their values."""
+"""The max number of commands in flight over all clients. Each takes about 300 bytes and its
+value."""
 
 TEXT = """
-Benchmarks a running cluster, connecting as a Redis Cluster client does. It runs each operation
-of --ops in turn, and reports the throughput and the latency percentiles. If the nodes run on
-this machine, it also reports their CPU time per operation, in total and for the busiest node.
-The busiest node limits the throughput when each node has its own machine.
+Benchmarks a running cluster. By default it measures SET and GET, and in standalone mode also a
+job queue. It runs each operation of --ops in turn, and reports the throughput and the latency
+percentiles. If the nodes run on this machine, it also reports their CPU time per operation, in
+total and for the busiest node. The busiest node limits the throughput when each node has its
+own machine. If a node is down before or after the run, the report says so.
 
 An operation can be a command, a ratio of SETs to GETs such as 1:10, or a YCSB workload. The
 YCSB workloads use a zipfian key distribution and one value of 1000 bytes per record:
@@ -53,11 +55,10 @@ connections, one as a producer and one as a blocked worker:
   zset     ZADD, ZPOPMIN        scripts  two scripts like those of BullMQ
   limiter  a rate limiter as a script
 
-The benchmark overwrites the following keys and no others, where N is --keys. Before it runs a
-command that reads, or a ratio, it writes all N keys.
-
-  incr        counter:0 to counter:N-1     other jobs   keys that begin with {bench}:
-  limiter     hits:0 to hits:N-1           all others   key:0 to key:N-1
+The benchmark uses only keys of its own. They begin with `key:`, `counter:`, `hits:` or
+`{bench}:`, followed by `eraft-bench-` and a random name of the run. Before it runs a command
+that reads, or a ratio, it writes as many keys as --keys says. It deletes its keys at the end,
+also after an error or Ctrl-C.
 
 With --tls-ca, the clients connect to the TLS ports. In standalone mode, they use database 0,
 on the node that leads it.
@@ -71,7 +72,7 @@ scheduled, even if no client was free.
 pure-Python nodes, in a new subdirectory of the current directory, and removes both afterwards.
 
 The benchmark refuses a build with line tracing, because the results would be misleading. The
-exit status is 1 if any command ended in an error.
+exit status is 1 if any command ended in an error, or if the keys could not be deleted.
 """
 EXAMPLES = """
   eraft bench --dir ./try                         a cluster of `eraft cluster start --dir ./try`
@@ -85,7 +86,7 @@ EXAMPLES = """
 
 
 COMPARED = Load(ops=("set", "get", "1:10"), pipeline=16)
-"""The default of --compare. Without pipelines, the kernel has much of the work."""
+"""The default load of --compare. Without pipelines, the kernel's work would hide the difference."""
 
 
 def add_parser(commands: Commands) -> None:
@@ -99,7 +100,7 @@ def add_parser(commands: Commands) -> None:
     )
     summary = (
         f"the operations to run: {', '.join(operations.NAMES)}, or SETS:GETS"
-        " (default set,get; --compare adds 1:10)"
+        " (default set,get; standalone mode adds list, and --compare adds 1:10)"
     )
     add_value(parser, "--ops", "OP,...", operation_names, summary)
     length = parser.add_mutually_exclusive_group()
@@ -136,7 +137,7 @@ def add_parser(commands: Commands) -> None:
 def operation_names(text: str) -> list[str]:
     names = text.lower().split(",")
     try:
-        on_keys(names)
+        on_keys(names)  # only for its error about an unknown name
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
     return names
@@ -166,13 +167,15 @@ def run(args: argparse.Namespace) -> int:
         if args.impl:
             raise ConfigError("--compare measures both implementations: leave --impl out")
         figures = compare(load)
-        measured, picture = list(figures.values()), reports.draw_comparison(figures)
+        measured = list(figures.values())
+        picture = reports.draw_comparison(figures)
         print("\n".join(reports.describe_comparison(figures)))
     else:
         figures = measure(
             redundancy.settled(lambda: cluster_flags.find_status(args)), load, args.impl
         )
-        measured, picture = [figures], reports.draw(figures)
+        measured = [figures]
+        picture = reports.draw(figures)
         print("\n".join(reports.describe(figures)))
     if args.json:
         replace_file(Path(args.json), orjson.dumps(figures, option=orjson.OPT_INDENT_2))

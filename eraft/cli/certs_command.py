@@ -75,6 +75,7 @@ def run(args: argparse.Namespace) -> int:
         raise ConfigError(f"--days: at most {ca.DAYS}")
     directory = Path(args.dir)
     issuer = ca.read(directory, args.cluster_id)
+    # The start of the command line that the printed next steps suggest.
     again = shlex.join(["eraft", "certs", "--cluster-id", args.cluster_id, "--dir", str(directory)])
     if args.renew_authority or args.drop_old_authority:
         if issuer is None:
@@ -100,6 +101,7 @@ def _issue(
         expires = issuer.issue(name, hosts, days)
         where = issuer.directory / name
         print(f"wrote {where}.crt and .key for {', '.join(hosts)}, valid until {expires:%Y-%m-%d}")
+    # A certificate never outlasts its CA, so these have become shorter than --days asks for.
     if issuer.expires < datetime.now(UTC) + timedelta(days=days - 1):
         print(f"the CA expires on that day; to renew it:\n  {again} --renew-authority")
     elif issuer.old:

@@ -43,6 +43,7 @@ _TITLES: Final = {
 }
 _WIDTH: Final = 100
 _SHOWN_CHARS: Final = 40
+"""The max length at which the name of a key is shown."""
 
 
 def add_parser(commands: Commands) -> None:
@@ -57,7 +58,8 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    server, bar = source.parse(args.source), ProgressBar("check")
+    server = source.parse(args.source)
+    bar = ProgressBar("check")
     facts = survey.take(
         server, args.seconds, lambda it: bar.show(lambda: progress_line.bar(it, bar.elapsed_s))
     )
@@ -136,7 +138,8 @@ def _summary(report: dict[str, Any], url: str) -> list[tuple[str, str]]:
         for it in report["largest"]
     )
     why = report["cannot_follow"]
-    disk, data = size(report["disk_bytes"]), size(report["data_bytes"])
+    disk = size(report["disk_bytes"])
+    data = size(report["data_bytes"])
     flags = f"{'' if why else ' --follow'} --users --node HOST:26379"
     databases = counted(len(report["databases"]), "database")
     rows = {

@@ -24,6 +24,7 @@ EXAMPLES = """
 """
 _POLL_S = 0.2
 _STEP_S = 600.0
+"""How long a compaction may go without progress before the command gives up on the node."""
 
 
 def add_parser(commands: Commands) -> None:
@@ -53,12 +54,15 @@ def _compact(node: Status) -> Status:
     if "compaction_steps_left" not in node["stats"]:
         raise CommandFailed(f"eraft {node['version']} does not support this command")
     admin.ask(node["asked"], "COMPACT")
-    left, until_s = 0, inf
+    left = 0
+    # The deadline is set at the first poll, and moves on whenever a step has been done.
+    until_s = inf
     while time.monotonic() < until_s:
         status: Status = admin.ask(node["asked"], "STATUS")
         if status["pid"] != node["pid"]:
             raise CommandFailed("it restarted during the compaction")
-        before, left = left, status["stats"]["compaction_steps_left"]
+        before = left
+        left = status["stats"]["compaction_steps_left"]
         if not left:
             return status
         if left != before:

@@ -36,7 +36,8 @@ def add_parser(commands: Commands) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    if find_spec("redis") is None:  # nodes run without it, so their check lets that pass
+    # Nodes do not need redis-py, so their check of the dependencies does not cover it.
+    if find_spec("redis") is None:
         raise CommandFailed("the demo needs redis-py: pip install 'redis>=5'")
     if args.dir:
         directory = Path(args.dir).absolute()
@@ -45,6 +46,7 @@ def run(args: argparse.Namespace) -> int:
     else:
         directory = Path(tempfile.mkdtemp(prefix="demo-", dir=Path.cwd()))
     demo = Demo(directory)
+    # Treat SIGTERM like Ctrl-C, so that the nodes are stopped in either case.
     before = signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         demo.show()

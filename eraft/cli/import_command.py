@@ -1,4 +1,9 @@
-"""`eraft import`: keys from a file or from a running Redis."""
+"""`eraft import`: keys from a file or from a running Redis.
+
+This module checks the flags, chooses the kind of import, and prints the result. There are three
+kinds: the load of a file, a single copy of a server, and a live import with --follow and
+--cut-over. `eraft.tools.importer` does the work.
+"""
 
 from __future__ import annotations
 
@@ -70,11 +75,13 @@ EXAMPLES = """
   zcat keys.resp.gz | eraft import - --node 10.0.0.1:26379
 """
 Accounts = dict[bytes, list[bytes]]
+"""The ACL rules of each user of the source, by the user's name."""
 _WAIVERS: Final = {
     Waiver.PARTIAL: "import the source even if it is only a part of the data",
     Waiver.STALE: "import the source even if it may lack the last writes",
 }
 _OF_SERVERS: Final = ("follow", "cut_over", "users")
+"""The flags that need a running server as the source."""
 
 
 def add_parser(commands: Commands) -> None:
@@ -136,6 +143,7 @@ def run(args: argparse.Namespace) -> int:
     if not url.is_url(args.source):
         args.source = text_files.path(args.source)  # $NAME may stand for a URL
     server = source.parse(args.source) if url.is_url(args.source) else None
+    # The one database of the source that is imported, or None for all.
     only = server.database if server and server.database is not None else args.database
     _check_flags(args, server, only)
     nodes = all_nodes(args)
@@ -166,7 +174,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _refuse_itself(server: Server, nodes: Nodes, addresses: set[str]) -> None:
-    """A large collection would be replaced by its first piece before the rest is read."""
+    """Refuse an import of a cluster into itself.
+
+    It would replace a large collection by its first piece before the rest is read.
+    """
     if server.is_in(nodes.ask("STATUS")["cluster_id"], addresses):
         raise ConfigError(f"{server.where} is this cluster itself: give the address of the source")
 
@@ -202,7 +213,10 @@ def _offer_users(server: Server) -> None:
 
 
 def _name_other_databases(server: Server, only: int) -> None:
-    """The URL of an application often ends in /0, though it keeps results in another database."""
+    """Print the source's other databases, which stay behind.
+
+    The URL of an application often ends in /0, although it keeps results in another database.
+    """
     with suppress(EraftError), server.connect() as connection:
         for database, keys in source.identify(connection).sizes.items():
             if database != only:
@@ -221,9 +235,9 @@ def check_complete(destination: Destination) -> None:
 class _Result(NamedTuple):
     destination: Destination
     outcome: str
-    """What has become of the keys."""
+    """The words that follow "N keys were" in the output."""
     users: int | None = None
-    """How many were brought."""
+    """The number of imported users, or None without --users."""
 
 
 def _bring(
@@ -239,6 +253,7 @@ def _bring(
     if is_followed:
         return _follow(args, server, cluster, accounts)
     destination = cluster.destination()
+    # Expiry times are shifted by the difference between the clocks of the source and the cluster.
     ahead_ms = source.clock_ahead_ms(lambda: cluster.sender.request(admin.encode("TIME")))
     bar = redis_import.copy(server, destination, ahead_ms, args.waivers)
     outcome = f"copied, {bar.rate()}; writes during the copy may be missing"
@@ -250,7 +265,7 @@ def _bring(
 def _follow(
     args: argparse.Namespace, server: Server, cluster: Target, accounts: Accounts | None
 ) -> _Result:
-    """Follow, or wait for the process that does; return after the cut-over."""
+    """Run a live import, or wait for the process that runs it. Return after the cut-over."""
     path = Path(args.spool) if args.spool else takeover.default_spool(cluster.nodes, cluster.only)
     hint = "the import is not complete: run the same command to continue"
     with ExitStack() as stack, if_interrupted(hint):
@@ -261,6 +276,8 @@ def _follow(
                 if not args.without_source:
                     takeover.check_followed(spool, server)
                 stack.enter_context(spool.asking_for_cut_over(ignores_clients=args.ignore_clients))
+            # Only one process can own the spool. A cut-over waits until the running importer has
+            # ended, and then takes the spool itself.
             may_wait = args.cut_over and not args.without_source
             takeover.wait_for_spool(spool, server, stack, may_wait=may_wait)
             importer = LiveImport(server, cluster, spool, _cut_over_command(args, server), earlier)
@@ -280,9 +297,13 @@ def _follow(
 
 
 def _cut_over_command(args: argparse.Namespace, server: Server) -> str:
-    """Return the command line that ends this one, without the source's password."""
+    """Return the command line for the cut-over of this import, without the source's password."""
     words = ["eraft", "import", server.url, "--cut-over"]
-    words += ("--dir", args.dir) if args.dir else ("--node", args.node[0]) if args.node else ()
+    if args.dir:
+        words += ["--dir", args.dir]
+    elif args.node:
+        words += ["--node", args.node[0]]
     for name in ("database", "into", "spool"):
-        words += () if getattr(args, name) is None else (f"--{name}", str(getattr(args, name)))
+        if (value := getattr(args, name)) is not None:
+            words += [f"--{name}", str(value)]
     return shlex.join(words)

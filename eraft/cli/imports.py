@@ -1,4 +1,4 @@
-"""Fast imports of many modules."""
+"""A pause of the garbage collector, which speeds up the import of many Python modules."""
 
 import gc
 from collections.abc import Iterator

@@ -71,5 +71,6 @@ def _lines(group: Shown) -> Iterator[str]:
         rest = entry["problem"] or ("" if entry["commands"] else "no commands")
         yield f"entry {entry['index']}, term {entry['term']}{rest and ': '}{rest}"
         for command in entry["commands"]:
+            # A command that is nested in others is indented by its depth.
             yield f"  {command['position']}  {'  ' * len(command['within'])}{command['text']}"
             yield from (f"  !! {warning}" for warning in command["warnings"])

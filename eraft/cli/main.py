@@ -1,9 +1,15 @@
-"""The console script `eraft`."""
+"""The console script `eraft`: the table of commands, and the exit status of each error.
+
+Each command has a module with an `add_parser`, which sets the function that runs it. Only the
+module of the given command is imported, so that the script starts quickly.
+"""
+
+from __future__ import annotations
 
 import argparse
 import sys
 import warnings
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from importlib import import_module
 from typing import Any, Final
 
@@ -22,60 +28,76 @@ _VERSION: Final = "--version"
 
 TEXT = """
 eraft is the Redis that never loses a job: a sharded, replicated, linearizable
-key-value store in Python and Cython. Clients see one Redis, or a Redis Cluster.
+key-value store in Python and Cython.
 
-Replace redis-server:        eraft dev, or eraft redis-server
-Migrate from Redis:          eraft check-redis, then eraft import
-Try a cluster locally:       eraft cluster start --dir DIR
-                             redis-cli -c -p PORT
-Run benchmarks:              eraft bench; with --compare, against pure Python
-Deploy a cluster:            eraft up, on each machine; eraft deploy-file
-Set up each node yourself:   eraft init, eraft serve, eraft meta join, eraft meta open
-Check a cluster:             eraft status, eraft queues
-Undo a mistake:              eraft archive, eraft backup
-Learn how Raft works:        eraft learn
+To try it, start three nodes on this machine:
 
-Run `eraft COMMAND --help` for details and examples. The exit status is 0 on success,
-1 on failure, 2 for wrong usage or configuration, and 130 after an interruption.
+  eraft cluster start --dir ./try --mode standalone
+
+In standalone mode, each node looks like one whole Redis. Job libraries such as
+Celery, RQ and Sidekiq need that mode. Without --mode, a new cluster looks like
+a Redis Cluster. You cannot change the mode later.
+"""
+EPILOG = """
+Run `eraft COMMAND --help` for details and examples. The exit status is 0 on
+success, 1 on failure, 2 for wrong usage or configuration, and 130 after an
+interruption.
 """
 
-MODULES: Final = {
-    "dev": "dev.dev_command",
-    "redis-server": "dev.dev_command",
-    "valkey-server": "dev.dev_command",
-    "up": "machines.up_command",
-    "ready": "machines.ready_command",
-    "machine": "machines.machine_command",
-    "deploy-file": "deploy_file",
-    "init": "init",
-    "serve": "serve",
-    "certs": "certs_command",
-    "cluster": "local_cluster.cluster_command",
-    "status": "status.status_command",
-    "queues": "queues.queues_command",
-    "celery-file": "celery_file",
-    "sidekiq-fetch": "sidekiq_fetch",
-    "meta": "table.meta_operations",
-    "upgrade": "upgrade",
-    "backup": "backup.backup_command",
-    "archive": "archive.archive_command",
-    "export": "backup.export_command",
-    "import": "import_command",
-    "check-redis": "check_redis_command",
-    "compact": "compact",
-    "recover": "table.recover_groups",
-    "log": "log_command",
-    "bench": "bench_command",
-    "demo": "demo_command",
-    "learn": "learn_command",
+GROUPS: Final = {
+    "Try eraft": {
+        "cluster": "local_cluster.cluster_command",
+        "dev": "dev.dev_command",
+        "redis-server": "dev.dev_command",
+        "valkey-server": "dev.dev_command",
+        "demo": "demo_command",
+        "bench": "bench_command",
+        "learn": "learn_command",
+    },
+    "Move from Redis": {
+        "check-redis": "check_redis_command",
+        "import": "import_command",
+        "celery-file": "celery_file",
+        "sidekiq-fetch": "sidekiq_fetch",
+    },
+    "Deploy a cluster": {
+        "up": "machines.up_command",
+        "certs": "certs_command",
+        "deploy-file": "deploy_file",
+    },
+    "Watch a cluster": {
+        "status": "status.status_command",
+        "queues": "queues.queues_command",
+        "ready": "machines.ready_command",
+    },
+    "Maintain a cluster": {
+        "machine": "machines.machine_command",
+        "upgrade": "upgrade",
+        "compact": "compact",
+    },
+    "Back up and recover": {
+        "backup": "backup.backup_command",
+        "archive": "archive.archive_command",
+        "export": "backup.export_command",
+        "recover": "table.recover_groups",
+    },
+    "Manage nodes and groups by hand": {
+        "init": "init",
+        "serve": "serve",
+        "meta": "table.meta_operations",
+        "log": "log_command",
+    },
 }
-"""By command, the module of this package that has its `add_parser`."""
+"""The commands under their headings in the help, each with the module that has its `add_parser`."""
+
+MODULES: Final = {name: module for group in GROUPS.values() for name, module in group.items()}
 
 
 class _CommandParser(arguments.Parser):
     """The parser of a command, which may take another program's flags too.
 
-    Such a command has the default `split_words`, which returns its own words and `foreign`.
+    Such a command sets the default `split_words`. That function separates the words for argparse
+    from the other program's flags, which the command then finds in `args.foreign`.
     """
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> tuple[Any, list[str]]:
@@ -94,20 +116,36 @@ def build_parser(first_word: str = "") -> argparse.ArgumentParser:
 
     parser = arguments.Parser(
         prog="eraft",
-        description=TEXT.strip("\n"),
+        usage="%(prog)s [-h] [--version] [login flags] COMMAND ...",
+        epilog=EPILOG.strip("\n"),
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument(
         _VERSION, action="version", version=f"eraft {eraft.__version__} ({eraft.IMPL})"
     )
     login_flags.add_flags(parser)
+    # argparse can only show the commands as one list, so the description shows them instead.
     commands = parser.add_subparsers(
-        title="commands", metavar="COMMAND", required=True, parser_class=_CommandParser
+        prog="eraft",
+        metavar="COMMAND",
+        help=argparse.SUPPRESS,
+        required=True,
+        parser_class=_CommandParser,
     )
     modules = [MODULES[first_word]] if first_word in MODULES else dict.fromkeys(MODULES.values())
     for module in () if first_word == _VERSION else modules:
         import_module(f"eraft.cli.{module}").add_parser(commands)
+    parser.description = "\n".join([TEXT.strip("\n"), *_grouped(commands)])
     return parser
+
+
+def _grouped(commands: argparse._SubParsersAction[_CommandParser]) -> Iterator[str]:
+    """Yield the lines of the help that list the commands under their headings."""
+    summaries = {it.dest: it.help for it in commands._choices_actions}
+    width = max(map(len, MODULES))
+    for heading, group in GROUPS.items():
+        yield f"\n{heading}:"
+        yield from (f"  {it:<{width}}  {summaries[it]}" for it in group if it in summaries)
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -132,6 +170,7 @@ def _run_command(argv: Sequence[str]) -> int:
     try:
         from eraft.cli.flags import login_flags
 
+        # In eraft's container image, as in that of Redis, the word `redis-server` may be left out.
         if login_flags.word_after_flags(argv) not in (_VERSION, *MODULES):
             from eraft.tools.dev import image
 

@@ -35,7 +35,8 @@ _FOR_ARCHIVER: Final = "TRYAGAIN "
 """The code with which a node refuses the upgrade because of the archiver."""
 _POLL_S: Final = 0.5
 _ARCHIVER_S: Final = limits.ARCHIVER_SILENT_S + 2
-"""By then a node has noticed that an old archiver was stopped just before this command."""
+"""How long `finish` retries while a node refuses because of an old archiver. By then the node has
+noticed an archiver that was stopped just before this command."""
 
 
 def add_parser(commands: Commands) -> None:
@@ -77,7 +78,7 @@ def run_status(args: argparse.Namespace) -> int:
 
 
 def _archiver_row(archives: list[status_report.Status]) -> tuple[str, ...]:
-    """Return the archiver as the node knows it that has heard from it last."""
+    """Return the archiver's row of the table, from the node that has heard from it last."""
     running = [it for it in archives if _knows_archiver(it)]
     if not running:
         return "archiver", "-", "-"
@@ -100,6 +101,7 @@ def run_finish(args: argparse.Namespace) -> int:
         raise CommandFailed(f"the cluster already uses version {newest}, the newest that it knows")
     _upgrade(nodes, newest)
     print(f"the cluster uses version {newest} of formats and protocols")
+    # This upgrade has brought tickets, with which popped jobs can be delivered again.
     if table["protocol"] < features.TICKETS <= newest:
         print(REDELIVER_HINT)
     archive = nodes.ask("STATUS").get("archive")
@@ -111,7 +113,8 @@ def run_finish(args: argparse.Namespace) -> int:
 def _by_news_of_the_archiver(report: status_report.Status) -> Nodes:
     """Return the nodes that answer, first the one that has heard from the archiver last.
 
-    The node that is asked decides whether the archiver is too old, and some may not hear it.
+    The node that is asked decides whether the archiver is too old, and some nodes may not hear from
+    the archiver at all.
     """
 
     def silence_s(node: status_report.Status) -> tuple[bool, float]:

@@ -1,4 +1,7 @@
-"""The exactly-once clients for asyncio."""
+"""The exactly-once clients for asyncio.
+
+These are the counterparts of the classes in `synchronous.py`, which describes their guarantees.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,8 @@ class ExactlyOnce(RedisCluster):
     """
 
     RedisClusterRequestTTL = 1
-    """The number of redis-py's own attempts. More of them could outlast a token."""
+    """The number of redis-py's own attempts. Further ones could arrive after the token has expired.
+    """
     _known: KnownCommands | None = None
 
     def __init__(self, *args: Any, within_s: float = WITHIN_S, **options: Any) -> None:
@@ -32,14 +36,17 @@ class ExactlyOnce(RedisCluster):
 
     async def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, once if it writes to keys."""
-        send, once = super().execute_command, (await self._learn_commands()).with_token(args)
+        send = super().execute_command
+        once = (await self._learn_commands()).with_token(args)
         if once is None:
             return await self._retries.run_async(lambda: send(*args, **options), refused)
+        # `send_once` chooses the node itself, by the key that `with_token` has put second.
         options.pop("target_nodes", None)
+        key = once[1]
 
         async def send_once() -> Any:
             await self.initialize()  # reads the slot map again if the last attempt has failed
-            return await send(*once, target_nodes=self.get_node_from_key(once[1]), **options)
+            return await send(*once, target_nodes=self.get_node_from_key(key), **options)
 
         reply = await self._retries.run_async(send_once, unanswered)
         return parsed(reply, args[0], options, self.response_callbacks)

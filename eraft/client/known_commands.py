@@ -1,4 +1,9 @@
-"""The commands that get an idempotency token, as the reply to COMMAND describes them."""
+"""The commands that get an idempotency token, as the reply to COMMAND describes them.
+
+The clients of this package have no list of commands of their own. They learn from the server's
+COMMAND which commands write, and where the first key of each is. ERAFT.ONCE needs that key, so that
+the request goes to the group that owns it.
+"""
 
 from __future__ import annotations
 
@@ -20,9 +25,9 @@ class _FirstKey(NamedTuple):
 
     start: int
     keyword: str
-    """If there is one, the key follows the first such word from `start` on."""
+    """If this is not empty, the key follows the first occurrence of this word from `start` on."""
     counted: bool
-    """Whether the number of keys is at `start`."""
+    """Whether the argument at `start` is the number of keys, as in EVAL."""
 
     @classmethod
     def of(cls, key_spec: Any) -> _FirstKey:
@@ -34,7 +39,7 @@ class _FirstKey(NamedTuple):
         return cls(begin["index"], "", counted=_fields(fields["find_keys"])["type"] == "keynum")
 
     def index_in(self, args: Sequence[Any]) -> int:
-        """Return the index of the key; it is behind the arguments if they have none."""
+        """Return the index of the key, which is at least `len(args)` if there is no key."""
         if self.keyword:
             indexes = range(self.start, len(args))
             return next((it + 1 for it in indexes if _word(args[it]) == self.keyword), len(args))
@@ -55,7 +60,7 @@ class KnownCommands:
             if key_specs and (name in _SCRIPTS or "write" in flags)
             if "blocking" not in flags or name == _MAY_BLOCK
         }
-        """Of each write command and `container|subcommand`."""
+        """The first key of each command that gets a token, by `name` or `container|subcommand`."""
 
     def is_read(self, name: str | bytes) -> bool:
         """Return whether a command only reads keys."""
@@ -74,7 +79,8 @@ class KnownCommands:
         return name.lower() in self._first_keys
 
     def _key_index(self, words: Sequence[Any]) -> int:
-        """Return the index of the key for a token; one behind the words if they get none."""
+        """Return the index of the key for a token, or at least `len(words)` without a token."""
+        # Try the name of the command alone, and then with its subcommand.
         for count in (1, 2):
             name = "|".join(map(_word, words[:count])).lower()
             if (first_key := self._first_keys.get(name)) is not None:
@@ -85,7 +91,7 @@ class KnownCommands:
 
 
 def parsed(reply: Any, name: Any, options: Mapping[str, Any], *tables: Mapping[Any, Any]) -> Any:
-    """Return the reply to ERAFT.ONCE as redis-py's response callbacks of the command make it."""
+    """Convert the reply to ERAFT.ONCE with redis-py's response callbacks of the wrapped command."""
     for callbacks in tables:
         if name in callbacks:
             reply = callbacks[name](reply, **options)
@@ -97,7 +103,10 @@ def _described(commands: Mapping[str, Any]) -> Iterator[tuple[str, list[str], li
     for name, command in commands.items():
         yield name, list(command["flags"]), command["key_specifications"]
         for entry in command["subcommands"]:  # redis-py leaves these as COMMAND returns them
-            yield str_if_bytes(entry[0]), list(map(str_if_bytes, entry[2])), entry[8]
+            full_name = entry[0]
+            flags = entry[2]
+            key_specs = entry[8]
+            yield str_if_bytes(full_name), list(map(str_if_bytes, flags)), key_specs
 
 
 def _fields(reply: Any) -> dict[str, Any]:

@@ -1,4 +1,9 @@
-"""The retry policy of the clients: after which errors, and for how long."""
+"""The retry policy of the clients: after which errors, and for how long.
+
+The clients pass each command to `Retries` with one of three predicates. A write with an idempotency
+token uses `unanswered`, because a repeat is always safe. In cluster mode, any other command uses
+`refused`. In standalone mode, a read uses `disconnected`.
+"""
 
 import asyncio
 import time
@@ -10,15 +15,18 @@ from redis import exceptions
 from eraft import limits
 
 WITHIN_S: Final = 30.0
+"""The default of the time for which a command is repeated."""
 DEFAULTS: Final[dict[str, Any]] = {"socket_timeout": 5.0}
-"""The default of newer redis-py. Older ones wait for ever for a node that hangs."""
+"""Newer versions of redis-py have this default. Older ones wait for ever for a node that hangs."""
 _LONGEST_S: Final = limits.TOKEN_MS / 1000 / 2
-"""The last attempt may take as long again before its token is forgotten."""
+"""The maximum of `within_s`. It is half of the time for which the server keeps a token, so that the
+last attempt has the other half in which to arrive."""
 _PAUSE_S: Final = 0.1
 _FINAL: Final = (exceptions.AuthenticationError, exceptions.DataError, UnicodeError)
 """Permanent errors, which are not retried."""
 _UNANSWERED: Final = (exceptions.ClusterError, exceptions.TryAgainError)
 _UNANSWERED_TEXTS: Final = ("TIMEOUT", "MISCONF")
+"""The codes of the error replies after which a write with a token is sent again."""
 
 
 Repeats = Callable[[Exception], bool]
@@ -36,7 +44,8 @@ class Retries:
     def run(self, send: Callable[[], Any], repeats: Repeats) -> Any:
         """Return the first reply to a command."""
         until_s = time.monotonic() + self._within_s
-        pause_s = 0.0  # after a redirection the next node is known
+        # The first repeat has no pause, because after a redirection the right node is known.
+        pause_s = 0.0
         is_in_doubt = False
         while True:
             try:
@@ -64,7 +73,10 @@ class Retries:
     def _check(
         self, error: Exception, repeats: Repeats, until_s: float, *, is_in_doubt: bool
     ) -> None:
-        """Raise an error unless there is to be another attempt."""
+        """Return if the command is to be sent again. Otherwise raise its error, or TimeoutError.
+
+        `is_in_doubt` says that an earlier attempt may have taken effect, or may still do so.
+        """
         # OOM refuses only this attempt. An earlier one may still be under way at another node.
         is_undecided = is_in_doubt and isinstance(error, exceptions.OutOfMemoryError)
         if not (repeats(error) or is_undecided):

@@ -1,4 +1,10 @@
-"""The exactly-once clients for programs without asyncio."""
+"""The exactly-once clients for programs without asyncio.
+
+These subclasses of redis-py's clients wrap each write in `ERAFT.ONCE key token command...`. The
+server executes a command only once for each token, and answers a repeat with the cached reply. So
+the client can safely repeat a write whose outcome is unknown. `known_commands.py` decides which
+commands get a token, and `retries.py` after which errors they are repeated.
+"""
 
 from __future__ import annotations
 
@@ -42,20 +48,23 @@ class ExactlyOnce(RedisCluster):
         """Connect to the cluster. All other arguments are those of `RedisCluster`."""
         self._retries = Retries(within_s)
         super().__init__(*args, **DEFAULTS | options)
-        # Fetched now: a later lookup could fail after the write was executed.
+        # The callbacks are fetched now, because a later lookup could fail after a write was
+        # executed.
         self._callbacks = self.get_redis_connection(self.get_random_node()).response_callbacks
         self._known = KnownCommands(self.commands_parser.commands)
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, once if it writes to keys."""
-        send, once = super().execute_command, self._known.with_token(args)
+        send = super().execute_command
+        once = self._known.with_token(args)
         if once is None:
             return self._retries.run(lambda: send(*args, **options), refused)
         options.pop("target_nodes", None)
+        key = once[1]  # `once` is ERAFT.ONCE, the key, the token and the command
 
         def send_once() -> Any:
-            # With a given node redis-py does not try again by itself, for any length of time.
-            return send(*once, target_nodes=self.get_node_from_key(once[1]), **options)
+            # Naming the node turns off redis-py's own retries, which have no time limit.
+            return send(*once, target_nodes=self.get_node_from_key(key), **options)
 
         reply = self._retries.run(send_once, unanswered)
         return parsed(reply, args[0], options, self._callbacks, self.cluster_response_callbacks)

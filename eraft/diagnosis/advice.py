@@ -1,4 +1,9 @@
-"""The causes of a cluster's problems, and the next steps against them."""
+"""The causes of a cluster's problems, and the next steps against them.
+
+The module has three parts: the next step for each fault code, the rules that tell why a group has
+no leader or is badly placed, and helpers that name nodes and groups in sentences. `problems.py`
+builds its problems from them, and several commands use the same wording.
+"""
 
 from __future__ import annotations
 
@@ -63,15 +68,15 @@ class NodeState(NamedTuple):
     """The groups whose replicas are quarantined there, each with the reason."""
     zone: str = ""
     drained: bool = False
-    """Whether its machine is to have no replicas."""
+    """Whether an operator has drained the node's machine, so that it should have no replicas."""
 
-    # Only `eraft status`, which asks every node, knows the rest.
+    # The remaining fields are known only to `eraft status`, which asks every node.
     error: str = ""
     """The reason for which the node gave no answer."""
     reached_by: tuple[int, ...] = ()
     """The nodes that are connected to it, although it gave no answer."""
     shortcomings: tuple[tuple[str, str], ...] = ()
-    """The ways in which the others cannot rely on it although it runs, each with the next step."""
+    """The reasons why others cannot rely on the running node, each with the next step."""
     removed: bool = False
     """Whether it is no longer in the cluster, and only answers because it was asked by name."""
 
@@ -81,11 +86,15 @@ class NodeState(NamedTuple):
         return self.up and not (self.damaged or self.refusal or self.removed)
 
     def lacks(self, gid: int) -> bool:
-        """Whether its replica of a group takes no part now."""
+        """Return whether the node's replica of a group is unavailable: down, or quarantined."""
         return not self.up or any(gid == it for it, _ in self.quarantined)
 
     def has_lost(self, gid: int) -> bool:
-        """Whether its replica of a group is lost for good, as the node itself has told."""
+        """Return whether the node's replica of a group is known to be lost for good.
+
+        A node that was formatted again has an empty data directory. A suspended replica is not
+        lost, because it returns when its node restarts.
+        """
         return (
             self.damaged
             or code_of(self.refusal) is Code.FORMATTED_AGAIN
@@ -98,7 +107,7 @@ class Advice(NamedTuple):
 
     why: str
     todo: str
-    """"" if it passes by itself."""
+    """The operator's next step, or "" if the problem passes by itself."""
     command: str = ""
 
 
@@ -132,7 +141,10 @@ def cause(
 
 
 def without_leader(why: Cause, node_ids: Collection[int], machines: Mapping[int, str]) -> Advice:
-    """Return why groups have no leader, and the next step; `machines` are by node."""
+    """Return why groups have no leader, and the next step.
+
+    `node_ids` are the nodes that `cause` has blamed. `machines` maps node ids to machine names.
+    """
     where = nodes_by_machine(node_ids, machines)
     if why is Cause.LOST:
         return Advice(
@@ -163,16 +175,16 @@ def without_leader(why: Cause, node_ids: Collection[int], machines: Mapping[int,
 
 
 def shared_machines(node_ids: Iterable[int], machines: Mapping[int, str]) -> list[str]:
-    """Return the machines that have several of these nodes; `machines` are by node."""
+    """Return the machines that host several of these nodes. `machines` maps node ids to names."""
     counts = Counter(machines.get(node_id, "") for node_id in node_ids)
     return sorted(name for name, count in counts.items() if name and count > 1)
 
 
 def vital(voters: Collection[int], names: Mapping[int, str]) -> list[str]:
-    """Return the machines or zones without which these nodes have no majority.
+    """Return the machines or zones whose loss would leave these voters without a majority.
 
-    `names` has the machine or the zone of each node of the cluster. If there is only one, its loss
-    ends everything anyway, and it is left out.
+    `names` maps each node of the cluster to its machine or its zone. If the whole cluster is on one
+    machine or in one zone, the result is empty, because no placement could survive that loss.
     """
     counts = Counter(names.get(node_id, "") for node_id in voters)
     found = sorted(name for name, count in counts.items() if name and 2 * count >= len(voters))
@@ -185,7 +197,10 @@ def has_three(names: Mapping[int, str]) -> bool:
 
 
 def is_alone(node_ids: Collection[int], machines: Mapping[int, str]) -> bool:
-    """Return whether a group has one replica, although there are three places for replicas."""
+    """Return whether a group has a single replica, although the cluster has room for three.
+
+    A node without a machine name counts as a machine of its own.
+    """
     return len(node_ids) == 1 and len({name or it for it, name in machines.items()}) > 2
 
 
@@ -195,7 +210,11 @@ def more_replicas(gid: int, machines: Iterable[str]) -> str:
 
 
 def fewer_replicas(counts: Mapping[int, tuple[int, int]]) -> list[str]:
-    """Return a clause for the groups with equal `counts`: their replicas, and the wanted number."""
+    """Return clauses such as "group 3 has 2 replicas instead of 3".
+
+    `counts` maps each gid to its present and its wanted number of replicas. Groups with the same
+    two numbers share a clause.
+    """
     alike: dict[tuple[int, int], list[int]] = {}
     for gid, both in sorted(counts.items()):
         alike.setdefault(both, []).append(gid)
@@ -212,7 +231,11 @@ def count_buckets(ranges: Iterable[tuple[int, int]]) -> int:
 
 
 def buckets_to_move(moves: Iterable[Sequence[int]], wanted: Iterable[Sequence[int]]) -> int:
-    """Return how many buckets move now, or are to move; both arguments are of a config table."""
+    """Return how many buckets are moving or wait to move, from these fields of a config table.
+
+    A move begins with its epoch, its first bucket and its last bucket. `wanted` has the ranges that
+    are to go to another group, but have no open move yet.
+    """
     moving = [(start, end) for _, start, end, *_ in moves]
     return count_buckets([*moving, *((start, end) for start, end, _ in wanted)])
 
@@ -247,7 +270,8 @@ def listed(what: str, numbers: Collection[int] | Collection[str]) -> str:
     words = [str(number) for number in ordered]
     if len(words) > 6:
         words[5:] = [f"{len(words) - 5} more"]
-    return f"{what}{'s' * (len(ordered) > 1)} {_joined(words)}"
+    ending = "s" if len(ordered) > 1 else ""
+    return f"{what}{ending} {_joined(words)}"
 
 
 def _joined(words: list[str]) -> str:

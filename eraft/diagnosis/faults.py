@@ -1,4 +1,9 @@
-"""Fault codes, by which the diagnosis of a cluster decides."""
+"""Fault codes, by which the diagnosis of a cluster decides.
+
+A fault is a message for operators, such as "the log is damaged". Each carries a code, so that the
+diagnosis need not parse its words. Nodes send the codes in a separate field, `codes`, beside the
+messages. Earlier releases send no codes, so `code_of` guesses theirs from the text.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +16,7 @@ from eraft.errors import ProtocolError
 
 
 class Code(StrEnum):
-    """The kind of a fault. Of several, the first one in this order decides the next step.
+    """The kind of a fault. If a node has several, the first in this order decides the next step.
 
     Nodes send these values, so they never change. The codes of later releases count as OTHER.
     """
@@ -19,8 +24,10 @@ class Code(StrEnum):
     SUSPENDED = "suspended"
     """A replica is quarantined until its node restarts."""
     FORMATTED_AGAIN = "formatted-again"
+    """A node has come back under its old id, but with a new data directory."""
     REMOVED = "removed"
     BOOTSTRAP_LIST = "bootstrap-list"
+    """Two nodes were formatted with different lists of the metaserver's first members."""
     TLS = "tls"
     CERTIFICATE = "certificate"
     VERSION = "version"
@@ -80,7 +87,10 @@ def code_of(message: str) -> Code:
 def of_storage(
     damage: str, quarantined: Iterable[tuple[int, str]], full: str, stall: str
 ) -> list[Fault]:
-    """Return the faults of a node's log, replicas, disk and store, from their reasons or ""."""
+    """Return the faults of a node's log, replicas, disk and store.
+
+    The arguments give the reason for each fault. An empty reason means that there is no such fault.
+    """
     found = [
         ("the log is damaged: ", damage, Code.LOG_DAMAGED),
         *(

@@ -1,7 +1,10 @@
 """The input of the diagnosis, from the nodes' replies to STATUS.
 
-A node that gives no reply may be down, or only out of reach from where the operator is. And only
-what the nodes say of themselves shows that a group has lost its majority for good.
+`tools/cluster_client/` gathers the replies into one report, and completes it with the `mark_`
+functions and `of_group`. `eraft status` then turns the report into a `State` with `state`.
+
+A node that gives no reply may be down, or only out of the operator's reach. The connections of the
+other nodes tell the two cases apart. A replica counts as lost only if its node says so.
 """
 
 from __future__ import annotations
@@ -18,13 +21,14 @@ from eraft.types import BUCKETS, METASERVER_GID
 Status = dict[str, Any]
 
 SIDELINED = ("error", "quarantined", "formatted_again", "removed")
-"""The fields of a node that explain why it takes no part."""
+"""The fields of a node that explain why it takes no part: it does not answer, its log is damaged,
+it has a new data directory under its old id, or it is no longer in the config table."""
 
 
 def mark_silent(nodes: Mapping[int, Status], table_version: int) -> None:
-    """Add `connected_to` to each node that does not answer: which others have a connection to it.
+    """Add `connected_to` to each node that does not answer: the nodes that are connected to it.
 
-    Only those are asked that have the newest config table: the others may not know the node.
+    Only nodes with the newest config table count, because the others may not know the silent node.
     """
     informed = {
         node_id: {it["node_id"] for it in node["unconnected"]}
@@ -37,15 +41,18 @@ def mark_silent(nodes: Mapping[int, Status], table_version: int) -> None:
 
 
 def mark_lagging(report: Status, earlier: Status) -> bool:
-    """Mark the nodes that lack connections, or what an earlier report shows as committed.
+    """Add `behind` and `cut_from` to each node, and return whether all of these lists are empty.
 
-    Return whether there are none.
+    `behind` lists the groups in which the node's voter has not applied an entry that was already
+    committed in the `earlier` report. `cut_from` lists the running nodes to which the node has no
+    connection.
     """
     others = (*SIDELINED, "inactive")
     running = {it["node_id"]: it for it in report["nodes"] if not any(map(it.get, others))}
     commits = {it["gid"]: it["commit"] for it in earlier["groups"] if it["leader"] is not None}
     for node in report["nodes"]:
-        node["behind"], node["cut_from"] = [], []
+        node["behind"] = []
+        node["cut_from"] = []
     for node in running.values():
         unconnected = {it["node_id"] for it in node.get("unconnected", ())}
         node["cut_from"] = sorted(unconnected & {*running})
@@ -61,11 +68,12 @@ def mark_lagging(report: Status, earlier: Status) -> bool:
 def of_group(
     gid: int, replicas: list[Status], members: Mapping[int, NodeState], unreached: set[int]
 ) -> Status:
-    """Return what the row of a group has about nodes that do not answer, or have lost its data.
+    """Return the fields of a group's row that describe its unavailable members.
 
-    Of the nodes of its members, `down` do not answer or were formatted again; `unreached` do not
-    answer here, but run; and `lost` have no sound replica any more, and say so. `hidden_leader` is
-    one of the unreached, if the others know it as the leader.
+    Three fields list node ids. The `down` nodes do not answer, or were formatted again. The
+    `unreached` nodes do not answer this command, but are connected to other nodes. The `lost` nodes
+    report that they no longer have a sound replica. `hidden_leader` is the unreached node that the
+    other replicas follow, if there is one.
     """
     term = max((it["term"] for it in replicas), default=0)
     leaders = {it["leader"] for it in replicas if it["term"] == term} & unreached
@@ -81,8 +89,8 @@ def of_group(
 def is_served(groups: list[Status], *, moving: bool = False) -> bool:
     """Return whether every group takes reads and writes and every bucket has an owner.
 
-    Only groups of shardkv have buckets, those of other state machines have none. While buckets are
-    moving, the groups have told their numbers at different times, so the sum does not count.
+    Only groups of shardkv have buckets; those of other state machines have none. While buckets are
+    `moving`, their sum is not checked, because the groups have counted them at different times.
     """
     data = [group for group in groups if group["gid"] != METASERVER_GID]
     complete = moving or sum(group["buckets"] or 0 for group in data) == BUCKETS
@@ -91,7 +99,11 @@ def is_served(groups: list[Status], *, moving: bool = False) -> bool:
 
 
 def works(group: Status) -> bool:
-    """Return whether a group takes reads and writes, as far as it has to and can be seen."""
+    """Return whether a group takes reads and writes.
+
+    An `empty` group has no buckets, and so need not serve. A leader that cannot be asked is assumed
+    to serve.
+    """
     if group["empty"] or group["hidden_leader"]:
         return True
     return group["leader"] is not None and group["serving"] and not group["refuses_writes"]
@@ -117,6 +129,7 @@ def node_state(node: Status) -> NodeState:
     """Return the state of a node, from its status and the marks of this package."""
     groups = node.get("groups", ())
     quarantined = tuple((it["gid"], why) for it in groups if (why := it.get("quarantined")))
+    # The field `quarantined` of the node itself is set if its log is damaged.
     damage, full, stall = (
         node.get(it) or "" for it in ("quarantined", "refuses_writes", "store_stalled")
     )

@@ -1,4 +1,9 @@
-"""Nodes that run but take no part in the cluster, found in their replies to STATUS."""
+"""Nodes that run but take no part in the cluster, found in their replies to STATUS.
+
+Such a node answers the operator, and so looks healthy. But its peers refuse it, it has not
+registered, its disk hangs, or it has no connection. `tools/cluster_client/status_report.py` calls
+`mark` when it builds the report of `eraft status`.
+"""
 
 from __future__ import annotations
 
@@ -7,11 +12,12 @@ from eraft.diagnosis.faults import Code, Fault, code_of
 from eraft.diagnosis.from_status import SIDELINED, Status
 
 JOIN_S = 10.0
-"""So long after its start a node is registered, and has a connection to each node in its reach."""
+"""The time that a node gets after its start to register, and to connect to the other nodes. A disk
+that has been busy for this long counts as stalled."""
 
 
 def mark(nodes: dict[int, Status]) -> None:
-    """Add to each node `inactive`: why it takes no part although it runs, None if it does."""
+    """Set the field `inactive` of each node: why it takes no part although it runs, or None."""
     running = {
         node_id: node for node_id, node in nodes.items() if not any(map(node.get, SIDELINED))
     }
@@ -24,8 +30,8 @@ def mark(nodes: dict[int, Status]) -> None:
 def _refused(running: dict[int, Status]) -> dict[int, Fault]:
     """Return the nodes that others refuse, and why.
 
-    A refusal has two sides, and either node may report it. The one with the most refusals is taken
-    for the one at fault, and of two alike the one that started last.
+    A refusal involves two nodes, and either may report it. The node that is involved in the most
+    refusals is blamed. In a tie, the node that started last is blamed.
     """
     pairs = {
         frozenset((node_id, other["node_id"])): other["refusal"]
@@ -40,13 +46,17 @@ def _refused(running: dict[int, Status]) -> dict[int, Fault]:
         own = {pair: pairs.pop(pair) for pair in list(pairs) if worst in pair}
         whys = sorted({_told(why) for why in own.values()})
         others = frozenset().union(*own) - {worst}
+        # Of several codes, the first in the order of `Code` decides the next step.
         code = min(map(code_of, own.values()), key=[*Code].index)
         found[worst] = Fault(f"refused by {listed('node', others)}: {'; '.join(whys)}", code)
     return found
 
 
 def _told(why: str) -> str:
-    """Return the reason that the refusing node gave; the refused one reports it in quotes."""
+    """Return the reason that the refusing node gave; the refused one reports it in quotes.
+
+    The refused node's text has the form `refuses this one: 'REASON'`.
+    """
     refusal = "refuses this one: "
     return why[len(refusal) + 1 : -1] if why.startswith(refusal) else why
 

@@ -1,4 +1,9 @@
-"""The job queues that a leader samples. It tells the other nodes in its report, as JSON arrays."""
+"""The records of job queues that nodes send each other in their reports.
+
+A leader samples the queues of its groups (`node/monitoring/queues/`), and sends these records as
+JSON arrays. So the order of their fields is part of the protocol. `write_jobs` and `read_jobs` keep
+the format readable for earlier releases.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +16,12 @@ from eraft.errors import ProtocolError
 from eraft.schema import array, optional, whole
 
 COHORTS: Final = 24
-"""A record has at most so many."""
+"""The max number of cohorts in the record of one queue."""
 _REASONS: Final = 16
+"""The max number of reasons in the record of one dead list."""
 _BESIDE: Final = {"abandoned": [None, None], "unprotected_workers": None}
-"""The last fields of a `JobQueue`, which a report has beside its queues, and their defaults."""
+"""The last fields of a `JobQueue`, with their defaults. A report carries each in a list of its own,
+because released nodes refuse a longer array for a queue."""
 
 
 def _read_text(value: object, where: str) -> str:
@@ -33,7 +40,8 @@ class Figures(NamedTuple):
     oldest_s: Number = None
     """A lower bound for the time that a job has waited."""
     oldest_predates_history: bool = False
-    """Whether jobs without a time were there before the watch began, and may be much older."""
+    """Whether jobs without a timestamp were there before the first sample, and may be much
+    older than `oldest_s`."""
     workers: Number = None
     """The live workers, if the library registers them."""
     idle_workers: int = 0
@@ -61,7 +69,7 @@ class Figures(NamedTuple):
 
 
 class Cohort(NamedTuple):
-    """At least so many jobs in one key of a queue have at least this age."""
+    """A bound on the ages in one key: at least `jobs` jobs have waited for `age_s` or longer."""
 
     source: int
     """The index of the key in the queue's layout."""
@@ -84,24 +92,25 @@ class JobQueue(NamedTuple):
     prefix: Name
     name: Annotated[str | None, optional(read_name)]
     variant: Name
-    """With the three before it: see `eraft.jobs.declaration.QueueId`."""
+    """`library`, `prefix`, `name` and `variant` form an `eraft.jobs.declaration.QueueId`."""
     gid: int
     applied: int
     """The applied index of the sample."""
     sampled_ms: int
     is_named: bool
+    """Whether an operator has named the queue with `eraft queues watch`."""
     max_age_s: Number
-    """None if an operator has switched its alerts off."""
+    """The longest time that a job should wait. None if an operator has switched the alerts off."""
     figures: Annotated[Figures, schema.Codec(Figures).read_array]
     cohorts: Annotated[tuple[Cohort, ...], array(schema.Codec(Cohort).read_array, COHORTS)] = ()
     """The history of the waiting jobs, for replicas that have just started."""
     abandoned: Annotated[Abandoned, schema.Codec(Abandoned).read_array] = Abandoned()
     unprotected_workers: Number = None
-    """See `eraft.jobs.declaration.Signs`."""
+    """The live workers that keep their jobs only in memory, and so lose them in a crash."""
 
     @property
     def stuck_s(self) -> int | None:
-        """For how long jobs have been unattended or abandoned, None if that is not long."""
+        """How long jobs have been unattended or abandoned; None below limits.QUEUE_STUCK_S."""
         return self.figures.stuck_s(self.abandoned, self.max_age_s)
 
     @property
@@ -118,7 +127,7 @@ class DeadList(NamedTuple):
     prefix: Name
     name: Annotated[str | None, optional(read_name)]
     variant: Name
-    """With the three before it: the queue, as far as it is known."""
+    """`library`, `prefix`, `name` and `variant` identify the queue, as far as it is known."""
     origin: Name
     """The key from which the jobs were popped."""
     sampled_ms: int
@@ -144,7 +153,7 @@ class Jobs(NamedTuple):
     omitted_dead: int = 0
     """A lower bound for the number of jobs in further dead lists."""
     databases: Annotated[tuple[int, ...], array(whole(0, DATABASES - 1), DATABASES)] = ()
-    """Those that have a known queue, and so should have no policy that evicts."""
+    """The databases that have a known queue, and so should have no policy that evicts."""
 
 
 _JOBS: Final = schema.Codec(Jobs)
@@ -164,6 +173,7 @@ def write_jobs(jobs: Jobs) -> dict[str, Any]:
 
 def read_jobs(report: dict[str, Any], where: str) -> Jobs:
     """Return the queues in a report of this release or an earlier one; ProtocolError."""
+    # `rest` is `omitted` and `refusal`. A report without jobs yields None, which is refused.
     released, *rest = schema.sequence(report.get("jobs"), where, len(Jobs._fields)) or [None]
     queues = [
         [*schema.sequence(it, where, len(JobQueue._fields))]

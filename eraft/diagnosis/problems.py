@@ -1,4 +1,11 @@
-"""A cluster's problems, each with its cause and the next step, for console and `eraft status`."""
+"""The problems of a cluster's nodes and groups, each with its cause and the next step.
+
+`find` runs a list of checks on a `State`, and each check yields `Problem`s. The *observer* fills
+that state. It is either the node that shows the console (`node/monitoring/cluster_watch.py`), or
+`eraft status` (`from_status.py`). So both describe a problem in the same words.
+
+The problems of queues, databases and disks are in `usage_problems.py`.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +42,7 @@ _DANGERS = {
     1: "If that machine's disk is lost, the data is lost.",
     2: "A stop or restart of either machine causes an outage.",
 }
-"""By the number of a group's replicas."""
+"""The risk that a group runs, by its number of replicas."""
 _MORE_MACHINES = "No other machine is up to take replicas. Start one, or add one."
 
 ELECTION_S = 5.0
@@ -61,8 +68,8 @@ class Level(StrEnum):
 class Shown(Flag):
     """When the console shows a problem.
 
-    A problem that is no longer found counts as over. So one that a worse problem only implies is
-    still found, and shown AFTERWARDS alone.
+    The console takes a problem for ended once `find` no longer returns it. So `find` also returns a
+    problem that a worse one implies, and marks it with AFTERWARDS alone to hide it while it lasts.
     """
 
     NOW = auto()
@@ -86,19 +93,22 @@ class GroupState(NamedTuple):
     refuses: str = ""
     """The reason for which it takes no writes, "" if it does."""
     changing: bool = False
+    """Whether a change of its members is under way."""
     electing: bool = False
     """Whether it lost its leader so recently that an election may still be under way."""
     vote_rejection: str = ""
     """The reason for which one of its replicas rejected a vote, if it has no leader."""
     in_use: bool = False
-    """Whether it has to serve, although `ranges` names no buckets."""
+    """Whether it has to serve. `eraft status` sets this, because it leaves `ranges` empty."""
     awaits_buckets: bool = False
+    """Whether buckets are to move to it."""
     serving: bool = True
     """Whether its leader, if it has one, serves already."""
     vital: Mapping[str, list[str]] | None = None
-    """The zones and machines that it needs, if `voters` includes replicas that leave."""
+    """The zones and machines whose loss would stop the group, under "zone" and "machine". If this
+    is None, they are computed from `voters`."""
     wanted_replicas: int = 0
-    """How many replicas it should have; 0 stands for as many as it has."""
+    """How many replicas the group should have. 0 means that its present number is right."""
 
 
 class HangingMove(NamedTuple):
@@ -120,7 +130,7 @@ class State:
     groups: Mapping[int, GroupState]
     opened: bool = True
     hosted: bool = False
-    """Whether the groups have another state machine, without buckets."""
+    """Whether the groups run a program's own state machine, and so have no buckets."""
     restoring: bool = False
     """Whether a backup is being restored, and nobody is served meanwhile."""
     hanging: Sequence[HangingMove] = ()
@@ -149,7 +159,7 @@ class Problem:
     key: tuple[object, ...] = ()
     """Identifies the problem while its text changes."""
     subjects: tuple[int, ...] = (0,)
-    """The groups or nodes that it is about: each may have joined the others later."""
+    """The ids of the affected groups or nodes. The console keeps a start time for each."""
     node_ids: tuple[int, ...] = ()
     """The nodes that have the problem. Only an answer of theirs shows that it is over."""
     elsewhere: bool = False
@@ -159,7 +169,8 @@ class Problem:
 
 def find(state: State) -> list[Problem]:
     """Return all problems, the worst first."""
-    if _is_removed(state):  # all else that it sees is out of date
+    # Everything else that a removed node knows is out of date.
+    if _is_removed(state):
         what = f"Node {state.node_id}, which shows this page, was removed from the cluster."
         todo = sentence(advice.NEXT_STEPS[Code.REMOVED])
         return [Problem(Level.RISK, what, todo=todo, key=("removed",), elsewhere=True)]
@@ -216,7 +227,7 @@ def _is_removed(state: State) -> bool:
 
 
 def _of_databases(state: State, problems: Sequence[Problem], level: Level) -> str:
-    """Say which databases have problems, "" if all do that have keys."""
+    """Return a headline that names the affected databases, or "" if all used ones are affected."""
     affected = databases_in(it for problem in problems for it in problem.ranges)
     named = [it for it in affected if it in state.used] or affected
     if len(affected) == DATABASES or (state.used and state.used <= {*affected}):
@@ -235,6 +246,7 @@ def _share(buckets: int) -> str:
 
 
 def _closed(state: State) -> Iterator[Problem]:
+    """Yield a problem if the whole cluster serves nobody: during a restore, or until it is open."""
     if state.restoring:
         yield Problem(
             Level.UNSERVED,
@@ -264,6 +276,7 @@ class _Leaderless:
 
 
 def _causes(state: State) -> dict[Cause, _Leaderless]:
+    """Return the groups that have to serve but have no leader, by the cause."""
     found: dict[Cause, _Leaderless] = {}
     for gid, group in sorted(state.groups.items()):
         is_needed = group.ranges or group.in_use or state.hosted or gid == METASERVER_GID
@@ -283,6 +296,8 @@ def _unserved(state: State, causes: Mapping[Cause, _Leaderless]) -> Iterator[Pro
         )
         if why is Cause.UNKNOWN and rejection:
             cause = cause._replace(why=f"{cause.why} {sentence(rejection)}")
+        # If data groups have no leader for the same cause, their problem mentions the metaserver.
+        # Its own problem is then hidden while it lasts.
         data = [gid for gid in groups.gids if gid != METASERVER_GID]
         if METASERVER_GID in groups.gids:
             yield Problem(
@@ -341,8 +356,13 @@ def _refusing(state: State) -> Iterator[Problem]:
 
 
 def _unreachable(state: State, silent: set[int], told: set[int]) -> Iterator[Problem]:
-    """Yield the nodes that do not answer, without those of which all is `told` already."""
+    """Yield problems for the `silent` nodes, which do not answer.
+
+    `told` are the nodes that the problem of a leaderless group already names. They are left out,
+    unless there is an error to show for them.
+    """
     up = [it for it, node in state.nodes.items() if node.up]
+    # If the console's node reaches none of several others, it may itself be cut off.
     if state.node_id and len(silent) > 1 and len(up) == 1:
         refusals = {it: state.nodes[it].refusal for it in silent}
         first = min(silent)
@@ -359,6 +379,8 @@ def _unreachable(state: State, silent: set[int], told: set[int]) -> Iterator[Pro
             elsewhere=not refusal,
         )
         return
+    # Nodes with the same next step and the same error share a problem. A node that others still
+    # reach is left to `_faulty`, which shows its `shortcomings`.
     alike: dict[tuple[str, str], list[int]] = {}
     for node_id in sorted(silent):
         node = state.nodes[node_id]
@@ -366,7 +388,8 @@ def _unreachable(state: State, silent: set[int], told: set[int]) -> Iterator[Pro
             step = node.refusal and advice.next_step(node.refusal)
             alike.setdefault((step, node.error and f": {node.error}"), []).append(node_id)
     for (step, error), node_ids in alike.items():
-        them, they_run = _verb(node_ids, "it", "them"), _verb(node_ids, "it runs", "they run")
+        them = _verb(node_ids, "it", "them")
+        they_run = _verb(node_ids, "it runs", "they run")
         yield Problem(
             Level.RISK,
             f"{capital(nodes_by_machine(node_ids, _machines(state)))} cannot be reached{error}.",
@@ -379,7 +402,7 @@ def _unreachable(state: State, silent: set[int], told: set[int]) -> Iterator[Pro
 
 
 def _absences(state: State, silent: set[int]) -> Iterator[Problem]:
-    """Yield a problem for each node that does not answer, which lasts until that node is back."""
+    """Yield a problem for each silent node, so that the console can later show when it was away."""
     machines = _machines(state)
     for node_id in sorted(silent):
         name = capital(nodes_by_machine([node_id], machines))
@@ -405,6 +428,7 @@ def _spare(state: State, node_ids: Sequence[int]) -> str:
 
 
 def _faulty(state: State) -> Iterator[Problem]:
+    """Yield a problem for each fault and each shortcoming of each node."""
     read_only = {it.refuses for it in state.groups.values() if it.refuses and it.leader}
     for node_id, node in sorted(state.nodes.items()):
         name = capital(nodes_by_machine([node_id], {node_id: node.machine}))
@@ -412,7 +436,7 @@ def _faulty(state: State) -> Iterator[Problem]:
             yield Problem(Level.RISK, f"{name} {what}.", todo=todo, key=(node_id, what))
         for why in node.faults:
             code = code_of(why)
-            # The groups that take no writes have the same message.
+            # `_refusing` already shows this message for the groups that take no writes.
             implied = code is Code.DISK_FULL and why.endswith(tuple(read_only))
             # The message of a stalled disk has a time, which changes while the fault lasts.
             stalled = code is Code.DISK_STALLED
@@ -493,8 +517,8 @@ def _drained(state: State) -> Iterator[Problem]:
 def _lacking(state: State) -> Iterator[Problem]:
     """Yield the groups that drains or removals have left with fewer replicas.
 
-    That is a risk if no further machine may stop. But after a removal, the cluster may just be
-    meant to be so small.
+    During a drain, a group with only one or two replicas is at risk. After a removal it gets only a
+    note, because the operator may want so small a cluster.
     """
     is_temporary = any(it.drained for it in state.nodes.values())
     alike: dict[tuple[int, int], list[int]] = {}
@@ -562,19 +586,21 @@ def _spreading(state: State, gids: Sequence[int], running: Mapping[int, str]) ->
 
 
 def _at_stake(state: State, kind: str, places: Mapping[int, str]) -> Iterator[Problem]:
-    """Yield the zones or machines whose loss would stop groups; `places` are by node.
+    """Yield the zones or machines whose loss would stop groups.
 
-    That is a risk only if a third one is there to mend it.
+    `kind` is "zone" or "machine", and `places` maps each node to its zone or machine. With three
+    places or more, the replicas could be spread, so the problem is a risk. Otherwise it is a note.
     """
     stopped: dict[str, list[int]] = {}
     for gid, group in sorted(state.groups.items()):
         voters = group.voters
+        # `_badly_placed` reports these groups already.
         is_told = advice.shared_machines(voters, places) or advice.is_alone(voters, places)
         if not (group.changing or (kind == "machine" and is_told)):
             for name in group.vital[kind] if group.vital else advice.vital(voters, places):
                 stopped.setdefault(name, []).append(gid)
-    # A machine that has no replicas yet is about to get its share, but one that is off or
-    # drained is no help.
+    # Count only the places that could take replicas. A drained machine cannot. A machine
+    # that is up but has no replicas yet counts for its zone, as it is about to get its share.
     used = _used(state)
     places = {
         it: name
@@ -594,6 +620,7 @@ def _at_stake(state: State, kind: str, places: Mapping[int, str]) -> Iterator[Pr
 
 
 def _parts(state: State) -> str:
+    """Return the word for the units that move between groups: buckets, or databases."""
     return parts_of(STANDALONE if state.standalone else CLUSTER)
 
 

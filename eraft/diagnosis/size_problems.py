@@ -1,6 +1,13 @@
-"""The problems of databases with a size, from the `databases` of STATUS USAGE.
+"""The problems of databases that have a size limit, from the `databases` of STATUS USAGE.
 
-Nodes of earlier releases tell only the `cache` of a database, and not its `limit`.
+A limit with the policy `noeviction` is a *quota*: the full database refuses writes. Any other
+policy makes the database a *cache*, which evicts keys. `usage_problems.py` and `eraft status` call
+this module.
+
+Nodes of earlier releases report only the field `cache` of a database, and not its `limit`.
+
+The older setting `cache-databases` counts as a policy of its own. It *spares* the keys that may be
+jobs, which means that it never evicts them.
 """
 
 from __future__ import annotations
@@ -61,7 +68,7 @@ def of_old_setting(databases: Sequence[Json]) -> Iterator[Problem]:
 
 
 def _word_for(database: int, limit: Json) -> str:
-    """Return the word of `database-sizes` that keeps the size of a database."""
+    """Return the item for `database-sizes` with a database's present size: `3=2gb:allkeys`."""
     size_bytes = limit["declared_bytes"]
     unit = next(name for name, it in _UNITS.items() if size_bytes % it == 0)
     policy = Policy.ALLKEYS if limit["policy"] == Policy.CACHE_DATABASES else limit["policy"]
@@ -94,7 +101,8 @@ def _of_quota(database: Json) -> Iterator[Problem]:
 
 
 def _of_full_quota(database: Json) -> Problem:
-    name, quota = f"Database {database['database']}", _mib(database["limit"]["declared_bytes"])
+    name = f"Database {database['database']}"
+    quota = _mib(database["limit"]["declared_bytes"])
     if database["limit"]["refuses_workers"]:
         what = f"{name} refuses the writes of workers too."
         why = f"The reserve above its quota of {quota} is used up, so jobs can be lost."
@@ -104,7 +112,8 @@ def _of_full_quota(database: Json) -> Problem:
 
 
 def _of_full_cache(database: Json) -> Problem:
-    limit, what = database["limit"], f"The cache db{database['database']} refuses writes."
+    limit = database["limit"]
+    what = f"The cache db{database['database']} refuses writes."
     if limit["allowed_bytes"] < limit["declared_bytes"]:
         why = "The disks are short, and their room is kept for jobs."
         todo = "Add disk space: see docs/runbooks/disk-short.md."
@@ -115,7 +124,8 @@ def _of_full_cache(database: Json) -> Problem:
 
 
 def _of_cache(database: Json) -> Iterator[Problem]:
-    cache, name = database["cache"], f"The cache db{database['database']}"
+    cache = database["cache"]
+    name = f"The cache db{database['database']}"
     policy = _policy_of(database)
     spares = policy == Policy.CACHE_DATABASES
     if cache["has_queue"]:

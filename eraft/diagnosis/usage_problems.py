@@ -1,4 +1,9 @@
-"""The problems of queues, scripts, sizes, disks, restores and the archive, from STATUS USAGE."""
+"""The problems of queues, scripts, sizes, disks, restores and the archive, from STATUS USAGE.
+
+`find` and `headline` take the JSON of `Watch.usage_for` in `node/monitoring/cluster_watch.py`. The
+console and `eraft status` add the results to those of `problems.py`. A *neglected* queue is one
+that is stuck, or has a job that is older than its limit.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,7 @@ from eraft.diagnosis.size_problems import Json
 from eraft.quoting import counted
 
 _NAMED: Final = 3
-"""So many queues have a problem of their own."""
+"""The max number of queues that get a problem of their own. One more problem sums up the rest."""
 _REFUSED: Final = "New jobs are refused"
 _MAKE_ROOM: Final = "Add workers or disk space, or delete keys."
 _REQUEUE: Final = "Mend the cause, then use `eraft queues requeue`: see docs/runbooks/jobs-dead.md."
@@ -35,7 +40,8 @@ def headline(usage: Json, standalone: bool) -> str:
     if not neglected:
         warnings = size_problems.warnings(usage["databases"])
         return next((it.what.rstrip(".") for it in warnings if it.level is Level.RISK), "")
-    first, others = neglected[0], len(neglected) - 1
+    first = neglected[0]
+    others = len(neglected) - 1
     title = _title(first, standalone)
     if others:
         return f"{title} and {others:,} more need attention"
@@ -60,7 +66,8 @@ def find(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]]:
         yield Problem(Level.RISK, f"{what} attention.", "", "List them", "eraft queues"), age_s
     yield from _of_dead_jobs(usage, standalone)
     for stopped in usage["stopped_scripts"]:
-        name, where = stopped["name"], f" in db{stopped['database']}" * standalone
+        name = stopped["name"]
+        where = f" in db{stopped['database']}" if standalone else ""
         key = "a key that you may not read" if name is None else f'key "{name}"'
         what = f"Scripts or transactions on {key}{where} keep failing."
         todo = "Their work is not done: see docs/runbooks/script-stopped.md."
@@ -96,12 +103,16 @@ def _of_dead_jobs(usage: Json, standalone: bool) -> Iterator[tuple[Problem, int]
 
 
 def _make_room(usage: Json) -> str:
-    """Return the advice for a filling disk. An undeclared cache is a usual cause."""
+    """Return the advice for a filling disk, which names the largest database that is no cache.
+
+    A usual cause is a database that is used as a cache, but has no size.
+    """
     sized = [it for it in usage["databases"] if it["size_bytes"] and not it.get("cache")]
     if not sized:
         return _MAKE_ROOM
     largest = max(sized, key=lambda it: it["size_bytes"])
-    number, size_mib = largest["database"], -(-largest["size_bytes"] // limits.MIB)
+    number = largest["database"]
+    size_mib = -(-largest["size_bytes"] // limits.MIB)
     advice = f"{_MAKE_ROOM} The largest database is db{number}, with about {size_mib:,} MiB."
     if limit := largest.get("limit"):
         return f"{advice} Its quota is {limit['declared_bytes'] // limits.MIB:,} MiB."
@@ -111,14 +122,18 @@ def _make_room(usage: Json) -> str:
 
 
 def _of_archive(archive: Json) -> Iterator[tuple[Problem, int]]:
-    lag_s, silent_s, gap_ago_s = archive["lag_s"], archive["silent_s"], archive["gap_ago_s"]
+    lag_s = archive["lag_s"]
+    silent_s = archive["silent_s"]
+    gap_ago_s = archive["gap_ago_s"]
     if lag_s >= limits.ARCHIVE_LAG_S:
         why = f"It lacks the writes of the last {duration(lag_s)}."
+        # `silent_s` is the time since the node has last heard from the archiver.
         if silent_s is None or silent_s >= limits.ARCHIVE_LAG_S / 2:
             what = "The archive is behind: its archiver is silent."
             todo = "Start `eraft archive run`. If you want no archive: `eraft archive forget`."
         else:
-            what, todo = "The archive is behind.", "Read the archiver's log, and check its store."
+            what = "The archive is behind."
+            todo = "Read the archiver's log, and check its store."
         yield Problem(Level.RISK, what, why, todo), 0
     if archive.get("outdated"):  # earlier releases do not tell
         what = "The archiver is older than the cluster."
@@ -136,6 +151,7 @@ def _neglected(usage: Json) -> list[Json]:
 
 
 def _problem_of(queue: Json, title: str) -> tuple[Problem, int]:
+    """Return the problem of a neglected queue, and the age of that problem in seconds."""
     if abandoned := queue.get("abandoned"):  # earlier releases do not tell
         why = f"{counted(abandoned, 'job was', 'jobs were', grouped=True)} taken, and not finished."
         todo = "Start its workers. If they run, see docs/runbooks/queue-stuck.md."
@@ -143,7 +159,7 @@ def _problem_of(queue: Json, title: str) -> tuple[Problem, int]:
         return Problem(Level.RISK, what, why, todo), queue["stuck_s"]
     count = queue["waiting"]
     jobs = counted(count, "job waits", "jobs wait", grouped=True) if count else "Jobs are due"
-    at_least = "at least " * queue["oldest_predates_history"]
+    at_least = "at least " if queue["oldest_predates_history"] else ""
     why = f"{jobs}, the oldest for {at_least}{duration(queue['oldest_s'])}."
     if queue["stuck_s"] is not None:
         todo = "Start its workers, or find out why they take no jobs."

@@ -1,4 +1,8 @@
-"""The usage that a node measures. It tells the others in its report, as JSON arrays."""
+"""The records of a node's usage: its longest keys, its databases and its disk.
+
+The samplers in `node/monitoring/usage/` fill these records. Each node sends them to the others in
+its report, as JSON arrays. So the order of their fields is part of the protocol.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +18,11 @@ from eraft.schema import U63, array, optional, whole
 
 _TYPES: Final = ("list", "zset", "stream")
 _NAME_CHARS: Final = limits.QUEUE_NAME_BYTES + len("...12345678")
+"""The length of a name that `encode_name` has cut, with its dots and its checksum."""
 
 
 def read_name(value: object, where: str) -> str:
-    """Return a name of `encode_name`."""
+    """Return a name that `encode_name` has written. Raise ProtocolError for any other value."""
     is_short = isinstance(value, str) and len(value) <= _NAME_CHARS
     if not (is_short and isinstance(value, str) and max(value, default="") <= "\xff"):
         raise ProtocolError(f"{where}: must be a name in Latin-1, not {schema.short(value)}")
@@ -31,7 +36,7 @@ def _read_type(value: object, where: str) -> str:
 
 
 def encode_name(name: bytes) -> str:
-    """Return a name for JSON, a character for each byte. A cut one ends with its checksum."""
+    """Return a name as Latin-1 text for JSON. A long name is cut, and ends with its checksum."""
     cut = b"...%08x" % crc32(name) if len(name) > limits.QUEUE_NAME_BYTES else b""
     return (name[: limits.QUEUE_NAME_BYTES] + cut).decode("latin-1")
 
@@ -62,7 +67,7 @@ class Queue(NamedTuple):
     type: Annotated[str, _read_type]
     length: int
     per_minute: Annotated[int, whole(-U63, U63)]
-    """The change of its length lately."""
+    """The change of its length in the last minute."""
     workers: int
     """The number of clients that wait for its elements in a blocking command."""
     stuck_s: Number
@@ -73,21 +78,21 @@ class Queue(NamedTuple):
 
 
 class Database(NamedTuple):
-    """A node's part in a database."""
+    """The figures that one node contributes to the usage of a database."""
 
     database: DatabaseNumber
     clients: int
-    """The number of connections to this node that have selected it."""
+    """The number of connections to this node that have selected the database."""
     stuck: int
     """The number of stuck queues, shown or not, in the groups that are led here."""
     keys: Number
-    """None unless it is led here, in standalone mode."""
+    """The number of keys. None unless this node leads the database, in standalone mode."""
     size_bytes: Number
-    """An estimate for keys and values; None as for `keys`, and until there is one."""
+    """The estimated size of keys and values. None if `keys` is, and until the first estimate."""
 
 
 class CacheUsage(NamedTuple):
-    """A cache database, as its leader has it."""
+    """The usage of a cache database, as its leader reports it."""
 
     database: DatabaseNumber
     size_bytes: int
@@ -98,7 +103,7 @@ class CacheUsage(NamedTuple):
 
 
 class SizedUsage(NamedTuple):
-    """A database with a size, as its leader has it. Released nodes know only `CacheUsage`."""
+    """The usage of a database with a size limit. Released nodes know only `CacheUsage`."""
 
     database: DatabaseNumber
     policy: str
@@ -109,7 +114,7 @@ class SizedUsage(NamedTuple):
     refuses: bool
     """Whether it has refused writes, or would have, within limits.REFUSAL_SHOWN_S."""
     refuses_workers: bool
-    """The same for the writes with which workers finish or retry their jobs."""
+    """Whether that includes the writes with which workers finish or retry their jobs."""
     refused_writes: int
 
 
@@ -123,7 +128,7 @@ def caches_among(sized: Iterable[SizedUsage]) -> tuple[CacheUsage, ...]:
 
 
 class StoppedScript(NamedTuple):
-    """A key whose scripts or transactions a leader keeps stopping."""
+    """A key whose scripts or transactions keep failing, because the leader stops them."""
 
     database: DatabaseNumber
     name: Name
@@ -146,8 +151,9 @@ class Usage(NamedTuple):
     queues: Annotated[
         tuple[Queue, ...], array(schema.Codec(Queue).read_array, limits.KEYS_REPORTED)
     ]
-    """In the groups that are led here."""
+    """The reported keys of the groups that this node leads."""
     more_queues: bool
+    """Whether there may be further keys that are not reported."""
     databases: Annotated[tuple[Database, ...], array(schema.Codec(Database).read_array, DATABASES)]
     disk: Annotated[Disk, schema.Codec(Disk).read_array]
 

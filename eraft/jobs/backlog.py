@@ -1,7 +1,11 @@
 """The age of the oldest job in a key, from the number of jobs that have arrived over time.
 
-If L jobs wait, one of them is at least as old as the L-th latest arrival. That is exact if jobs
-leave in order, and a lower bound otherwise. So it needs no time in the jobs, and never overstates.
+If L jobs wait, one of them is at least as old as the L-th latest arrival. That age is exact if jobs
+leave in order, and a lower bound otherwise. So the method needs no timestamps in the jobs, and
+never overstates. `WatchedQueue` keeps a `Backlog` for each key with waiting or failed jobs.
+
+A *cohort* says that at least N waiting jobs have a certain age. A leader reports a few cohorts, so
+that a replica that has just started can take over its history.
 """
 
 from __future__ import annotations
@@ -12,9 +16,11 @@ from operator import itemgetter
 from typing import Final
 
 _POINTS: Final = 64
+"""The max number of points in a history. Beyond it, the least informative point is dropped."""
 _COHORTS: Final = 8
+"""The max number of cohorts that describe one key."""
 _SAMPLES: Final = 8
-"""Another replica's cohorts arrive within so many samples."""
+"""The number of samples that are kept. A cohort from before the oldest one is ignored."""
 _MINUTE_S: Final = 60.0
 
 
@@ -24,13 +30,16 @@ class Backlog:
     __slots__ = ("_arrivals", "_first", "_points", "_samples", "arrived", "length")
 
     def __init__(self, now_s: float, length: int, arrivals: int, index: int = 0) -> None:
-        """`arrivals` is a counter with any start, and `index` is the applied index."""
+        """`length` jobs wait now, when the replica's applied index is `index`.
+
+        `arrivals` counts the jobs that were added to the key. Only its increases matter.
+        """
         self.length = self.arrived = self._first = length
         self._arrivals = arrivals
         self._points = [(length, now_s)]
-        """So many jobs had arrived by that time. Both ascend."""
+        """Pairs of a number of jobs and a time by which that many had arrived. Both ascend."""
         self._samples = deque([(index, 0)], _SAMPLES)
-        """So many jobs had left at that index."""
+        """Pairs of an applied index and the number of jobs that had left at that index."""
 
     @property
     def left(self) -> int:
@@ -44,37 +53,48 @@ class Backlog:
 
     def note(self, now_s: float, length: int, arrivals: int, index: int = 0) -> None:
         """Add a sample. Jobs that the counter does not explain count as new."""
+        # If the counter has started again, all waiting jobs count as new.
         counted = arrivals - self._arrivals if arrivals >= self._arrivals else length
         self.arrived += max(counted, length - self.length)
-        self.length, self._arrivals = length, arrivals
+        self.length = length
+        self._arrivals = arrivals
         self._samples.append((index, self.left))
         points = self._points
         if self.arrived > points[-1][0]:
             points.append((self.arrived, now_s))
+        # Drop the points whose jobs have all left, but keep the last point.
         del points[: min(bisect_right(points, self.left, key=itemgetter(0)), len(points) - 1)]
         while len(points) > _POINTS:
             self._thin(now_s)
 
     def cohorts(self, now_s: float) -> dict[int, int]:
-        """Return some numbers of waiting jobs, each with an age that so many of them have."""
+        """Return some cohorts: a number of waiting jobs, mapped to their min age in seconds."""
+        # Take evenly spaced jobs from the oldest to the newest, and find the point of each.
         last = self.length - 1
         jobs = (self.left + last * it // (_COHORTS - 1) for it in range(_COHORTS) if self.length)
         points = (self._points[bisect_right(self._points, it, key=itemgetter(0))] for it in jobs)
         return {arrived - self.left: int(now_s - at_s) for arrived, at_s in points}
 
     def inherit(self, jobs: int, since_s: float, index: int) -> None:
-        """Add a cohort that another replica had at an index. Its jobs may be those that left."""
+        """Add a cohort that another replica had at the applied index `index`.
+
+        At that index, `jobs` jobs had waited since `since_s`. They are assumed to be the next ones
+        to leave, so that no age is overstated.
+        """
+        # The cohort is of use only if its index lies within this replica's own samples.
         left = max((it for at, it in self._samples if at <= index), default=None)
         if left is None or index > self._samples[-1][0]:
             return
-        count, points = min(left + jobs, self.arrived), self._points
+        count = min(left + jobs, self.arrived)
+        points = self._points
+        # Add a point only if some of these jobs still wait, and no point makes them as old.
         if count > self.left and not any(n >= count and at_s <= since_s for n, at_s in points):
             kept = ((n, at_s) for n, at_s in points if n > count or at_s < since_s)
             self._points = sorted([*kept, (count, since_s)])
 
     def _thin(self, now_s: float) -> None:
         """Drop the point whose jobs lose the smallest share of their age to the next one."""
-        times = [it[1] for it in self._points]
+        times = [at_s for _, at_s in self._points]
 
         def loss(index: int) -> float:
             return (times[index + 1] - times[index - 1]) / (now_s - times[index - 1] or 1)
@@ -95,7 +115,7 @@ class LastMinute:
         self._samples: deque[tuple[float, int]] = deque()
 
     def change(self, now_s: float, value: int | None) -> int | None:
-        """Add a sample, and return the change. That is unknown without an earlier sample."""
+        """Add a sample, and return the change. Return None if there is no earlier sample."""
         samples = self._samples
         if value is None:
             samples.clear()
@@ -104,5 +124,6 @@ class LastMinute:
         while len(samples) > 2 and samples[1][0] <= now_s - _MINUTE_S:
             samples.popleft()
         since_s, first = samples[0]
+        # A period of more than a minute is scaled down, but a shorter one is not scaled up.
         change = round((value - first) * _MINUTE_S / max(now_s - since_s, _MINUTE_S))
         return change if len(samples) > 1 else None

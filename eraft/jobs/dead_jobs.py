@@ -1,7 +1,11 @@
 """Dead jobs as operators see them: the dead lists of a queue, and the reasons in plain words.
 
+A dead job is one that eraft has set aside. It waits in the dead list of the key from which it was
+popped, its *origin*. A hash beside that list has a *record* with the reason, under the job's SHA-1.
+The queue samples, the pages of jobs and `eraft queues requeue` read both through this module.
+
 `eraft.shardkv.tickets.dead_lists` defines the keys. Any client can write them, so a record may be
-missing or malformed, and a job is shown all the same.
+missing or malformed. The job is then shown without it.
 """
 
 from __future__ import annotations
@@ -19,11 +23,13 @@ from eraft.shardkv.tickets import dead_lists
 from eraft.shardkv.tickets.dead_lists import Reason
 
 PATTERN: Final = KeyPattern("list", dead_lists.DEAD, anywhere=True)
+"""Matches the keys of dead lists, so that a replica notices them as it stores rows."""
 HANDLE_CHARS: Final = 12
-"""So many digits of its SHA-1 stand for a job that has no id."""
+"""A job that has no id is shown with this many hex digits of its SHA-1."""
 _OWN_STARTS: Final = (dead_lists.DEAD, dead_lists.REASONS, b"eraft:returns:{")
 _OWN_HASHES: Final = (b"eraft:notes", b"eraft:returns")
-"""The modules that define these names load RocksDB, which `eraft queues` does without."""
+"""These names are repeated here because the modules that define them load RocksDB, which `eraft
+queues` does not need."""
 _WORDS: Final[dict[str, str]] = {
     Reason.UNREAD: "workers died or hung up while they read the job",
     Reason.UNNOTED: "workers of Celery popped the job, but never recorded it as theirs",
@@ -47,9 +53,10 @@ class Recorded(NamedTuple):
 
     reason: str | None = None
     returns: int | None = None
+    """How often the job had returned to its queue before it was set aside."""
     at_ms: int | None = None
     command: str | None = None
-    """None also for a ZADD without a valid score."""
+    """The command that puts the job back. None if it is unknown, or a ZADD without a score."""
     score: str | None = None
 
     @classmethod
@@ -94,6 +101,7 @@ class InDeadList(InList):
 
     def amend(self, job: dict[str, Any], element: bytes) -> Reads[dict[str, Any]]:
         digest = dead_lists.field_of(element)
+        # An HGET on a key of another type would fail the whole page.
         (kind,) = yield [[b"TYPE", self.records]]
         (record,) = (yield [[b"HGET", self.records, digest]]) if kind == b"hash" else [None]
         recorded = Recorded.parse(record)

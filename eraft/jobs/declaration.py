@@ -1,7 +1,11 @@
-"""The declaration of a job library, and the records in which it answers.
+"""`Library`, the base class that describes a job library, and the records that it returns.
 
-A declaration only interprets data, which any client may have written. So callers pass its methods
-to `or_unknown`, and no exception in one refuses a write or stops a node.
+A subclass is the *declaration* of one library; see `libraries/`. It tells which keys reveal a queue
+(`find`), which keys make up that queue (`layout`), what its workers do (`probe`), how a job is
+shown (`summary`, `details`), and what a request means (`enqueues`, `urgency`).
+
+A declaration only interprets data, which any client may have written. So callers run its methods
+through `or_unknown`, and an exception in a method neither refuses a write nor stops a node.
 """
 
 from __future__ import annotations
@@ -13,14 +17,17 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar, Final, NamedTuple
 
 from eraft import limits
+from eraft.jobs.details import Details
 from eraft.jobs.reader import Command, Held, Reader
 from eraft.jobs.sources import Source, State
 from eraft.shardkv.urgency import Urgency
 
 MAX_COUNT: Final = 2**53
-"""The highest count that any reader of JSON takes."""
+"""The highest count that every reader of JSON can represent exactly."""
 _NUMBER: Final = re.compile(rb"[\d.]{0,30}")
 _NO_ESCAPE: Final = re.compile(r"\\(?![/bfnrt]|u[0-9a-fA-F]{4})")
+"""Matches a backslash that begins no escape of JSON. Escaped backslashes and quotes are replaced
+before it is used."""
 
 
 class KeyPattern(NamedTuple):
@@ -32,7 +39,10 @@ class KeyPattern(NamedTuple):
     anywhere: bool = False
     """Whether the text may also be elsewhere in a key."""
     transient: bool = False
-    """Whether a deletion matches too: a queue that its workers keep empty is never stored."""
+    """Whether the deletion of a key matches too.
+
+    If workers keep a queue empty, its key is deleted again before its row reaches the store.
+    """
 
     def matches(self, key: bytes) -> bool:
         """Return whether a key has the text, whatever its type."""
@@ -47,6 +57,7 @@ class QueueId(NamedTuple):
     name: bytes | None
     """None for the keys that all queues with the prefix share."""
     variant: bytes = b""
+    """Further bytes that the library needs for its keys. Each declaration defines their meaning."""
 
     @classmethod
     def from_fields(cls, library: str, prefix: str, name: str | None, variant: str) -> QueueId:
@@ -59,7 +70,7 @@ class Layout(NamedTuple):
     """The keys of a queue."""
 
     name: bytes
-    """As the queue is shown."""
+    """The name under which the queue is shown."""
     sources: tuple[Source, ...]
     signal: bytes | None = None
     """Another key on which its workers block."""
@@ -81,21 +92,24 @@ class Signs:
     counts: Mapping[State, int] = field(default_factory=dict)
     """The numbers of jobs, where the sources do not have them."""
     due_ms: int | None = None
-    """Since when the next job waits, if it may have been in its key for longer."""
+    """Since when the next job has been due. It may have been stored in its key before that."""
     position: int | None = None
-    """A number that changes when a worker takes a job, where jobs also leave in other ways."""
+    """A number that changes when a worker takes a job. A library gives it if jobs also leave in
+    other ways."""
     processed: int | None = None
-    """The library's own counter, where no key shows the jobs that leave."""
+    """The library's own counter of processed jobs, if no key shows the jobs that leave."""
     failures: int | None = None
     """The library's own counter of failed attempts."""
     are_all_idle: bool = False
-    """Whether each worker blocks on some queue, where `is_alive` cannot tell the queues apart."""
+    """Whether each worker is blocked on some queue. A library gives it if its `is_alive` cannot
+    tell which queue a worker serves."""
     abandoned: Held | None = None
     """The jobs in progress whose worker has lost its lock, its lease or its heartbeat."""
     held: Held | None = None
-    """All jobs in progress, where nothing tells which worker has them."""
+    """All jobs in progress, if the library does not record which worker has them."""
     delivered_ms: list[int] | None = None
-    """When the oldest jobs in progress were taken, where workers show no life at all."""
+    """When the oldest jobs in progress were taken, if the library's workers give no sign of
+    life."""
     unprotected_workers: int | None = None
     """The live workers that run without eraft's file for their library, and keep their jobs only
     in memory."""
@@ -113,22 +127,37 @@ class Job(NamedTuple):
     name: bytes
     text: bytes
     body: bytes = b""
-    """The content of its base64, which is searched too."""
+    """The decoded base64 of the job, which a search covers too."""
+
+
+class Stored(NamedTuple):
+    """A job as it was read from its queue."""
+
+    source: Source
+    element: bytes
+    body: Any
+    """The reply to the command of `Source.body`, None if the source has no such command."""
+
+    @property
+    def key(self) -> bytes:
+        """The key that has the job's content."""
+        return self.source.body(self.element)[1] if self.source.body else self.source.key
 
 
 class Library:
-    """A job library. The defaults mean that it does not tell."""
+    """The declaration of a job library. Each default means that the library gives no such data."""
 
     name: ClassVar[str]
     patterns: ClassVar[tuple[KeyPattern, ...]] = ()
     anchors: ClassVar[tuple[KeyPattern, ...]] = ()
-    """Keys that stay while its jobs move, if `patterns` has none. Many others may look alike."""
+    """Keys that stay in place while jobs move between keys, for a library whose `patterns` match no
+    such key. Many unrelated keys may match them too."""
     internal: ClassVar[tuple[bytes, ...]] = ()
-    """Parts of the keys on which its clients block, and which are no job queues."""
+    """Substrings of the keys on which the library's clients block, but which are no job queues."""
     relative: ClassVar[str] = ""
     """Another library with the same keys, which can take a queue over."""
     shares_keys: ClassVar[bool] = False
-    """Whether each prefix has a `QueueId` without a name."""
+    """Whether the queues of a prefix share keys. A `QueueId` without a name stands for those."""
     lists_active: ClassVar[bool] = True
     """Whether a search of all sources meets the jobs in progress, in any setup of the workers."""
     schedule_starts: ClassVar[tuple[bytes, ...]] = ()
@@ -136,12 +165,12 @@ class Library:
     """Starts or ends of the keys from which a script takes due jobs, which then exist only in the
     memory of its client."""
     strings: ClassVar[tuple[bytes, ...]] = ()
-    """Starts of the strings that belong to its queues, behind their prefix."""
+    """The starts of the names of its string keys, after the queue's prefix."""
     collections: ClassVar[tuple[bytes, ...]] = ()
-    """The same for its other keys, as far as `strings` and the sources of a queue lack them."""
+    """The starts of its other keys, unless `strings` or the sources of a queue cover them."""
 
     def find(self, read: Reader, key: bytes) -> Iterable[QueueId]:
-        """Return the queues that a key reveals. Most keys that are offered are no library's."""
+        """Return the queues that a key reveals. Most keys that are passed belong to no library."""
         raise NotImplementedError
 
     def layout(self, queue: QueueId) -> Layout:
@@ -160,6 +189,17 @@ class Library:
         """Return the state of a queue and its workers."""
         return Signs()
 
+    def burst_probe(self, read: Reader, queue: QueueId) -> Command | None:
+        """Return a read that answers nil once a script has promoted as many due jobs as it can.
+
+        Return None if fewer jobs are due, or if the library's workers do not promote them.
+        """
+        return None
+
+    def locks(self, read: Reader, queue: QueueId) -> list[bytes]:
+        """Return the keys whose expiry would take jobs in progress away from their workers."""
+        return []
+
     def enqueued_ms(self, read: Reader, queue: QueueId) -> float | None:
         """Return when the next job of a queue was enqueued, by the clock of its producer."""
         return None
@@ -168,24 +208,37 @@ class Library:
         """Return a job; `body` is the reply to the command of `Source.body`, if there is one."""
         return Job(b"", b"", element)
 
+    def detail_reads(self, job: Stored) -> list[Command]:
+        """Return the further reads that `details` needs. They run only for a job that is shown."""
+        return []
+
+    def details(self, job: Stored, replies: list[Any]) -> Details:
+        """Return a job's times, attempts and error. The reply to a read that has failed is None."""
+        return Details()
+
     def is_job(self, element: bytes) -> bool:
         """Return whether an element is a whole job, with an id that no other job has."""
         return False
 
     def enqueues(self, writes: list[Command]) -> bool:
-        """Return whether a request does nothing but add jobs that have ids. Keys may have a tag."""
+        """Return whether a request does nothing but add jobs that have ids. Keys may have a tag.
+
+        The node takes a second, equal request of this kind for a repeat of the first. `writes` are
+        the write commands of the request, and the tag is that of their database.
+        """
         jobs = [added_by(it) for it in writes]
         return bool(jobs) and all(it and all(map(self.is_job, it)) for it in jobs)
 
     def canonical(self, request: bytes) -> bytes:
-        """Return a request in RESP without what differs between two attempts at one push."""
+        """Return a request in RESP, without the parts that differ between attempts at one push."""
         return request
 
     def urgency(self, writes: list[Command]) -> Urgency | None:
-        """Return the urgency of a request by who has sent it, None to go by its commands.
+        """Return the urgency of a request, judged by whether a producer or a worker has sent it.
 
-        A worker drops a job that it cannot write back. Any client can forge such a write, so an
-        urgency is a hint and no permission.
+        Return None to let the commands decide. A worker's writes rank higher, because a worker
+        drops a job that it cannot write back. Any client can forge such a write, so an urgency is a
+        hint and not a permission.
         """
         return None
 
@@ -216,7 +269,11 @@ def unescaped(payload: bytes) -> bytes:
 
 
 def number_in(payload: bytes, name: str) -> float:
-    """Return a field of a job of any size. Libraries write their times behind the arguments."""
+    """Return a numeric field of a job in JSON, even if the job is too large to parse.
+
+    In a large job the last field of that name counts, because libraries write their times after the
+    arguments.
+    """
     if len(payload) <= limits.JOB_PARSED_BYTES:
         return float(parsed(payload)[name])
     label = b'"%b":' % name.encode()
@@ -237,5 +294,5 @@ def counter(read: Reader, key: bytes) -> int:
 
 
 def named(prefix: bytes, name: bytes, default_prefix: bytes = b"") -> bytes:
-    """Return the name of a queue, behind its prefix unless that is the library's default."""
+    """Return the shown name of a queue. It includes the prefix, unless that is the default."""
     return name if prefix == default_prefix else prefix + name

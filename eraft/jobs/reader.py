@@ -1,4 +1,8 @@
-"""The access to one database that the node lends to the declarations of libraries."""
+"""`Reader`, the interface through which the declarations of job libraries read a database.
+
+`node/monitoring/queues/replica_reader.py` implements it on the rows of a replica. The functions
+here are reads that several declarations share, and `or_unknown`, which guards every call of one.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +13,13 @@ from eraft.errors import EraftError, InvariantViolation, StorageError
 
 Command: TypeAlias = list[bytes]
 Held: TypeAlias = Mapping[Hashable, int]
-"""Numbers of jobs in progress, each by a value that stays the same until they are recovered."""
+"""Numbers of jobs in progress. Each key of the mapping is a value that stays the same until its
+jobs are recovered, such as a job's id or its worker. So samples can tell how long the jobs are
+held."""
 _END_BYTES: Final = 4096
+"""`first_element` returns at most this many bytes from each end of an element."""
 _SPLITS: Final = 8
+"""`splits` tries at most this many occurrences of an infix."""
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
@@ -70,13 +78,16 @@ def members(read: Reader, key: bytes, count: int) -> list[bytes]:
 
 
 def splits(key: bytes, infix: bytes) -> list[tuple[bytes, bytes]]:
-    """Return the ways to read a key as a prefix, an infix and a name. Both may have the infix."""
+    """Return each way to split a key into a prefix and a name, with `infix` between them.
+
+    There can be several ways, because the prefix and the name may contain the infix too.
+    """
     parts = key.split(infix, _SPLITS)
     return [(infix.join(parts[:it]), infix.join(parts[it:])) for it in range(1, len(parts))]
 
 
 def first_element(read: Reader, key: bytes) -> bytes:
-    """Return the first element of a list or sorted set. Of a long one, return only both ends."""
+    """Return the first element of a list or sorted set. A long element loses its middle."""
     name = {b"list": b"LRANGE", b"zset": b"ZRANGE"}.get(read.call(b"TYPE", key))
     element: bytes = read.call(name, key, b"0", b"0")[0] if name else b""
     return element[:_END_BYTES] + element[max(len(element) - _END_BYTES, _END_BYTES) :]

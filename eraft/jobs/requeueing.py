@@ -1,11 +1,12 @@
-"""The way from a dead list back to the queue, for `eraft queues requeue`.
+"""The requeueing of dead jobs, for `eraft queues requeue`.
 
-A script moves each job, and only if the dead list still has that job at its place. So a job is
-never in both keys or in neither, and a request whose outcome is unknown can be repeated.
+This code runs in the command's process, as an ordinary client. A script moves each job, and only if
+the dead list still has that job at the expected place. So a job is never in both keys or in
+neither, and a request whose outcome is unknown can be repeated.
 
-Places count from the right end, since jobs that are set aside meanwhile arrive at the left.
-The job that was set aside last returns first, to the end where workers pop. So the jobs leave the
-queue in their former order.
+A *place* is an index that counts from the right end, because jobs that are set aside meanwhile
+arrive at the left. The job that was set aside last returns first, to the end where workers pop. So
+the jobs leave the queue in their former order.
 """
 
 from __future__ import annotations
@@ -27,9 +28,11 @@ Call: TypeAlias = Callable[[Command], Any]
 _T = TypeVar("_T")
 
 _ROUNDS: Final = 3
-"""So often the jobs are looked up, if another client changes their places."""
+"""The max number of attempts to move the jobs, if another client changes their places."""
 _BATCH_JOBS: Final = 100
+"""The max number of jobs that one call of the script moves."""
 _BATCH_BYTES: Final = 4 * limits.MIB
+"""The max size of those jobs together. A larger job is moved alone."""
 _MOVE: Final = b"""
 local dead, records, queue = KEYS[1], KEYS[2], KEYS[3]
 -- A script that fails keeps its earlier writes, so the removal after a push must not fail.
@@ -54,6 +57,8 @@ for at = 1, #ARGV, 5 do
 end
 return moved
 """
+"""The script that moves jobs, and returns their number. It gets five arguments for each job. A
+*twin* is an equal job in the same dead list."""
 _NO_WAY_BACK: Final = "no record says where it came from"
 
 
@@ -104,6 +109,7 @@ class Requeuer:
     def requeue(self, chosen: Sequence[DeadJob]) -> Outcome:
         """Put some of the `dead_jobs` back."""
         failures = {it.sha1: _NO_WAY_BACK for it in chosen if it.command is None}
+        # Places may change between the rounds, so a chosen job is found again by its SHA-1.
         wanted = {(it.source.key, it.sha1) for it in chosen}
         pending = list(chosen)
         for _ in range(_ROUNDS):
@@ -115,7 +121,7 @@ class Requeuer:
         return Outcome(max(len(chosen) - len(pending), 0), left, failures)
 
     def _move(self, jobs: list[DeadJob], failures: dict[str, str]) -> bool:
-        """Return whether each job was at its place. Note the jobs that the cluster refuses."""
+        """Move jobs, and return whether each was at its place. Add refused ones to `failures`."""
         is_done = True
         for source in self._sources:
             newest_first = [it for it in reversed(jobs) if it.source is source]
@@ -150,14 +156,16 @@ class Requeuer:
         return "LPUSH" if source.origin.pops_left else "RPUSH"
 
     def _shown(self, source: InDeadList) -> Iterator[dict[str, Any]]:
+        """Yield the JSON of each job in a dead list, from its right end on."""
         cursor: str | None = ""
         while cursor is not None:
             start = browsing.Position.parse(cursor)
-            page = self._run(browsing.step(self._library, [source], start, b""))
+            page = self._run(browsing.step(self._library, [source], start, b"", with_details=False))
             yield from page.jobs
             cursor = page.cursor
 
     def _run(self, reads: Reads[_T]) -> _T:
+        """Execute the commands that a generator of reads yields, and return its result."""
         try:
             commands = next(reads)
             while True:

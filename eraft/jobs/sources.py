@@ -1,4 +1,9 @@
-"""The keys in which a queue has its jobs: how each type is counted, and read page by page."""
+"""Sources: the keys in which a queue has its jobs.
+
+A `Source` is one key with the jobs of one state, and each Redis type has a subclass. The
+declaration of a library lists the sources of a queue in its `Layout`. The queue samples count them
+through a `Reader`. `browsing.py` reads them page by page, through the methods that return `Reads`.
+"""
 
 from __future__ import annotations
 
@@ -7,13 +12,19 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, ClassVar, TypeAlias, TypeVar
 
+from eraft import limits
+from eraft.jobs import details
 from eraft.jobs.reader import Command, Reader
 
 _T = TypeVar("_T")
 Reads: TypeAlias = Generator[list[Command], list[Any], _T]
-"""Yields pipelines of read commands, and is sent their replies as RESP2 has them."""
+"""A generator that yields pipelines of read commands, and is sent their replies in RESP2 form."""
 Elements: TypeAlias = tuple[list[bytes], bytes | None]
-"""Some elements, and the position of the next one; None behind the last one."""
+"""Some elements, and the position of the next one. The position is None after the last element."""
+
+
+class MayFail(list[Command]):
+    """A pipeline whose errors do not end its `Reads`. None stands for each error reply."""
 
 
 class State(StrEnum):
@@ -36,7 +47,7 @@ class Source:
     state: State
     key: bytes
     body: Callable[[bytes], Command] | None = None
-    """If the elements are ids: returns the command that reads the job with an id."""
+    """Returns the command that reads the job with an id. None if the elements are whole jobs."""
 
     @property
     def eraft_keys(self) -> tuple[bytes, ...]:
@@ -58,10 +69,15 @@ class Source:
     def fetch(self, position: bytes, count: int, *, newest_first: bool) -> Reads[Elements]:
         """Read about `count` elements from a position on. The first position is empty.
 
-        Workers shift the ranks at the end where they pop. So only a reader that begins with the
-        newest jobs meets all that stay.
+        Each pop shifts the ranks that count from the workers' end, so a reader from that end can
+        skip jobs. With `newest_first`, it misses no job that stays in the queue.
         """
         raise NotImplementedError
+
+    def due_ms(self, element: bytes) -> Reads[int | None]:
+        """Read when a job is due, None if this source does not store that."""
+        yield from ()
+        return None
 
     def amend(self, job: dict[str, Any], element: bytes) -> Reads[dict[str, Any]]:
         """Return the JSON of a job, with the fields that only this kind of source knows."""
@@ -70,10 +86,12 @@ class Source:
 
 
 def _rank(position: bytes) -> int:
+    """Return the rank in a position. A cursor may also hold a stream id, whose rest is ignored."""
     return int(position.partition(b"-")[0] or 0)
 
 
 def _behind(elements: list[bytes], start: int, count: int) -> Elements:
+    """Return a page with the next rank, or with None if a short page shows that it is the last."""
     return elements, b"%d" % (start + count) if len(elements) == count else None
 
 
@@ -89,7 +107,9 @@ class InList(Source):
         return int(read.call(b"LLEN", self.key))
 
     def fetch(self, position: bytes, count: int, *, newest_first: bool) -> Reads[Elements]:
-        start, step = _rank(position), 1 if self.pops_left != newest_first else -1
+        start = _rank(position)
+        # Read from the left (1) or the right (-1). The oldest job is at the end where workers pop.
+        step = 1 if self.pops_left != newest_first else -1
         ends = (start, start + count - 1) if step > 0 else (-start - count, -start - 1)
         (elements,) = yield [[b"LRANGE", self.key, *(b"%d" % it for it in ends)]]
         return _behind(elements[::step], start, count)
@@ -102,11 +122,17 @@ class InSortedSet(Source):
     type = "zset"
 
     score_per_s: int = 0
-    """If the scores are due times: their units in a second."""
+    """The units of a score in one second, if the scores are due times. Otherwise 0."""
 
     def count_due(self, read: Reader, time_ms: int) -> int:
         score = b"%d" % (time_ms * self.score_per_s // 1000)
         return int(read.call(b"ZCOUNT", self.key, b"-inf", score)) if self.score_per_s else 0
+
+    def due_ms(self, element: bytes) -> Reads[int | None]:
+        if not self.score_per_s or len(element) > limits.JOB_PARSED_BYTES:
+            return None
+        (score,) = yield MayFail([[b"ZSCORE", self.key, element]])
+        return details.time_ms(score, self.score_per_s)
 
     def count(self, read: Reader) -> int:
         return int(read.call(b"ZCARD", self.key))
@@ -165,7 +191,8 @@ class InGroup(Source):
         return read.group(self.key, self.group).entries_added
 
     def fetch(self, position: bytes, count: int, *, newest_first: bool) -> Reads[Elements]:
-        key, limit = self.key, b"%d" % count
+        key = self.key
+        limit = b"%d" % count
         if self.state is State.ACTIVE:
             (rows,) = yield [[b"XPENDING", key, self.group, b"(" + (position or b"0"), b"+", limit]]
             found = yield [[b"XRANGE", key, it[0], it[0]] for it in rows]

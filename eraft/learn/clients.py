@@ -1,4 +1,7 @@
-"""Requests of clients, and the answers that they get or do not get."""
+"""The requests of a lesson's simulated clients, and their outcomes.
+
+A `scene_node.Node` creates and ends each request, and the recording shows it on the page.
+"""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -27,4 +30,5 @@ class Request:
 
     def end(self, outcome: Outcome, answer: str = "") -> None:
         """Let the client stop waiting."""
-        self.outcome, self.answer = outcome, answer
+        self.outcome = outcome
+        self.answer = answer

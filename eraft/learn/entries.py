@@ -1,4 +1,8 @@
-"""The entries of a lesson. They have the form of a cluster's, and a short name for people."""
+"""The log entries of a lesson, and the short labels under which the page shows them.
+
+The entries have the same format as those of a real cluster. A label is `x=1` for a write, and `+4
++5` for a change of the voters.
+"""
 
 from collections.abc import Sequence
 
@@ -19,6 +23,7 @@ def entry_of(*commands: Sequence[bytes]) -> bytes:
     batch = resp.WriteBatch(b"", limits.ENTRY_TARGET_BYTES)
     for command in commands:
         batch.add(command)
+    # The argument is the entry's timestamp, which a lesson does not need.
     return batch.take(0)
 
 
@@ -37,22 +42,23 @@ def change_of(conf: ConfState, voters: Sequence[int]) -> ConfChange:
 
 
 def name_of(payload: bytes) -> str:
-    """Return `x=1` for a write, and for other commands what they do."""
-    names, offset = [], apply.COMMANDS_OFFSET
+    """Return `x=1` for a write, and the name in lower case for any other command."""
+    names = []
+    offset = apply.COMMANDS_OFFSET
     while offset < len(payload):
         (name, *args), offset = apply.read_command(payload, offset)
         names.append(b"=".join(args) if name == b"SET" else name.removeprefix(b"_").lower())
-    # A chunk only wraps the rows that follow it.
+    # In a move, the internal command _CHUNK precedes the copied rows. Name it only if it is alone.
     return b" ".join([it for it in names if it != b"chunk"] or names).decode()
 
 
 def text_of(log: EntryLog, index: int) -> str:
-    """Return what a client has written with an entry, nothing for other entries."""
+    """Return the label of an entry with commands, and "" for any other entry."""
     return name_of(log.payload(index)) if log.kind(index) == EntryKind.COMMANDS else ""
 
 
 def label_of(log: EntryLog, index: int) -> str:
-    """Return the short name of any entry, nothing for the first one of a leader."""
+    """Return the label of any entry. That of a leader's no-op is ""."""
     if log.kind(index) != EntryKind.CONF_CHANGE:
         return text_of(log, index)
     changes = decode(log.payload(index)).changes

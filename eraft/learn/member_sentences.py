@@ -1,4 +1,9 @@
-"""Sentences about changes of the voters. `story.Event` explains the patterns."""
+"""The sentences with which a lesson describes changes of the voters.
+
+`scene_node.py` and the worlds add them to the story. Most are patterns, in which `{}` stands for
+the nodes, and `[is|are]` for a word that depends on their number (see `story.Event`). An empty
+result means that there is nothing to say.
+"""
 
 from collections.abc import Iterable, Sequence
 
@@ -15,12 +20,12 @@ TOO_EARLY = "Node {} refuses: an earlier change may still be under way."
 
 
 def wanted(voters: Sequence[int], rest: str) -> str:
-    """Return the wish of an operator, and what comes of it."""
+    """Describe an operator's request for these voters. `rest` says what comes of it."""
     return f"An operator wants {names(voters)} as the voters. {rest}"
 
 
 def committed(raft: RaftReplica, index: int) -> str:
-    """Return how a node knows that a change is committed, by the voters before that change."""
+    """Describe how a node learns that a change is committed. Call this before it is applied."""
     change = f"“{label_of(raft.log, index)}”"
     if raft.role is not Role.LEADER:
         return NODES + f"[learns|learn] that {change} is committed."
@@ -33,7 +38,7 @@ def committed(raft: RaftReplica, index: int) -> str:
 
 
 def changed(before: ConfState, conf: ConfState) -> str:
-    """Return what it means that a node has applied a change."""
+    """Describe which majorities a node needs after it has applied a change."""
     if conf.outgoing:
         return (
             "[It enters|They enter] the joint configuration: from now on each decision needs a"
@@ -48,14 +53,14 @@ def changed(before: ConfState, conf: ConfState) -> str:
 
 
 def appended(raft: RaftReplica, indexes: Iterable[int]) -> str:
-    """Return the sentence for entries that begin the second step of a change, if these do."""
+    """Describe a leader that appends the entry which ends a joint configuration."""
     if raft.role is Role.LEADER and any(label_of(raft.log, it) == LEAVE for it in indexes):
         return f"Node {{}} begins the second step: it adds “{LEAVE}” to its log."
     return ""
 
 
 def half_agrees(raft: RaftReplica) -> str:
-    """Return why a leader does not commit writes that most of the new voters have, if so."""
+    """Describe a write that has a majority of the new voters, but not of the old ones."""
     if not raft.conf.outgoing:
         return ""
     have = {peer.replica_id: peer.match_index for peer in raft.status().peers}
@@ -70,7 +75,7 @@ def half_agrees(raft: RaftReplica) -> str:
 
 
 def disagree(index: int, *replicas: RaftReplica) -> str:
-    """Return what two replicas have committed at the same index."""
+    """Describe the different entries that two replicas have committed at the same index."""
     entries = [
         f"{label_of(it.log, index) or 'the no-op entry'} of term {it.log.term(index)} on node"
         f" {it.replica_id}"
@@ -80,7 +85,7 @@ def disagree(index: int, *replicas: RaftReplica) -> str:
 
 
 def contradicted(leader_id: int) -> str:
-    """Return what a node does whose leader has committed other entries."""
+    """Describe a node whose committed entries conflict with the log of its leader."""
     return NODES + (
         f"cannot take the log of node {leader_id}: it contradicts what [it has|they have]"
         " committed. No rule of Raft repairs this."

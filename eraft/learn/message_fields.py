@@ -1,4 +1,9 @@
-"""The names and fields of messages, in the words of figures 2 and 13 of the Raft paper."""
+"""The names and fields of messages, in the words of figures 2 and 13 of the Raft paper.
+
+The page of a lesson shows these fields when the user clicks a message. `recording.py` calls
+`describe` for each message of a run, and `tools/learn/page_content.py` gets the explanations from
+`glossary`.
+"""
 
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -12,7 +17,7 @@ from eraft.types import Message, MessageKind
 
 
 class Field(NamedTuple):
-    """A field of a message: the paper's name, its meaning, and how to read it from the core's."""
+    """A field of a message: its name in the paper, its meaning, and the reader of its value."""
 
     name: str
     meaning: str
@@ -25,7 +30,7 @@ class Kind(NamedTuple):
     name: str
     purpose: str
     words: tuple[str, str]
-    """The short label in the picture, and that of a refusal. A heartbeat has none."""
+    """The short label in the picture, and the label for a refusal. A heartbeat has neither."""
     fields: tuple[Field, ...]
 
 
@@ -33,6 +38,7 @@ def _entries(message: Message) -> list[tuple[int, int, str]]:
     """Return the index, the term and the label of each entry in an AppendEntries."""
     if not message.entries:
         return []
+    # The entries of a message are encoded, so a temporary log decodes them.
     log = EntryLog(message.index, message.log_term)
     last = log.extend(message.index + 1, message.entries)
     return [(it, log.term(it), label_of(log, it)) for it in range(message.index + 1, last + 1)]
@@ -177,7 +183,8 @@ def describe(message: Message | Frame) -> dict[str, Any]:
     if isinstance(message, Frame):
         return {"name": _MOVE.name, "word": shard_sentences.word_of(message), "fields": {}}
     kind = _KINDS[MessageKind(message.kind)]
-    word = kind.words[message.reject]
+    usual, refusal = kind.words
+    word = refusal if message.reject else usual
     if message.kind == MessageKind.APPEND and message.entries:
         texts = [text for _, _, text in _entries(message) if text] or [NO_OP]
         word = texts[0] + (" …" if len(texts) > 1 else "")

@@ -1,4 +1,9 @@
-"""The config table, by its real rules. The group that keeps it is not part of a lesson."""
+"""A stand-in for the metaserver, for the lesson on sharding.
+
+It changes a real config table by the real rules (`eraft.metaserver`), but it is a single object and
+no Raft group. `ShardWorld` sends it the operator's moves. The mover of each node reads the table
+from it, and reports the end of a move to it.
+"""
 
 from collections.abc import Callable
 from typing import Any
@@ -13,6 +18,7 @@ from eraft.metaserver.table import ConfigTable
 from eraft.types import BUCKETS, PROTOCOL, NodeAddress, ReplicaAddress
 
 ANSWER_MS = 2 * MESSAGE_MS[1]
+"""The delay of an answer: one round trip of the slowest usual messages."""
 
 
 class Metaserver:
@@ -53,6 +59,7 @@ class Metaserver:
         """
         before = self.newest
         self.newest, _ = outcome(self.newest, operation)
+        # All groups count as reachable, so no move waits for a leader.
         for plan in next_moves(self.newest, self.newest.groups).plans:
             self.newest, _ = outcome(self.newest, plan)
         return self.newest is not before

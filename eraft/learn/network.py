@@ -1,4 +1,8 @@
-"""Messages on their way: each takes its time, and can get lost or be held back."""
+"""The simulated network of a lesson, in which messages take time, get lost or are held back.
+
+A `Letter` is a message together with its journey. The `World` sends all messages through one
+`Network`, which keeps every letter, so that the page can draw its position at any moment.
+"""
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
@@ -8,7 +12,8 @@ from eraft.learn.scene_clock import Clock
 from eraft.types import Message
 
 MESSAGE_MS = (27, 33)
-"""Slow enough to watch, and fast enough for elections to succeed."""
+"""The usual minimum and maximum delay of a message. That is slow enough to watch, and fast enough
+for elections to succeed."""
 
 
 @dataclass(frozen=True)
@@ -40,6 +45,7 @@ class Letter:
 
     def halt(self, at_ms: int, state: str) -> None:
         """Stop the letter at its present position, for good or for a while."""
+        # For a letter that travels, the last point is its planned arrival, which no longer holds.
         end_ms, end = self.way[-1]
         if self.state == "travels":
             self.way.pop()
@@ -55,19 +61,21 @@ class Network:
     random: Random
     deliver: Callable[[Message | Frame], None]
     delay_ms: tuple[int, int] = MESSAGE_MS
-    """The least and the most that a message takes."""
+    """The minimum and the maximum delay of a message."""
     cuts: set[frozenset[int]] = field(default_factory=set)
     letters: list[Letter] = field(default_factory=list)
     """All letters that were ever sent."""
     _arrivals: dict[tuple[int, int], int] = field(default_factory=dict)
-    """By sender and receiver: when the last message arrives, which no later one overtakes."""
+    """The arrival time of the last message, by sender and receiver. No later one overtakes it."""
 
     def send(self, message: Message | Frame) -> None:
-        """Send a message. Over a cut link it comes half as far as it should."""
-        now_ms, ends = self.clock.now_ms, (message.sender, message.to)
+        """Send a message. On a cut link, it travels half of the way and is then lost."""
+        now_ms = self.clock.now_ms
+        ends = (message.sender, message.to)
         low, high = self.delay_ms
         due_ms = now_ms + self.random.randrange(low, high + 1)
-        due_ms = self._arrivals[ends] = max(due_ms, self._arrivals.get(ends, due_ms))
+        due_ms = max(due_ms, self._arrivals.get(ends, due_ms))
+        self._arrivals[ends] = due_ms
         takes_ms = due_ms - now_ms
         letter = Letter(len(self.letters) + 1, message, takes_ms, [(now_ms, 0), (due_ms, takes_ms)])
         self.letters.append(letter)
@@ -77,8 +85,9 @@ class Network:
             self.clock.after(takes_ms, lambda: self._arrive(letter))
 
     def _arrive(self, letter: Letter) -> None:
-        # A letter that was held back for a while is due later.
-        if letter.state == "travels" and letter.way[-1][0] == self.clock.now_ms:
+        # A letter that was held back for a while is due later, so its first timer does nothing.
+        due_ms, _ = letter.way[-1]
+        if letter.state == "travels" and due_ms == self.clock.now_ms:
             letter.state = "arrived"
             self.deliver(letter.message)
 
@@ -95,7 +104,7 @@ class Network:
         if letter.state == "travels":
             letter.halt(now_ms, "held")
             return
-        gone = letter.way[-1][1]
+        _, gone = letter.way[-1]
         rest_ms = letter.takes_ms - gone
         letter.state = "travels"
         letter.way += [(now_ms, gone), (now_ms + rest_ms, letter.takes_ms)]

@@ -1,4 +1,9 @@
-"""Plays a lesson: its scene, until a person clicks. The rest of the run is theirs."""
+"""The playback of a lesson: its scene, and then the user's clicks.
+
+The scene runs until the first click. From then on, only the clicks act on the world. A run depends
+only on the lesson, the seed and the clicks, and all three are in the page's link. So no state is
+kept between two requests: `tools/learn/` calls `play` anew for each.
+"""
 
 import contextlib
 import re
@@ -14,10 +19,11 @@ from eraft.learn.without_joint import WorldWithoutJoint
 from eraft.learn.world import SceneOver, World
 
 AFTER_SCENE_MS = 100
+"""The time that passes after the end of a scene without clicks."""
 AFTER_CLICK_TIMEOUTS = 8
 """The election timeouts that pass after a click: enough for a new leader, even at the third try."""
 TIMES_MS = {"delay": range(10, 1001), "timeout": range(100, 2001, ELECTION_TICKS)}
-"""The times that a link can set."""
+"""The values in milliseconds that the clicks `delay` and `timeout` can have."""
 
 
 def _delay(world: World, ms: int) -> None:
@@ -39,8 +45,8 @@ VERBS: dict[str, tuple[int, Callable[..., None]]] = {
     "delay": (1, _delay),
     "timeout": (1, World.set_timeout),
 }
-"""The user's actions with their number of nodes: `hold` takes a message instead, `move` a
-group, and `delay` and `timeout` a time."""
+"""The user's actions, each with its number of arguments and its function. The arguments are node
+ids, except that `hold` takes a message, `move` a group, and `delay` and `timeout` a time."""
 
 
 class Click(NamedTuple):
@@ -51,7 +57,8 @@ class Click(NamedTuple):
     numbers: tuple[int, ...]
 
     def act(self, world: World) -> None:
-        VERBS[self.verb][1](world, *self.numbers)
+        _, action = VERBS[self.verb]
+        action(world, *self.numbers)
 
 
 def clicks_of(text: str, size: int, groups: int = 1) -> list[Click]:
@@ -69,19 +76,22 @@ def clicks_of(text: str, size: int, groups: int = 1) -> list[Click]:
 def _click(part: str, size: int, groups: int) -> Click:
     found = re.fullmatch(r"(\d{1,6})-([a-z_]+)((?:-\d{1,6})+)", part, re.ASCII)
     if found and found[2] in VERBS:
-        numbers = tuple(map(int, found[3][1:].split("-")))
+        at_ms, verb, arguments = found.groups()
+        count, _ = VERBS[verb]
+        numbers = tuple(map(int, arguments[1:].split("-")))
+        # A highest number of 0 forbids an action: one group cannot move, and two cannot compact.
         highest = {"move": 0} if groups == 1 else {"move": groups, "compact": 0}
-        most = {"hold": 999_999, **highest}.get(found[2], size * groups)
-        known = all(number in TIMES_MS.get(found[2], range(1, most + 1)) for number in numbers)
-        if known and len({*numbers}) == len(numbers) == VERBS[found[2]][0]:
-            return Click(int(found[1]), found[2], numbers)
+        most = {"hold": 999_999, **highest}.get(verb, size * groups)
+        known = all(number in TIMES_MS.get(verb, range(1, most + 1)) for number in numbers)
+        if known and len({*numbers}) == len(numbers) == count:
+            return Click(int(at_ms), verb, numbers)
     raise ConfigError(f"nobody can do {part!r} in this lesson; is the link complete?")
 
 
 def play(lesson: Lesson, seed: int = 1, clicks: Sequence[Click] = (), until_ms: int = 0) -> World:
     """Run a lesson up to `until_ms`, or until its scene and the clicks have had their effect.
 
-    At the first click the scene ends. What it does at that very moment comes before the click.
+    The scene ends at the first click. Its actions at that same moment come before the click.
     """
     one_group = World if lesson.joint_consensus else WorldWithoutJoint
     kind = ShardWorld if lesson.groups > 1 else one_group
@@ -94,6 +104,7 @@ def play(lesson: Lesson, seed: int = 1, clicks: Sequence[Click] = (), until_ms: 
         pre_vote=lesson.pre_vote,
         term=lesson.term,
     )
+    # Lower the world's limit for the scene, so that `SceneOver` ends it at the first click.
     longest_ms = world.limit_ms
     world.limit_ms = min([until_ms or longest_ms, longest_ms, *(click.at_ms for click in clicks)])
     with contextlib.suppress(SceneOver):

@@ -1,4 +1,9 @@
-"""The recording of a run: data from which the page draws every moment."""
+"""The recording of a run: data from which the page draws every moment.
+
+The `World` calls `Recording.look` after each action and each step of the clock. If anything has
+changed, the recording adds a *frame*, which has the time and the changed facts. `trace` returns the
+frames together with all messages and sentences, for the page.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -31,12 +36,16 @@ class Recording:
         requests: Sequence[Request],
         facts: Callable[[], Facts],
     ) -> None:
-        self._clock, self._network, self._story, self._nodes = clock, network, story, nodes
+        self._clock = clock
+        self._network = network
+        self._story = story
+        self._nodes = nodes
         self._requests = requests
         self._facts_of_world = facts
         self._entries: dict[tuple[int, ...], list[tuple[int, str]]] = {}
-        """Whole logs, by node, base, and index and term of the last entry: logs that share that
-        entry are the same up to there (Raft paper, figure 3, Log Matching)."""
+        """A cache of the logs as the page shows them. Its key is the node, the base index, and the
+        index and term of the last entry. Logs with the same last entry are equal up to it (Raft
+        paper, figure 3, Log Matching)."""
         self._last: Facts = {}
         self._frames: list[Facts] = []
 
@@ -48,7 +57,7 @@ class Recording:
         self.look()
 
     def look(self) -> None:
-        """Note what has changed."""
+        """Add a frame with the facts that have changed since the last one, if any have."""
         now: Facts = {str(node.id): self._node(node) for node in self._nodes.values()}
         now["cuts"] = sorted(sorted(link) for link in self._network.cuts)
         newest = range(len(self._requests))[-REQUESTS:]
@@ -67,8 +76,10 @@ class Recording:
         state = HardState(raft.term, raft.vote, raft.commit)
         facts = self._facts(node, raft.role.value, state, raft.log)
         facts["x"] = node.x
+        # In a joint configuration there are two lists: the old voters and the new ones.
         facts["voters"] = [half for half in (raft.conf.outgoing, raft.conf.voters) if half]
         if raft.role is not Role.LEADER and raft.conf.votes(node.id):
+            # The page draws the running election timeout from its start and its length.
             status = raft.status()
             tick_ms = self._clock.tick_ms
             facts["since"] = self._clock.ticked_ms - status.waited_ticks * tick_ms
@@ -97,6 +108,7 @@ class Recording:
             "until": self._clock.now_ms,
             "size": len(self._nodes),
             "frames": self._frames,
+            # A message that has ended before time 0 belongs to the unseen first election.
             "messages": [
                 _letter(letter) for letter in self._network.letters if letter.way[-1][0] >= 0
             ],

@@ -1,4 +1,8 @@
-"""Lessons, by the names that links use and by their numbers."""
+"""The registry of lessons: the decorator `lesson`, and the lookup by name or number.
+
+The modules in `lessons/` register their scenes when they are imported, and so can a user's own
+file. A lesson's name is that of its scene, with hyphens. Its number is its position in `LESSONS`.
+"""
 
 import difflib
 import importlib
@@ -122,7 +126,8 @@ def find(name: str) -> Lesson:
 def _hint(name: str) -> str:
     if name.isdigit():
         return f"the numbers go from 1 to {len(LESSONS)}"
-    # A word of the question, as in "figure8", says more than a similar spelling.
+    # A lesson whose question contains the word, such as "figure8", is a better guess than one with
+    # a similar name.
     word = _squeezed(name)
     about = [it.name for it in LESSONS.values() if word and word in _squeezed(it.question)]
     near = about[:3] or difflib.get_close_matches(name, LESSONS, 3, 0.4)

@@ -1,4 +1,8 @@
-"""Simulated time."""
+"""The simulated clock of a lesson, with its queue of planned actions.
+
+Ticks and the arrivals of messages are planned with `Clock.after`. `World.wait` lets the time pass,
+by calling `Clock.step` until nothing more is due.
+"""
 
 import heapq
 from collections.abc import Callable
@@ -9,7 +13,7 @@ TICK_MS = 10
 
 
 class Clock:
-    """Time in whole milliseconds, which passes only when somebody lets it."""
+    """Time in whole milliseconds, which passes only in `step`."""
 
     def __init__(self, now_ms: int) -> None:
         self.now_ms = now_ms
@@ -27,12 +31,12 @@ class Clock:
         return (self.now_ms - self._began_ms) / 1000
 
     def after(self, delay_ms: int, act: Act) -> None:
-        """Do something later. What is planned for the same moment happens in that order."""
+        """Plan an action. Actions for the same moment run in the order of these calls."""
         self._count += 1
         heapq.heappush(self._planned, (self.now_ms + delay_ms, self._count, act))
 
     def step(self, until_ms: int) -> bool:
-        """Do the next thing up to `until_ms`. Return whether there was one."""
+        """Run the next action due by `until_ms`. Without one, go to that time and return False."""
         if self._planned and self._planned[0][0] <= until_ms:
             self.now_ms, _, act = heapq.heappop(self._planned)
             act()

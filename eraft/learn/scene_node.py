@@ -1,4 +1,9 @@
-"""One node of a lesson: the real Raft core with a disk, and a state machine that knows only x."""
+"""One node of a lesson: the real Raft core with a disk, and a state machine that knows only x.
+
+`Node` is a small but complete host of `RaftReplica`, and `Node.turn` carries out each `Ready`. The
+`World` calls the node with ticks, messages and the actions of the scene. To *tell* an event is to
+add a sentence about it to the lesson's story.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -20,8 +25,8 @@ HEARTBEAT_TICKS = 8
 class Node:
     """A host of the core. Its disk is as fast as its memory, and survives a crash.
 
-    `tell` gets what happens here, `send` the messages to the others, and `requests` what clients
-    ask.
+    `tell` takes a sentence and this node's id, and `send` takes a message for another node. The
+    node adds each new request of a client to `requests`, a list that all nodes share.
     """
 
     def __init__(
@@ -64,22 +69,24 @@ class Node:
         self._proposed: dict[Request, tuple[int, int]] = {}
         """The writes that wait, with the index and term of their entries."""
         self._reads: dict[int, Request] = {}
-        """The reads that wait, by ticket."""
+        """The reads that wait, by the core's read id."""
         self._read_indexes: dict[int, int] = {}
-        """By ticket: the entry that has to be applied first, once it is known."""
+        """The read index of each waiting read that is confirmed, by read id."""
         self._offers: dict[int, int] = {}
         """By peer: the ticks until the snapshot that was sent to it counts as lost."""
         self._half_agreed = ""
+        """The last sentence of `half_agrees`, which is not told again for each message."""
 
     def _tell(self, pattern: str) -> None:
         if pattern:
             self._tell_all(pattern, self.id)
 
-    # What people can do
+    # The actions of scenes and users
 
     def start(self) -> None:
         """Start with what is on the disk."""
-        disk, snapshot = self.disk, self.snapshot
+        disk = self.disk
+        snapshot = self.snapshot
         log = EntryLog(snapshot.index, snapshot.term)
         if disk.last_index > snapshot.index:
             entries, _ = disk.slice(disk.first_index, disk.last_index, disk.size_bytes)
@@ -92,7 +99,10 @@ class Node:
         """Lose everything but the disk."""
         self.raft = None
         self._abandon([*self._proposed, *self._reads.values()])
-        self._proposed, self._reads, self._read_indexes, self._offers = {}, {}, {}, {}
+        self._proposed = {}
+        self._reads = {}
+        self._read_indexes = {}
+        self._offers = {}
 
     def compact(self) -> None:
         """Replace the applied entries by a snapshot."""
@@ -141,7 +151,8 @@ class Node:
             self._serve(self.raft, request)
 
     def _serve(self, raft: RaftReplica, request: Request) -> None:
-        text, leader_id = request.text, raft.leader_id
+        text = request.text
+        leader_id = raft.leader_id
         try:
             if text:
                 self._proposed[request] = raft.propose(write_of(text)), raft.term
@@ -160,7 +171,7 @@ class Node:
             request.end(Outcome.UNKNOWN)
 
     def _take_proposed(self, last: int) -> dict[Request, int]:
-        """Return the writes that wait for entries up to `last`, with the terms of these."""
+        """Remove the writes that wait for entries up to `last`. Return them with their terms."""
         found = {it: term for it, (index, term) in self._proposed.items() if index <= last}
         for request in found:
             del self._proposed[request]
@@ -178,20 +189,21 @@ class Node:
 
     def _answer_reads(self, raft: RaftReplica, ready: Ready) -> None:
         self._read_indexes.update(ready.reads)
-        for ticket in ready.lost_reads:
-            if request := self._reads.pop(ticket, None):
+        for read_id in ready.lost_reads:
+            if request := self._reads.pop(read_id, None):
                 self._tell(sentences.LOST_READ)
                 request.end(Outcome.REFUSED, "refused")
-        for ticket, request in list(self._reads.items()):
-            if 0 < self._read_indexes.get(ticket, 0) <= raft.applied:
-                del self._reads[ticket], self._read_indexes[ticket]
+        for read_id, request in list(self._reads.items()):
+            # A read is answered once it is confirmed and its read index is applied.
+            if 0 < self._read_indexes.get(read_id, 0) <= raft.applied:
+                del self._reads[read_id], self._read_indexes[read_id]
                 self._answer_read(request)
 
     def _answer_read(self, request: Request) -> None:
         self._tell(sentences.answers(self.x))
         request.end(Outcome.DONE, sentences.value(self.x))
 
-    # What happens to it
+    # Ticks and messages
 
     def tick(self) -> None:
         """Let time pass."""
@@ -220,7 +232,7 @@ class Node:
             self.turn()
 
     def campaign(self) -> None:
-        """Stand for election, as if its time was over."""
+        """Start a campaign, as if the election timeout had ended."""
         if self.raft is not None:
             self.raft.campaign()
             self.turn()
@@ -228,11 +240,12 @@ class Node:
     # The duties of a host, in the order that `Ready` demands
 
     def turn(self) -> None:
-        """Do what the core asks for, and tell it."""
+        """Carry out the core's Readys until there is none, and tell their events."""
         raft = self.raft
         while raft is not None and raft.has_ready():
             ready = raft.ready()
             self._tell_reasons(raft, ready)
+            # A token means that there is something to persist. This disk has done that at once.
             if ready.token:
                 self._persist(raft, ready)
                 raft.on_persisted(ready.token)
@@ -275,7 +288,8 @@ class Node:
             self._tell(pattern)
         for index in entries:
             if raft.log.kind(index) == EntryKind.CONF_CHANGE:
-                before, known = raft.conf, member_sentences.committed(raft, index)
+                before = raft.conf
+                known = member_sentences.committed(raft, index)
                 raft.apply_conf_change(index, raft.log.payload(index))
                 self._tell(f"{known} {member_sentences.changed(before, raft.conf)}")
             elif text := text_of(raft.log, index):
@@ -284,7 +298,9 @@ class Node:
         raft.on_applied(last)
 
     def _send_snapshots(self, raft: RaftReplica, ready: Ready) -> None:
-        for fetch in ready.fetches:  # the disk has no more entries than the memory
+        # A fetch asks the disk for entries that the core no longer has in memory. This disk is
+        # compacted together with the memory, so each fetch fails, and the peer needs a snapshot.
+        for fetch in ready.fetches:
             self._tell(sentences.sends_snapshot(fetch))
             raft.on_fetch_failed(fetch.replica_id, compacted=True)
         for peer in ready.snapshots:
@@ -294,6 +310,8 @@ class Node:
 
     def _install(self, raft: RaftReplica, snapshot: Snapshot) -> None:
         if raft.restore(snapshot.index, snapshot.term, snapshot.conf):
-            self.snapshot, self.x = snapshot, snapshot.x
+            self.snapshot = snapshot
+            self.x = snapshot.x
             self._tell(sentences.installed(snapshot))
+            # A snapshot does not say which writes it contains, so their outcome stays unknown.
             self._abandon([*self._take_proposed(snapshot.index)])

@@ -1,6 +1,10 @@
-"""The sentences about each event. All reasons are those that the core gives.
+"""The sentences with which a lesson describes elections, writes, reads and snapshots.
 
-`story.Event` explains the patterns.
+`scene_node.py` and `world.py` add them to the story. Each reason in them comes from the core's own
+`RoleChange` or `Refusal`, and is never guessed.
+
+Most sentences are patterns, in which `{}` stands for the nodes, and `[is|are]` for a word that
+depends on their number (see `story.Event`). An empty result means that there is nothing to say.
 """
 
 from collections.abc import Iterable, Sequence
@@ -61,7 +65,7 @@ def value(x: str) -> str:
 
 
 def answers(x: str) -> str:
-    """The end of a read that was confirmed."""
+    """Describe the answer to a read that was confirmed."""
     return f"Now node {{}} is sure, and answers the client: {value(x)}."
 
 
@@ -73,7 +77,7 @@ def unanswered(text: str) -> str:
 
 
 def not_written(text: str, index: int) -> str:
-    """The answer to a write in whose place another entry is committed."""
+    """Describe the answer to a write at whose index another entry is committed."""
     return (
         f"Node {{}} tells the client that {text} was not written: something else is committed as"
         f" entry {index}."
@@ -81,13 +85,14 @@ def not_written(text: str, index: int) -> str:
 
 
 def written_after_all(text: str) -> str:
-    """The answer to a write that a later leadership has committed."""
+    """Describe the answer to a write that was committed in a later term."""
     return f"Node {{}} can now answer the client that has waited: {text} is written."
 
 
 def role_changed(change: RoleChange, conf: ConfState) -> str:
-    """Return what a change of role means, nothing if another sentence says it."""
-    term, leader_id = change.term, change.leader_id
+    """Describe a change of role. Return "" if another sentence already covers it."""
+    term = change.term
+    leader_id = change.leader_id
     if change.role is Role.PRE_CANDIDATE:
         return NODES + (
             "[reaches its|reach their] election timeout and [sends|send] PreVote: would you vote"
@@ -123,7 +128,10 @@ def role_changed(change: RoleChange, conf: ConfState) -> str:
 
 def refused(raft: RaftReplica, refusal: Refusal) -> str:
     """Return why a node refuses what another one wants."""
-    why, peer, term, index = refusal.why, refusal.peer, refusal.term, refusal.index
+    why = refusal.why
+    peer = refusal.peer
+    term = refusal.term
+    index = refusal.index
     log = raft.log
     if why is Reason.HAS_VOTED and raft.vote == raft.replica_id:
         return NODES + (
@@ -161,6 +169,7 @@ def refused(raft: RaftReplica, refusal: Refusal) -> str:
             f"[rejects|reject] the AppendEntries of node {peer}: [its|their] entry at prevLogIndex"
             f" {index} has term {log.term(index)}, but prevLogTerm is {term}."
         )
+    # This is Reason.EARLIER_TERM. Lessons have no leases, so PROMISED does not occur.
     text = text_of(log, index)
     return text and (
         f"A majority has {text}. Node {{}} does not commit it yet, because the entry is from term"
@@ -169,19 +178,19 @@ def refused(raft: RaftReplica, refusal: Refusal) -> str:
 
 
 def voted(message: Message) -> str:
-    """Return what a message says about a vote, nothing if it is no vote."""
+    """Describe the vote that a message grants. Return "" for any other message."""
     if message.kind != MessageKind.VOTE_REPLY or message.reject:
         return ""
     return NODES + f"[votes|vote] for node {message.to} in term {message.term}."
 
 
 def writes(log: EntryLog, indexes: Iterable[int]) -> list[str]:
-    """Return what clients have written with these entries."""
+    """Return the labels of the clients' writes among these entries, such as `x=1`."""
     return [text for index in indexes if (text := text_of(log, index))]
 
 
 def removed(texts: Sequence[str], leader_id: int) -> str:
-    """Return what happens to entries that another leader does not have."""
+    """Describe how a follower removes entries that conflict with its leader's log."""
     gone = f"{texts[0]} was" if len(texts) == 1 else "those entries were"
     return NODES + (
         f"[removes|remove] {names(texts)} from [its log, which conflicts|their logs, which"
@@ -190,7 +199,7 @@ def removed(texts: Sequence[str], leader_id: int) -> str:
 
 
 def committed(raft: RaftReplica, indexes: Sequence[int]) -> list[str]:
-    """Return what it means that a node learns that these entries are committed."""
+    """Describe how a node commits these entries, or learns that they are committed."""
     log = raft.log
     if raft.role is not Role.LEADER:
         done = writes(log, indexes)
@@ -222,7 +231,7 @@ def quorum(raft: RaftReplica, index: int) -> str:
 
 
 def copies(raft: RaftReplica, index: int) -> str:
-    """Return how many of those that count have an entry of this leader: `2 of 3 nodes`."""
+    """Return how many voters have an entry of this leader, as in `2 of 3 nodes`."""
     have = {raft.replica_id}
     have |= {peer.replica_id for peer in raft.status().peers if peer.match_index >= index}
     conf = raft.conf
@@ -233,7 +242,7 @@ def copies(raft: RaftReplica, index: int) -> str:
 
 
 def compacted(snapshot: Snapshot) -> str:
-    """Return what a node keeps of the entries that it drops."""
+    """Describe how a node replaces its applied entries by a snapshot."""
     return NODES + (
         f"[compacts its log|compact their logs] up to entry {snapshot.index}. Only the result"
         f" stays, as a snapshot: {value(snapshot.x)}."
@@ -241,7 +250,7 @@ def compacted(snapshot: Snapshot) -> str:
 
 
 def sends_snapshot(fetch: Fetch) -> str:
-    """Return why a leader sends no entries to a peer."""
+    """Describe why a leader sends a peer its snapshot instead of entries."""
     return (
         f"Node {fetch.replica_id} needs entry {fetch.first_index}, which node {{}} no longer has."
         " So it gets the snapshot instead, in InstallSnapshot."
@@ -249,7 +258,7 @@ def sends_snapshot(fetch: Fetch) -> str:
 
 
 def installed(snapshot: Snapshot) -> str:
-    """Return what a node does with the snapshot of its leader."""
+    """Describe how a node installs the snapshot of its leader."""
     return NODES + (
         f"[replaces its|replace their] state machine and log with the snapshot:"
         f" {value(snapshot.x)}. The log goes on after entry {snapshot.index}."

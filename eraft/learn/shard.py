@@ -1,4 +1,9 @@
-"""A data group on a node of a lesson: the real state machine, router and mover around its core."""
+"""A stand-in for `ShardReplica`, for the lesson on sharding.
+
+The lesson moves a bucket with the real `Mover`, `Router` and `ShardStateMachine`. These expect a
+whole node around them. `Shard` gives them just the attributes that they use, on top of a lesson's
+Raft core and a store in memory. Each `ShardNode` makes one at its start.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +31,9 @@ SendFrame = Callable[[int, bytes], None]
 
 
 class Shard:
-    """Has what the mover and the router ask of a `ShardReplica`, and of its host.
+    """A replica as the mover and the router see it. It also plays its own host and outbox.
 
-    Its clients wait nowhere else, its disk is never full, and its store never behind.
+    It never holds clients back, its disk is never full, and its store is never behind.
     """
 
     refusal = refusal_of_all = None
@@ -37,7 +42,9 @@ class Shard:
     def __init__(
         self, gid: int, node_id: int, raft: RaftReplica, metaserver: Metaserver, send: SendFrame
     ) -> None:
-        self.gid, self.node_id, self.raft = gid, node_id, raft
+        self.gid = gid
+        self.node_id = node_id
+        self.raft = raft
         self.host = self.listener = self.outbox = self
         self.send_frame = self.send_bulk = send
         self.turn = Turn(0, 0.0)
@@ -73,10 +80,10 @@ class Shard:
         return int(self.turn.now_s * 1000)
 
     def pass_time(self, clock_ms: int) -> None:
-        """All nodes of a lesson have the same clock."""
+        """Do nothing, because all nodes of a lesson have the same clock."""
 
     def on_ownership_changed(self, gid: int) -> None:
-        """The clients that wait are routed again anyway."""
+        """Do nothing, because `ShardNode.turn` routes the waiting clients again anyway."""
 
     def leader_of(self, gid: int) -> int:
         return self.router.leader(gid, self.turn.now_s)
@@ -85,7 +92,7 @@ class Shard:
         return self.raft.propose(payload)
 
     def apply(self, index: int, term: int, payload: bytes) -> list[Any]:
-        """Apply an entry, which is empty if a leader begins with it; return the replies."""
+        """Apply an entry and return its replies. The payload of a leader's no-op is empty."""
         replies: list[Any] = []
         if payload:
             self.state_machine.apply(self.rows, index, term, payload, replies)
@@ -94,7 +101,7 @@ class Shard:
         return replies
 
     def value(self, key: bytes) -> str:
-        """Return what the group has of a key, whether it serves that or not."""
+        """Return this replica's value of a key, even if the group does not serve its bucket."""
         clock_ms = self.state_machine.clock_ms
         found = self.state_machine.read([b"GET", key], clock_ms, clock_ms, pending_replies.Counts())
         return found.decode() if found else ""

@@ -1,4 +1,9 @@
-"""A node of a lesson about buckets: its group moves them, and sends clients to where they are."""
+"""A node of the lesson on sharding, which routes its clients and takes part in bucket moves.
+
+`ShardWorld` makes these nodes. Each extends the node of the other lessons by a `Shard`, which has
+the real state machine, router and mover. For each request, the router decides whether the node
+serves it, redirects its client, or holds it until some group serves the bucket.
+"""
 
 from collections.abc import Callable
 from random import Random
@@ -89,7 +94,7 @@ class ShardNode(Node):
         self._held = []
 
     def _look(self) -> None:
-        """Note the time, and what the config table says."""
+        """Give the shard the current time and the newest config table."""
         self.shard.turn.now_s = self._clock.elapsed_s
         if self.shard.router.table is not self._metaserver.newest:
             self.shard.router.set_table(self._metaserver.newest)
@@ -97,9 +102,11 @@ class ShardNode(Node):
     # Clients
 
     def _serve(self, raft: RaftReplica, request: Request) -> None:
-        """Do with a request what the router decides."""
+        """Serve, redirect or hold a request, as the router decides."""
         decision = self._route(request)
         if isinstance(decision, Moved):
+            # In a lesson, the port of a node's address is its id, so the MOVED reply ends with that
+            # id.
             node_id = int(decision.reply.rpartition(b":")[2])
             self._tell(shard_sentences.moved(request.text, node_id))
             self._redirect(node_id, request)
@@ -111,7 +118,8 @@ class ShardNode(Node):
 
     def _route(self, request: Request) -> Decision:
         self._look()
-        router, now_s = self.shard.router, self.shard.turn.now_s
+        router = self.shard.router
+        now_s = self.shard.turn.now_s
         return router.route(BUCKET, now_s, write=bool(request.text), readonly=False)
 
     def _answer_read(self, request: Request) -> None:
@@ -129,19 +137,20 @@ class ShardNode(Node):
             for pattern in sentences.committed(raft, [index]):
                 self._tell(pattern)
 
-    # What happens to it
+    # Ticks and messages
 
     def tick(self) -> None:
         """Let time pass. A leader claims the buckets with which its group begins."""
         super().tick()
         if self.raft is not None and self.shard.serving:
             claim = self.shard.router.claim(self.gid, self.shard.state_machine.ownership)
+            # Wait until all entries are applied, or each tick would propose the same claim again.
             if claim and self.raft.last_index == self.shard.applied:
                 self.raft.propose(entry_of(claim))
                 self.turn()
 
     def receive_frame(self, frame: Frame) -> None:
-        """Take what the leader of the other group says."""
+        """Handle a frame about a move, from the leader of the other group."""
         if self.raft is not None:
             self.shard.mover.on_frame(frame.kind, frame.sender, frame.body)
             self.turn()
@@ -162,14 +171,15 @@ class ShardNode(Node):
                 self.ask(request)
             else:
                 self._held.append(request)
-        super().turn()  # for what was proposed
+        super().turn()  # the mover may have proposed entries
 
     def _send_all(self, node_id: int, data: bytes) -> None:
+        """Split the bytes that the mover sends into frames, and send each as a message."""
         for kind, body in frames.FrameReader(limits.PEER_FRAME_BYTES).feed(data):
             self._send_frame(Frame(self.id, node_id, kind, body))
 
     def _tell_reasons(self, raft: RaftReplica, ready: Ready) -> None:
-        """Tell only who leads. Other lessons have what comes before that."""
+        """Tell only changes of the leader. Other lessons explain the steps of an election."""
         for change in ready.role_changes:
             if Role.LEADER in (change.role, change.was):
                 self._tell(sentences.role_changed(change, raft.conf))

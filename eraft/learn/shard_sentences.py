@@ -1,4 +1,8 @@
-"""The sentences about buckets that move, and about clients that look for them."""
+"""The sentences with which the lesson on sharding describes a move, and the routing of clients.
+
+`shard_world.py` and `shard_node.py` add them to the story. In a result, `{}` stands for the node
+that acts (see `story.Event`).
+"""
 
 from eraft._impl import frames
 from eraft.learn.entries import name_of
@@ -54,10 +58,12 @@ def held(text: str, *, frozen: bool) -> str:
 
 
 def word_of(frame: Frame) -> str:
-    """Return what a leader tells that of the other group, in a word or two."""
+    """Return the short label under which the page draws a frame between two leaders."""
+    # The target pulls, the source answers with a page of rows, and the target tells the outcome.
     if frame.kind == frames.MOVE_PULL:
         return "freeze!" if Pull.decode(frame.body).freeze else "rows?"
     if frame.kind == frames.MOVE_PAGE:
         page = Page.decode(frame.body)
+        # `name_of` expects an entry, in which a timestamp of 8 bytes precedes the commands.
         return " ".join(name_of(bytes(8) + it.commands) for it in page.chunks) or "no change"
     return "I serve it" if MoveOutcome.decode(frame.body).activated else "I gave up"

@@ -1,4 +1,9 @@
-"""A world with two groups, between which a bucket moves."""
+"""A world with two groups, between which a bucket moves.
+
+`playback.py` makes a `ShardWorld` for a lesson with `groups=2`. Its nodes are `ShardNode`s, which
+run the real code of a move. The only key is x, and only its bucket moves. The world follows the
+state of that bucket in each group, and adds a sentence to the story for each change.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -34,7 +39,7 @@ class Progress:
 
     applied: int = 0
     states: tuple[str, ...] = ("none",) * len(SHOWN)
-    """Names of `State`, in small letters."""
+    """The state of each bucket in `SHOWN`, as the name of a `State` in lower case."""
     copied: bool = False
     """Whether the first copy of a bucket that it imports is complete."""
     rows: int = 0
@@ -79,7 +84,7 @@ class ShardWorld(World):
         return (leader, self.groups[2][0])
 
     def _tick(self) -> None:
-        """Let the nodes hear who leads, as from the messages that connected nodes always send."""
+        """Tell each node the leaders that it can reach, as a real cluster's gossip does."""
         now_s = self._clock.elapsed_s
         for node in self.nodes.values():
             for other in self.nodes.values():
@@ -123,10 +128,13 @@ class ShardWorld(World):
             self.wait(1)
 
     def _on_applied(self, shard: Shard) -> None:
-        gid, before = shard.gid, self._progress[shard.gid]
+        """Update a group's progress when the first of its nodes applies an entry, and tell it."""
+        gid = shard.gid
+        before = self._progress[shard.gid]
         if shard.applied <= before.applied:
             return
         ownership = shard.state_machine.ownership
+        # The run has the bucket's state, and the epoch and the other group of its move.
         run = ownership.within(BUCKET, BUCKET)[0]
         record = shard.state_machine.imports.get(run.epoch, Import())
         states = tuple(State(ownership.states[bucket]).name.lower() for bucket in SHOWN)

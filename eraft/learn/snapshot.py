@@ -19,7 +19,10 @@ class Snapshot:
 
     @property
     def metadata(self) -> bytes:
-        """The state is so small that it travels in the offer. A cluster streams its own."""
+        """The whole snapshot, which is small enough to travel in the offer.
+
+        A real cluster streams its snapshots separately.
+        """
         return json.dumps([self.x, *astuple(self.conf)]).encode()
 
     @staticmethod

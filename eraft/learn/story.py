@@ -1,12 +1,17 @@
-"""The events of a run, in sentences."""
+"""The story of a lesson's run: its events as sentences, which the page and the terminal show.
+
+The `World` and its nodes call `Story.tell` with the patterns of `sentences.py` and similar modules.
+If several nodes do the same at about the same time, the story merges their events into one
+sentence, such as "Nodes 2 and 3 follow node 1".
+"""
 
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 TOGETHER_MS = 10
-"""Nodes that do the same within this time share a sentence. A message takes longer, so a sentence
-never comes after its consequence."""
+"""Nodes that do the same within this time share a sentence. A message takes longer than this, so a
+merged sentence is never placed after its own consequence."""
 
 
 def names(words: Iterable[object]) -> str:
@@ -27,6 +32,7 @@ class Event:
     is_step: bool = False
     """Whether the scene itself says the sentence, to name a step."""
     first_ms: int = field(init=False)
+    """The time of the first node's event. `at_ms` moves on as further nodes are added."""
 
     def __post_init__(self) -> None:
         self.first_ms = self.at_ms
@@ -50,12 +56,13 @@ class Story:
         self.events.append(Event(now_ms, text, [], is_step=True))
 
     def tell(self, now_ms: int, pattern: str, *nodes: int) -> None:
-        """Add an event, or nodes to one that has just happened."""
+        """Add an event. If the same has just happened to other nodes, extend that event instead."""
         same = [it for it in self.events if it.pattern == pattern and it.nodes]
         if same and nodes and now_ms - same[-1].first_ms <= TOGETHER_MS:
             event = same[-1]
             self.events.remove(event)
-            event.at_ms, event.nodes = now_ms, sorted({*event.nodes, *nodes})
+            event.at_ms = now_ms
+            event.nodes = sorted({*event.nodes, *nodes})
         else:
             event = Event(now_ms, pattern, [*nodes])
         self.events.append(event)

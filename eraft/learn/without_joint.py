@@ -1,4 +1,9 @@
-"""A world whose nodes skip joint consensus, to show what that rule prevents."""
+"""A world whose nodes skip joint consensus, to show what that rule prevents.
+
+`playback.py` uses it for a lesson with `joint_consensus=False`. It is unsafe on purpose: two
+majorities can commit different entries. The world describes that in the story, and catches the
+errors that the core then raises.
+"""
 
 from functools import cached_property
 
@@ -19,11 +24,11 @@ class _Replica(RaftReplica):
 
 
 class _ReplicaWithoutPreVote(_Replica, ReplicaWithoutPreVote):
-    """The same, with the elections of the paper."""
+    """A replica that has neither joint consensus nor the pre-vote."""
 
 
 class WorldWithoutJoint(World):
-    """Tells when nodes commit different entries, and when the core notices that."""
+    """A world that reports when nodes commit different entries, and when the core notices that."""
 
     core = _Replica
     core_without_pre_vote = _ReplicaWithoutPreVote
@@ -31,7 +36,7 @@ class WorldWithoutJoint(World):
 
     @cached_property
     def _contradicted(self) -> set[int]:
-        """The nodes of which that was told: their leader tries again and again."""
+        """The nodes whose conflict was reported. Their leader retries, but one report is enough."""
         return set()
 
     def _deliver(self, message: Message | Frame) -> None:
@@ -46,6 +51,7 @@ class WorldWithoutJoint(World):
             self._tell(text)
 
     def _disagreement(self) -> str:
+        """Describe an index that two nodes have committed in different terms, or return ""."""
         first: dict[int, RaftReplica] = {}
         for raft in (node.raft for node in self.nodes.values() if node.raft is not None):
             for index in range(raft.log.first_index, raft.commit + 1):

@@ -4,7 +4,7 @@ from eraft.raft import RaftReplica, Role
 
 
 class ReplicaWithoutPreVote(RaftReplica):
-    """The real core, without its two defences against needless elections."""
+    """The real core, without the pre-vote and without leader stickiness."""
 
     def campaign(self) -> None:
         """Become a candidate at once."""

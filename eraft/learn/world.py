@@ -1,4 +1,9 @@
-"""The world of a scene: nodes, a network that fails on demand, and simulated time."""
+"""The world of a scene: nodes, a network that fails on demand, and simulated time.
+
+A lesson's scene gets a `World`, and calls its methods to write, to crash nodes, to cut links and to
+let time pass. `playback.py` creates the world, and calls the same methods for the user's clicks.
+The actions add sentences to the story, and changes to the `Recording` from which the page is drawn.
+"""
 
 from collections.abc import Mapping, Sequence
 from random import Random
@@ -19,7 +24,7 @@ from eraft.types import ConfState, HardState, Message
 
 
 class SceneOver(Exception):
-    """The time of the scene is over, or a person has taken over."""
+    """Ends a scene when it reaches `World.limit_ms`: the user's first click, or the time limit."""
 
 
 class _Nodes(dict[int, Node]):
@@ -74,6 +79,7 @@ class World:
         self._single_entries = single_entries
         self.nodes: Mapping[int, Node] = _Nodes(self._make_nodes(size, learners, random))
         for node in self.nodes.values():
+            # The first election raises the term by one, to `term`.
             node.hard_state = HardState(term - 1)
             node.start()
         self._clock.after(self._clock.tick_ms, self._tick)
@@ -122,7 +128,7 @@ class World:
     def _tell(self, pattern: str, *nodes: int) -> None:
         self._story.tell(self._clock.now_ms, pattern, *nodes)
 
-    # The reader
+    # The lesson's text
 
     def say(self, text: str) -> None:
         """Add a sentence of the scene's own to the events."""
@@ -169,7 +175,8 @@ class World:
             for node in self.nodes.values()
             if node.gid == gid and node.raft is not None and node.raft.role is Role.LEADER
         ]
-        return max(leading, default=(0, 0))[1]
+        _, node_id = max(leading, default=(0, 0))
+        return node_id
 
     def until_leader(self, other_than: int = 0) -> int:
         """Let time pass until there is a leader, or another one. Return it."""

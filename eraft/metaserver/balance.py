@@ -1,7 +1,11 @@
 """Balancing of buckets (hash slots) among groups, by weight.
 
-Buckets change groups at the ends of ranges, never scattered. Every range with one owner is an entry
-in the clients' slot map, which they read again after each change.
+These pure functions compute the wanted owner of each bucket, as a list of gids. The state machine
+uses `first_assignment` when a cluster opens. `bucket_moves.py` uses `rebalanced` for a rebalance,
+and `vacated` when a group leaves.
+
+Buckets change groups only at the ends of ranges, so that the ranges stay few. Each range with one
+owner is an entry in the clients' slot map, which they read again after each change.
 """
 
 from collections import Counter
@@ -27,7 +31,8 @@ def shares(
 
     def order(gid: int) -> tuple[bool, int, int]:
         remainder = total * weights[gid] % sum_of_weights
-        return not (remainder and counts.get(gid, 0) > found[gid]), -remainder, gid
+        saves_a_move = remainder and counts.get(gid, 0) > found[gid]
+        return not saves_a_move, -remainder, gid
 
     for gid in sorted(found, key=order)[: total - sum(found.values())]:
         found[gid] += 1
@@ -55,6 +60,8 @@ def rebalanced(
         return _Shift(owners, surplus, [1] * BUCKETS, {*counts} - {*weights}).run()
     length = BUCKETS // len(loads)
     sum_of_weights = sum(weights.values())
+    # The sizes are multiplied by the sum of the weights, so that each group's share, `total *
+    # weight`, is a whole number. The 1 gives a bucket without load a size.
     sizes = [(load + 1) * sum_of_weights for load in loads for _ in range(length)]
     total = sum(sizes) // sum_of_weights
     surplus = {gid: -total * weight for gid, weight in weights.items()}
@@ -69,6 +76,8 @@ def vacated(owners: Sequence[int], gid: int, weights: Mapping[int, int]) -> list
     No other bucket changes its owner: groups that have more than their share get nothing.
     """
     counts = Counter(owners)
+    # Leave out the groups that have more than their share. That changes the shares of the others,
+    # so repeat it until no such group is left.
     open_to = dict(weights)
     while True:
         total = counts[gid] + sum(counts[other] for other in open_to)
@@ -85,9 +94,11 @@ def vacated(owners: Sequence[int], gid: int, weights: Mapping[int, int]) -> list
 class _Shift:
     """The owners of the buckets while groups with a surplus give some to those that lack some.
 
-    The surpluses sum to 0; a negative one is what a group lacks. `sizes` has the size of each
-    bucket. At the end the groups in `leaving` have no buckets. Every other group is within the size
-    of the largest bucket from 0, unless it has taken the remainder of a leaving group.
+    A group's *surplus* is what it has beyond its share. The surpluses sum to 0, and a negative one
+    is the amount that a group lacks. `sizes` has the size of each bucket, in the same unit.
+
+    At the end, the groups in `leaving` have no buckets. Every other group misses its share by at
+    most the size of the largest bucket, unless it has taken the remainder of a leaving group.
     """
 
     def __init__(
@@ -99,9 +110,9 @@ class _Shift:
     ) -> None:
         self._owners = [*owners]
         self._rounding = True
-        """Whether a bucket is given only if that brings both groups nearer to 0, and not only their
-        sum. Some buckets may then remain for a second pass, above all those of groups that leave.
-        """
+        """True in the first pass, in which a bucket moves only if that brings each of the two
+        groups nearer to its share. In the second pass, it is enough that the sum of their distances
+        shrinks. That pass is mainly for the last buckets of leaving groups."""
         self._surplus = {**surplus}
         self._sizes = sizes
         self._largest = max(sizes)
@@ -143,6 +154,7 @@ class _Shift:
         """
         rest: list[tuple[int, int]] = []
         for start, end in held:
+            # Offer the start of the range to its left neighbour, and the end to its right one.
             if start > 0:
                 start = self._take(self._owners[start - 1], giver, range(start, end + 1))
             if end < BUCKETS - 1:
@@ -167,15 +179,20 @@ class _Shift:
     def _take(self, taker: int, giver: int, buckets: range) -> int:
         """Give buckets to a group as long as it lacks some and the giver has a surplus.
 
-        Return the first bucket that remains, or the one behind the last.
+        Return the first bucket that stays with the giver, or `buckets.stop` if all were taken.
         """
         surplus = self._surplus
         for bucket in buckets:
-            size, has, lacks = self._sizes[bucket], surplus[giver], -surplus.get(taker, 0)
+            size = self._sizes[bucket]
+            has = surplus[giver]
+            lacks = -surplus.get(taker, 0)
             if min(has, lacks) <= 0:
                 return bucket
             if max(has, lacks) < self._largest and giver not in self._leaving:
-                return bucket  # more would move many small buckets for little
+                # Both groups are near their shares. To go on would move many small buckets for
+                # little gain.
+                return bucket
+            # The bucket is too large to bring the groups nearer to their shares: see `_rounding`.
             if (2 * min(has, lacks) if self._rounding else has + lacks) <= size:
                 return bucket
             surplus[giver] -= size

@@ -3,6 +3,14 @@
 Operators change only the wanted owners. The metaserver's leader opens moves towards them, and the
 leaders of the groups report when a move is over. Except for an operator's request, nothing changes
 the owner that a bucket is to have in the end (`ConfigTable.wanted_owners`).
+
+`MetaStateMachine` calls `outcome` for each of these operations. A move is *open* from its `Plan`
+until the report `Done` or `Cancelled` *closes* it. This file changes only the table: `node/moves/`
+copies the data.
+
+A group with weight 0 is *leaving*: it gives its buckets away, and is then removed. The cluster is
+*open* once its buckets have been assigned for the first time. `next_version` returns the changed
+table and the reply, and a reply that is a plain text is an error.
 """
 
 from collections import Counter
@@ -71,7 +79,9 @@ def to_move(table: ConfigTable, separator: str = ", ") -> str:
 
 
 def _database_ways(table: ConfigTable) -> list[str]:
-    owners, wanted = table.owners(), table.wanted_owners()
+    """Describe each database whose wanted owner differs from its owner."""
+    owners = table.owners()
+    wanted = table.wanted_owners()
     return [
         f"db{number} from group {owners[bucket]} to {wanted[bucket]}"
         for number, bucket in enumerate(BUCKET_OF)
@@ -122,6 +132,8 @@ def _leave(table: ConfigTable, gid: int) -> Outcome:
     if refusal := _settling(move for move in table.moves if move.dst == gid):
         return table, refusal
     after = table.owners_after_moves()
+    # Buckets that were to move to the leaving group stay with their owner, unless that one leaves
+    # too.
     staying = [
         owner if wanted == gid and owner in weights else wanted
         for owner, wanted in zip(after, table.wanted_owners(), strict=True)
@@ -143,7 +155,8 @@ def _move(table: ConfigTable, asked: operations.Move) -> Outcome:
         return table, f"group {dst} is leaving: it gets no buckets"
     if refusal := _settling(_overlapping(table, asked.ranges)):
         return table, refusal
-    owners, wanted = table.owners(), table.wanted_owners()
+    owners = table.owners()
+    wanted = table.wanted_owners()
     if all(
         owner == dst
         for start, end in asked.ranges
@@ -159,8 +172,12 @@ def _move(table: ConfigTable, asked: operations.Move) -> Outcome:
 def _rebalance(table: ConfigTable, asked: operations.Rebalance) -> Outcome:
     if not table.opened:
         return table, "the cluster is not open yet: no group has buckets"
-    wanted, weights, advice = table.owners_after_moves(), _weights(table), ""
-    if table.mode == STANDALONE:  # a share of the buckets says nothing about the load there
+    wanted = table.owners_after_moves()
+    weights = _weights(table)
+    advice = ""
+    if table.mode == STANDALONE:
+        # Only 16 buckets hold data, so equal shares of all buckets would not balance the load.
+        # A rebalance therefore only empties the groups that leave.
         advice = f"\n{ON_REQUEST}"
         for gid in sorted({*wanted} - {*weights}):
             wanted = vacated(wanted, gid, weights)
@@ -185,8 +202,10 @@ def _cancel(table: ConfigTable, asked: operations.Cancel) -> Outcome:
         move._replace(cancelling=True) if move.epoch in cancelled else move for move in table.moves
     )
     changed = replace(table, moves=moves)
-    before, after = table.wanted_owners(), changed.owners_after_moves()
+    before = table.wanted_owners()
+    after = changed.owners_after_moves()
     wanted = [*before]
+    # A cancelled move may reach beyond the given ranges. Its other buckets stay too.
     stopped = [(move.start, move.end) for move in moves if move.epoch in cancelled]
     for start, end in (*asked.ranges, *stopped):
         wanted[start : end + 1] = after[start : end + 1]
@@ -211,7 +230,7 @@ def _overlapping(table: ConfigTable, ranges: Ranges) -> list[Move]:
 
 
 def _settling(moves: Iterable[Move]) -> str:
-    """Return why these moves have to be closed first, "" if none of them is being cancelled."""
+    """Return an error text if one of these moves is being cancelled, otherwise ""."""
     for move in moves:
         if move.cancelling:
             return (
@@ -225,6 +244,7 @@ def _settling(moves: Iterable[Move]) -> str:
 
 
 def _plan(table: ConfigTable, asked: operations.Plan) -> Outcome:
+    """Open a move that the metaserver's leader has planned, if it still fits the table."""
     where = f"buckets {asked.start}-{asked.end}"
     if table.paused:
         return table, "moves are paused"
@@ -236,11 +256,14 @@ def _plan(table: ConfigTable, asked: operations.Plan) -> Outcome:
         return table, f"{where} have several databases"
     if not table.owns(asked.src, asked.start, asked.end):
         return table, f"group {asked.src} does not own {where}"
+    # A group has an `origin` while it is being recovered from one surviving replica.
     if any(table.groups[gid].origin for gid in (asked.src, asked.dst) if gid in table.groups):
         return table, "one of the groups is being recovered"
     span = BucketRange(asked.start, asked.end, asked.dst)
     if asked.src == asked.dst or not covers(table.wanted, span):
         return table, f"{where} are not to move to group {asked.dst}"
+    # The epoch is the version that is made here. `wanted` has only buckets without an open move, so
+    # these are taken out of it.
     move = Move(table.version + 1, asked.start, asked.end, asked.src, asked.dst)
     wanted = overlaid(table.wanted, (span._replace(gid=UNOWNED),))
     return next_version(table, moves=(*table.moves, move), wanted=wanted)
@@ -249,13 +272,15 @@ def _plan(table: ConfigTable, asked: operations.Plan) -> Outcome:
 def _done(table: ConfigTable, epoch: int) -> Outcome:
     """Close a move whose buckets have arrived, also if it was to be cancelled."""
     move = table.open_move(epoch)
+    # The move is closed already. Without fields, `next_version` confirms the same table.
     if move is None:
         return next_version(table)
     buckets = overlaid(table.buckets, (BucketRange(move.start, move.end, move.dst),))
     moves = _without(table.moves, epoch)
     if not move.cancelling:  # the wanted owners stay the same
         return next_version(table, buckets=buckets, moves=moves)
-    wanted, weights = table.wanted_owners(), _weights(table)
+    wanted = table.wanted_owners()
+    weights = _weights(table)
     if move.dst in weights or move.src not in weights:
         # The cancellation came too late. The buckets move back only if their new group leaves.
         span = slice(move.start, move.end + 1)
@@ -265,6 +290,7 @@ def _done(table: ConfigTable, epoch: int) -> Outcome:
 
 
 def _cancelled(table: ConfigTable, epoch: int) -> Outcome:
+    """Close a cancelled move. Its buckets stay with the source group."""
     move = table.open_move(epoch)
     if move is not None and not move.cancelling:
         return table, f"move {epoch} is not being cancelled"
@@ -272,6 +298,7 @@ def _cancelled(table: ConfigTable, epoch: int) -> Outcome:
 
 
 def _emptied(table: ConfigTable, gid: int) -> Outcome:
+    """Remove a leaving group whose leader reports that it has no buckets left."""
     if gid not in table.groups:
         return next_version(table)
     if table.groups[gid].weight:
@@ -286,7 +313,7 @@ def _without(moves: tuple[Move, ...], epoch: int) -> tuple[Move, ...]:
 
 
 def _idle(table: ConfigTable, gid: int) -> bool:
-    """Return whether a group that leaves owns no buckets and takes part in no move."""
+    """Return whether a group owns no buckets and takes part in no move."""
     moving = any(gid in (move.src, move.dst) for move in table.moves)
     return not moving and not table.ranges(gid)
 

@@ -1,8 +1,14 @@
 """Bucket ranges: operations on sorted tuples of `BucketRange`.
 
-Ranges are disjoint, and neighbours of one group are one range, so equal assignments are equal
-values. A bucket in none of them counts as UNOWNED. With thousands of ranges, a change of a few
-buckets costs no more than with ten, apart from the copy of a tuple.
+The config table stores the owners and the wanted owners of buckets in this form. The ranges are
+disjoint, and adjacent ranges of one group are merged, so equal assignments are equal values. A
+bucket that is in no range counts as UNOWNED.
+
+The functions search by bisection. So a change of a few buckets costs about the same with thousands
+of ranges as with ten, apart from the copy of the tuple.
+
+Ranges are tuples that begin with their first bucket. So the search key `(bucket,)` sorts before a
+range that starts at this bucket, and `(bucket, BUCKETS)` sorts after it.
 """
 
 from bisect import bisect_left, bisect_right
@@ -48,8 +54,9 @@ def expanded(ranges: Sequence[BucketRange], first: int = 0, last: int = _LAST) -
 
 
 def coalesced(spans: Iterable[tuple[int, int]]) -> Ranges:
-    """Return ranges without owners in order, with neighbours merged."""
-    return tuple(it[:2] for it in joined(BucketRange(*span, UNOWNED) for span in sorted(spans)))
+    """Sort pairs of a first and a last bucket, and merge adjacent ones."""
+    merged = joined(BucketRange(*span, UNOWNED) for span in sorted(spans))
+    return tuple((it.start, it.end) for it in merged)
 
 
 def ranges_of(owners: Iterable[int]) -> Iterable[BucketRange]:
@@ -75,11 +82,12 @@ def joined(ranges: Iterable[BucketRange]) -> tuple[BucketRange, ...]:
 def overlaid(
     ranges: tuple[BucketRange, ...], changes: Iterable[BucketRange]
 ) -> tuple[BucketRange, ...]:
-    """Return the ranges after changes, of which each gives its buckets to its gid."""
+    """Return the ranges after some changes. Each change assigns its buckets to its gid."""
     found = list(ranges)
     for change in changes:
         start, end, _ = change
-        # With a neighbour on either side, which may belong to the same group.
+        # `found[first:behind]` has the ranges that the change overlaps or touches. An adjacent
+        # range is included, because it has to be merged if it belongs to the same group.
         first = bisect_left(found, (start,))
         if first and found[first - 1].end >= start - 1:
             first -= 1
@@ -97,10 +105,12 @@ def overlaid(
 
 def differences(old: Sequence[BucketRange], new: Sequence[BucketRange]) -> tuple[BucketRange, ...]:
     """Return the ranges of buckets whose gid is not the same in both, with their gid in `new`."""
+    # Drop the ranges that are equal at the beginning and at the end.
     same = _same(old, new)
     old, new = old[same:], new[same:]
     same = _same(old[::-1], new[::-1])
     old, new = old[: len(old) - same], new[: len(new) - same]
+    # Between two successive edges, neither side changes its gid. So one bucket tells for all.
     edges = {edge for start, end, _ in (*old, *new) for edge in (start, end + 1)}
     return joined(
         BucketRange(start, behind - 1, gid)
@@ -110,11 +120,12 @@ def differences(old: Sequence[BucketRange], new: Sequence[BucketRange]) -> tuple
 
 
 def _same(old: Sequence[BucketRange], new: Sequence[BucketRange]) -> int:
-    """Return how many ranges are the same at the beginning.
+    """Return the length of the common prefix of two sequences.
 
-    Slices are compared many times as fast as single ranges.
+    This is a binary search, because Python compares slices much faster than single ranges.
     """
-    same, high = 0, min(len(old), len(new))
+    same = 0
+    high = min(len(old), len(new))
     while same < high:
         middle = (same + high + 1) // 2
         if old[same:middle] == new[same:middle]:

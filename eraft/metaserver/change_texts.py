@@ -1,4 +1,8 @@
-"""Descriptions of config table changes, for `eraft meta log`."""
+"""Descriptions of config table changes, for `eraft meta log`.
+
+`changes` compares two successive versions of the table, and says in words what has happened. The
+state machine uses it to answer META LOG, and `node/monitoring/overview.py` uses it too.
+"""
 
 from collections.abc import Iterator
 
@@ -18,6 +22,8 @@ def _nodes(before: ConfigTable, after: ConfigTable) -> Iterator[str]:
         old, new = before.nodes.get(node_id), after.nodes.get(node_id)
         if new is None:
             yield f"node {node_id} is removed"
+        # A first member of the metaserver is in the table from the start, but has no store id until
+        # it registers.
         elif old is None or (new.store_id and not old.store_id):
             yield f"node {node_id} registers"
         elif old != new:
@@ -42,9 +48,11 @@ def _groups(before: ConfigTable, after: ConfigTable) -> Iterator[str]:
 def _group(old: Group, new: Group) -> Iterator[str]:
     if old.weight != new.weight:
         yield f"weight {new.weight}" if new.weight else "leaves"
+    # `origin` is the surviving replica from which a group is recovered after a loss of quorum.
     if new.origin and new.origin != old.origin:
         how = f"goes on from replica {new.origin} alone"
         yield "begins anew, without data" if new.begins_anew else how
+    # This number is set when draining a machine has left the group with too few replicas.
     if new.wanted_replicas and not old.wanted_replicas:
         yield f"should have {new.wanted_replicas} replicas"
     known = {replica.replica_id for replica in old.members}
@@ -60,6 +68,7 @@ def _named(replica: ReplicaAddress) -> str:
 
 
 def _buckets(before: ConfigTable, after: ConfigTable) -> Iterator[str]:
+    """Describe the changes of the cluster's own fields, of the moves, and of the wanted owners."""
     if before.protocol != after.protocol:
         yield f"the cluster uses version {after.protocol} of formats and protocols"
     if before.mode != after.mode:
@@ -80,6 +89,7 @@ def _buckets(before: ConfigTable, after: ConfigTable) -> Iterator[str]:
             yield f"{_way(move)} begins"
         elif old != move:
             yield f"{_way(move)} is to be cancelled"
+    # The moves that are left here have been closed. Their buckets' owner shows how.
     for move in open_before.values():
         end = "done" if after.owner(move.start) == move.dst else "cancelled"
         yield f"{_way(move)} is {end}"

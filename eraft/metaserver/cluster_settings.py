@@ -1,7 +1,8 @@
 """The settings of the whole cluster, which the metaserver keeps in the record of the users.
 
-CONFIG GET and SET, the logged operations, the stored fields, the directives of `eraft dev`, the
-restore of a backup and docs/reference/settings.md follow from these declarations.
+Each setting is declared once, as a field of `ClusterSettings`. Everything else is derived from that
+declaration: CONFIG GET and SET, the logged operation, the stored field, the directive of `eraft
+dev`, the restore of a backup, and docs/reference/settings.md.
 """
 # ruff: noqa: RUF009 (`_setting` returns a field)
 
@@ -20,6 +21,7 @@ from eraft.metaserver.setting_values import InvalidValue, Read, names, number, o
 ALL_CLASSES: Final = "g$lshzxetd"
 """The classes of keyspace notifications that the flag A stands for."""
 CHANNELS: Final = "KE"
+"""The flags that choose the channels of notifications: K for keyspace, and E for keyevent."""
 _T = TypeVar("_T")
 
 
@@ -32,16 +34,18 @@ class ClusterSetting:
     default: Any
     name: bytes
     protocol: int
-    """The first version in which a cluster accepts another value."""
+    """The first protocol version in which the setting can be changed."""
     text: str
+    """The description in the manual."""
     takes: Read | None = None
     """The parser of an int or a str, from `setting_values.py`."""
     formerly: Any = None
-    """The value in effect below `protocol`, unless that is the default. An upgrade keeps it."""
+    """The value that is in effect before version `protocol`, None if that is the default. When an
+    open cluster is upgraded, this value is stored, so that the cluster keeps its behaviour."""
     lacking: bytes = b"such settings"
-    """The subject of the error below `protocol`: "there are no ..."."""
+    """The name of the feature in the error "there are no ...", before version `protocol`."""
     logged_as: str = "value"
-    """The field of the logged operation."""
+    """The name of the field that has the new value in the logged operation."""
 
     @property
     def choices(self) -> list[str]:
@@ -69,9 +73,10 @@ class ClusterSetting:
         return (self.takes or yes_or_no)(given)
 
     def lacks(self, value: Any, protocol: int) -> bytes:
-        """Return what a cluster of this version lacks for a value, b"" if it can have the value."""
+        """Return the feature that a value needs and that this protocol version lacks, or b""."""
         if protocol < self.protocol:
             return self.lacking
+        # A second choice of zones, as in `east/west`, came later than its setting.
         has_choices = self.name == b"leader-zones" and zone_choices.SEPARATOR.decode() in value
         return b"second choices" if has_choices and protocol < features.ZONE_CHOICES else b""
 
@@ -83,6 +88,7 @@ class ClusterSetting:
 
 
 def _setting(default: _T, name: bytes, protocol: int, text: str, **more: Any) -> _T:
+    """Declare a setting as a dataclass field. `more` has further fields of `ClusterSetting`."""
     return field(default=default, metadata=dict(more, name=name, protocol=protocol, text=text))
 
 
@@ -96,6 +102,7 @@ class Redeliver(StrEnum):
 
 
 def _notification_flags(value: bytes) -> bytes:
+    """Check a value of `notify-keyspace-events`, and return its flags in their canonical order."""
     known = ALL_CLASSES + "n" + CHANNELS
     if value.translate(None, b"Am" + known.encode()):
         raise InvalidValue(b"Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
@@ -205,4 +212,4 @@ CLUSTER_SETTINGS: Final[dict[bytes, ClusterSetting]] = {
     it.metadata["name"]: ClusterSetting(it.name, it.default, **it.metadata)
     for it in fields(ClusterSettings)
 }
-"""By the name in CONFIG GET."""
+"""The declarations of all settings, by their names in CONFIG GET."""

@@ -1,11 +1,13 @@
 """The sizes and policies that operators have given to databases.
 
-Two settings have them, with a word for each database:
+This file parses the two cluster settings that declare them, and `node/sizes/` enforces them. Each
+setting has one word for each database:
 
     database-sizes     0=10737418240:noeviction 1=2147483648:allkeys
     cache-databases    3=16777216
 
-CONFIG SET also takes units, as in `1=2gb`, and commas. If both name a database, the first counts.
+CONFIG SET also takes units, as in `1=2gb`, and commas between the words. If both settings name the
+same database, `database-sizes` counts.
 """
 
 from collections.abc import Iterator
@@ -22,13 +24,14 @@ class Policy(StrEnum):
     """The keys that a database may evict to keep its size."""
 
     NOEVICTION = "noeviction"
-    """None. The size is a quota."""
+    """No key is evicted. The size is a quota."""
     VOLATILE = "volatile"
     """Any key with a TTL."""
     ALLKEYS = "allkeys"
     """Any key."""
     CACHE_DATABASES = "cache-databases"
-    """Any key that does not look like a part of a job queue. Only that setting gives it."""
+    """Any key that does not look like a part of a job queue. Only the setting `cache-databases`
+    gives a database this policy."""
 
     @property
     def evicts(self) -> bool:
@@ -51,6 +54,7 @@ REDIS_NAMES: Final = {
 """The policies of `database-sizes`, as Redis's `maxmemory-policy` calls them."""
 
 _POLICIES: Final = {name: it for it, of in REDIS_NAMES.items() for name in (it.encode(), of)}
+"""Maps both eraft's and Redis's name of each policy to that policy."""
 _NUMBERS: Final = {b"%d" % it: it for it in range(DATABASES)}
 _read_number: Final = number(memory=True)
 

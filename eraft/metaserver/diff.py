@@ -1,4 +1,10 @@
-"""The diff between two successive versions of the config table."""
+"""The diff between two successive versions of the config table.
+
+`version_chain.py` stores most versions as diffs, and nodes send diffs to each other. A diff is much
+smaller than a table with many groups or ranges.
+
+A bucket's *wanted owner* is the group to which it still has to move.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
@@ -17,9 +23,14 @@ _V = TypeVar("_V")
 class Diff(TableFields):
     """The change from the previous version of the table to `version`.
 
-    It names only the nodes and groups that changed, with None for one that is gone; only the ranges
-    of buckets that changed, with UNOWNED for those that lost their owner or are no longer wanted
-    elsewhere; and only the newly removed nodes and groups. It names all open moves.
+    A diff has the same fields as a table, but some of them hold only the change:
+
+    * `nodes` and `groups` have the changed records, with None for one that is gone.
+    * `buckets` and `wanted` have the changed ranges, with UNOWNED for buckets that have lost their
+      owner or their wanted owner.
+    * `removed_nodes` and `removed_groups` have the newly removed ids.
+
+    All other fields, including `moves`, have their whole new value.
     """
 
     version: Annotated[int, schema.whole(1, schema.U63)] = 1
@@ -56,6 +67,7 @@ class Diff(TableFields):
             "removed_groups": tuple(sorted({*table.removed_groups, *self.removed_groups})),
         }
         changed = ConfigTable(**(_values(self) | merged))
+        # A diff may come from another node, so the result is validated.
         check_next(changed, table)
         return changed
 

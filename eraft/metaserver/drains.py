@@ -1,8 +1,12 @@
 """Drained machines, and the replicas that groups have lost with them.
 
-The table records what an operator meant by a drain: the machine is to have no replicas. A group
-that finds no other machine for its replica shrinks, and `Group.wanted_replicas` keeps its former
-number. Once there is room again, the group is *replenished*.
+An operator *drains* a machine to move all replicas away from it. The table records that the machine
+is to have no replicas. A group that finds no other machine for its replica shrinks, and
+`Group.wanted_replicas` keeps its former number of replicas. Once there is room again, the group is
+*replenished*: it gets new replicas, up to that number.
+
+`MetaStateMachine` applies `drain`, `undrain` and `replenish`. The metaserver's leader
+(`node/placement/replenisher.py`) and the supervisor find the due requests with `replenishments`.
 """
 
 from collections.abc import Collection
@@ -39,16 +43,19 @@ def replenish(table: ConfigTable, request: Replenish) -> Outcome:
         return table, f"there is no group {request.gid}"
     has_lacked = len(group.replicas) + len(request.nodes) <= group.wanted_replicas
     if group.changing or not has_lacked or any(map(table.is_drained, request.nodes)):
+        # The request is out of date. That is no error, so the reply is that of a success.
         return table, {"version": table.version}
     return membership.change(table, Replicas(request.gid, request.nodes, ()))
 
 
 def replenishments(table: ConfigTable, sound: Collection[int]) -> list[Replenish]:
-    """Return the replicas that groups can get back, if only the `sound` nodes work.
+    """Return a request for each group that can get replicas back on the `sound` nodes.
 
-    A group waits while it changes, or while one of its nodes is not sound. A new voter would then
-    raise its quorum when it is weakest.
+    `sound` has the nodes that work. A group has to wait while its members change, or while one of
+    its nodes is not sound. A new voter would otherwise raise the group's quorum just when the group
+    is weakest.
     """
+    # A node without a store id has not registered yet. One without a machine is its own machine.
     machine_of = {
         node_id: node.machine or str(node_id)
         for node_id, node in table.nodes.items()

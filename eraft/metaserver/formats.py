@@ -1,10 +1,12 @@
 """Row formats of metaserver entries, by the release that logged the entry.
 
-Replicas compare digests of every row, and after a crash or an absence they apply old entries. So an
-entry has to make the rows that it made when it was logged, whatever the release that applies it.
-Fields that were added later must not appear in these rows.
+Replicas compare digests of all rows, and after a crash or an absence a replica may apply entries
+that an older release has logged. So an entry must always produce the same rows, whichever release
+applies it. In particular, fields that were added later must not appear in these rows.
 
-Entries of the first format (b6acc8a) have no time. They know neither moves of buckets nor TLS.
+`MetaStateMachine` calls `of` for each request, and encodes the rows with the `Format` that it gets.
+There are two formats. `FIRST` is that of the first release, whose requests have no `time_ms`, and
+which had neither bucket moves nor TLS. All later releases use `CURRENT`.
 """
 
 from collections.abc import Callable
@@ -23,7 +25,7 @@ class Format(NamedTuple):
     table: Callable[[TableFields], bytes]
     """Returns the row of a version of the table, or of a difference between two."""
     request: Callable[[Operation], bytes]
-    """Returns the form of an operation whose digest is cached with the reply."""
+    """Encodes an operation. `RequestLog` stores the digest of these bytes with the cached reply."""
     reply: Callable[[Reply], Reply]
     """Returns the reply that is cached."""
 
@@ -35,6 +37,7 @@ def of(request: Request) -> Format:
 
 
 def _first_reply(reply: Reply) -> Reply:
+    """Return a reply as the first release has worded it. Only the note of a JOIN differs."""
     if isinstance(reply, str) or "note" not in reply:
         return reply
     note = f"the cluster is open: group {reply['gid']} stays empty until buckets move"
@@ -44,6 +47,7 @@ def _first_reply(reply: Reply) -> Reply:
 _FIRST_OPERATIONS = (Register, Join, Open, Replicas, Settle, Forget)
 FIRST: Final = Format(
     lambda it: it.to_json(version=0),
+    # The request id is left empty, because the digest is only to identify the operation.
     lambda it: operations.encode("", it, version=0),
     _first_reply,
 )

@@ -1,7 +1,10 @@
 """Function libraries (FUNCTION LOAD), stored by the rules of Redis.
 
-The metaserver only stores the libraries. The node that received the command has already run their
-code, and so knows their functions. Texts of clients are bytes; here, each byte is one character
+The libraries are a part of `users.Accounts`. The metaserver only stores them, and runs no Lua. The
+node that received the command has already run their code, and sends the list of their functions
+along.
+
+Clients send texts as bytes, but JSON has only strings. So each byte is stored as one character
 (Latin-1).
 """
 
@@ -15,7 +18,7 @@ from eraft.errors import ProtocolError
 
 
 def read_text(value: object, where: str) -> str:
-    """Return a JSON string of one byte for each character."""
+    """Return a JSON string that stands for bytes, so that all its characters are in Latin-1."""
     if isinstance(value, str):
         with suppress(UnicodeEncodeError):
             value.encode("latin-1")
@@ -65,7 +68,8 @@ def joined(
     for library in new:
         if not replaces and libraries.get(library.name, library) != library:
             raise ProtocolError(f"Library '{library.name}' already exists")
-        libraries.pop(library.name, None)  # so that its functions come last
+        # The new library goes to the end, so that a clash is reported with its function's name.
+        libraries.pop(library.name, None)
         libraries[library.name] = library
     names: set[str] = set()
     for library in libraries.values():

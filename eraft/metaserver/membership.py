@@ -1,7 +1,13 @@
 """Membership changes in the config table, and the removal of nodes.
 
-The table holds the wanted members, which join and leave step by step: the group's leader changes
-the configuration and reports (`settle`), and only then the table forgets the old replicas.
+The table holds only the *wanted* members of a group. A change takes three steps:
+
+1. `change` lists the new replicas as `joining`, and the old ones as `leaving`.
+2. The group's leader changes the Raft configuration, and reports that to the metaserver.
+3. `settle` records the report. Only then does the table forget the old replicas.
+
+`MetaStateMachine` calls these functions. `Outcome` and `next_version` also serve the other modules
+that change the table.
 """
 
 from dataclasses import replace
@@ -70,9 +76,11 @@ def change(table: ConfigTable, wanted: Replicas) -> Outcome:
 def _wanted_replicas(table: ConfigTable, group: Group, change: Replicas) -> int:
     """Return `Group.wanted_replicas` after a change.
 
-    A group that shrinks for a drain keeps its number. If it shrinks for any other reason, an
-    operator has chosen the new one. Whether the metaserver should have more than the usual number
-    depends on the machines and zones that are left, which `eraft machine balance` looks at.
+    A group that shrinks because of a drain remembers its former number of replicas. If it shrinks
+    for any other reason, an operator has chosen the new number, and the result is 0.
+
+    The metaserver remembers at most `REPLICAS`. Whether it should have more depends on the machines
+    and zones that are left, and `eraft machine balance` decides that.
     """
     count = len(group.replicas) + len(change.add) - len(change.remove)
     is_chosen = count < len(group.replicas) and not all(map(table.is_drained, change.remove))
@@ -88,6 +96,7 @@ def _rejection_reason(table: ConfigTable, group: Group, wanted: Replicas) -> str
     for node_id in wanted.remove:
         if node_id not in by_node:
             return f"it has no replica on node {node_id}"
+        # A replica that is still joining may be removed at any time, which takes its addition back.
         if group.changing and by_node[node_id].replica_id not in group.joining:
             return f"it is changing already ({_under_way(group)}): no other voter can leave now"
     for node_id in wanted.add:
@@ -107,6 +116,7 @@ def _rejection_reason(table: ConfigTable, group: Group, wanted: Replicas) -> str
 
 
 def _under_way(group: Group) -> str:
+    """Describe the replicas that are joining or leaving, for an error message."""
     parts = [f"replica {replica_id} is joining" for replica_id in group.joining]
     parts += [
         f"replica {replica.replica_id} on node {replica.node_id} is leaving"
@@ -131,6 +141,8 @@ def settle(table: ConfigTable, report: Settle) -> Outcome:
     )
     if settled == group:
         return table, {"version": table.version}
+    # A group that is recovered from one surviving replica, its `origin`, starts again with a single
+    # new replica, its founder. The recovery ends once that is reported as a voter.
     if settled.founders[0] not in settled.joining:
         settled = replace(settled, origin=0)
     return next_version(table, groups={**table.groups, report.gid: settled})
@@ -159,6 +171,6 @@ def forget(table: ConfigTable, wanted: Forget) -> Outcome:
 
 
 def with_nodes(table: ConfigTable, nodes: Nodes) -> dict[str, Any]:
-    """Return the fields for other nodes. A machine without any node is no longer drained."""
+    """Return the table's fields for a new set of nodes. A machine without nodes loses its drain."""
     machines = {node.machine for node in nodes.values()}
     return {"nodes": nodes, "drained": tuple(it for it in table.drained if it in machines)}

@@ -23,13 +23,14 @@ def texts(words: Sequence[bytes]) -> tuple[str, ...]:
 
 
 def parse_ranges(words: Sequence[bytes]) -> Ranges:
-    """Return the ranges of buckets that the words name, in their order, with neighbours merged."""
+    """Return the ranges of buckets that the words name, sorted, with neighbours merged."""
     if len(words) > limits.MOVE_RANGES:
         raise ProtocolError(f"{len(words)} ranges, must be 1 to {limits.MOVE_RANGES}")
     return coalesced(map(_parse_range, words))
 
 
 def _parse_range(word: bytes) -> tuple[int, int]:
+    """Return the first and the last bucket of a word such as `7`, `0-99` or `db3`."""
     if word.lower().startswith(b"db"):
         bucket = BUCKET_OF[number(word[2:], "database", 0, DATABASES - 1)]
         return bucket, bucket

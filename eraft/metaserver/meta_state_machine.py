@@ -1,4 +1,13 @@
-"""The metaserver's state machine: requests in, versions of the config table out."""
+"""The metaserver's state machine, which turns logged requests into versions of the config table.
+
+`node/table/meta_replica.py` calls `apply` for each committed entry, and `query` for reads. This
+file has the rules for registering a node, for joining a group, and for opening and upgrading the
+cluster. `_outcome` passes the other changes of the table on to their modules.
+
+The cluster is *open* once its buckets have been assigned. A *store id* identifies a node's data
+directory. It is "" for a first member of the metaserver that has not registered yet. A reply is a
+JSON object, or a plain text for an error.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -87,7 +96,8 @@ class MetaStateMachine:
         try:
             if isinstance(query, operations.History):
                 return self._history(rows, version)
-            # Of the versions that came with a snapshot only the newest one was checked.
+            # An older version can be malformed, because the installation of a snapshot has checked
+            # only that the newest one is consistent.
             found = newest if version == newest.version else VersionChain(rows).at(version)
         except ProtocolError as error:
             return str(error)
@@ -117,9 +127,11 @@ class MetaStateMachine:
             request = operations.decode(payload)
         except ProtocolError as error:
             return str(error)
-        request_id, operation = request.request_id, request.operation
+        request_id = request.request_id
+        operation = request.operation
         if isinstance(operation, Reading):
             return self.query(rows, operation)
+        # An entry must give the same rows as in the release that logged it: see `formats.py`.
         form = self.format_of(request)
         requests = RequestLog(rows, form)
         seen = requests.find(request_id, operation)
@@ -140,10 +152,13 @@ class MetaStateMachine:
         if changed is not table and not isinstance(reply, str):
             changed = replace(changed, time_ms=time_ms)
             chain = VersionChain(rows)
+            # Version 0 is stored only with the first change.
             if chain.newest is None:
                 chain.append(table, None, form.table)
             chain.append(changed, table, form.table)
             self._newest = changed
+            # An upgrade must not change the cluster's behaviour. So if it brings a setting whose
+            # default differs from the former behaviour, the former value is stored.
             for name, it in CLUSTER_SETTINGS.items():
                 is_new = table.protocol < it.protocol <= changed.protocol
                 if table.opened and is_new and it.formerly is not None:
@@ -165,6 +180,7 @@ class MetaStateMachine:
 
 
 def _outcome(table: ConfigTable, operation: Change, time_ms: int) -> Outcome:
+    """Return the table after an operation, and the reply."""
     match operation:
         case operations.Register():
             return _register(table, operation)
@@ -200,7 +216,8 @@ def _register(table: ConfigTable, wanted: operations.Register) -> Outcome:
     An initial member's first registration also binds its metaserver replica to its store.
     """
     node = wanted.address
-    node_id, store_id = node.node_id, node.store_id
+    node_id = node.node_id
+    store_id = node.store_id
     known = table.nodes.get(node_id)
     if known == node:
         return table, {"version": table.version}
@@ -216,8 +233,9 @@ def _register(table: ConfigTable, wanted: operations.Register) -> Outcome:
 
 
 def never_registers(table: ConfigTable, node: NodeAddress) -> str:
-    """Return why neither this version nor any later one takes a node, "" if one may."""
-    node_id, known = node.node_id, table.nodes.get(node.node_id)
+    """Return why a node can never register, in this version or a later one; "" if it may."""
+    node_id = node.node_id
+    known = table.nodes.get(node.node_id)
     if node_id in table.removed_nodes:
         return f"node {node_id} was removed from the cluster: its node id is not used again"
     if known is not None and known.store_id not in ("", node.store_id):
@@ -229,6 +247,8 @@ def never_registers(table: ConfigTable, node: NodeAddress) -> str:
 
 
 def _bound(group: Group, node_id: int, store_id: str) -> Group:
+    """Return the group with this store id in its replicas on that node."""
+
     def bound(replicas: tuple[ReplicaAddress, ...]) -> tuple[ReplicaAddress, ...]:
         return tuple(
             replace(replica, store_id=store_id) if replica.node_id == node_id else replica
@@ -284,13 +304,15 @@ def _upgrade(table: ConfigTable, protocol: int) -> Outcome:
 
 
 def _open(table: ConfigTable) -> Outcome:
+    """Open the cluster: assign all buckets, and use the newest protocol that all nodes know."""
     if table.opened:
         return table, "the cluster is already open"
     weights = {gid: group.weight for gid, group in table.groups.items() if gid != METASERVER_GID}
     if not weights:
         return table, "no group has joined: a cluster opens with at least one"
     if table.mode == STANDALONE and (why := modes.refusal(table)):
-        return table, why  # an older node has registered since the choice
+        # A node without standalone mode has registered since the mode was chosen.
+        return table, why
     known = min(node.protocol for node in table.nodes.values() if node.store_id)
     changed = replace(table, version=table.version + 1, opened=True, protocol=known)
     changed = changed.with_owners(first_assignment(weights))

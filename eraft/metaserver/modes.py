@@ -1,4 +1,8 @@
-"""The choice of a cluster's mode, which is final once the cluster is open."""
+"""The choice of a cluster's mode, which is final once the cluster is open.
+
+The mode is cluster or standalone. `MetaStateMachine` calls `choose` for META MODE. It asks
+`refusal` once more before it opens a cluster in standalone mode.
+"""
 
 from eraft import features
 from eraft.metaserver.membership import Outcome, next_version
@@ -19,6 +23,8 @@ def refusal(table: ConfigTable) -> str:
             f"the cluster is already open, in {table.mode} mode: `eraft export` and `eraft import`"
             " carry its data to a new cluster of the other mode"
         )
+    # Standalone mode needs the relay. A node without a store id has not registered yet, so its
+    # protocol version is not known.
     old = [
         str(node_id)
         for node_id, node in table.nodes.items()

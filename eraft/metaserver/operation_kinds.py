@@ -1,4 +1,9 @@
-"""Base classes and the registry of metaserver operations."""
+"""Base classes and the registry of metaserver operations.
+
+`operations.py` declares each operation as a subclass of `Change`, `AccountsChange` or `Reading`.
+The base class tells the state machine how to carry it out. The decorator `operation` enters the
+class in `KINDS` for the decoding of requests, and in `COMMANDS` if it has a META command.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -16,7 +21,8 @@ class Operation:
     usage = ""
     """The META command by which operators ask for it, "" if only nodes do."""
     numbers: ClassVar[tuple[str, ...]] = ()
-    """The names of the command's arguments, if these are a number for each field."""
+    """The names of the command's arguments, for error messages. They serve the default
+    `from_words`, which reads one number for each field."""
     codec: ClassVar[schema.Codec[Any]]
     max_bytes: ClassVar[int] = limits.META_REQUEST_BYTES
     """The maximum size of a request."""
@@ -27,6 +33,7 @@ class Operation:
         if len(words) != len(cls.numbers):
             needed = " and ".join(f"a {name}" for name in cls.numbers)
             raise ProtocolError(f"needs {needed}" if needed else "too many arguments")
+        # `number` only parses the word. The reader of the field then checks its range.
         fields = zip(words, cls.numbers, cls.codec.readers.values(), strict=True)
         return cls(*(read(number(word, name, 0, 10**20), name) for word, name, read in fields))
 
@@ -51,7 +58,8 @@ def operation(usage: str = "", *numbers: str) -> Callable[[type[_Operation]], ty
         kind.codec = schema.Codec(kind)
         KINDS[kind.__name__.lower()] = kind
         if usage:
-            kind.usage, kind.numbers = f"META {usage}", numbers
+            kind.usage = f"META {usage}"
+            kind.numbers = numbers
             COMMANDS[usage.split()[0]] = kind
         return kind
 

@@ -1,8 +1,18 @@
 """The operations of the metaserver, each with its fields, its rules and its META command.
 
-A request is a JSON object: `request_id`, `time_ms`, `op` and the fields of the operation. The
-sender chooses one request id for all attempts at a request, so that repeated attempts do no harm.
-Requests without a time were written to logs before buckets could move.
+An operator's META command becomes an operation through `parse`, and nodes create operations
+directly. `encode` turns an operation into a request, which is the payload of a log entry.
+`MetaStateMachine` decodes the request and carries it out.
+
+A request is a JSON object with `request_id`, `time_ms`, `op` and the fields of the operation. The
+sender uses one request id for all attempts, so that a repeated attempt does no harm. Only the
+requests of the first release have no time: see `formats.py`.
+
+The base class of an operation says what it does: a `Change` changes the config table, an
+`AccountsChange` changes the users, libraries or settings, and a `Reading` changes nothing.
+`@operation` takes the usage of the META command, and then the names of its numeric arguments. An
+operation without a usage is sent only by nodes. `whole(low, high)` and `array` check a field's
+JSON.
 """
 
 from collections.abc import Callable, Sequence
@@ -56,13 +66,13 @@ def _read_address(value: object, where: str) -> NodeAddress:
 
 @operation()
 class Register(Change):
-    """A node reports where it is, and its store."""
+    """A node reports its addresses and its store id."""
 
     address: Annotated[NodeAddress, _read_address]
 
     @property
     def flaw(self) -> str:
-        """Why no metaserver can read this registration, "" if it can."""
+        """The reason why any metaserver would reject this registration as malformed, or ""."""
         try:
             _read_address(NODE.write(self.address), "settings")
         except ProtocolError as error:
@@ -214,7 +224,7 @@ class Undrain(MachineChange):
 
 @operation("REPLENISH gid node_id [node_id ...]")
 class Replenish(Change):
-    """Give a group replicas on these nodes, if it still lacks so many since a drain."""
+    """Give a group replicas on these nodes, if a drain has left it short of at least that many."""
 
     gid: _AnyGid
     nodes: _Nodes
@@ -280,7 +290,8 @@ class Rebalance(Change):
     by: Annotated[str, _read_measure] = "buckets"
     """The quantity to balance, one of `MEASURES`."""
     loads: Annotated[tuple[int, ...], array(whole(0, U63), limits.LOAD_RANGES)] = ()
-    """Unless by buckets: the measured sums over equally long ranges of buckets, in order."""
+    """The measured bytes or load of equally long ranges of buckets, in order. It is empty if `by`
+    is "buckets"."""
 
     @classmethod
     def from_words(cls, words: Sequence[bytes]) -> Self:
@@ -304,7 +315,7 @@ class Rebalance(Change):
 
 @operation("WEIGHT gid weight", "gid", "weight")
 class Weight(Change):
-    """Set a group's weight; this moves nothing. A group that leaves stays instead."""
+    """Set a group's weight, which moves no buckets. A group that was leaving then stays."""
 
     gid: Gid
     weight: _Weight
@@ -343,7 +354,7 @@ class Rate(Change):
 
 @operation("HOLD seconds", "number of seconds")
 class Hold(Change):
-    """Open no new moves for some time, as a backup is made; 0 to end that."""
+    """Open no new moves for so many seconds, while a backup is made. 0 ends the hold."""
 
     seconds: Annotated[int, whole(0, limits.MOVE_PAUSE_S)]
 
@@ -386,7 +397,7 @@ class Emptied(Change):
     gid: Gid
 
 
-# Users. The node that is asked knows the commands, so it has checked their names.
+# Users. The node that receives ACL SETUSER has already checked the command names in its rules.
 
 
 def _read_text(value: object, where: str) -> str:
@@ -446,7 +457,7 @@ class Reserve(AccountsChange):
         return accounts.reserved_for(self.name)
 
 
-# Functions. The node that is asked has run the libraries.
+# Functions. The node that receives FUNCTION LOAD has already run the library.
 
 
 @operation()
@@ -475,11 +486,11 @@ class DeleteLibrary(AccountsChange):
         return accounts.without_library(self.name)
 
 
-# Settings of the whole cluster. The node that is asked has checked the value.
+# Settings of the whole cluster. The node that receives CONFIG SET has already checked the value.
 
 
 def _operation_of(setting: ClusterSetting) -> Callable[[Any], AccountsChange]:
-    """Declare the operation that changes a setting: `max_jobs` is logged as `setmaxjobs`."""
+    """Declare the operation that changes a setting: `max_returns` is logged as `setmaxreturns`."""
 
     def change(self: AccountsChange, accounts: Accounts) -> Accounts:
         changed = replace(accounts, **{setting.attribute: getattr(self, setting.logged_as)})
@@ -502,9 +513,10 @@ def set_setting(name: bytes, shown: bytes) -> AccountsChange:
 
 @operation("WATCH database name seconds|OFF|NONE")
 class WatchQueue(AccountsChange):
-    """Name a queue with the greatest age of its jobs; NONE removes the name.
+    """Add a queue to the setting `watched-queues`, with the maximum age of its jobs.
 
-    Unlike a new value of the whole setting, this undoes no change of another operator.
+    The age OFF raises no alert, and NONE removes the queue. CONFIG SET would replace the whole
+    setting, and so could undo another operator's change. This operation touches only one queue.
     """
 
     database: int
@@ -527,6 +539,7 @@ class WatchQueue(AccountsChange):
             queue = self.database, self.name.encode("latin-1")
             if self.max_age != "NONE":
                 watched[queue] = int(self.max_age) if self.max_age.isdecimal() else None
+            # A stored age is None or positive, so 0 means that the queue was not there.
             elif watched.pop(queue, 0) == 0:
                 raise ProtocolError("no queue has been given this name in this database")
             value = watched_queues.read(watched_queues.encode(watched).encode())
@@ -595,6 +608,7 @@ def encode(
 ) -> bytes:
     """Return the JSON form of a request that was made at `time_ms`."""
     fields = operation.codec.write(operation, version)
+    # In the first format, the fields of the address are directly in the request.
     if version == 0 and isinstance(operation, Register):
         fields = NODE.write(operation.address, version)
     form = {"request_id": request_id, **({"time_ms": time_ms} if time_ms else {})}
@@ -613,7 +627,8 @@ def decode(body: bytes | bytearray | memoryview) -> Request:
     if len(body) > kind.max_bytes:
         raise ProtocolError(f"request: {len(body)} bytes, at most {kind.max_bytes}")
     if kind is Register and not time_ms and "node_id" in form:
-        form = {"address": form}  # in the first format the request itself has these fields
+        # In the first format, the fields of the address are directly in the request.
+        form = {"address": form}
     found = kind.codec.read(form, name)
     try:
         found.check()

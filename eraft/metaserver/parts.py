@@ -1,6 +1,11 @@
 """Records and JSON schema of the config table and its diffs: groups, moves, bucket ranges.
 
-A reader checks its input completely: ProtocolError says what is wrong and where.
+`TableFields` declares the fields that `table.ConfigTable` and `diff.Diff` share. The annotation of
+each field names its reader, as `schema.py` explains. A reader checks its input completely, and its
+ProtocolError says what is wrong and where.
+
+`Since(n)` marks a field that was added in version n of the formats. A record of an older version
+has it only if it differs from its default, so older nodes can read the record until it is used.
 """
 
 from collections.abc import Callable, Mapping
@@ -101,11 +106,12 @@ class Group:
     """Replicas that are no longer wanted, but may still be members. The table forgets them once
     the leader reports that they are out, and a replica that no table names is destroyed."""
     origin: Annotated[int, Since(2)] = 0
-    """Set from a recovery until the new leader reports, otherwise 0: the replica whose state the
-    only initial member takes over, on the same node. If no state has survived, that member
-    itself."""
+    """The id of the surviving replica from which the group is being recovered, otherwise 0. The
+    group's only founder is on the same node, and takes over that replica's state. If no state has
+    survived, this is the founder's own id. The new leader's report clears it."""
     wanted_replicas: Annotated[int, whole(0, limits.GROUP_REPLICAS), Since(features.DRAINS)] = 0
-    """How many replicas it should have, if drains have left it with fewer; otherwise 0."""
+    """The number of replicas that the group should have, if drains have left it with fewer.
+    Otherwise it is 0."""
 
     @staticmethod
     def bootstrapped(weight: int, replicas: tuple[ReplicaAddress, ...]) -> "Group":
@@ -120,7 +126,8 @@ class Group:
     @property
     def node_ids(self) -> tuple[int, ...]:
         """The nodes of its members, each once; those that join come last."""
-        joining, leaving = self.joining, self.leaving
+        joining = self.joining
+        leaving = self.leaving
         voters = [replica for replica in self.replicas if replica.replica_id not in joining]
         new = [replica for replica in self.replicas if replica.replica_id in joining]
         return tuple(dict.fromkeys(replica.node_id for replica in (*voters, *leaving, *new)))
@@ -158,6 +165,7 @@ def _by_id(read: _ByIdReader[_V], minimum: int, maximum: int) -> schema.Reader[d
 
 
 def _or_gone(read: _ByIdReader[_V]) -> _ByIdReader[_V | None]:
+    """Return a reader that also takes null, which marks a removed record in a diff."""
     return lambda key, value, where: None if value is None else read(key, value, where)
 
 
@@ -177,7 +185,7 @@ def _read_group(_gid: int, value: object, where: str) -> Group:
 
 
 def _removed(maximum: int) -> schema.Reader[tuple[int, ...]]:
-    """Return the reader of ids, which must be in order."""
+    """Return the reader of a list of removed ids, which must be in ascending order."""
 
     def read(value: object, where: str) -> tuple[int, ...]:
         found: list[int] = []
@@ -278,7 +286,8 @@ class TableFields:
     protocol: Annotated[int, whole(1, U32), Since(1)] = 1
     """The version of formats and protocols that the whole cluster uses."""
     held_until_ms: Annotated[int, Since(1)] = 0
-    """The end of a backup's lease, which holds new moves. The backup renews the lease."""
+    """The time until which no new moves are opened, 0 for none. A running backup keeps moving it
+    ahead (META HOLD)."""
     mode: Annotated[str, read_mode, Since(3)] = CLUSTER
     """One of `MODES`. It is chosen before the cluster is opened."""
     drained: Annotated[
@@ -293,7 +302,8 @@ class TableFields:
             str(key): _node_json(it, version) for key, it in sorted(self.nodes.items())
         }
         form["groups"] = {str(key): group for key, group in sorted(self.groups.items())}
-        form["buckets"] = [*map(tuple, self.buckets)]  # otherwise `dumps` calls back for each
+        # Plain tuples are faster: for each named tuple, orjson would call back into Python.
+        form["buckets"] = [*map(tuple, self.buckets)]
         return schema.dumps(form, version)
 
     def to_dict(self) -> dict[str, Any]:

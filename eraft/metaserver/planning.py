@@ -1,9 +1,13 @@
 """The move planner: the bucket moves to open next.
 
-`next_moves` decides from the table and from which groups can be reached, so that a new leader of
-the metaserver resumes where the last one stopped. To keep the load on the groups low and even, each
-gives two long ranges of buckets at the same time, or many short ones, and receives no more. So one
-is copied while the other begins or ends.
+`node/moves/planner.py` calls `next_moves` on the metaserver's leader. The choice depends only on
+the table and on which groups can be reached, so a new leader resumes where the last one stopped.
+
+The load on the groups should be low and even. So a group is the source of at most two long ranges
+of buckets at a time, or of many short ones, and the same limit holds for a target. With two moves,
+one can copy data while the other begins or ends.
+
+A *way* is the pair of a source group and a target group.
 """
 
 from collections import Counter, deque
@@ -28,7 +32,8 @@ class Next:
 
     plans: tuple[Plan, ...] = ()
     waits: str = ""
-    """Why buckets have to wait although their groups have nothing else to do, for operators."""
+    """The reason why some wanted moves cannot be opened, for operators. It is "" if they wait only
+    for other moves."""
 
 
 def next_moves(table: ConfigTable, reachable: Collection[int], *, held: bool = False) -> Next:
@@ -43,6 +48,7 @@ def next_moves(table: ConfigTable, reachable: Collection[int], *, held: bool = F
     if held:
         return Next(waits="a backup is being made")
     pending = _pending(table)
+    # A group with an `origin` is being recovered, and takes part in no move meanwhile.
     served = {gid for gid in reachable if gid in table.groups and not table.groups[gid].origin}
     unreachable = {gid for way in pending for gid in way} - served
     waits = ""
@@ -53,11 +59,12 @@ def next_moves(table: ConfigTable, reachable: Collection[int], *, held: bool = F
 
 
 def _pending(table: ConfigTable) -> _Pending:
-    """Return the ranges of buckets that have to move from one group to another and do not yet."""
+    """Return the ranges of buckets that have to move and are in no open move, by their way."""
     owners = table.settled_owners()
     found: _Pending = {}
     for start, end, dst in table.wanted:
         for first, last, src in ranges_of(owners[start : end + 1]):
+            # `settled_owners` has UNOWNED for the buckets of open moves.
             if src != UNOWNED:
                 plan = Plan(start + first, start + last, src, dst)
                 found.setdefault((src, dst), deque()).append(plan)
@@ -68,13 +75,14 @@ def _chosen(table: ConfigTable, pending: _Pending) -> Iterable[Plan]:
     """Yield the moves to open, one after the other, and take them out of `pending`."""
     owners = table.owners_after_moves()
     counts = Counter(owners)
-    gives, receives = _Load(), _Load()
+    gives = _Load()
+    receives = _Load()
     for move in table.moves:
         gives.add(move.src, move)
         receives.add(move.dst, move)
 
     def order(way: tuple[int, int]) -> tuple[float, int, int]:
-        """Sort the group with the fewest buckets for its weight first, as the one to receive."""
+        """Return the sort key. The target with the fewest buckets for its weight comes first."""
         src, dst = way
         return counts[dst] / table.groups[dst].weight, -counts[src], pending[way][0].start
 
@@ -87,11 +95,13 @@ def _chosen(table: ConfigTable, pending: _Pending) -> Iterable[Plan]:
         if not (pending[way] and gives.allow(src) and receives.allow(dst)):
             heappop(heap)
             continue
-        if order(way) > known:  # one of the groups takes part in a move that was chosen meanwhile
+        if order(way) > known:
+            # The sort key is stale, because a move that was chosen meanwhile has one of the groups.
             heapreplace(heap, (order(way), way))
             continue
         span = pending[way].popleft()
         plan = _cut(span, owners, table.mode)
+        # The move takes one end of the range. The rest goes back into the queue.
         if plan.start > span.start:
             pending[way].appendleft(Plan(span.start, plan.start - 1, src, dst))
         elif plan.end < span.end:
@@ -127,12 +137,21 @@ class _Load:
 def _cut(span: Plan, owners: list[int], mode: str) -> Plan:
     """Return the part of a range that moves first, so that its owner's range is not split.
 
-    A move has at most one database: after a FLUSHDB, its target deletes all that it has copied.
+    If the bucket before the range has the same owner, the part is cut from the end of the range,
+    and otherwise from its beginning.
+
+    In standalone mode, a move has at most one database. The reason is that after a FLUSHDB, the
+    target of a move deletes all that it has copied.
     """
-    start, end, src, dst = span.start, span.end, span.src, span.dst
+    start = span.start
+    end = span.end
+    src = span.src
+    dst = span.dst
     databases = buckets_within(start, end) if mode == STANDALONE else []
     if start > 0 and owners[start - 1] == src:
+        # Begin behind the last database but one, so that the move has only the last one.
         start = databases[-2] + 1 if len(databases) > 1 else start
         return Plan(max(start, end - limits.MOVE_BUCKETS + 1), end, src, dst)
+    # End before the second database, so that the move has only the first one.
     end = databases[1] - 1 if len(databases) > 1 else end
     return Plan(start, min(end, start + limits.MOVE_BUCKETS - 1), src, dst)

@@ -1,13 +1,16 @@
 """Log replay that rebuilds the state of a quarantined metaserver replica.
 
-040397c did not know entries of the first format (see `formats`): it ignored registrations, and gave
-the others the rows of its own ones. Its replicas applied such entries after a crash, or if they had
-been behind, each from another entry on, so their digests differed and they were quarantined.
+This repairs the effect of one bug. The second release (040397c) *misread* the entries that the
+first release had logged (see `formats.py`): it ignored their registrations, and wrote the rows of
+the other entries in its own format. A replica applied such entries after a crash, or if it had been
+behind. Each replica began at another entry, so their digests differed, and they were quarantined.
 
-The log proves that this was the reason: if some of these entries are misread, applying it gives
-exactly the digest that the replica had. The right state is the one with the digests of a majority.
-Rows that were damaged, or applied wrongly in another way, have a digest that no such reading
-gives.
+`rebuild` first proves that this bug was the cause. It replays the log with different ranges of
+entries misread, until one replay gives exactly the digest that the replica had. No replay explains
+rows that were damaged, or applied wrongly in another way. It then looks for the replay that gives
+the digests of the majority, and makes that the replica's state.
+
+`node/placement/reinstate.py` is the caller.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -24,7 +27,8 @@ from eraft.storage import rows as layout
 from eraft.storage.replica_rows import MemoryStore, ReplicaRows
 from eraft.types import EntryKind
 
-REPLAYS = 64  # of the metaserver's log, to find out why a replica was quarantined
+REPLAYS = 64
+"""The maximum number of replays of the log in each search. Further ranges are not tried."""
 
 
 class Digest(NamedTuple):
@@ -72,7 +76,10 @@ def rebuild(
     ):
         return False
     for misread in _readings(old, last_index):
-        if all(agreed.get(*it) == it.digest for it in digests(last_index, misread)):
+        found = digests(last_index, misread)
+        # An entry for which the majority has no digest counts as equal.
+        if all(agreed.get(entry, digest) == digest for entry, digest in found):
+            # The trials ran on copies. Run the one that fits on the real rows.
             for _ in _apply(rows, initial, entries, last_index, misread):
                 pass
             return True
@@ -80,10 +87,12 @@ def rebuild(
 
 
 def _readings(old: Sequence[int], last_index: int) -> Iterator[range]:
-    """Yield the entries that may have been misread, the likeliest first: none, or some at the end.
+    """Yield the ranges of entries that may have been misread, the likeliest first.
 
-    A replica had applied nearly all before it was stopped. If 040397c was stopped too, before the
-    state store had all rows, this version has applied the rest.
+    The empty range comes first. Then come ranges that reach to the end of the log, the shortest
+    first, because a replica had usually applied nearly all entries before its upgrade. The last
+    ranges end earlier. They are for a replica that was stopped again before its state store had all
+    rows, so that a later release has applied the rest correctly.
     """
     known = [it for it in reversed(old) if it <= last_index]
     tails = [range(start, last_index + 1) for start in known]
@@ -108,13 +117,14 @@ def _apply(
     last_index: int,
     misread: range,
 ) -> Iterator[Digest]:
-    """Apply entries and yield the digest after each; old ones in `misread` are misread."""
+    """Apply entries, and yield the digest after each. Misread first-format entries in `misread`."""
     state_machine = MetaStateMachine(initial)
     for index in range(rows.applied()[0] + 1, last_index + 1):
         if entries.kind(index) == EntryKind.COMMANDS:
             payload = entries.payload(index)
             wrong = index in misread and _is_first(entries, index)
             state_machine.format_of = (lambda _: formats.CURRENT) if wrong else formats.of
+            # A misread registration was ignored.
             if not (wrong and isinstance(operations.decode(payload).operation, Register)):
                 state_machine.apply(rows, index, entries.term(index), payload, None)
         yield Digest(index, rows.digest)

@@ -1,8 +1,14 @@
 """Replica placement: a group's replicas on different machines and zones, equal counts per node.
 
-`machine_of` has the machine of each node that may get replicas. `all_machines` also has those of
-the other nodes, since a node that is down may share its machine with one that is up. `zone_of` has
-the zone of each node that has one; any other machine is a zone of its own.
+These pure functions choose the nodes for replicas, and change nothing in a cluster. The supervisor
+and `eraft cluster` call them to lay out a new cluster, to balance it and to drain a machine.
+`drains.py` uses `regrown`. The functions share these arguments:
+
+* `groups` has the node ids of each group's replicas, by gid.
+* `machine_of` has the machine of each node that may get replicas.
+* `all_machines` also has the machines of the other nodes, because a node that is down may share its
+  machine with a node that is up.
+* `zone_of` has the zone of each node that has one. Any other machine is a zone of its own.
 """
 
 from __future__ import annotations
@@ -34,7 +40,7 @@ def wanted_replicas(gid: int, machines: int) -> int:
 
 
 class Change(NamedTuple):
-    """A replica that is to move from one node to another, a further one, or one less."""
+    """A change of a group: a new replica on node `add`, one less on node `remove`, or both."""
 
     gid: int
     add: int | None
@@ -64,9 +70,14 @@ class _Topology(NamedTuple):
         )
 
     def wanted(self, gid: int) -> int:
-        """Return a group's number of replicas: not five if three would have to share a zone."""
+        """Return the number of replicas that a group should have on these machines.
+
+        With three or more zones, at most two machines of each zone count. So the metaserver does
+        not get five replicas if three of them would have to share a zone.
+        """
         zones = Counter({self.machine(it): self.zone(it) for it in self.machine_of}.values())
         spread = sum(min(machines, 2) for machines in zones.values())
+        # A zone also counts if none of its nodes may get replicas now.
         has_three = len({*zones, *(self.zone(it) for it, name in self.zone_of.items() if name)}) > 2
         return wanted_replicas(gid, spread if has_three else zones.total())
 
@@ -86,7 +97,7 @@ class _Topology(NamedTuple):
 
 
 def in_turn(nodes: Sequence[Node], groups: int, replicas: int) -> dict[int, list[Node]]:
-    """Place groups 1 to n on successive nodes; each group begins one node after the last one."""
+    """Place the groups round-robin. Each begins one node after the start of the previous group."""
     return {
         gid: [nodes[(gid - 1 + offset) % len(nodes)] for offset in range(replicas)]
         for gid in range(1, groups + 1)
@@ -101,8 +112,13 @@ def first_metaserver(machine_of: Names, zone_of: Names) -> list[int]:
 def first_groups(
     machines: Mapping[str, Sequence[int]], zone_of: Names = _NO_NAMES, *, per_node: bool = True
 ) -> dict[int, list[int]]:
-    """Return the nodes of as many groups as there are nodes, or else as there are machines."""
+    """Return the nodes of each data group of a new cluster.
+
+    There is one group for each node, or without `per_node` one for each machine.
+    """
     machine_of = {node: machine for machine, nodes in machines.items() for node in nodes}
+    # Take the first node of every machine, then the second, and so on. Successive nodes, which
+    # `in_turn` puts into one group, are then mostly on different machines.
     nodes = sorted(
         machine_of, key=lambda node: (machines[machine_of[node]].index(node), machine_of[node])
     )
@@ -118,7 +134,8 @@ def new_group(
     zone_of: Names = _NO_NAMES,
 ) -> list[int]:
     """Return the nodes for one more group: far from each other, and with the fewest replicas."""
-    topology, load = _Topology(machine_of, zone_of), Counter(chain(*groups.values()))
+    topology = _Topology(machine_of, zone_of)
+    load = Counter(chain(*groups.values()))
     found: list[int] = []
     while len(found) < replicas and (node := topology.further(found, load)) is not None:
         found.append(node)
@@ -154,7 +171,8 @@ def additions(
     all_machines: Names = _NO_NAMES,
 ) -> list[Change]:
     """Return a further replica for each group that has too few for the machines."""
-    topology, load = _Topology(machine_of, zone_of, all_machines), Counter(chain(*groups.values()))
+    topology = _Topology(machine_of, zone_of, all_machines)
+    load = Counter(chain(*groups.values()))
     found = []
     for gid, nodes in sorted(groups.items()):
         node = topology.further(nodes, load)
@@ -171,7 +189,8 @@ def regrown(
 
     A group that survives the loss of any zone gets only as many as keep it that way.
     """
-    topology, load = _Topology(machine_of, zone_of), Counter(chain(*groups.values()))
+    topology = _Topology(machine_of, zone_of)
+    load = Counter(chain(*groups.values()))
     nodes = [*groups[gid]]
     while len(nodes) < wanted and (node := topology.further(nodes, load)) is not None:
         nodes.append(node)
@@ -181,9 +200,12 @@ def regrown(
 
 
 def surplus(groups: Mapping[int, Sequence[int]], machine_of: Names, zone_of: Names) -> list[Change]:
-    """Return the removal of a replica of the metaserver, if only that spreads it over the zones."""
-    topology, nodes = _Topology(machine_of, zone_of), groups.get(METASERVER_GID, ())
+    """Return the removal of one metaserver replica, if it has too many to survive a zone's loss."""
+    topology = _Topology(machine_of, zone_of)
+    nodes = groups.get(METASERVER_GID, ())
     zones = Counter(map(topology.zone, nodes))
+    # Remove nothing if there are too few zones to survive the loss of one, if the metaserver
+    # survives that already, or if one of its nodes is not available.
     if len(zones) < 3 or 2 * max(zones.values()) < len(nodes) or {*nodes} - {*topology.machine_of}:
         return []
     if len(nodes) <= topology.wanted(METASERVER_GID):
@@ -206,7 +228,8 @@ def successor(
     acknowledged with a single copy. The `spared` machines get replicas only if the others are too
     few to keep a group's replicas apart.
     """
-    topology, load = _Topology(machine_of, zone_of, all_machines), Counter(chain(*groups.values()))
+    topology = _Topology(machine_of, zone_of, all_machines)
+    load = Counter(chain(*groups.values()))
     staying = [node for node in groups[gid] if node != leaving]
     return min(
         (node for node in topology.free(staying) if node != leaving),
@@ -239,10 +262,18 @@ def _best_move(groups: Mapping[int, Sequence[int]], topology: _Topology) -> tupl
             staying = [node for node in nodes if node != leaving]
             before = topology.neighbours(leaving, staying)
             for node in topology.machine_of.keys() - nodes:
+                # A move evens out the load only if the old node has at least two replicas more.
+                # Otherwise it can help only a replica that shares its machine or its zone.
                 gain = load[leaving] - load[node]
                 if gain <= 1 and not any(before):
                     continue
                 after = topology.neighbours(node, staying)
-                if not after[0] and (after < before or (after == before and gain > 1)):
+                on_same_machine, _ = after
+                is_better = after < before or (after == before and gain > 1)
+                if not on_same_machine and is_better:
+                    # Moves that spread a group come before those that only even out the load.
                     candidates.append((after == before, -gain, gid, leaving, node))
-    return min(candidates)[2:] if candidates else None
+    if not candidates:
+        return None
+    _, _, gid, leaving, node = min(candidates)
+    return gid, leaving, node

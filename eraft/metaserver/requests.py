@@ -1,4 +1,8 @@
-"""Request deduplication: the cached replies to the latest requests, by request id."""
+"""Request deduplication: the cached replies to the latest requests, by request id.
+
+A node sends a request to the metaserver again while it waits for the reply, so the log can have it
+twice. `MetaStateMachine` looks each request up here, and carries out only the first copy.
+"""
 
 import struct
 from hashlib import blake2b
@@ -24,9 +28,12 @@ _DIGEST_BYTES = 16
 class RequestLog:
     """A ring of limits.META_REQUESTS_REMEMBERED cached replies, kept entirely in the rows.
 
-    The META row `requests` counts the requests remembered so far (u64). The DATA row of r and a
-    request id is the operation's digest and the reply. The DATA row of p and a position (count mod
-    limit) is the request id at this position; a request that comes a whole round later replaces it.
+    There are three kinds of rows:
+
+    * The META row `requests` has the number of requests so far (u64).
+    * The DATA row `r` + request id has the digest of the operation, and the reply.
+    * The DATA row `p` + position has the request id at that position of the ring. A request's
+      position is its number modulo the limit, so a new request evicts the oldest one.
     """
 
     def __init__(self, rows: ReplicaRows, form: Format = formats.CURRENT) -> None:
@@ -67,7 +74,10 @@ class RequestLog:
 
 
 def check_row(key: bytes, row: bytes) -> None:
-    """Raise ProtocolError if a row of the log cannot be read; `key` begins with the kind."""
+    """Raise ProtocolError if a snapshot's row of `RequestLog` is malformed.
+
+    `key` begins with the kind of the row, META or DATA.
+    """
     try:
         if key == bytes((layout.META,)) + _COUNT:
             if _U64.unpack(row)[0] >= limits.COUNT_LIMIT:

@@ -1,4 +1,9 @@
-"""Parsers for the values of CONFIG SET, with the errors of Redis."""
+"""Parsers for the values of CONFIG SET, with the errors of Redis.
+
+A parser (`Read`) checks the bytes that a client has sent, and returns them in the form that CONFIG
+GET shows. The cluster's settings (`cluster_settings.py`) and those of a node
+(`node/commands/settings.py`) name their parsers.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +37,7 @@ Read: TypeAlias = Callable[[bytes], bytes]
 
 
 def number(low: int = 0, high: int = schema.U63, *, memory: bool = False) -> Read:
-    """Read integers within these bounds; sizes in `memory` may have a unit."""
+    """Return a parser of integers within these bounds. With `memory`, they may have a unit."""
 
     def read(value: bytes) -> bytes:
         if memory:
@@ -65,7 +70,7 @@ def shown(value: object) -> str:
 
 
 def one_of(*words: bytes) -> Read:
-    """Read one of these words."""
+    """Return a parser that takes one of these words, in any case."""
 
     def read(value: bytes) -> bytes:
         if value.lower() not in words:
@@ -93,17 +98,21 @@ def split_names(value: str) -> list[str]:
 
 
 def output_limits(limit_bytes: int) -> Read:
-    """Read the output buffer limits by client class: hard limit, soft limit and soft seconds.
+    """Return the parser of `client-output-buffer-limit`.
 
-    The limit of `normal` clients is fixed at `limit_bytes`; that of earlier releases
-    stands for it. No client is a replica, so any limit is accepted for these.
+    Each class of clients has a hard limit, a soft limit and soft seconds. The limit of `normal`
+    clients is fixed at `limit_bytes`. The value that earlier releases had is accepted too, and is
+    read as `limit_bytes`. eraft has no clients of the class `replica`, so any limit is accepted for
+    that class.
     """
-    normal, former = b"%d 0 0" % limit_bytes, b"%d 0 0" % limits.CLIENT_OUTPUT_BYTES
-    size, seconds = number(memory=True), number()
+    normal = b"%d 0 0" % limit_bytes
+    former = b"%d 0 0" % limits.CLIENT_OUTPUT_BYTES
+    size = number(memory=True)
+    seconds = number()
     pubsub = limits.SUBSCRIBER_OUTPUT_BYTES, limits.SUBSCRIBER_SOFT_BYTES, limits.SUBSCRIBER_SOFT_S
 
     def read(value: bytes) -> bytes:
-        words = value.lower().split(None, 12)  # there are three classes
+        words = value.lower().split(None, 12)  # three classes, with four words each
         if len(words) % 4:
             raise InvalidValue(b"Wrong number of arguments in buffer limit configuration.")
         found = {b"normal": normal, b"slave": b"0 0 0", b"pubsub": b"%d %d %d" % pubsub}

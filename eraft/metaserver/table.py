@@ -3,6 +3,13 @@
 A table is an immutable value with a version; every change makes the next version (see `diff`). The
 JSON form is validated completely: any table that `from_json` returns follows the rules that `check`
 states.
+
+Only the metaserver's state machine makes new versions. Every node keeps a copy
+(`node/table/catalog.py`), by which it routes commands and places replicas. `parts.py` declares the
+fields.
+
+A move is *open* while its buckets are being copied. The cluster is *opened* when its buckets are
+assigned for the first time. A group with weight 0 is *leaving*, and gets no buckets.
 """
 
 from collections.abc import Sequence
@@ -26,19 +33,21 @@ from eraft.types import BUCKETS, METASERVER_GID, ReplicaAddress
 class ConfigTable(TableFields):
     """One version of the config table.
 
-    `buckets` holds only the owned ranges, sorted, with adjacent ranges of one group merged, so
-    equal assignments are equal values. `wanted` is made in the same way, of the buckets that are
-    wanted by another group than the one that has them after the open moves. `next_replica_id` is
-    the id of the next new replica of any group: replica ids are never issued twice in a cluster.
-    Nor are the ids of removed nodes and groups, which `removed_nodes` and `removed_groups` list,
-    sorted. `groups` and `nodes` must not be changed.
+    `buckets` holds only the owned ranges. They are sorted, and adjacent ranges of one group are
+    merged, so equal assignments are equal values. `wanted` has the same form. It holds the buckets
+    that still have to move after the open moves are done, each with the group that is to get it.
+
+    `next_replica_id` is the id of the next new replica of any group, so no replica id is issued
+    twice in a cluster. The ids of removed nodes and groups are not used again either:
+    `removed_nodes` and `removed_groups` list them, sorted. Callers must not change `groups` and
+    `nodes`.
     """
 
     nodes: Nodes = field(default_factory=dict)
     groups: Groups = field(default_factory=dict)
 
     def owner(self, bucket: int) -> int:
-        """Return the gid of the group that is to own `bucket`, or UNOWNED."""
+        """Return the gid of the group that owns `bucket` in this version, or UNOWNED."""
         return gid_of(self.buckets, bucket)
 
     def owns(self, gid: int, start: int, end: int) -> bool:
@@ -77,7 +86,7 @@ class ConfigTable(TableFields):
         return node_id in self.nodes and self.nodes[node_id].machine in self.drained
 
     def same_members(self, other: "ConfigTable") -> bool:
-        """Whether both have the same nodes, groups, members and protocol, and are opened."""
+        """Return whether both tables have the same nodes, groups, protocol and `opened`."""
         return self._members == other._members
 
     @property
@@ -165,7 +174,7 @@ def check(table: ConfigTable) -> None:
     - No bucket is owned before the cluster is opened.
     - A removed node is not among the nodes, a removed group not among the groups.
     - An open move takes buckets from their owner to another group; no bucket is in two moves.
-    - A bucket is wanted by a group that does not leave, and that will not have it without that.
+    - A bucket's wanted owner is not leaving, and is not already its owner after the open moves.
     """
     _check_members(table)
     _check_buckets(table, 0, BUCKETS - 1)
@@ -187,7 +196,7 @@ def touched(before: ConfigTable, after: ConfigTable) -> set[tuple[int, int]]:
     owned = differences(before.buckets, after.buckets)
     wanted = differences(before.wanted, after.wanted)
     moved = {*before.moves} ^ {*after.moves}
-    return {it[:2] for it in (*owned, *wanted)} | {(it.start, it.end) for it in moved}
+    return {(it.start, it.end) for it in (*owned, *wanted)} | {(it.start, it.end) for it in moved}
 
 
 def _check_members(table: ConfigTable) -> None:
@@ -222,7 +231,8 @@ def _check_members(table: ConfigTable) -> None:
 
 def _check_buckets(table: ConfigTable, first: int, last: int) -> None:
     """Check the owners and the wanted owners of the buckets from `first` to `last`."""
-    owned, wanted = within(table.buckets, first, last), within(table.wanted, first, last)
+    owned = within(table.buckets, first, last)
+    wanted = within(table.wanted, first, last)
     for start, end, gid in owned:
         if gid == METASERVER_GID or gid not in table.groups:
             raise ProtocolError(f"config table: buckets {start}-{end} of unknown group {gid}")
@@ -233,6 +243,7 @@ def _check_buckets(table: ConfigTable, first: int, last: int) -> None:
         where = f"config table: buckets {start}-{end}"
         if gid == METASERVER_GID or gid not in table.groups or not table.groups[gid].weight:
             raise ProtocolError(f"{where} are wanted by group {gid}, which is unknown or leaves")
+        # After the open moves, each of these buckets must have an owner other than `gid`.
         if not {gid, UNOWNED}.isdisjoint(after[start - first : end + 1 - first]):
             raise ProtocolError(f"{where} are wanted by group {gid}, which has them, or by none")
 

@@ -2,6 +2,10 @@
 
 The group recovers from one surviving replica. A new replica takes over that replica's state and is
 the only member. So the lost replicas have no vote, even if they come back.
+
+That new replica is the group's *founder*. `MetaStateMachine` calls `recovered` for a data group. If
+the metaserver itself has lost its quorum, `node/placement/group_recovery.py` builds its new state
+with `recovered_metaserver` and `with_new_revision`.
 """
 
 from dataclasses import replace
@@ -15,30 +19,36 @@ from eraft.metaserver.users import Accounts
 from eraft.types import METASERVER_GID, ReplicaAddress
 
 LOST = 1_000_000_000
-"""More versions, replica ids and changes of users than a metaserver can have lost."""
+"""A distance by which a recovery raises its counters. It exceeds the number of versions, replica
+ids or changes of users that a metaserver can have lost."""
 
 
 def recovered(table: ConfigTable, wanted: Recover) -> Outcome:
     """Recover a data group from one replica.
 
-    The others stay in the table until the new one leads: if its node fails before that, another one
-    can be chosen.
+    The other replicas stay in the table until the new one leads. So if its node fails before that,
+    the operator can choose another survivor.
 
-    Its moves are cancelled, as the steps that it has applied may be lost. Groups that serve the
-    buckets already keep them.
+    The group's moves are cancelled, because the group may have lost steps that it had applied. A
+    target group that already serves the buckets keeps them.
     """
-    gid, node_id = wanted.gid, wanted.node_id
-    group, node = table.groups.get(gid), table.nodes.get(node_id)
+    gid = wanted.gid
+    node_id = wanted.node_id
+    group = table.groups.get(gid)
+    node = table.nodes.get(node_id)
     if group is None or gid == METASERVER_GID:
         return table, f"there is no data group {gid}"
     if node is None or not node.store_id:
         return table, f"node {node_id} has not registered"
-    # An earlier recovery, of which this table does not know, can have given it another id.
+    # The survivor may have a higher id than the table has for its node. It can have got that id
+    # from an earlier recovery that this table has missed.
     left = [
         it for it in group.members if it.node_id == node_id and it.replica_id <= wanted.replica_id
     ]
     if wanted.replica_id and not left:
         return table, f"group {gid} has no replica {wanted.replica_id} on node {node_id}"
+    # `origin` has the survivor of a recovery that is under way, or the founder's own id if there is
+    # no survivor. A repeat of that request changes nothing.
     asked_before = group.origin == (wanted.replica_id or group.founders[0])
     if asked_before and group.replicas[0].node_id == node_id:
         return table, {"version": table.version, "replica_id": group.founders[0]}
@@ -68,11 +78,13 @@ def recovered(table: ConfigTable, wanted: Recover) -> Outcome:
 def recovered_metaserver(table: ConfigTable, node_id: int, start: int) -> ConfigTable:
     """Return the table that bootstraps the metaserver again, alone on a node that has `table`.
 
-    There may have been later versions, by which others have acted. So this one's number is larger
-    than any of theirs, and so is the next replica id: none is issued twice. `start` grows with
-    time, and differs between nodes: of two such tables the later one counts, everywhere.
+    The lost metaserver may have made later versions, and other nodes may have acted on them. So the
+    new version and the next replica id jump beyond any that it can have reached, and no number is
+    issued twice. `start` grows with time, and differs between nodes. So if the metaserver is
+    recovered twice, all nodes take the later table.
     """
-    group, node = table.groups[METASERVER_GID], table.nodes[node_id]
+    group = table.groups[METASERVER_GID]
+    node = table.nodes[node_id]
     founder = ReplicaAddress(_beyond(table.next_replica_id, start), node_id, node.store_id)
     return replace(
         table,
@@ -88,7 +100,11 @@ def with_new_revision(accounts: Accounts, start: int) -> Accounts:
 
 
 def _beyond(count: int, start: int) -> int:
-    """Return a number above any that the lost metaserver can have reached from `count`."""
+    """Return a number above any that the lost metaserver can have reached from `count`.
+
+    `start` is derived from the time, and is usually far above `count`. If it is not, the result
+    adds LOST to `count`, and a part of `start` so that it still differs between nodes.
+    """
     if start > count + LOST // 1000:
         return start
     return count + LOST + start % LOST  # a clock has gone back

@@ -1,8 +1,12 @@
 """ACL users, by the rules of Redis, and the record that stores them.
 
-That record also has the function libraries and the cluster's settings. It is separate from the
-config table, which everybody may read and whose versions are all kept. Texts of clients are bytes;
-here, each byte is one character (Latin-1).
+That record is `Accounts`. It also has the function libraries and the cluster's settings. The state
+machine keeps it in one row, apart from the config table, because everybody may read the table and
+all its versions are kept. This file only stores the rules of users. `node/auth/` and
+`shardkv/permissions.py` enforce them.
+
+Clients send texts as bytes, but JSON has only strings. So each byte is stored as one character
+(Latin-1).
 """
 
 import hashlib
@@ -31,7 +35,7 @@ _BAD_HASH: Final = (
 
 
 def read_texts(value: object, where: str) -> tuple[str, ...]:
-    """Return a JSON array of strings of one byte for each character."""
+    """Return a JSON array of non-empty strings whose characters are all in Latin-1."""
     found = schema.sequence(value, where, limits.USER_SIZE_BYTES)
     for item in found:
         if not isinstance(item, str) or not item or max(item) > "\xff":
@@ -45,12 +49,14 @@ Texts = Annotated[tuple[str, ...], read_texts]
 def read_rules(words: Iterable[bytes]) -> tuple[str, ...]:
     """Return the rules of ACL SETUSER as the metaserver takes them, with digests for passwords.
 
-    Valkey's `alldbs` is dropped: there is one database, and earlier releases refuse the rule.
+    Valkey's `alldbs` is dropped: every user may use all databases, and earlier releases refuse the
+    rule.
     """
     return tuple(_read_rule(word) for word in words if word.lower() != b"alldbs")
 
 
 def _read_rule(word: bytes) -> str:
+    """Return a rule as text. `>password` becomes `#digest`, and `<password` becomes `!digest`."""
     if word[:1] in (b">", b"<"):
         return ("#" if word[:1] == b">" else "!") + hashlib.sha256(word[1:]).hexdigest()
     return word.decode("latin-1")
@@ -88,6 +94,7 @@ class User:
         access_of: dict[str, str] = {}
         for rule in self.keys:
             access, _, pattern = rule.partition("~")
+            # `access` is "%R", "%W", or "" for both. Two different ones add up to both.
             access_of[pattern] = access if access_of.get(pattern, access) == access else ""
         return tuple(f"{access}~{pattern}" for pattern, access in access_of.items())
 
@@ -108,7 +115,8 @@ def _changed(user: User, rule: str) -> User:
     found = _WORDS.get(rule.lower())
     if found is not None:
         return replace(user, **found)
-    sign, rest = rule[:1], rule[1:]
+    sign = rule[:1]
+    rest = rule[1:]
     if sign in ("+", "-") and rest:
         return replace(user, commands=_with_command(user.commands, sign, rest.lower()))
     if sign == "#":
@@ -153,6 +161,7 @@ _WORDS: Final[Mapping[str, dict[str, Any]]] = {
     "skip-sanitize-payload": {},
     "clearselectors": {},
 }
+"""The rules that are a fixed word, each with the fields of `User` that it sets."""
 
 
 def _check_hash(rule: str, digest: str) -> None:
@@ -161,13 +170,13 @@ def _check_hash(rule: str, digest: str) -> None:
 
 
 def _with_command(rules: tuple[str, ...], sign: str, name: str) -> tuple[str, ...]:
-    """Add a rule about a command or category; it replaces those about it and its subcommands."""
+    """Add a rule about a command or category. Drop earlier rules about it and its subcommands."""
     kept = (it for it in rules if it[1:] != name and not it[1:].startswith(name + "|"))
     return (*kept, sign + name)
 
 
 def _key_rule(rule: str) -> str:
-    """Return a rule about keys as it is kept."""
+    """Return a rule about keys in its stored form: `%RW~k` becomes `~k`."""
     if rule.startswith("~"):
         return rule
     access, found, pattern = rule[1:].partition("~")
@@ -177,18 +186,24 @@ def _key_rule(rule: str) -> str:
 
 
 def _with_pattern(rules: tuple[str, ...], rule: str, kept: str, every: str) -> tuple[str, ...]:
+    """Add a pattern of keys or channels.
+
+    `rule` is the client's text, `kept` is its stored form, and `every` is the pattern that matches
+    everything.
+    """
     if every in rules:
-        what = ("keys", "patterns") if every == "~*" else ("channels", "channels")
+        flag, listed = ("keys", "patterns") if every == "~*" else ("channels", "channels")
         raise RuleError(
             rule,
-            f"Adding a pattern after the * pattern (or the 'all{what[0]}' flag) is not valid and"
-            f" does not have any effect. Try 'reset{what[0]}' to start with an empty list of"
-            f" {what[1]}",
+            f"Adding a pattern after the * pattern (or the 'all{flag}' flag) is not valid and"
+            f" does not have any effect. Try 'reset{flag}' to start with an empty list of"
+            f" {listed}",
         )
     return rules if kept in rules else (*rules, kept)
 
 
 _FIRST_USER = User(True, True, (), (_ALL,), ("~*",), ("&*",))
+"""The default user of a new cluster. It needs no password, and may do everything."""
 
 
 def _read_users(value: object, where: str) -> dict[str, User]:
@@ -210,7 +225,7 @@ class Accounts(ClusterSettings):
         default_factory=lambda: {DEFAULT: _FIRST_USER}
     )
     libraries: Annotated[Libraries, schema.Since(2)] = ()
-    """In the order of their names."""
+    """The function libraries, in the order of their names."""
     deleted_library: Annotated[Text, schema.Since(2)] = ""
     """The library that was deleted last, unless others have been loaded since."""
 

@@ -1,8 +1,11 @@
 """The version chain: every version of the config table, each as its difference to the one before.
 
-Every version that TABLE_FULL_EVERY divides is a full copy, and so is the first one of the
-chain. So any version is at most that many differences away from a full copy. The metaserver's
-replicas keep the chain in their rows; a node keeps the part that it has seen in rows of its own.
+Each version whose number is a multiple of TABLE_FULL_EVERY is stored as a full copy, and so is the
+first one of the chain. So any version is at most that many differences away from a full copy.
+
+The metaserver's replicas keep the chain in their rows. Every node also keeps the part that it has
+seen, in rows of its own (`node/table/catalog.py`). A node that is behind gets an *update* from a
+peer: `VersionChain.update` makes it, and `follow` reads it.
 """
 
 import struct
@@ -21,8 +24,11 @@ from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import METASERVER_GID
 
 TABLE_FULL_EVERY = 64
+"""The distance between two full copies, in versions. The stored rows depend on this value."""
 TABLE_UPDATE_DIFFS = 64
+"""The maximum number of differences in an update. A node further behind gets a full copy."""
 TABLE_UPDATE_BYTES = 1 * limits.MIB
+"""The maximum size of the differences in an update. Beyond it, the update has a full copy."""
 _NEWEST = b"version"
 _U64 = struct.Struct(">Q")
 _VERSION = b"v"
@@ -33,14 +39,16 @@ _DIFF = b"D"
 class VersionChain:
     """The chain in the rows of one generation.
 
-    The META row `version` is the newest version (u64). The DATA row of v and a version (u64) is F
-    and the table, or D and the difference, as JSON.
+    The META row `version` has the newest version (u64). Each version has a DATA row, whose key is
+    `v` and the version (u64). Its value is `F` and the full table, or `D` and the difference, as
+    JSON.
     """
 
     def __init__(self, rows: ReplicaRows) -> None:
         self._rows = rows
         self._hidden = (0, b"")
-        """The last full copy that was appended here: its version, and its difference as JSON."""
+        """The version of the last full copy that this object has appended, and the difference that
+        its row does not show, as JSON. It saves `_difference` from computing that again."""
 
     @property
     def newest(self) -> int | None:
@@ -82,6 +90,7 @@ class VersionChain:
     def at(self, version: int) -> ConfigTable | None:
         """Return the table at `version`, None if the chain does not have it."""
         bodies: list[bytes] = []
+        # Go back to the last full copy, and then apply the differences since then in order.
         for earlier in range(version, max(version - TABLE_FULL_EVERY, -1), -1):
             row = self._rows.get(self._key(earlier))
             if row is None:
@@ -132,6 +141,7 @@ class VersionChain:
         return orjson.dumps({"table": table and table.to_dict(), "diffs": []})
 
     def _differences(self, since: int, newest: int) -> list[bytes] | None:
+        """Return the differences after version `since`, None if the update needs a full copy."""
         if since == 0 or newest - since > TABLE_UPDATE_DIFFS:
             return None
         bodies: list[bytes] = []
@@ -151,8 +161,9 @@ class VersionChain:
             return None
         if row[:1] == _DIFF:
             return row[1:]
-        if version == self._hidden[0]:
-            return self._hidden[1]
+        hidden_version, hidden_diff = self._hidden
+        if version == hidden_version:
+            return hidden_diff
         before = self.at(version - 1)
         if before is None:
             return None

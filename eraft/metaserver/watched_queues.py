@@ -2,7 +2,9 @@
 
     0:mail=600 3:nightly%20batch=off
 
-Each word has a database, a percent-encoded name, and the greatest age of a job in seconds.
+Each word has a database, a percent-encoded name, and the maximum age of a job in seconds. An older
+job raises an alert, unless the age is `off`. This file parses and prints the value, and
+`node/monitoring/queues/` watches the queues.
 """
 
 import re

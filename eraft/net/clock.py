@@ -1,4 +1,9 @@
-"""The time for a node."""
+"""The system clocks from which a node gets its time.
+
+A node reads no clock itself: the shell passes the time in. `time.monotonic` stands still while the
+machine is suspended, but a node has to notice that time has passed. So `Clock` keeps the total time
+of such sleep, which the ticker updates and the shell adds.
+"""
 
 import time
 from functools import partial
@@ -10,7 +15,7 @@ boot_time_s: Final = partial(time.clock_gettime, time.CLOCK_BOOTTIME)
 
 def _slept_s() -> float:
     """Return for how long the machine has slept, which the event loop's clock leaves out."""
-    # In this order: what passes between the two calls must not count as sleep.
+    # The boot time is read first, so that the time between the two calls does not count as sleep.
     return boot_time_s() - time.monotonic()
 
 
@@ -19,7 +24,7 @@ class Clock:
 
     def __init__(self) -> None:
         self.slept_s = _slept_s()
-        """To add to `time.monotonic`."""
+        """For how long the machine has slept. Add this to `time.monotonic`."""
 
     def read(self) -> tuple[int, float]:
         """Return the wall clock in ms and the monotonic one in s."""

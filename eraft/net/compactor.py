@@ -1,4 +1,11 @@
-"""The thread and the pace of the compactions that RocksDB would not do by itself."""
+"""The thread for the compactions that RocksDB would not do by itself, and their pace.
+
+`eraft.storage.garbage` plans a *pass* over the rows with many deletions, and divides it into
+*pieces*. `Compactor` decides when the next piece may begin, and runs it in a thread. After each
+piece it rests, so that clients get the disk too. It skips the rest to begin a pass that an operator
+has requested, and while applying is paused for a compaction. `DiskWork` calls `begin_if_due` about
+once a second.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +21,12 @@ from eraft.storage.rocks import RocksStore
 
 logger = logging.getLogger("eraft")
 
-COMPACT_INTERVAL_S = 20.0  # min time between two compactions that free deleted ranges
-GARBAGE_CHECK_S = 5.0  # between two estimates of the deleted rows
-URGENT_PASS_SHARE = 0.1  # of the time, for compactions of a full disk that may free nothing
+COMPACT_INTERVAL_S = 20.0
+"""While the disk has room, a new pass begins at the earliest this long after the last piece."""
+GARBAGE_CHECK_S = 5.0
+"""The garbage is usually estimated at most once in this time."""
+URGENT_PASS_SHARE = 0.1
+"""On a full disk, passes that may free nothing take at most about this share of the time."""
 
 
 class Compactor:
@@ -30,9 +40,9 @@ class Compactor:
         self._loop = asyncio.get_running_loop()
         self._thread = ThreadPoolExecutor(1, "eraft-compact")
         self._retry_s = 0.0
-        """When the next piece may begin, after one for which the disk had no room."""
+        """The earliest time for the next piece, after one has failed for lack of disk space."""
         self._rested_s = 0.0
-        """When clients have had the disk and the CPU for as long as the last piece took."""
+        """The end of the rest after the last piece. A rest lasts as long as its piece took."""
         self._usual_s = 0.0
         """When the next pass may begin, while the disk has room."""
         self._plan_s = 0.0
@@ -41,16 +51,23 @@ class Compactor:
         """When a full disk may next be compacted just because any row has changed."""
 
     def begin_if_due(self) -> None:
-        """Begin the next piece, if there is one and the time and the room for it."""
-        node, store, now_s = self._shell.node, self._store, self._loop.time()
-        space, is_awaited = node.disk_space, store.garbage.requested or node.turn.throttled
+        """Begin the next piece if there is one, it is due, and the disk has room for it."""
+        node = self._shell.node
+        store = self._store
+        now_s = self._loop.time()
+        space = node.disk_space
+        # `throttled` means that applying is paused until a compaction has freed disk space.
+        is_awaited = store.garbage.requested or node.turn.throttled
+        # The disk is short if the node refuses some writes for lack of space.
         is_short = space.shortage is not None
         is_wanted = is_short or store.garbage.pieces or now_s >= self._usual_s
         is_due = is_awaited or (is_wanted and now_s >= self._rested_s)
         if self.is_running or now_s < self._retry_s or not is_due:
             return
+        # An open scan keeps the old files on the disk, so a compaction would only add new ones.
         if not self._budget.may_compact(space.room_bytes, store.pinned_bytes):
             return
+        # An urgent plan assumes the worst: any changed row may have left much garbage.
         is_urgent = node.turn.throttled or (is_short and now_s >= self._urgent_s)
         if is_awaited or is_urgent or now_s >= self._plan_s:
             self._plan_s = now_s + GARBAGE_CHECK_S
@@ -66,10 +83,12 @@ class Compactor:
         self._thread.shutdown()
 
     def _on_finished(self, began_s: float, future: asyncio.Future[None]) -> None:
-        error, now_s = future.exception(), self._loop.time()
+        error = future.exception()
+        now_s = self._loop.time()
         self.is_running = False
         self._rested_s = now_s + (now_s - began_s)
         self._usual_s = now_s + COMPACT_INTERVAL_S
+        # The longer the pieces of a pass take, the later the next urgent pass may begin.
         self._urgent_s += (now_s - began_s) / URGENT_PASS_SHARE
         if isinstance(error, StoreStalled):
             logger.warning("%s", error)

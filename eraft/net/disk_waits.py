@@ -1,8 +1,12 @@
 """The kernel's counters by which `ReadTimes` tells a wait for the disk from a pause of the process.
 
-Linux charges a thread with the blocks that it requests from a device (`submit_bio`), and no pause
-changes that count. But a file system without a device has to do the charging itself: FUSE does not,
-and NFS does not in some kernels. There, a wait shows only in that the thread has slept.
+A read of RocksDB can be slow for either reason, but only waits for the disk call for prefetching.
+At a start, `DiskWork` calls `counter_for` to choose one of two counters.
+
+`Blocks` is the better one. Linux charges a thread with the blocks that it requests from a device
+(`submit_bio`), and no pause changes that count. But a file system without a device has to do the
+charging itself. FUSE does not, and NFS does not in some kernels. There, `Sleeps` counts how often
+the thread has slept.
 """
 
 import os
@@ -26,9 +30,10 @@ class Blocks:
 class Sleeps:
     """The voluntary context switches of one thread, without those around a stop of its process.
 
-    Preemption and throttling are involuntary switches, but SIGSTOP and the freezer of a cgroup are
-    voluntary ones. These two wake every thread to stop it, so they show in the CPU time of a thread
-    that otherwise never runs. A handler of SIGCONT would miss the freezer.
+    Preemption and throttling are involuntary switches, so they do not count. But SIGSTOP and the
+    freezer of a cgroup cause voluntary ones. Both wake every thread in order to stop it. So this
+    class keeps an idle thread that otherwise never runs: if its CPU time has changed, the process
+    was stopped. A handler of SIGCONT would miss the freezer.
     """
 
     def __init__(self) -> None:
@@ -47,7 +52,8 @@ class Sleeps:
             switches = getrusage(RUSAGE_THREAD).ru_nvcsw
             if time.clock_gettime_ns(self._idle_clock) == self._idle_ns:
                 self._count += switches - self._switches
-            self._switches, self._idle_ns = switches, idle_ns
+            self._switches = switches
+            self._idle_ns = idle_ns
         return self._count
 
     def close(self) -> None:
@@ -57,7 +63,7 @@ class Sleeps:
 
 
 def counter_for(database: Path) -> Blocks | Sleeps:
-    """Return the best counter for the file system of an open database, by a read from its disk."""
+    """Return `Blocks` if the kernel counts a trial read of the database, otherwise `Sleeps`."""
     blocks = Blocks()
     try:
         # RocksDB has synced this file, and it is too large to be stored within its inode.

@@ -1,4 +1,13 @@
-"""Work on the disk beside the event loop, each kind in a thread of its own."""
+"""A node's work on the disk beside the event loop, and the opening and closing of its files.
+
+`Server` calls `open_disk` at a start, which recovers the log and opens the store. `DiskWork` then
+runs the slow operations that the node asks for, each kind in a thread of its own, and reports their
+results on the event loop. The ticker also lets it measure the free space. The records of the log
+are written by another thread, the log writer, which belongs to the `Shell`.
+
+A *segment* is a file of the log, and is *prepared* before the log needs it. A *mark* of the disk
+budget is an amount of free space below which the node gives something up, such as a kind of write.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +43,9 @@ from eraft.types import BUCKETS, METASERVER_GID
 
 logger = logging.getLogger("eraft")
 
-WRITTEN_BYTES_PER_S = 1024 * limits.MIB  # more than a node fills of its disk
+WRITTEN_BYTES_PER_S = 1024 * limits.MIB
+"""A node fills its disk more slowly than this. Within this distance of the highest mark of its disk
+budget, the node measures the free space in every tick."""
 
 
 class Disk(NamedTuple):
@@ -73,7 +84,8 @@ def open_disk(directory: DataDirectory, options: NodeOptions) -> Disk:
         log, corrupt = _recover_log(files, log_options)
         if log is not None:
             undo.callback(log.close)
-        # Only now: it begins with the compactions that the last stop left, on all CPUs.
+        # The store is opened after the log, because it at once resumes the compactions that the
+        # last stop has left, on all CPUs.
         store = RocksStore(directory.state_path, budget.unit_bytes, cache_bytes)
         undo.pop_all()
     return Disk(directory, files, log, corrupt, store, budget)
@@ -134,7 +146,8 @@ class DiskWork:
         """Make the segments that the log needs next."""
         for preparation in self._shell.node.log.preparations():
             self._prepare(preparation)
-            # On a small disk, the writes between two ticks can pass several marks.
+            # Measure the free space now: on a small disk, the writes between two ticks can pass
+            # several marks of the disk budget.
             self._loop.call_soon(self._tick_early)
 
     def _prepare(self, preparation: Preparation) -> None:
@@ -156,7 +169,8 @@ class DiskWork:
         """Flush the store, and tell the node when that is done."""
 
         def finished(future: asyncio.Future[None]) -> None:
-            shell, error = self._shell, future.exception()
+            shell = self._shell
+            error = future.exception()
             if error is not None and not isinstance(error, StoreStalled):
                 shell.fail(error)
                 return
@@ -177,6 +191,7 @@ class DiskWork:
         """Measure the free space if writes could pass a mark within a second."""
         node = self._shell.node
         near_bytes = self._disk.budget.move_mark_bytes + WRITTEN_BYTES_PER_S
+        # Applying is paused until the compactions are done, so look at them in every tick.
         if node.turn.throttled:
             self._compactor.begin_if_due()
             self._measure_space(is_compacted=not self._compactor.is_running)
@@ -194,10 +209,18 @@ class DiskWork:
             shell.schedule_if_needed()
 
     def _measure_space(self, is_compacted: bool = False) -> None:
-        """Tell the node how much space is free."""
-        node, store, disk = self._shell.node, self._store, self._disk
+        """Tell the node how much space is free, and how that is about to change.
+
+        Running compactions will return the space that they have borrowed. Rows that are only in
+        memory will take space.
+        """
+        node = self._shell.node
+        store = self._store
+        disk = self._disk
         was_compacting = store.is_compacting
         free_bytes = disk.directory.free_bytes()
+        # Ordinary writes do not change this sum. So if it shrinks during a compaction, the
+        # compaction has borrowed the difference.
         share_bytes = free_bytes + store.files_bytes + (disk.log.size_bytes if disk.log else 0)
         if not (was_compacting or store.is_compacting):
             self._borrowed.on_idle(share_bytes, self._loop.time())
@@ -206,11 +229,13 @@ class DiskWork:
         node.on_free_disk(free_bytes, due_bytes, is_compacted)
 
     def measure(self) -> None:
-        """Tell the node how much space is free, and do what waits for space or time."""
+        """Do the work of each second: measure the space, retry segments, and begin compactions."""
         self._measure_space()
         if self._disk.log is not None and not self._shell.node.quarantined:
             self._disk.log.retry_preparation()
             self.prepare_segments()
+        # The estimate of the garbage also looks at how far the numbers of large rows and of keys
+        # drop. The arguments of `count` select all buckets, and include the expired keys.
         garbage = self._store.garbage
         garbage.count_large_rows(self._large_rows())
         for rows in (it.rows for it in self._shell.node.replicas.values()):
@@ -224,24 +249,29 @@ class DiskWork:
         return None if None in known else sum(len(rows or ()) for rows in known)
 
     async def close(self, *, clean: bool) -> None:
-        """Finish the work, after a `clean` stop with all state flushed, and close the files.
+        """End the threads, flush the store and close the files.
+
+        After a `clean` stop, the rows that are still in overlays are written first.
 
         Neither the log writer nor a flush that waits for a stalled store can be interrupted, so
-        this may never return. To end the process meanwhile loses nothing.
+        this may never return. Ending the process meanwhile loses nothing.
         """
         log_writer = self._shell.log_writer
         self._loop.remove_reader(log_writer)
         closer = ThreadPoolExecutor(1, "eraft-close")  # the loop's own pool may be a program's
         await self._loop.run_in_executor(closer, log_writer.close)
-        log_writer.heard()  # ends `quiet`, after which no late event reads the descriptor
+        # The shell polls the log writer while its record is `quiet`, which means that its end wakes
+        # nobody. This call clears that flag, so no late event reads the closed descriptor.
+        log_writer.heard()
         os.close(log_writer.fileno())
         await self._loop.run_in_executor(closer, self._prefetcher.close)
         self._waits.close()
         with _logged_if_unflushed():
             if clean:
                 self._shell.node.writing.write_all()
-        # `close` flushes too, but holds the GIL meanwhile, which the watchdog needs.
-        with suppress(StorageError):  # `close` reports it
+        # Closing the store flushes it too, but holds the GIL meanwhile. The watchdog of `Server`
+        # could then not end a process whose disk hangs.
+        with suppress(StorageError):  # closing the store reports it
             await self._loop.run_in_executor(self._flusher, self._store.flush)
         for end in (self._flusher.shutdown, self._preparer.shutdown, self._compactor.close):
             await self._loop.run_in_executor(closer, end)

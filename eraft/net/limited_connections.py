@@ -1,4 +1,8 @@
-"""A limited set of connections: a new one ends the one that was silent longest."""
+"""A limited set of connections, in which a new one ends the one that has been silent longest.
+
+The admin port, the HTTP port and the unknown peers each have such a set. If they refused
+connections at their limit, a few forgotten ones could lock everybody out.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +18,8 @@ C = TypeVar("C", bound=NodeConnection)
 class LimitedConnections(Generic[C]):
     """Accepts every connection. Above the limit, the one that was silent longest ends.
 
-    It is an idle or a busy one, whichever are more. So neither silent connections nor
-    busy ones keep new ones out.
+    The victim is taken from the idle connections or from the busy ones, whichever are more. So
+    neither kind can keep new connections out.
     """
 
     def __init__(self, limit: int) -> None:
@@ -27,13 +31,13 @@ class LimitedConnections(Generic[C]):
         return iter(self._connections)
 
     def add(self, connection: C) -> None:
-        """Add a connection; it can send something before it may have to end."""
+        """Add a connection. The limit is enforced in the next round, so it can send first."""
         self._connections[connection] = None
         if len(self._connections) > self._limit:
             asyncio.get_running_loop().call_soon(self._enforce_limit)
 
     def touch(self, connection: C) -> None:
-        """Note that a connection has sent something: all others would end before it."""
+        """Note that a connection has sent something, which makes it the last one to be ended."""
         self.discard(connection)
         self._connections[connection] = None
 

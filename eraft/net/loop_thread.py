@@ -1,11 +1,18 @@
-"""An event loop in a thread of its own, for callers that block."""
+"""An event loop in a thread of its own, for callers that block.
+
+The blocking interfaces of `eraft.host` and `eraft.objects` run their node in this thread. So a
+program without asyncio can call them from any of its own threads.
+"""
 
 import asyncio
+import logging
 import threading
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
 import uvloop
+
+logger = logging.getLogger("eraft.node")
 
 T = TypeVar("T")
 
@@ -16,7 +23,8 @@ class LoopThread:
     def __init__(self, name: str) -> None:
         self._loop = uvloop.new_event_loop()
         self._ended = self._loop.create_future()
-        # A program that ends without `close` ends as a crash would, instead of never.
+        # The thread is a daemon. So a program that forgets `close` ends as in a crash, instead of
+        # hanging.
         self._thread = threading.Thread(target=self._run, name=name, daemon=True)
         self._thread.start()
 
@@ -25,7 +33,12 @@ class LoopThread:
             await self._ended
 
         with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
-            runner.run(wait())
+            while not self._ended.done():
+                try:
+                    runner.run(wait())
+                except (SystemExit, KeyboardInterrupt):
+                    # The loop goes on, because other threads wait for its answers.
+                    logger.exception("an exit in the node's thread cannot end the program")
 
     def start(self, call: Callable[[], Coroutine[Any, Any, T]]) -> Callable[[], T]:
         """Start a coroutine; return a function that waits for its result.

@@ -1,9 +1,15 @@
-"""The settings and the data directory of a member that starts from a list of peers."""
+"""The settings and the data directory of a member that starts from a list of peers.
+
+A *member* is a node that a program embeds with `Host.member` (`eraft.host`). The program gives only
+a cluster id, a node id and the addresses of all peers. `Member` validates these, derives the node's
+settings from them, and formats the data directory at the first start. A *founder* is one of the
+nodes that bootstrap the cluster. A *late* member joins a running cluster, or replaces a node in it.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from typing import Any
 
 from eraft import limits
@@ -25,6 +31,7 @@ class Member:
     node_id: int
     peers: Mapping[int, str]
     goal: MemberGoal
+    """The number of data groups, and whether this member joins or replaces another one."""
 
     def __post_init__(self) -> None:
         if not isinstance(self.peers, Mapping):
@@ -39,6 +46,7 @@ class Member:
             raise ConfigError(f"groups must be 1 to {limits.TABLE_GROUPS - 1}")
         if len(self.cluster_id) > limits.NAME_CHARS:
             raise ConfigError(f"cluster_id is longer than {limits.NAME_CHARS} characters")
+        # The table is not needed here. Making it checks the number of peers and their addresses.
         bootstrap_table(self.peers)
         addresses = [*self.peers.values()]
         for node_id, address in self.peers.items():
@@ -61,10 +69,12 @@ class Member:
 
     def options(self, data_dir: str, settings: Mapping[str, Any]) -> NodeOptions:
         """Return the node's settings: those that follow from the peers, unless others are given."""
+        _check_settings(settings)
         own = self.peers[self.node_id]
         derived = {
             "peer": own,
             "advertise_peer": own if "peer" in settings else "",
+            # With port 0, the kernel chooses a free one.
             "admin": format_address(split_address(own)[0], 0),
             "client": own,  # the config table needs one, even if the program has no clients
             "peers_at": ",".join(f"{it}={at}" for it, at in self.peers.items()),
@@ -75,7 +85,8 @@ class Member:
 
     def format_if_new(self, options: NodeOptions) -> bool:
         """Format the data directory at the member's first start; return whether this is it."""
-        path, size_bytes = options.data_dir, options.segment_size_bytes
+        path = options.data_dir
+        size_bytes = options.segment_size_bytes
         if is_formatted(path):
             return False
         founders = self._founders
@@ -98,3 +109,13 @@ class Member:
                 f" {self.node_id} is one, leave `{argument}` out. If it is a new member, start it"
                 f" with `{argument}`, a new id and an empty directory"
             )
+
+
+def _check_settings(settings: Mapping[str, Any]) -> None:
+    """Raise ConfigError for an unknown setting, and for a text setting that is a number."""
+    defaults = {it.name: it.default for it in fields(NodeOptions)}
+    for name, value in settings.items():
+        if name not in defaults:
+            raise ConfigError(f"there is no setting {name!r}: see docs/reference/settings.md")
+        if isinstance(defaults[name], str) and isinstance(value, int) and value:
+            raise ConfigError(f"the setting {name} must be a text, not {value!r}")

@@ -1,9 +1,12 @@
-"""The rule for errors: one that belongs to a connection ends that connection, never the node.
+"""The base class of a node's connections, and the rule for errors in callbacks.
 
-Only a broken invariant of the state, the log or the store stops a node
-(`errors.stops_node`). Every callback of a connection follows this rule. An error in a
-callback that the node calls in its turn would stop the node; after an error in one that
-the event loop calls, the loop may leave a connection open that is no longer read.
+An error that belongs to one connection ends that connection, never the node. Only a broken
+invariant of the state, the log or the store stops a node (`errors.stops_node`).
+
+Every callback of a connection has to follow this rule, usually by `closes_on_error`. If the node
+calls the callback in its turn, an escaping error would stop the node. If the event loop calls it,
+the loop might leave a connection open that is no longer read. `guarded` applies the rule to
+callbacks that belong to no connection.
 """
 
 from __future__ import annotations
@@ -54,7 +57,8 @@ class NodeConnection:
 def guarded(shell: Shell, callback: Callable[[], None]) -> None:
     """Call a callback that belongs to no connection; a broken invariant in it stops the node.
 
-    The exception handler of the event loop cannot see to that: it may be a program's.
+    The exception handler of the event loop cannot do this, because the loop may belong to a program
+    that embeds the node.
     """
     try:
         callback()

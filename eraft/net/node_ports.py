@@ -1,4 +1,12 @@
-"""The acceptors of connections at the ports of a node."""
+"""The acceptors of connections at the ports of a node.
+
+`Listeners` owns the listening sockets. `NodePorts` decides what each port does with a new
+connection: which protocol serves it, with which TLS context, and whether it is refused without TLS.
+`Server` makes one, and passes its `accepts` to the listeners.
+
+A node *thaws* when it runs again after its process has stood still. A *stale* client was connected
+before that, so its requests may be very old.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +27,8 @@ from eraft.net.ports.listeners import Accept
 from eraft.net.ports.refusal_log import RefusalLog
 from eraft.net.ports.wrong_protocol import answer, in_http, needs_tls
 from eraft.net.shell import Shell
-from eraft.node.commands.context import Link
 from eraft.node.monitoring.cluster_watch import Watch
+from eraft.node.observers import Link
 from eraft.node.peers import handshake
 from eraft.node.session.session import Port
 
@@ -58,20 +66,22 @@ class NodePorts:
         self._traffic = traffic
         node = shell.node
         only_tls = node.options.tls_only
-        peer_tls = operator_tls = None
-        if certificates is not None:
-            peer_tls, operator_tls = lambda: certificates.peers, lambda: certificates.operators
+        # The acceptors get functions, because the contexts change when certificates are renewed.
+        peer_tls = None if certificates is None else lambda: certificates.peers
+        operator_tls = None if certificates is None else lambda: certificates.operators
         refusals = RefusalLog()
         self.receivers = PeerReceivers(shell, refusals, peer_links.on_handshake)
-        node.service.context.describe_links = lambda: describe_links(peer_links, self.receivers)
+        node.observers.describe_links = lambda: describe_links(peer_links, self.receivers)
 
         def acceptor(
             name: str, factory: Factory, tls: Context | None, refuse: Refuse = needs_tls
         ) -> Acceptor:
             return Acceptor(name, factory, refusals, tls, refuse if only_tls else None)
 
-        accept_peer, refuse_peer = self.receivers.accept, _refuse_peer if only_tls else None
+        accept_peer = self.receivers.accept
+        refuse_peer = _refuse_peer if only_tls else None
         self._acceptors = {
+            # `accept_peer` serves TLS connections too, as its protocol encrypts by itself.
             "peer": Acceptor("peer", accept_peer, refusals, peer_tls, refuse_peer, accept_peer),
             "admin": acceptor(
                 "admin", lambda: AdminConnection(shell, traffic, watch), operator_tls
@@ -101,7 +111,10 @@ class NodePorts:
                 self.accepts[port.value] = partial(accept, port=port)
 
     def on_thaw(self) -> None:
-        """Distrust all connections, also those that the node does not know yet."""
+        """Called after a freeze of this node: close the peers' connections, and mark clients stale.
+
+        That includes the clients that have no session yet. See `eraft.node.thawing`.
+        """
         self.receivers.abort_all()
         for client in self._traffic.clients:
             client.is_stale = True
@@ -125,6 +138,7 @@ def describe_links(links: PeerLinks, receivers: PeerReceivers) -> list[Link]:
 
 
 def _describe(connections: _Connections, *, outgoing: bool) -> list[Link]:
+    """Describe the main connection to or from each node, with the unsent bytes of both channels."""
     found = []
     for node_id, channel in sorted(connections):
         main = connections[node_id, channel]

@@ -1,4 +1,8 @@
-"""A task that gets time to clean up when a program cancels all tasks of its event loop."""
+"""A task that gets time to clean up when a program cancels all tasks of its event loop.
+
+`asyncio.run` cancels all tasks when it ends. A node that is embedded in a program (`eraft.host`)
+still has to close its files and threads then, so it does that in a `PatientTask`.
+"""
 
 import asyncio
 from collections.abc import Callable, Coroutine
@@ -11,9 +15,10 @@ T = TypeVar("T")
 
 
 class PatientTask(asyncio.Task[T]):
-    """A cancellation calls `hurry` at once, and reaches the coroutine after `limits.SHUT_DOWN_S`.
+    """A task whose `cancel` calls `hurry` at once, but takes effect only after limits.SHUT_DOWN_S.
 
-    A coroutine cannot see to that itself: one that is cancelled before its first step never runs.
+    A coroutine cannot arrange that by itself: if it is cancelled before its first step, it never
+    runs.
     """
 
     def __init__(

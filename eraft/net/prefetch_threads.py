@@ -1,4 +1,8 @@
-"""The threads that prefetch rows; `eraft.node.disk.prefetching` decides which."""
+"""The threads that prefetch rows, so that the event loop does not wait for the disk.
+
+`eraft.node.disk.prefetching` decides which rows they read, and `DiskWork` submits its batches. The
+threads discard the rows: the reads only fill the caches of RocksDB and of the kernel.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +49,7 @@ class PrefetchThreads:
 
     def _report(self, batch: PrefetchBatch) -> None:
         shell = self._shell
+        # This schedules a turn, in which the reads and entries that have waited go on.
         shell.expect_input()
         try:
             shell.node.prefetching.on_prefetched(batch)

@@ -1,4 +1,11 @@
-"""The process of one node: start, stop and signals. `shell.py` has what happens in between."""
+"""The server of one node: its start, its stop, and the signals of its process.
+
+`Server` binds the ports, opens the disk, assembles the `Node`, and connects it to the shell, the
+peers and the ticker. `shell.py` has what happens between the start and the stop.
+
+`eraft serve` calls `run`, and the node then owns the process. `eraft.host` embeds a `Server` in a
+program, which keeps its signals and serves its own clients.
+"""
 
 from __future__ import annotations
 
@@ -78,7 +85,8 @@ class Server:
         self._log_start()
 
     def _start(self, undo: AsyncExitStack, admits_clients: bool) -> None:
-        options, identity = self.options, self._directory.identity
+        options = self.options
+        identity = self._directory.identity
         check_client_files(options)
         certificates = None
         if options.tls_cert:
@@ -86,11 +94,14 @@ class Server:
 
             certificates = Certificates(options, identity.cluster_id)
         members = identity.metaserver.values()
+        # `insecure` marks a directory of the first release. Its addresses have to keep working, so
+        # an unusable one is only warned of.
         self.listeners = Listeners(options, members, strict=not identity.insecure)
         of_clients = CLIENT_PORTS if self._state_machine is None else ()
         self.listeners.bind(("peer", "admin", "http", *of_clients))
         undo.callback(self.listeners.close)
         clock = Clock()
+        # Until `DiskWork` exists, a failure has to close the disk here. Later, `_abandon` does.
         with ExitStack() as until_disk_work:
             disk = open_disk(self._directory, options)
             until_disk_work.callback(disk.close)
@@ -113,7 +124,8 @@ class Server:
         shell.on_thaw = self._on_thaw
         if self._state_machine is None:
             self._own_process()
-        self._directory.write_pid()  # a signal removes it from now on
+        # The pid file comes last: from now on, a signal leads to a clean stop, which removes it.
+        self._directory.write_pid()
 
     def _make_node(self, disk: Disk, clock: Clock) -> Node:
         node = assemble(
@@ -131,7 +143,8 @@ class Server:
             disk.budget,
         )
         node.catalog.check_address()
-        node.catalog.on_shut_out = self._on_shut_out
+        node.observers.on_shut_out = self._on_shut_out
+        # The ports for Sentinel's clients are not in the node's entry of the config table.
         node.master_choice.advertise(*(self.listeners.advertised[it] for it in SENTINEL_PORTS))
         return node
 
@@ -142,13 +155,14 @@ class Server:
         await finished(PatientTask(self.disk_work.close(clean=False)))
 
     def _own_process(self) -> None:
-        """Take what belongs to the process, for a node that has it to itself until it ends."""
+        """Take over the signals, the loop's errors and the collector, in the node's own process."""
         loop = asyncio.get_running_loop()
         loop.set_exception_handler(self._unexpected)
         for number in STOP_SIGNALS:
             loop.add_signal_handler(number, self.stop, number.name)
         self._watchdog = threading.Timer(limits.SHUT_DOWN_S, _give_up)
         self._watchdog.daemon = True
+        # The objects made so far stay for good, so later collections need not look at them.
         gc.collect()
         gc.freeze()
 
@@ -171,8 +185,9 @@ class Server:
         self.listeners.start(self.ports.accepts, of_clients=True)
 
     def _address(self) -> NodeAddress:
-        """Return what the config table is to have of this node."""
-        options, identity = self.options, self._directory.identity
+        """Return this node's entry for the config table."""
+        options = self.options
+        identity = self._directory.identity
         return NodeAddress(
             identity.node_id,
             identity.store_id,
@@ -198,7 +213,7 @@ class Server:
         return EXIT_OK if clean else EXIT_FAILED
 
     def stop(self, why: str) -> None:
-        """Hand over what the node leads and stop; when called again, stop at once."""
+        """Transfer the node's leaderships and stop; when called again, stop at once."""
         logger.info("stopping: %s", why)
         self.shell.leave()
 
@@ -208,6 +223,11 @@ class Server:
             self.shell.ended.set_result(False)
 
     def _on_thaw(self, frozen_s: float) -> None:
+        """Called when the process runs again after it has stood still: see `eraft.node.thawing`.
+
+        All connections from before have to be marked as stale. So those that still wait in the
+        kernel are accepted first.
+        """
         logger.warning("this node has stood still for %.0f s, or its clock has jumped", frozen_s)
         self.listeners.accept_waiting()
         self.ports.on_thaw()

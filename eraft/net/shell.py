@@ -1,4 +1,19 @@
-"""The event loop's side of a node: its clock, its turns, and the callbacks of the fast path."""
+"""The event loop's side of a node: its clock, its turns, and the callbacks of the fast path.
+
+A `Node` only decides, and does no I/O. Connections, timers and threads report their events to the
+`Shell`, which tells the node the time and schedules a *turn* if there is work. In a turn, the node
+first returns its frames and its next log record, and then applies entries and answers clients. The
+most common events skip the turn: `flush` sends their frames and their record at once.
+
+The *log writer* is the thread that writes and syncs records. A *wire* is a connection to a peer on
+which that thread can send acknowledgements itself. If nothing else waits for a record, the record
+is *quiet*: its end does not wake the event loop, so the next event has to ask for it (`_hear`).
+This file is compiled (`shell.pxd`).
+
+To *drain* a replica is to let it propose, send and log what it has. `to_drain` and `to_apply` have
+the replicas with work for the first and the second half of a turn. The journal's `next` collects
+the next record, and its `flight` is the record at the log writer.
+"""
 
 from __future__ import annotations
 
@@ -25,10 +40,11 @@ from eraft.storage.write_ahead_log import WriteRequest
 logger = logging.getLogger("eraft")
 
 _ANSWERS: Final = wal_writer.ANSWERS
+"""The log writer sends the acknowledgements of one record to at most this many nodes."""
 _TIMER_RESOLUTION_S: Final = 0.001
-"""uvloop rounds to that, and would spin until the end of a shorter wait."""
+"""uvloop rounds its timers to this resolution, and would spin through a shorter wait."""
 _POLLED_S: Final = 100e-6
-"""For so long that spinning is cheaper than a timer."""
+"""For a wait of up to this length, spinning is cheaper than a timer."""
 
 
 class Clients(Protocol):
@@ -88,7 +104,8 @@ class Shell:
         self._journal = node.journal
         self._outbox = node.outbox
         self._clients = traffic.sockets
-        self._unflushed, self._waiting_to_read = traffic.sockets.unflushed, traffic.waiting_to_read
+        self._unflushed = traffic.sockets.unflushed
+        self._waiting_to_read = traffic.waiting_to_read
         self._clock = clock
         self._written: object = None
         """The segment of the last record."""
@@ -96,16 +113,17 @@ class Shell:
         self._scheduled = False
         """Whether the node has a turn once this round of events is through."""
         self._linger_until_s = inf
-        """When the timer ends for replicas whose work can wait a little."""
+        """When the linger timer fires. It wakes the replicas that have delayed a batch."""
         self._linger_timer: asyncio.TimerHandle | None = None
         self.stop: Stop | None = None
         """Set once the node has been told to stop."""
         self.on_thaw: Callable[[float], None] | None = None
-        """Called with the duration of a freeze, once the node runs."""
+        """Called with the time for which the process has stood still, once it runs again. It is
+        None until the node has started."""
         self._freeze_s = limits.FREEZE_S
 
     def leave(self) -> None:
-        """Hand over what the node leads, answer, and end; when called again, end at once."""
+        """Begin an orderly stop (see `Stop`); when called again, end at once."""
         if self.ended.done():
             return
         if self.stop is not None:
@@ -128,7 +146,8 @@ class Shell:
     def set_time(self) -> None:
         """Tell the node the time, before it is told anything else."""
         turn = self._node_turn
-        last_ms, last_s = turn.wall_ms, turn.now_s
+        last_ms = turn.wall_ms
+        last_s = turn.now_s
         turn.wall_ms = time.time_ns() // 1_000_000
         turn.now_s = time.monotonic() + self._clock.slept_s
         # The monotonic clock of a paused virtual machine may have stood still as well.
@@ -143,11 +162,12 @@ class Shell:
         self.on_requests()
 
     def on_requests(self) -> None:
-        """Called when clients have sent something: what follows for other nodes leaves at once."""
+        """Called after input from clients: send the resulting frames and replies at once."""
         if self.log_writer.quiet:
             self._hear()
         if self._scheduled:
             return
+        # A command waits for its group. `flush` starts on it, and schedules the work that remains.
         if self._node_turn.to_drain:
             self.flush()
             return
@@ -158,7 +178,7 @@ class Shell:
             self.schedule_if_needed()
 
     def on_relayed(self) -> None:
-        """Called when another node has sent a batch or its replies: what follows leaves at once."""
+        """Called after a relayed batch or its replies: send the resulting output at once."""
         self.flush()
         self._clients.flush()
         self.schedule_if_needed()
@@ -169,11 +189,13 @@ class Shell:
         Replicas are drained first, so that their entries share the record with those of the
         groups that this node follows.
         """
-        turn, journal = self._node_turn, self._journal
+        turn = self._node_turn
+        journal = self._journal
         if self.log_writer.quiet:
             self._hear()
         if self.ended.done():
             return
+        # If a turn is scheduled, that turn drains the replicas.
         drains = bool(turn.to_drain) and not self._scheduled
         try:
             if drains:
@@ -190,6 +212,8 @@ class Shell:
         except Exception as error:
             self.fail(error)
             return
+        # Replicas that are left to drain need a turn. If there are only entries to apply, and no
+        # turn is scheduled, the second half of a turn runs at once.
         if turn.to_drain or (turn.to_apply and self._scheduled):
             self.schedule()
         elif turn.to_apply:
@@ -226,11 +250,12 @@ class Shell:
                 self.links.send(handshake.MAIN, {node_id: frames})
 
     def write(self, record: WriteRequest | None, is_idle: bool) -> None:
-        """Let the log writer have the record that the node has just made, if any.
+        """Give the log writer the record that the node has just made, if any.
 
-        The log writer also gets the answers that can leave as soon as the record is durable. If
-        nothing else waits for the record, it does not wake an idle event loop, which saves a
-        follower one of its two wake-ups for each entry. The next event hears of it.
+        The log writer also gets the acknowledgements that can leave as soon as the record is
+        durable. If nothing else waits for the record and the node `is_idle`, the log writer does
+        not wake the event loop. That saves a follower one of its two wake-ups for each entry. The
+        node learns of the record's end at its next event.
         """
         flight = self._journal.flight
         if record is None or flight is None:
@@ -240,11 +265,14 @@ class Shell:
             wire = self.wires.get(node_id)
             if wire is not None and wire.lend():
                 answers.append((wire, b"".join(flight.answers.pop(node_id))))
+        # The first record in a segment has used up the spare one, so the next is prepared below.
         is_first = record.file is not self._written
         if is_first:
-            self._written, self._descriptor = record.file, record.file.fileno()
+            self._written = record.file
+            self._descriptor = record.file.fileno()
         quiet = is_idle and flight.only_acknowledges() and not flight.answers
-        data, position = record.data, record.position
+        data = record.data
+        position = record.position
         self.log_writer.submit(self._descriptor, record.offset, data, position, answers, quiet)
         if is_first:
             self.disk_work.prepare_segments()
@@ -267,6 +295,7 @@ class Shell:
         try:
             if self._journal.on_durable(log_writer.durable, log_writer.late_s):
                 self.schedule()
+            # The event loop sends the acknowledgements that the log writer could not send.
             for wire, answer in log_writer.take_unsent():
                 wire.link.send([answer])
         except Exception as error:
@@ -282,7 +311,10 @@ class Shell:
             self._loop.call_soon(self._turn)
 
     def expect_input(self) -> None:
-        """Let the node have a turn for input that comes next; set the time if it is the first."""
+        """Schedule a turn for input that is about to be passed in.
+
+        Only the first input before a turn reads the clocks.
+        """
         if not self._scheduled:
             self.set_time()
             self.schedule()
@@ -332,7 +364,7 @@ class Shell:
         self.schedule_if_needed()
 
     def answer(self) -> None:
-        """Have the second half of a turn at once: there is nothing for the first one."""
+        """Run only the second half of a turn, at once: apply entries and answer clients."""
         try:
             self._apply()
         except Exception as error:

@@ -1,6 +1,6 @@
 """One node without I/O. Start reading at `node.py`, which drives all parts in each turn.
 
-The way of a command, in the order in which it passes:
+A command passes these folders, in this order:
 
 clients/        a connection parses it and finds its handler; MULTI queues it
   session/      the client's state: its pending replies, transaction and memory
@@ -20,7 +20,7 @@ replica/        Raft replicates the entry, and each replica applies it; also sna
   disk/         group commit to the log; later, the rows go to the state store
 events/         the entry's messages reach subscribers, and its changes reach tracking clients
 
-Beside that way:
+These folders are not on the way of a command:
 
 table/          the config table: this node's copy, and the metaserver's replica
 placement/      creation, removal and recovery of replicas; changes of members and leaders
@@ -29,9 +29,11 @@ monitoring/     status, metrics, health and the console's data
 admin/          the admin port, for operators
 legacy/         code that only older protocols need
 
-The files that connect the parts, and those that all parts share:
+These files connect the parts, or are shared by all of them:
 
 assembly.py        makes the parts, and connects them
+observers.py       the calls to the layers above the node
+cluster_events.py  reacts to a new config table, and to new users
 inbound.py         dispatches the frames of other nodes
 replica_events.py  passes the events of replicas on
 ticking.py         spreads the ticks of all replicas over turns

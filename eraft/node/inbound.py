@@ -1,4 +1,10 @@
-"""Dispatch of frames from other nodes, by a table of handlers."""
+"""Dispatch of the frames that other nodes send to this one.
+
+The shell (`net/peers/peer_receiver.py`) calls `Inbound.take` with each frame of a connected node,
+unless the fast path has already handled the frame. A table maps the kind of the frame to the part
+of the node that handles it. Raft messages, snapshots and digests go to a replica only if they come
+from the node on which their sender runs.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +29,11 @@ logger = logging.getLogger("eraft.node")
 FOR_CLIENTS = frozenset(
     (frames.RELAY, frames.RELAYED, frames.WAITS, frames.FOLLOW, frames.EVENTS, frames.CHANNELS)
 ) | {frames.TICKETS, frames.TICKETED, frames.TRACK, frames.CHANGES, frames.MONITOR, frames.NOTED}
-"""Frame kinds that come with the commands of clients, and need no turn either."""
+"""The kinds of frame that the commands of clients cause."""
 _FREQUENT = FOR_CLIENTS | {frames.RAFT, frames.LEADS}
-"""Frame kinds whose handlers wake the node only if there is work. All other kinds always do."""
+"""The kinds of frame whose handlers ask for a turn by themselves, and only if there is work. After
+a frame of any other kind, the node always gets a turn.
+"""
 
 
 class Inbound:
@@ -63,7 +71,7 @@ class Inbound:
         """By frame kind. A handler gets the sender's node id and the body."""
 
     def fast_path(self, node_id: int) -> FastPath:
-        """Return what may take a connected node's frames first; `take` is for those it leaves."""
+        """Return the fast path for a node's frames. The frames that it declines go to `take`."""
         if node_id not in self._fast_paths:
             node = self._node
             self._fast_paths[node_id] = FastPath(node_id, node.replicas, node.journal, node.outbox)
@@ -88,6 +96,7 @@ class Inbound:
         node = self._node
         version, messages = frames.decode_messages(body)
         node.catalog.on_version(node_id, version)
+        # Frames with a table version up to this one bring no news, so they may take the fast path.
         self.fast_path(node_id).version = node.catalog.newest.version
         for message in messages:
             self._message(node_id, message)
@@ -101,13 +110,17 @@ class Inbound:
         if replica is None or replica.members.node_of(message.sender) != node_id:
             self._refuse()
             return
+        # The replica cannot apply entries for now, so it drops new ones. Its leader sends them
+        # again.
         if message.entries and replica.overlay_full:
             return
-        # The entry that begins a term is empty: with it a group still gets a leader, for reads.
+        # A node with a full disk drops new entries, except for the empty entry that begins a term.
+        # So the group can still get a serving leader, which answers reads.
         if node.disk_space.full and len(message.entries) > entry_log.ENTRY_HEADER_BYTES:
             return
         try:
             replica.step(message)
+            # `leader_node` is 0 while the fast path is off. Turn it on for the next appends.
             if message.entries and not replica.raft.leader_node and not node.disk_space.full:
                 replica.enable_fast_path(node_id)
         except ProtocolError as error:
@@ -115,9 +128,11 @@ class Inbound:
             logger.warning("message from node %d refused: %s", node_id, error)
         except LogCorrupt as error:
             self._refuse()
+            # The message contradicts this replica's log, so the replica stops taking part.
             replica.isolation.suspend(f"message from node {node_id}: {error}")
 
     def _announcement(self, node_id: int, body: bytes) -> None:
+        """Pass each field of a node's announcement to the part that needs it."""
         node = self._node
         peer = node.peers[node_id]
         before = peer.full, peer.refused_urgency
@@ -138,6 +153,7 @@ class Inbound:
                 replica.on_group_time(node_id, clock)
 
     def _snapshot_frame(self, kind: int, node_id: int, body: bytes) -> None:
+        """Dispatch a frame of a snapshot transfer, of which the replica here is either end."""
         node = self._node
         transfer, rest = snapshot_frames.decode(body)
         replica = node.replicas.get(transfer.gid)
@@ -166,6 +182,11 @@ class Inbound:
         replica.checks.on_report(report)
 
     def _meta_request(self, node_id: int, body: bytes) -> None:
+        """Pass a request on to the metaserver's replica here, and send its answer back.
+
+        A request for a copy of the users needs no metaserver. This node answers it from its own
+        copy. If it has none yet, its revision is -1, and it stays silent.
+        """
         node = self._node
         request = operations.decode(body)
 

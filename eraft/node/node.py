@@ -33,6 +33,7 @@ from eraft.node.disk.writing import Writing
 from eraft.node.events.node_events import NodeEvents
 from eraft.node.moves.mover import Mover
 from eraft.node.moves.planner import Planner
+from eraft.node.observers import Observers
 from eraft.node.options import NodeOptions
 from eraft.node.outputs import Outputs
 from eraft.node.peers.gossip import Announcement, Gossip, Lead
@@ -74,14 +75,21 @@ from eraft.storage.state_machine import StateMachineFactory
 from eraft.storage.write_ahead_log import WriteAheadLog
 from eraft.types import METASERVER_GID, GroupState, NodeAddress
 
-ID_NODES, ID_SESSIONS = 10**4, 10**11  # the ids of clients stay exact in a double
-LONG_RECORD_BYTES = 2 * limits.MIB  # a turn that logs this much has no time to apply entries
+# The id of a client consists of four digits of its node's id, and eleven digits of a counter. A
+# number of fifteen digits stays exact for a client that reads it as a double.
+ID_NODES = 10**4
+ID_SESSIONS = 10**11
+
+# A turn that logs this much has no time left to apply entries, and leaves them to the next turn.
+LONG_RECORD_BYTES = 2 * limits.MIB
 
 
 class Node:
     """One node, from start to stop of the process. It is the `ShardHost` of its replicas.
 
-    `assembly.assemble` makes it, and sets the parts that are declared here.
+    `assembly.assemble` makes it, and sets the parts that are declared here. `__init__.py` says what
+    the folder of each part does. A *program* is an application that embeds eraft as a library, and
+    replicates a state machine of its own instead of Redis's data.
     """
 
     listener: ShardListener
@@ -124,7 +132,7 @@ class Node:
     relays: Relays
     service: Service
     waiting: WaitingClients
-    """That of `service`, which each turn asks."""
+    """The same object as `service.waiting`. Each turn reads it, and finds it faster here."""
     events: NodeEvents
     batch_server: BatchServer
     forwarding: Forwarding
@@ -153,14 +161,10 @@ class Node:
         self.store = store
         self.random = random
         self.state_machine = state_machine
-        """Makes the state machines of data groups, None for shardkv's."""
+        """The factory of a program's own state machine. With None, data groups run `shardkv`."""
         self.setup: MemberSetup | None = None
-        """The set-up of a program's member, None where an operator makes the groups."""
-        self.on_leadership: Callable[[], None] = lambda: None
-        """Called when a replica may have begun or ceased to lead."""
-        self.on_torn: Callable[[BaseException], None] = lambda _: None
-        """Called with an exception that may have left an entry partly applied. The shell stops the
-        node on errors, but does not catch the KeyboardInterrupt or SystemExit of a program."""
+        """The set-up by which a program's node creates its groups; None if an operator does."""
+        self.observers = Observers()
         self.counters: Counter[str] = Counter()
         """How often each event has happened, for INFO and STATUS."""
         self.replicas: dict[int, Replica] = {}
@@ -170,17 +174,19 @@ class Node:
         self.peers_changed = False
         """Whether the set of peers has changed, so that the shell has to update its links."""
         self._session_id = self.node_id % ID_NODES * ID_SESSIONS
-        """The last one. CLIENT TRACKING REDIRECT must not take another node's for one of these."""
+        """The id of the newest client. Ids differ between nodes, so that CLIENT TRACKING REDIRECT
+        does not mistake a client of another node for one of this node."""
         self._long_turn = False
         """Whether the first half of this turn was so long that the second has to wait."""
 
-        # Programs with their own state machine hold nothing, and know limits.ANSWER_DEADLINE_S.
+        # A node with a program's state machine holds no commands while it waits for a leader. It
+        # keeps the default hold time, so its deadline is always limits.ANSWER_DEADLINE_S.
         hold_s = hold_of(options.election_s) if state_machine is None else limits.HOLD_NO_LEADER_S
         self.turn = Turn(wall_ms, now_s, hold_s)
 
     @property
     def quarantined(self) -> str:
-        """Why the whole node is quarantined, "" if it is not."""
+        """The reason why the whole node is quarantined, or "" if it is not."""
         return self.journal.quarantined
 
     @property
@@ -190,7 +196,7 @@ class Node:
 
     @property
     def log(self) -> WriteAheadLog:
-        """The write-ahead log, for all but a quarantined node."""
+        """The write-ahead log. A quarantined node has none."""
         return self.journal.log
 
     # Events from the shell
@@ -201,10 +207,27 @@ class Node:
         self.turn.now_s = now_s
 
     def tick(self) -> None:
-        """Let one tick pass, of limits.TICK_S or as configured."""
+        """Let one tick pass, of limits.TICK_S or as configured.
+
+        A comment names each call that depends on an earlier one. It uses that call's result, which
+        would otherwise be one tick old. The other calls only check timers of their own.
+        """
         self.writing.tick()
         self.prefetching.tick()
         self.ticking.tick()
+        self._tick_control_plane()
+        self._tick_standing()
+        self._tick_clients()  # It acts on the availability that `_tick_standing` has just found.
+        self.generations.tick()
+        self.sending.tick()
+        self.receiving.tick()
+        self.mover.tick()
+        # This comes last, as the calls before it can make a flush or a snapshot's chunk due.
+        if self.flushing.due or self.sending.waiting:
+            self.turn.wake()
+
+    def _tick_control_plane(self) -> None:
+        """Repeat requests to other nodes, and follow the config table and the cluster's users."""
         self.meta.tick()
         self.catalog.tick()
         if self.setup is not None:
@@ -212,42 +235,50 @@ class Node:
         self.forwarding.tick()
         self.authenticator.tick()
         self.lease_switch.follow(self.authenticator.copy.lease_reads)
+
+    def _tick_standing(self) -> None:
+        """Find out how well this node reaches the cluster, and tell the other nodes."""
         self.links.tick()
-        self.leadership.tick()
-        self.availability.tick()
-        self.master_choice.tick()
-        if self.gossip.due:
+        self.leadership.tick()  # It gives groups to the nodes that `links` has found to be better.
+        self.availability.tick()  # It counts the leaders behind the links that are broken.
+        self.master_choice.tick()  # It yields if `links` or `availability` find this node unfit.
+        if self.gossip.due:  # The announcement carries the results of the three calls before it.
             self._announce()
+
+    def _tick_clients(self) -> None:
+        """Check the timeouts of the clients and of their commands."""
         self.service.context.tick()
         if self.availability.refuses_clients:
+            # This precedes `tick_blocked`, whose verdicts on popped jobs depend on a dismissal.
             self.service.dismiss_clients()
         self.service.tick_blocked()
-        self.waiting.route_again()
+        self.waiting.route_again()  # It follows `context.tick`, which may end a CLIENT PAUSE.
         self.service.masters.check()
         self.batch_server.tick()
         self.relays.tick()
         if self._misses_messages:
+            # This precedes `events.tick`, which would ask again for the abandoned groups' events.
             self.events.fetcher.give_up("this node is cut off", self.availability.fault_s)
         self.events.tick()
         self.service.tick_tracking()
         self.service.monitors.tick()
-        self.generations.tick()
-        self.sending.tick()
-        self.receiving.tick()
-        self.mover.tick()
-        if self.flushing.due or self.sending.waiting:
-            self.turn.wake()
 
     @property
     def _misses_messages(self) -> bool:
-        """Whether subscribers wait in vain. Shard channels need only the groups on this node."""
+        """Whether this node's subscribers miss published messages.
+
+        Subscribers of shard channels need only the groups on this node, so a lost group counts only
+        if there are subscribers of other channels or of patterns.
+        """
         channels, patterns, _ = self.events.subscriptions.tables
         return self.availability.cut_off or bool(self.availability.lost and (channels or patterns))
 
     def leave(self) -> None:
         """Prepare to stop: hand over the groups, and in standalone mode the clients."""
         self.availability.stopping = True
+        # The stop changes the verdicts on popped jobs, so have all of them judged again.
         self.service.tickets.graces.review()
+        # Clients no longer wait out an outage here, because they are to go to another node.
         for client in self.service.clients.values():
             client.session.patience_s = 0.0
         self.leadership.leave()
@@ -260,7 +291,7 @@ class Node:
 
     @property
     def left(self) -> bool:
-        """Whether other nodes lead, and the commands that this one has relayed are answered."""
+        """Whether the node may stop: other nodes lead, and its relayed commands are answered."""
         clients = self.service.clients.values()
         is_answered = all(it.answered for it in clients if it.session.standalone)
         return self.leadership.left and is_answered and self.service.tickets.is_settled
@@ -272,6 +303,7 @@ class Node:
         self.events.exchange.begin(node_id)
         self.relays.route_again(node_id)
         self.service.tickets.route_again(node_id)
+        # Whether a group takes writes depends on the disks of the replicas that are connected.
         self.on_disk_space_changed()
         self.meta.on_leader_changed()
 
@@ -287,7 +319,7 @@ class Node:
             replica.on_node_unreachable(node_id)
 
     def on_store_flushed(self, done: bool = True) -> None:
-        """Called when the flush that a turn has asked for is done, or the disk was too full."""
+        """Called when the requested flush has ended; `done` is False if the disk was too full."""
         if done:
             self.flushing.on_finished()
         else:
@@ -352,7 +384,9 @@ class Node:
     def has_work(self) -> bool:
         """Whether a turn has work to do; the shell then schedules one."""
         # Attributes, not properties: this is asked after nearly every event, when code is cold.
-        turn, outbox, waiting = self.turn, self.outbox, self.waiting
+        turn = self.turn
+        outbox = self.outbox
+        waiting = self.waiting
         return bool(
             turn.to_drain
             or turn.to_apply
@@ -373,7 +407,7 @@ class Node:
 
     @property
     def needs_cleanup(self) -> bool:
-        """Whether commands that are answered have left something that only a turn clears."""
+        """Whether answered commands have left state behind that only a turn clears."""
         return bool(self.service.context.answers) or self.service.memory.full
 
     def drain(self) -> Outputs:
@@ -381,7 +415,8 @@ class Node:
 
         The shell flushes these outputs, and then calls `apply`.
         """
-        turn, waiting = self.turn, self.waiting
+        turn = self.turn
+        waiting = self.waiting
         turn.answer_budget.left_bytes = limits.ANSWER_WORK_BYTES
         turn.scripts_s = 0.0
         if turn.jobs:
@@ -390,24 +425,31 @@ class Node:
             self.ticking.advance()
         woken = turn.woken
         if woken:
+            # This clears the flag, unless snapshots have more to send in the next turn.
             turn.woken = self.sending.advance()
         if self.mover.woken or self.mover.table is not self.catalog.newest:
             self.mover.advance()
+        # Resumed connections give replicas new work, and a drained replica can let connections
+        # resume. So alternate until neither has any left.
         while (
             (waiting.resuming or waiting.first or waiting.rerouted) and waiting.resume()
         ) or turn.to_drain:
             dirty = turn.to_drain
             turn.drain_replicas()
             if turn.to_drain and all(gid in dirty for gid in turn.to_drain):
-                break  # all were drained in this turn: their rest is for the next one
+                # These replicas were just drained, so their remaining work waits for the next turn.
+                break
         if self.gossip.changed:
             self._announce()
-        outputs, outbox = Outputs(), self.outbox
+        outputs = Outputs()
+        outbox = self.outbox
         if not outbox.is_empty():
             outbox.collect(outputs, self.catalog.newest.version)
         if self.journal.next.items:
             outputs.record = self.journal.next_record()
-        outputs.peers_changed, self.peers_changed = self.peers_changed, False
+        outputs.peers_changed = self.peers_changed
+        self.peers_changed = False
+        # A part that wants a flush or a prefetch wakes the node, so other turns skip both checks.
         outputs.flush = woken and self.flushing.begin()
         if woken:
             outputs.prefetches = self.prefetching.take_batches()
@@ -430,10 +472,11 @@ class Node:
                 for replica in committed.values():
                     replica.apply()
             except BaseException as error:
-                self.on_torn(error)
+                self.observers.on_torn(error)
                 raise
         if self.waiting.next_turn:
             self.waiting.end_turn()
+        # The cached replies to commands such as INFO are valid for one turn.
         if answers := self.service.context.answers:
             answers.clear()
         turn.answer_budget.left_bytes = limits.ANSWER_WORK_BYTES
@@ -441,19 +484,26 @@ class Node:
 
     def _announce(self) -> None:
         """Announce the groups that this node leads, and their clocks, to the other nodes."""
-        leads, clocks = [], []
+        leads = []
+        clocks = []
         for replica in self.replicas.values():
-            leads_it = replica.serving and replica.leading  # the core may have stepped down since
+            # `serving` can be outdated, if the Raft core has just stepped down.
+            leads_it = replica.serving and replica.leading
             if leads_it:
                 leads.append(Lead(replica.gid, replica.raft.term))
-            if leads_it or not replica.leader_node:  # the next leader may just have started
+            # Without a leader, each replica announces its clock: the next leader may have just
+            # started.
+            if leads_it or not replica.leader_node:
                 clock = replica.group_time
                 if clock is not None:
                     clocks.append(clock)
         memory_bytes = self.service.context.usage.memory_bytes
         figures = self.load.measure(memory_bytes, self.disk_space.room_bytes)
+        # While the disk is slow, the estimate of `disk_speed` replaces the mean of the last second.
+        # It also counts a sync that has not ended.
         if slow_us := int(self.disk_speed.own_s * 1e6):
             figures = figures._replace(sync_us=slow_us)
+        # Nodes of an older protocol version would refuse the fields that they do not know.
         tells_urgencies = self.table.protocol >= features.URGENCIES
         tells_counts = self.router.standalone and self.table.protocol >= features.SHARED_COUNTS
         counts = self.service.statistics.keyspace.since_start
@@ -475,10 +525,21 @@ class Node:
                 counts=counts.announced(self.table.protocol) if tells_counts else None,
                 stores="" if self.state_machine is None else stores_digest(self.table),
                 master_names=self.service.context.master.shared_names,
-                quarantined=self.has_quarantine and self.table.protocol >= features.DRAINS,
+                quarantined=self.has_quarantine and self._peers_know(features.DRAINS),
             )
         )
+        # This node's own router learns of its groups in the same way as those of the others.
         self.on_leads(self.node_id, leads)
+
+    def _peers_know(self, feature: int) -> bool:
+        """Return whether all nodes know a protocol version.
+
+        The config table has the cluster's version once it is *opened*, which is when its buckets
+        are assigned. A program's cluster is never opened, so there each node's version decides.
+        """
+        if self.state_machine is None:
+            return self.table.protocol >= feature
+        return all(it.protocol >= feature for it in self.table.nodes.values())
 
     # Queries of the replicas (`ShardHost`)
 
@@ -490,6 +551,8 @@ class Node:
 
     def write_refusal(self, gid: int, urgency: Urgency) -> resp.ReplyError | None:
         refusal = self.disk_space.refusal(self.replicas[gid])
+        # A filling disk refuses all writes up to some urgency, and still takes the more urgent
+        # ones.
         return refusal.reply if refusal and urgency <= refusal.urgency else None
 
     # Events from other nodes
@@ -506,10 +569,11 @@ class Node:
         self.service.tickets.route_again()
 
     def on_disk_space_changed(self) -> None:
-        """Called when the disk of this node or of a peer has passed a mark."""
+        """Called when the free disk space of this node or of a peer has crossed a threshold."""
         for gid, replica in self.replicas.items():
             self.listener.on_ownership_changed(gid)
             if self.disk_space.full:
+                # Node 0 turns the fast path off, so that `inbound.py` can drop new entries.
                 fast_path.enable_fast_path(replica.raft, 0)
         self.gossip.announce_soon()
 

@@ -1,7 +1,8 @@
 """The settings of one node.
 
-Flags, keys of the file, variables, CONFIG GET and docs/reference/settings.md follow from these
-declarations.
+Each field of `NodeOptions` declares one setting, with its default, its help text and its range. The
+flags, the keys of the settings file, the environment variables, CONFIG GET and
+docs/reference/settings.md are all derived from these declarations.
 """
 
 from dataclasses import KW_ONLY, dataclass, field, fields
@@ -11,11 +12,11 @@ from eraft import limits
 from eraft.limits import KIB, MIB
 
 REGISTERED_PORTS: Final = ("client", "client_tls", "peer", "admin", "http")
-"""The ports that the config table has of a node."""
+"""The ports whose addresses a node registers in the config table."""
 SENTINEL_PORTS: Final = ("sentinel", "sentinel_replica")
 CLIENT_PORTS: Final = ("client", "client_tls", *SENTINEL_PORTS)
 PORTS: Final = (*REGISTERED_PORTS, *SENTINEL_PORTS)
-"""The ports that a node can have; `peer` and `admin` it must have."""
+"""All ports that a node can have. Only `peer` and `admin` are required."""
 CLIENT_TLS_FILES: Final = ("client_tls_cert", "client_tls_key", "client_tls_ca")
 _GIB: Final = 1024 * MIB
 _TIB: Final = 1024 * _GIB

@@ -1,4 +1,4 @@
-"""The output of a turn: work for the shell."""
+"""The output of a turn, which `Node.drain` returns and the shell carries out."""
 
 from dataclasses import dataclass, field
 
@@ -8,13 +8,15 @@ from eraft.storage.write_ahead_log import WriteRequest
 
 @dataclass(slots=True)
 class Outputs:
-    """Everything that one turn produced.
+    """Everything that one turn has produced.
 
-    `frames` and `bulk` hold encoded frames per node id, in order, for the two
-    connections to that node; a frame may be in several pieces. `record` is to
-    be written and made durable by the log writer; `Journal.on_durable` is called then. With `flush`
-    the store is to be flushed off the event loop, and `Node.on_store_flushed` called then.
-    Each of `prefetches` is to be read by a thread, and `Prefetching.on_prefetched` called then.
+    `frames` and `bulk` hold the encoded frames for the main and the bulk connection to each node,
+    by node id and in order. One frame may consist of several pieces.
+
+    The shell has the log writer make `record` durable, and then calls `Journal.on_durable`. If
+    `flush` is set, it flushes the store off the event loop, and then calls `Node.on_store_flushed`.
+    It has a thread read each of the `prefetches`, and then calls `Prefetching.on_prefetched`. If
+    `peers_changed` is set, it updates its connections to the other nodes.
     """
 
     frames: dict[int, list[bytes]] = field(default_factory=dict)

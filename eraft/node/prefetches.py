@@ -1,4 +1,10 @@
-"""Rows that are to be prefetched; `disk/prefetching.py` puts them into batches for the shell."""
+"""Requests to prefetch rows, so that the event loop does not wait for the disk.
+
+A client's read (`shards/shard_base.py`) or a committed entry (`shards/lookahead.py`) makes a
+`Prefetch` of its *cold* rows, which are neither in the overlay nor in the row cache.
+`disk/prefetching.py` divides the rows into batches, and the shell's threads read them. That brings
+their blocks into the caches of RocksDB and of the kernel.
+"""
 
 from collections import deque
 from collections.abc import Callable
@@ -38,9 +44,11 @@ class PrefetchBatch:
     keys: list[bytes] = field(default_factory=list)
     prefetches: list[Prefetch] = field(default_factory=list)
     full: bool = False
+    """Whether the batch takes no further rows."""
 
 
 def cold_keys(rows: ReplicaRows, keys: list[bytes]) -> list[bytes]:
     """Return the keys whose rows may have to be read from the disk."""
-    unwritten, cached = rows.rows, rows.store.cached
+    unwritten = rows.rows
+    cached = rows.store.cached
     return [key for key in keys if key not in cached and key not in unwritten]

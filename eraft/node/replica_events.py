@@ -1,4 +1,9 @@
-"""The reactions of a node to the events of its replicas."""
+"""The reactions of a node to the events of its replicas.
+
+A replica knows nothing of the node's clients, its relay or its placement. It reports events, such
+as a change of leadership, to its listener. `ReplicaEvents` is that listener for all replicas of a
+node, and `assembly.py` makes it. `ShardListener` and its base say when each method is called.
+"""
 
 from __future__ import annotations
 
@@ -35,18 +40,21 @@ class ReplicaEvents:
 
     def on_lead_changed(self, gid: int) -> None:
         node = self._node
+        # `led` is True if the replica has become the leader, and False if it has stepped down.
         if node.replicas[gid].led:
             node.counters["elections_won"] += 1
         if isinstance(node.replicas[gid], MetaReplica):
             node.replenisher.on_lead_changed()
-        node.on_leadership()
+        node.observers.on_leadership()
         node.gossip.announce_soon()
 
     def on_ownership_changed(self, gid: int) -> None:
+        """Route the waiting commands again, as a group serves other buckets or other writes now."""
         node = self._node
         replica = node.replicas[gid]
         if isinstance(replica, ShardReplica):
             replica.refusal = node.disk_space.refusal(replica)
+            # Rejected writes go first, or later writes of the same clients would overtake them.
             node.service.waiting.readmit()
             node.service.batches.update(replica)
             node.service.waiting.route_soon()
@@ -67,7 +75,10 @@ class ReplicaEvents:
         self._node.service.waiting.on_batch_drained()
 
     def on_rejected(self, waiter: Waiter, replies: list[Any]) -> None:
-        if isinstance(waiter, LoggedBatch | PopAttempt):  # its sender finds the next group itself
+        """Find the right group for writes that their group has not executed, as after a move."""
+        # The front of a relayed batch, and a blocking command that polls, look for the next group
+        # by themselves. So they just get the replies.
+        if isinstance(waiter, LoggedBatch | PopAttempt):
             waiter.resolve(replies, 0)
             return
         node = self._node
@@ -75,11 +86,16 @@ class ReplicaEvents:
         node.service.waiting.on_rejected(Rejected(waiter, replies, node.turn))
 
     def on_challenged(self, gid: int) -> None:
+        """Prepare for a newer leader, which may overwrite the entries that are not committed.
+
+        With patience, the clients of such entries are then redirected instead of getting an error.
+        """
         node = self._node
         if node.options.patience_s:
             redirect_if_overwritten(node.router.groups[gid], node.service.waiting.on_rejected)
 
     def on_deposed(self, gid: int) -> None:
+        """Also keep the writes that are in no entry yet, to redirect their clients."""
         node = self._node
         self.on_challenged(gid)
         node.service.waiting.rejected += take_writes(node.router.groups[gid])
@@ -111,6 +127,7 @@ class ReplicaEvents:
         node.service.waiting.route_again()
 
     def forget(self, gid: int) -> None:
+        """Remove the replica of a group from all parts of the node. Its stored data stays."""
         node = self._node
         node.replicas.pop(gid, None)
         node.quarantines.pop(gid, None)

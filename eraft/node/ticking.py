@@ -1,4 +1,9 @@
-"""Ticks of a node's replicas, spread over several turns so that each turn stays short."""
+"""Ticks of a node's replicas, spread over several turns so that each turn stays short.
+
+`Node.tick` begins each tick, and `Node.drain` continues it in the following turns. Before a replica
+gets its tick, this module decides whether it may campaign, and makes a leader step down whose disk
+has stalled. It also limits the memory of the log tails of all groups.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,8 @@ from eraft.node.replica.replica_host import ReplicaHost
 
 logger = logging.getLogger("eraft.node")
 
-TICK_REPLICAS = 128  # in one turn; the others have their tick in the next turns
+# The max number of replicas that tick in one turn. The others tick in the following turns.
+TICK_REPLICAS = 128
 
 
 class Ticking:
@@ -39,7 +45,7 @@ class Ticking:
         seeds of the simulator leave it to the timers, to vary the leaders and to split votes."""
 
     def tick(self) -> None:
-        """Begin a tick of the node; it is left out if not all replicas have had the last one."""
+        """Begin a tick. If some replicas still wait for the previous one, this one is skipped."""
         self._limit_tails()
         if not self.left:
             self._ticks += 1
@@ -47,11 +53,17 @@ class Ticking:
         self.advance()
 
     def advance(self) -> None:
-        """Tick the next replicas; they leave leading to better disks while this one stalls."""
-        host, options = self._host, self._host.options
+        """Tick the next replicas.
+
+        While this node's disk stalls, a replica neither leads nor campaigns if most voters of its
+        group have a better disk.
+        """
+        host = self._host
+        options = self._host.options
         busy_s = host.journal.busy_s
         stalled = busy_s > options.election_s
-        speed, leaving = self._disk_speed, self._leadership.leaving
+        speed = self._disk_speed
+        leaving = self._leadership.leaving
         for _ in range(min(len(self.left), TICK_REPLICAS)):
             replica = self.left.popleft()
             if replica.retired:
@@ -72,14 +84,18 @@ class Ticking:
             replica.tick()
 
     def _waits_for_votes(self, replica: Replica) -> bool:
-        """Return whether a replica's election timer skips this tick, as votes wait for slow disks.
+        """Return whether a replica's election timer skips this tick.
 
-        Heartbeats and pre-votes need no disk, so a lost leader is noticed as soon as ever.
+        A vote has to be synced, so an election takes longer on slow disks, and the timer is slowed
+        down to match. Heartbeats and pre-votes need no disk, so a lost leader is noticed as fast as
+        usual.
         """
         raft = replica.raft
+        # `led_term` is the term of the last known leader. Only a higher term means an election.
         if raft.leader_id or raft.term == replica.led_term:
             return False
         election_s = self._disk_speed.election_s(replica.members.voter_nodes)
+        # Only one tick in n counts, which makes the election timeout n times as long.
         return self._ticks % (1 + ceil(election_s / self._host.options.election_s)) > 0
 
     def _limit_tails(self) -> None:
@@ -98,4 +114,5 @@ def _campaigns_first(replica: Replica) -> bool:
     may not exist yet. If it is down, their timers elect another one.
     """
     voters = replica.raft.conf.voters
+    # The gid selects the voter, so that the first leaders of the groups spread over the nodes.
     return bool(voters) and voters[(replica.gid - 1) % len(voters)] == replica.replica_id

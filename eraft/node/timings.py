@@ -1,5 +1,8 @@
 # cython: nonecheck=False
-"""Latency histograms for `/metrics`, and the SLOWLOG."""
+"""Latency histograms for `/metrics`, and the SLOWLOG.
+
+The node's `Turn` holds one `Timings`, to which the parts of the node add their durations.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +16,13 @@ from eraft import limits
 
 READ: Final = b"read"
 WRITE: Final = b"write"
+# The upper bounds of the buckets of each histogram.
 BOUNDS_S: Final = (
     *(0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1),
     *(0.25, 0.5, 1.0, 2.5, 5.0),
 )
-_bounds_s, _last = BOUNDS_S, len(BOUNDS_S)
+_bounds_s = BOUNDS_S  # timings.pxd makes this copy a C array
+_last = len(BOUNDS_S)
 
 
 class Histogram:
@@ -55,14 +60,16 @@ class SlowLog:
 
     def __init__(self) -> None:
         self.found: deque[SlowCommand] = deque(maxlen=limits.SLOW_COMMANDS)
-        """The last one first."""
+        """The slow commands, the newest first."""
         self.flushes: WeakSet[object] = WeakSet()
-        """The waiters of FLUSHALL that are noted already: each waits for several groups."""
+        """The waiters of FLUSHALL that are logged already. Each waits for several groups, and must
+        appear only once.
+        """
         self._count = 0
 
     @property
     def room(self) -> int:
-        """How many commands it keeps."""
+        """The max number of commands in the SLOWLOG."""
         return self.found.maxlen or 0
 
     def keep(self, count: int) -> None:
@@ -83,19 +90,21 @@ class SlowLog:
 class Timings:
     """The histograms of a node.
 
-    Commands of clients are not timed one by one: all that share an entry or a read index count
-    as one of them.
+    The commands of clients are not timed one by one. All commands that share an entry or a read
+    index are counted with the duration of one of them.
     """
 
     def __init__(self) -> None:
         self.writes = Histogram()
-        """From the proposal of their entry until they are answered."""
+        """The time of writes, from the proposal of their entry until they are answered."""
         self.reads = Histogram()
-        """From their arrival until they are answered."""
+        """The time of reads, from their arrival until they are answered."""
         self.front_writes = Histogram()
-        """Those of this node's clients, from the start of their relayed batch to its answer."""
+        """The time of the writes of this node's own clients in standalone mode, from the start of
+        their relayed batch until its answer.
+        """
         self.front_reads = Histogram()
-        """The same for reads, with the direct ones."""
+        """The same for reads, including those that the node serves without the relay."""
         self.commits = Histogram()
         """From the proposal of an entry until the leader applies it."""
         self.applies = Histogram()
@@ -105,9 +114,10 @@ class Timings:
         self.slow = SlowLog()
 
     def of_clients(self, standalone: bool) -> dict[bytes, Histogram]:
-        """Return the histograms of this node's own clients, by the kind of commands.
+        """Return the histograms of this node's own clients, by the kind of command.
 
-        In standalone mode `reads` and `writes` are not these: they count the batches of all fronts.
+        In standalone mode, `reads` and `writes` cannot serve for this: they count the relayed
+        batches of all fronts.
         """
         if standalone:
             return {READ: self.front_reads, WRITE: self.front_writes}

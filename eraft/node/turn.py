@@ -1,4 +1,10 @@
-"""Shared by all parts of a node: the time, and the work of a turn with its limits."""
+"""The state of a turn, which all parts of a node share: the time, the budgets, the pending work.
+
+A turn is one pass of the event loop's work (see `node.py`). The parts of a node never read a clock,
+and do not call the shell. They take the time from the node's one `Turn`, and register there that
+they have work: a replica with `touch` or `apply_later`, and any other part with `wake` or with a
+`Job`. The budgets bound the work of one turn, so that it cannot delay heartbeats.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +21,16 @@ from eraft.raft import RaftReplica
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import Message
 
-JOB_SLICES = 16
+JOB_SLICES = 16  # the max number of jobs that advance in one turn
 Budget = base_classes.Budget
 
 
 class Job:
-    """A generator that is advanced one slice a turn; `on_done` is called with what it returns.
+    """Background work: a generator that advances by one step (a *slice*) in each turn.
 
-    The job ends early once `gone` says that nobody waits for it any longer.
+    `on_done` is called with the generator's return value. The job ends early, without that call,
+    once `gone` returns True, which means that nobody waits for the result. The default of `gone`,
+    `bool`, always returns False.
     """
 
     __slots__ = ("_gone", "_on_done", "_slices")
@@ -64,15 +72,15 @@ class Drainable(Protocol):
     """A replica, or another part of the node that sends in the first half of a turn."""
 
     gid: int
-    """From `Turn.new_gid` if it is no replica."""
+    """The id of the replica's group. A part that is no replica gets one from `Turn.new_gid`."""
 
     def drain(self) -> None: ...
 
 
 class LocalReplica(Drainable, Protocol):
-    """A replica on this node, as the turn, the log and the state store keep it while it has work.
+    """The methods of a replica that the turn, the log and the state store call.
 
-    Replicas lie above these three; see `Replica` for the methods.
+    These three lie in lower layers, and so cannot import `Replica`, which documents the methods.
     """
 
     raft: RaftReplica
@@ -89,7 +97,7 @@ class LocalReplica(Drainable, Protocol):
 
 
 def hold_of(election_s: float) -> float:
-    """Return how long commands wait for a leader: for an election, if clients wait that long."""
+    """Return how long a command waits for a leader: three election timeouts, within bounds."""
     return max(limits.HOLD_NO_LEADER_S, min(3 * election_s, limits.HOLD_LONGEST_S))
 
 
@@ -97,6 +105,7 @@ class Turn(base_classes.TurnBase):
     """The time of the turn that is under way, its budgets, and the work for it and the next one."""
 
     def __init__(self, wall_ms: int, now_s: float, hold_s: float = limits.HOLD_NO_LEADER_S) -> None:
+        # The time in which a command has to be answered grows by as much as the hold time does.
         answer_s = limits.ANSWER_DEADLINE_S + hold_s - limits.HOLD_NO_LEADER_S
         super().__init__(wall_ms, now_s, answer_s, Budget(limits.ANSWER_WORK_BYTES))
         self.hold_s = hold_s
@@ -108,11 +117,13 @@ class Turn(base_classes.TurnBase):
         self.apply_budget = Budget(limits.APPLY_WORK_BYTES)
         self.read_budget = Budget(limits.READ_WORK_BYTES)
         self.scripts_s = 0.0
-        """The CPU time that scripts have taken in this turn; between turns there is none."""
+        """The CPU time that scripts have taken in this turn. Between two turns it is set to the
+        limit, so that scripts wait for the next turn.
+        """
         self.woken = False
         """Whether something other than a replica has work for a turn."""
         self.throttled = False
-        """Whether replicas begin to apply no further entry: see `eraft.node.disk.throttle`."""
+        """Whether replicas must not begin to apply another entry: see `disk/throttle.py`."""
         self.jobs: deque[Job] = deque()
         """Work that takes several turns."""
         self.to_drain: dict[int, Drainable] = {}
@@ -122,13 +133,13 @@ class Turn(base_classes.TurnBase):
         self.lingering: dict[int, Drainable] = {}
         """By group: replicas whose next entry or read index lingers for more commands."""
         self._lingers_until_s: dict[int, float] = {}
-        """By group: when that ends."""
+        """By group: the time at which the replica stops lingering."""
         self.linger_until_s = inf
         """When the shell has to call `end_linger`."""
         self._gids = count(-1, -1)
 
     def new_gid(self) -> int:
-        """Return a number that no group has."""
+        """Return a negative number, which serves as the gid of a part that is no replica."""
         gid: int = next(self._gids)
         return gid
 

@@ -1,8 +1,9 @@
-"""Consensus without I/O: no clock, no sockets, no threads, no unseeded randomness.
+"""The Raft core: consensus without a clock, sockets, threads or unseeded randomness.
 
-`RaftReplica` is one replica of one Raft group. Its host calls it with messages,
-ticks, proposals and what the disk has finished, and carries out what it hands
-out as data (`Ready`). The same inputs always give the same outputs.
+`RaftReplica` is one replica of one Raft group. Its *host* is the code that owns it, such as
+`node/replica/replica.py`. The host passes in messages, ticks, proposals and completed disk writes.
+The replica *hands out* the resulting work as data (`Ready`), and the host carries that out. The
+same inputs always give the same outputs.
 
 The algorithm is that of the Raft paper (Ongaro and Ousterhout, "In Search of
 an Understandable Consensus Algorithm", extended version) with, from Ongaro's

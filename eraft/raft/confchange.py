@@ -46,11 +46,11 @@ class Transition(IntEnum):
     """The way in which a list of changes takes effect."""
 
     AUTO = 0
-    """A single change is simple. Several changes are as with `JOINT_AUTO`."""
+    """A single change needs no joint configuration. Several changes are as with `JOINT_AUTO`."""
     JOINT_AUTO = 1
-    """Through a joint configuration that the leader leaves automatically."""
+    """The changes pass through a joint configuration, which the leader leaves automatically."""
     JOINT_EXPLICIT = 2
-    """Into a joint configuration that only an empty change, `LEAVE_JOINT`, leaves."""
+    """The group stays in a joint configuration until the host proposes `LEAVE_JOINT`."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -106,7 +106,7 @@ def enter_joint(conf: ConfState, changes: Iterable[Change], auto_leave: bool) ->
 
 
 def leave_joint(conf: ConfState) -> ConfState:
-    """Return the incoming half of a joint configuration, which is then the whole."""
+    """Return the configuration that follows a joint one: only the incoming voters still vote."""
     if not conf.outgoing:
         raise ConfChangeRefused(f"{describe(conf)} is not joint: there is nothing to leave")
     return ConfState(voters=conf.voters, learners=_ordered({*conf.learners, *conf.learners_next}))
@@ -123,7 +123,9 @@ def changed(conf: ConfState, change: ConfChange) -> ConfState:
 
 def _changed(conf: ConfState, changes: Iterable[Change]) -> ConfState:
     """Return `conf` with changed incoming voters and learners; the outgoing half stays."""
-    voters, learners, next_learners = set(conf.voters), set(conf.learners), set(conf.learners_next)
+    voters = set(conf.voters)
+    learners = set(conf.learners)
+    next_learners = set(conf.learners_next)
     for change in changes:
         replica_id = change.replica_id
         if not 1 <= replica_id <= REPLICA_ID_MAX:
@@ -167,7 +169,10 @@ def describe(conf: ConfState) -> str:
         )
         if replica_ids
     ]
-    return ", ".join(parts) + (", left automatically" if conf.auto_leave else "") or "no members"
+    text = ", ".join(parts)
+    if conf.auto_leave:
+        text += ", left automatically"
+    return text or "no members"
 
 
 def check(conf: ConfState) -> None:

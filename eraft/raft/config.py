@@ -1,4 +1,4 @@
-"""The settings of one replica."""
+"""The settings and the roles of a Raft replica."""
 
 from dataclasses import dataclass, field
 from enum import Enum

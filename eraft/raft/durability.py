@@ -1,4 +1,11 @@
-"""The part of a replica's log and hard state that is durable on its own disk."""
+"""The part of a replica's log and hard state that is durable on its own disk.
+
+`ReplicaState` keeps one `Durability`. The rules ask it before they count a replica's own log or
+vote, and before they hand out entries to apply. A *token* is the sequence number of a disk write.
+
+The *host* is the code that owns the replica and does its I/O. The replica *hands out* work to it in
+a `Ready`. The *hard state* is the term, the vote and the commit index.
+"""
 
 from eraft.errors import InvariantViolation
 
@@ -42,22 +49,23 @@ class Durability:
         return self.token
 
     def truncate(self, index: int) -> None:
-        """Remove entries from `index` on, which the log no longer has, although the disk may."""
+        """Forget the entries from `index` on. The log has dropped them, but the disk may not."""
         before = index - 1
         self.handed_index = min(self.handed_index, before)
         self.durable_index = min(self.durable_index, before)
         for write in self._in_progress:
-            write[1] = min(write[1], before)
+            write[1] = min(write[1], before)  # the last index of the write
 
     def reset(self, index: int) -> None:
         """Start again after a snapshot up to `index`, which the next Ready hands out."""
         self.handed_index = index
+        # The disk still has the old log, of which nothing counts any longer.
         self.durable_index = 0
         for write in self._in_progress:
-            write[1] = 0
+            write[1] = 0  # the last index of the write
 
     def on_persisted(self, token: int) -> None:
-        """Called when all tokens up to this one are durable, perhaps more than once."""
+        """Called when all writes up to this token are durable. A repeated call has no effect."""
         if token > self.token:
             raise InvariantViolation(f"token {token} is durable, but only {self.token} were issued")
         while self._in_progress and self._in_progress[0][0] <= token:

@@ -1,9 +1,19 @@
 """The fast path of the Raft core: the steady state without a `Ready`.
 
-In the steady state entries go from the leader to the followers, are logged and committed, and
-nothing else happens. This module has no rule of its own. Each function checks that a `Ready` would
-have nothing else, calls the rules that the slow path calls, and returns their output at once. It
-declines everything else, without any effect.
+In the steady state, the leader sends entries to its followers, all of them log and commit these
+entries, and nothing else happens. The *slow path* collects a replica's output in a `Ready`. The
+fast path saves the cost of that object.
+
+This module has no Raft rule of its own. Each function checks that a `Ready` would contain nothing
+else, calls the same rules as the slow path, and returns their output at once. In any other
+situation, the function declines and has no effect.
+
+`node/replica/fast_path.py` passes in the messages of peers. `node/replica/replica.py` sends and
+logs new entries through `lead` and `take_for_log`.
+
+The *host* is the code that owns the replica and does its I/O. A `Run` has the first index, the
+bytes and the last index of some entries. A *token* is the sequence number of a disk write. A
+replica is `_dirty` if its next `Ready` may have more than entries to log and to apply.
 """
 
 from eraft import limits
@@ -17,16 +27,16 @@ from eraft.types import Message
 def enable_fast_path(raft: ReplicaRules, node_id: int) -> None:
     """Let messages of the leader, which lives on that node, take the fast path.
 
-    The host calls this after an append that has taken the slow path, if it need not look at each
-    one. The fast path ends by itself as soon as the role, the term, the leader or the members
-    change. The host ends it with node 0.
+    The host calls this after an append has taken the slow path, unless the host has to see each
+    append itself. The fast path ends by itself as soon as the role, the term, the leader or the
+    members change. To end it earlier, the host passes 0 as `node_id`.
     """
     if raft.leader_id not in (0, raft.replica_id):
         raft.leader_node = node_id
 
 
 def step_leader(raft: ReplicaRules, message: Message) -> bool:
-    """Handle a peer's acknowledgement as leader. Return False if the slow path has to."""
+    """Handle a peer's acknowledgement as leader. Return False if it needs the slow path."""
     kind = message.kind
     return (
         kind in (APPEND_REPLY, HEARTBEAT_REPLY) and _leads_steadily(raft) and _step(raft, message)
@@ -41,7 +51,8 @@ def step_follower(raft: ReplicaRules, node_id: int, message: Message) -> Message
     """
     if raft.leader_node != node_id or message.sender != raft.leader_id or not _is_settled(raft):
         return None
-    log, kind = raft.log, message.kind
+    log = raft.log
+    kind = message.kind
     if kind == APPEND:
         fits = (
             message.index == log.last_index
@@ -52,6 +63,8 @@ def step_follower(raft: ReplicaRules, node_id: int, message: Message) -> Message
         fits = kind == HEARTBEAT and message.commit <= log.last_index
     if not fits or not _step(raft, message):
         return None
+    # Nothing waited before this message, so its reply is the only output. Taking that out leaves no
+    # work for a `Ready`.
     raft._dirty = False
     return (raft._persisted_messages if kind == APPEND else raft._messages).pop()
 
@@ -63,7 +76,8 @@ def is_quiet(raft: ReplicaRules) -> bool:
 
 def may_read(raft: ReplicaRules) -> bool:
     """Return whether the lease would give a read index now, and that index is applied."""
-    leadership, commit = raft._leadership, raft.commit
+    leadership = raft._leadership
+    commit = raft.commit
     return leadership is not None and raft.applied >= commit and leadership.is_leased(commit)
 
 
@@ -75,6 +89,7 @@ def lead(raft: ReplicaRules, messages: list[Message]) -> Run:
     leadership = raft._leadership
     if leadership is None or not _leads_steadily(raft) or not _is_settled(raft):
         return NO_RUN
+    # If followers have asked for read indexes, the slow path begins the round.
     if not leadership.remote_reads and leadership.reads.begin(raft.replica_id, raft.commit):
         leadership.ask_quorum(raft.commit, messages)
     log = raft.log
@@ -123,10 +138,12 @@ def _leads_steadily(raft: ReplicaRules) -> bool:
 
 
 def _step(raft: ReplicaRules, message: Message) -> bool:
+    """Apply the rules to a message of the current term. Return False if it needs the slow path."""
     if message.term != raft.term or message.reject:
         return False
     try:
         raft.step(message)
     except ProtocolError:
-        return False  # it has had no effect, and the slow path reports it
+        # The message has had no effect. The slow path meets the same error, and reports it.
+        return False
     return True

@@ -4,6 +4,8 @@ A follower's log becomes the leader's by induction: if both have an entry of the
 same term at an index, they agree on everything up to there (Log Matching,
 paper, figure 3). So a follower accepts entries only after an entry that it
 shares with the leader, and removes entries only when they conflict.
+
+`ReplicaRules._on_append` calls these functions, and sends the reply.
 """
 
 from eraft._impl import entry_log as entries
@@ -12,6 +14,7 @@ from eraft.raft.durability import Durability
 from eraft.types import Message
 
 NO_MATCH = -1
+"""The result of `append_entries` if the consistency check fails."""
 
 
 def append_entries(

@@ -2,7 +2,7 @@
 
 from eraft.types import EntryKind, MessageKind
 
-# Plain integers: access to a member of an IntEnum costs as much as the rest of a comparison.
+# These are plain integers, because a lookup in an IntEnum would double the cost of a comparison.
 PRE_VOTE = int(MessageKind.PRE_VOTE)
 PRE_VOTE_REPLY = int(MessageKind.PRE_VOTE_REPLY)
 VOTE = int(MessageKind.VOTE)
@@ -25,11 +25,14 @@ REPLY_TO = {
     SNAPSHOT: APPEND_REPLY,
     READ_INDEX: READ_INDEX_REPLY,
 }
+"""Maps the kind of each request to the kind of its reply."""
 FROM_LEADER = frozenset((APPEND, HEARTBEAT, TIMEOUT_NOW, SNAPSHOT))
+"""The kinds of messages whose receiver follows the sender as the leader of the message's term."""
 FROM_NON_MEMBER = FROM_LEADER | {PRE_VOTE, VOTE, READ_INDEX_REPLY}
 """Messages that a replica accepts from one that is not in its configuration yet."""
 TERM_LIMIT = 1 << 62
-"""No group gets there: with one election per microsecond that takes 100,000 years."""
+"""Terms stay below this, and a message with a higher one is refused. With one election per
+microsecond, a group would need 100,000 years to reach it."""
 INDEX_LIMIT = 1 << 62
 """No log can begin at or after this index (see `EntryLog`)."""
 

@@ -1,4 +1,15 @@
-"""The state and the rules of a leader (Raft paper, figure 2: "Volatile state on leaders")."""
+"""The state and the rules of a leader (Raft paper, figure 2: "Volatile state on leaders").
+
+A replica creates a `Leadership` when it wins an election, and drops it when it steps down. The
+leadership replicates the log, finds the commit index, confirms reads, and transfers the lead.
+`rules.py`, `raft_replica.py` and `fast_path.py` call it. It sends nothing itself: it appends to the
+list `messages` that its caller passes in.
+
+A *peer* is another member of the group. The leader *probes* a peer while it searches for the index
+up to which their logs match. A *round* of heartbeats confirms the reads that wait, and its number
+is the `context` that messages carry and replies echo (`read_index.py`). In heartbeats and their
+replies, `hint` is the *stamp* by which the leader renews its lease (`lease.py`).
+"""
 
 from collections.abc import Collection, Iterable, Sequence
 
@@ -19,7 +30,8 @@ from eraft.types import ConfState, Message
 Run = tuple[int, bytes, int]
 """A run of entries: its first index, the encoded entries, its last index."""
 READS_OPEN = 2
-"""Open read requests of one follower: the newest, and an earlier one that it has given up."""
+"""The maximum number of open read requests of one follower. That leaves room for its newest
+request, and for an earlier one that it has given up."""
 NO_RUN: Run = (0, b"", 0)
 
 
@@ -48,14 +60,16 @@ class Leadership:
         self._witnesses = sufficient_witnesses(conf, config.replica_id)
         self.lease = Lease(config.leasing, conf)
         self.snapshots: list[int] = []
-        """Peers that need a snapshot, not handed out to the host yet."""
+        """The peers that need a snapshot, and that no `Ready` has named yet."""
         self.transferee = 0
         self.remote_reads: dict[int, Message] = {}
-        """By read id: the read requests of followers."""
+        """The open READ_INDEX requests of followers, by read id."""
         self._transfer_ends = 0
+        """The tick at which the current transfer is given up."""
         self._timeout_now_sent = False
         self._config = config
-        self._gid, self._replica_id = config.gid, config.replica_id
+        self._gid = config.gid
+        self._replica_id = config.replica_id
         self._conf = conf
         self._log = log
         self._tick = 0
@@ -74,7 +88,8 @@ class Leadership:
         term may be. The progress of earlier members stays. New ones count as
         active until the next check for a quorum.
         """
-        config, peers = self._config, self._peers
+        config = self._config
+        peers = self._peers
         own_match = self._match.match(config.replica_id)
         self._conf = conf
         self._match = quorum.MatchTable(conf.voters, conf.outgoing)
@@ -138,8 +153,8 @@ class Leadership:
         if index:
             peer.on_rejected(index, self._next_probe(message))
         elif message.hint and not peer.match and not peer.snapshotting:
-            # From a replica without a configuration. Without a hint, the reply is to an older
-            # leadership.
+            # A rejection with index 0 and a hint comes from a replica that has no configuration
+            # yet. Without a hint, it only rejects a message of an earlier term.
             self._need_snapshot(peer)
         return 0
 
@@ -158,7 +173,7 @@ class Leadership:
     # Replication
 
     def has_work_for(self, replica_id: int) -> bool:
-        """Return whether, after a peer's reply, there is more to send to it or to hand out."""
+        """Return whether a peer's reply leaves work: entries to send, a snapshot or a transfer."""
         return bool(
             self._peers[replica_id].next <= self._log.last_index
             or self.snapshots
@@ -166,7 +181,10 @@ class Leadership:
         )
 
     def needs_only(self, first_index: int, size_bytes: int) -> bool:
-        """Return whether the entries from `first_index` on are all that is to be sent now."""
+        """Return whether one append with the entries from `first_index` on serves all peers.
+
+        `size_bytes` is the size of these entries. A peer that takes no append now does not count.
+        """
         if self.transferee or size_bytes > self._config.append_limit_bytes:
             return False
         max_bytes = self._config.bytes_in_flight
@@ -184,12 +202,16 @@ class Leadership:
         `run` goes to the leader's own disk now. Usually the peers need exactly
         these entries, and then the bytes are shared.
         """
-        log, config, term = self._log, self._config, self.term
+        log = self._log
+        config = self._config
+        term = self.term
         last = log.last_index
         if self.transferee:
             self._send_timeout_now(last, messages)
-        limit, max_bytes = config.append_limit_bytes, config.bytes_in_flight
+        limit = config.append_limit_bytes
+        max_bytes = config.bytes_in_flight
         context = self.reads.context
+        # A run is (first index, encoded entries, last index).
         if len(run[1]) > limit:
             run = NO_RUN
         for peer in self._peers.values():
@@ -252,7 +274,7 @@ class Leadership:
         )
 
     def on_fetch_failed(self, replica_id: int, compacted: bool) -> None:
-        """Called when entries could not be read for now or, if `compacted`, are gone for good."""
+        """Called when a fetch has failed. `compacted` says that its entries are gone for good."""
         peer = self._peers.get(replica_id)
         if peer is None or not peer.fetching:
             return
@@ -267,10 +289,12 @@ class Leadership:
         A leadership transfer to that peer ends. The peer may not know of it, and
         waiting would refuse proposals for an election timeout.
 
-        Return whether reads may wait for that peer, so that the others have to be asked.
+        Return True if rounds of reads have relied on that peer. The caller then has to send
+        heartbeats to all peers.
         """
         peer = self._peers.get(replica_id)
         if peer is not None:
+            # The pause counts as old, so it ends with the peer's very next heartbeat reply.
             peer.pause(LONG_AGO)
         if replica_id == self.transferee:
             self.transferee = 0
@@ -292,7 +316,7 @@ class Leadership:
         return commit >= self.first_index and self.lease.is_valid()
 
     def is_witnessed(self, commit: int, replica_id: int, term: int) -> bool:
-        """Return whether a witness with this term makes the commit index a read index."""
+        """Return whether a witness makes the commit index a read index: see `read_index.py`."""
         return commit >= self.first_index and term == self.term and replica_id in self._witnesses
 
     def on_read_index(self, message: Message, read_id: int, commit: int) -> None:
@@ -337,7 +361,7 @@ class Leadership:
         return own
 
     def lost_reads(self) -> list[int]:
-        """Return this replica's read ids that were not handed out, now that it no longer leads."""
+        """Return the ids of this replica's own open reads, which are lost as it steps down."""
         return [read_id for read_id in self.reads.drop() if read_id not in self.remote_reads]
 
     # Snapshots
@@ -366,9 +390,10 @@ class Leadership:
         )
 
     def on_snapshot_installed(self, replica_id: int, index: int) -> None:
-        """Called when a peer should have a snapshot up to `index`: probe it after that."""
+        """Called when a peer reports a snapshot up to `index`. Probe the entries after it."""
         peer = self._peers.get(replica_id)
         if peer is not None and peer.snapshotting:
+            # Leave at least one entry to send, because only an append can probe the peer.
             peer.end_snapshot(min(index + 1, self._log.last_index))
 
     def on_snapshot_failed(self, replica_id: int) -> None:
@@ -409,7 +434,9 @@ class Leadership:
         if self._timeout_now_sent or self._peers[self.transferee].match < last:
             return
         self._timeout_now_sent = True
-        gid, sender, released = self._gid, self._replica_id, self.lease.released
+        gid = self._gid
+        sender = self._replica_id
+        released = self.lease.released
         messages.append(
             Message(TIMEOUT_NOW, gid, sender, self.transferee, self.term, hint=released)
         )
@@ -422,6 +449,7 @@ class Leadership:
         if self.transferee and self._tick >= self._transfer_ends:
             self.transferee = 0
         if self._tick % self._config.heartbeat_ticks == 0:
+            # The next round of reads asks all peers, and so finds the fastest quorum anew.
             self.reads.quorum = set()
             self.send_heartbeats(commit, messages)
 
@@ -434,7 +462,11 @@ class Leadership:
         A heartbeat does not check where the logs agree, so it must not name a
         higher commit index: beyond `match` the peer may have other entries.
         """
-        gid, sender, term, context = self._gid, self._replica_id, self.term, self.reads.context
+        gid = self._gid
+        sender = self._replica_id
+        term = self.term
+        context = self.reads.context
+        # A stamp asks the peers to vote for nobody, which would block a transfer's election.
         stamp = 0 if self.transferee else self.lease.stamp(sender)
         for peer in self._peers.values():
             receiver = peer.replica_id
@@ -448,9 +480,11 @@ class Leadership:
     def on_heartbeat_reply(self, message: Message) -> None:
         """Handle a peer's reply to a heartbeat.
 
-        A peer that lacks nothing gets no append, so this has to end its probe
-        state. Otherwise leadership could not be transferred to any peer while
-        the group is idle. An append that a peer has not answered for long was lost.
+        A peer that lacks nothing gets no append, so this reply has to end its probe state.
+        Otherwise leadership could not be transferred to any peer while the group is idle.
+
+        If the peer answers heartbeats, but has not acknowledged an append for an election timeout,
+        that append counts as lost, and the leader probes again.
         """
         peer = self._on_reply(message)
         if message.hint:

@@ -6,11 +6,14 @@ by its own clock. Every election needs a member of every quorum. So once a quoru
 stamp, there is no other leader until `limits.LEASE_S` after that stamp. The difference of the two
 lengths is the margin for clock drift.
 
-Only promises count, never ticks, election timeouts or what a peer is expected to have enabled.
+The lease relies only on promises. It never relies on ticks, on election timeouts, or on the
+assumption that a peer has leases enabled.
 
-A leadership transfer releases the promises up to the last stamp. TIMEOUT_NOW and the requests for
-votes carry that stamp. They may arrive long after the transfer was given up, and then later
-promises still hold.
+A leadership transfer releases the promises up to the leader's last stamp, so that the target can be
+elected. TIMEOUT_NOW and the requests for votes carry that stamp. These messages may arrive long
+after the transfer was given up. Promises for later stamps then still hold.
+
+Each `Leadership` has a `Lease`, and each replica has a `Promise`.
 """
 
 from collections.abc import Callable
@@ -22,7 +25,8 @@ from eraft.errors import ConfigError
 from eraft.types import ConfState
 
 NO_STAMP = 1
-"""Earlier than every stamp, but not 0, which marks a request for votes as no transfer."""
+"""The released stamp of a transfer whose leader has sent no stamp. It is below every real stamp. It
+is not 0, because 0 in a request for votes means that there is no transfer."""
 
 
 class Leasing:
@@ -36,6 +40,7 @@ class Leasing:
     """
 
     def __init__(self, clock_s: Callable[[], float] = float, was_enabled: bool = False) -> None:
+        # The default clock, `float`, always returns 0.
         if was_enabled and clock_s is float:
             raise ConfigError("a host that has had leases needs a clock, or it would never vote")
         self.clock_s = clock_s
@@ -51,16 +56,19 @@ class Lease:
         """The last stamp whose promises a transfer has released."""
         self._leasing = leasing
         self._sent = 0
+        """The newest stamp that was sent."""
         self.reconfigure(conf)
 
     def reconfigure(self, conf: ConfState) -> None:
-        """End the lease: the quorum that gave it need not overlap with those of the next change."""
+        """End the lease, because its quorum need not overlap with the quorums of later changes."""
+        # The table that finds a commit index also finds the newest stamp that a quorum has echoed.
         self._echoed = commit.MatchTable(conf.voters, conf.outgoing)
 
     def stamp(self, replica_id: int) -> int:
         """Return the stamp for heartbeats that are sent now, 0 for none.
 
-        The leader, `replica_id`, counts at once: it steps down before it votes.
+        The leader, `replica_id`, counts as having promised at once, because it steps down before it
+        votes for another replica.
         """
         if not self._leasing.enabled:
             return 0
@@ -74,13 +82,14 @@ class Lease:
             self._echoed.record(replica_id, stamp)
 
     def release(self) -> None:
-        """End the lease. The promises so far give no new one, however late they arrive."""
+        """End the lease. Echoes of the stamps so far no longer count, however late they arrive."""
         self.released = self._sent
 
     def is_valid(self) -> bool:
         """Return whether no other replica can have been elected up to now."""
         if not self._leasing.enabled:
             return False
+        # `won` is the newest stamp that a quorum has echoed.
         won = self._echoed.committed()
         return won > self.released and self._leasing.clock_s() < won / 1e6 + limits.LEASE_S
 
@@ -94,7 +103,8 @@ class Promise:
         """The term and the stamp of the newest heartbeat that was echoed."""
         self._until_s = -inf
         self._forgotten_until_s = self._end_s() if leasing.was_enabled else -inf
-        """The end of any promise from before the start. Its stamp is lost, so none releases it."""
+        """The time at which any promise from before the restart has ended. The stamp of such a
+        promise is lost, so no transfer can release it."""
 
     def _end_s(self) -> float:
         return self._leasing.clock_s() + limits.LEASE_PROMISE_S
@@ -108,7 +118,10 @@ class Promise:
         return stamp
 
     def holds(self, term: int = 0, released: int = 0) -> bool:
-        """Return whether it holds, although the leader of `term` has released up to a stamp."""
+        """Return whether the promise still holds.
+
+        In a transfer, the leader of `term` has released the promises up to the stamp `released`.
+        """
         now_s = self._leasing.clock_s()
         is_released = released != 0 and self._newest <= (term, released)
         return now_s < self._forgotten_until_s or (now_s < self._until_s and not is_released)

@@ -1,10 +1,13 @@
-"""Names of earlier releases, kept for the programs that use them; `Ready.after` is one more."""
+"""Aliases for the names of earlier releases, so that programs which use them keep working.
+
+`Ready.after` and `RaftReplica.follow_shortly` are two more such aliases.
+"""
 
 from eraft.raft.raft_replica import RaftReplica
 
 
 class RaftGroup(RaftReplica):
-    """`RaftReplica` with the names that it had in commit b6acc8a."""
+    """`RaftReplica` with the names that it had in the first release."""
 
     persisted = RaftReplica.on_persisted
     applied_to = RaftReplica.on_applied

@@ -1,6 +1,6 @@
-"""The progress of a leader's peers, as it knows it, and the limits on what is sent.
+"""Replication progress and flow control for each peer of a leader.
 
-A peer is in one of three states, as in etcd-io/raft:
+`Leadership` keeps a `Progress` for each peer. A peer is in one of three states, as in etcd-io/raft:
 
 * **probe**: the leader does not know where the logs agree, and sends one
   append at a time. A rejection moves `next` back. An acceptance ends the state,
@@ -16,6 +16,7 @@ A peer is in one of three states, as in etcd-io/raft:
 from typing import Final
 
 LONG_AGO: Final = -(1 << 62)
+"""A tick before any timeout. A pause since then ends with the peer's next heartbeat reply."""
 
 
 class Progress:
@@ -29,14 +30,16 @@ class Progress:
         """The first entry of the next append (paper, figure 2: nextIndex)."""
         self.probing = True
         self.window = 1
+        """The maximum number of appends in flight: 1 while probing, and 0 during a snapshot."""
         self._full_window = window
         self.in_flight: list[int] = []
         """The last index of each append that is not answered, oldest first."""
         self.bytes_in_flight = 0
-        """The size of their entries."""
+        """The total size of the entries in these appends."""
         self._sizes: list[int] = []
+        """The size of each append in `in_flight`."""
         self.waiting_since = 0
-        """While appends are in flight: the tick of the last sign that they arrive."""
+        """The tick since which the leader has waited for an acknowledgement of `in_flight`."""
         self.fetching = 0
         """The first index that is being read from disk for the peer, 0 if none."""
         self.snapshotting = False
@@ -46,7 +49,7 @@ class Progress:
         """Whether the peer was heard from since the last check for a quorum."""
 
     def takes_appends(self, max_bytes: int) -> bool:
-        """Return whether an append may be sent now, with `max_bytes` of entries in flight."""
+        """Return whether an append may be sent now. `max_bytes` bounds the bytes in flight."""
         return (
             len(self.in_flight) < self.window
             and self.bytes_in_flight < max_bytes
@@ -74,6 +77,7 @@ class Progress:
             return
         self.match = index
         if self.snapshotting:
+            # The snapshot state ends only once the peer has all that the offered snapshot holds.
             if not 0 < self.snapshot_index <= index:
                 return
             self.snapshotting = False
@@ -92,6 +96,8 @@ class Progress:
         """
         if prev_index <= self.match:
             return
+        # While probing, only the rejection of the current probe counts. `next` then moves back by
+        # at least one entry, but not into the part that is known to match.
         if not self.probing:
             self.begin_probe()
         elif prev_index == self.next - 1:
@@ -105,7 +111,7 @@ class Progress:
         self.bytes_in_flight = 0
 
     def begin_probe(self) -> None:
-        """Appends may have been lost: probe, from what is known to match."""
+        """Enter the probe state, because appends may have been lost. Resume after `match`."""
         if not self.probing:
             self.probing = True
             self.window = 1
@@ -134,9 +140,10 @@ class Progress:
         return "probe" if self.probing else "replicate"
 
     def pause(self, since: int) -> None:
-        """Send nothing until the peer answers a heartbeat, some time after tick `since`.
+        """Send nothing until the peer answers a heartbeat, an election timeout after `since`.
 
-        The pause looks like an append that was lost.
+        The pause is recorded as an append that has been in flight since that tick. That fills the
+        window, until `Leadership.on_heartbeat_reply` takes the append for lost.
         """
         self.begin_probe()
         self.in_flight.append(self.next)

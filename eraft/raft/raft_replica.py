@@ -1,4 +1,14 @@
-"""One replica of one Raft group, as its host sees it."""
+"""`RaftReplica`, the interface of the Raft core for its host.
+
+The class has three layers. `state.py` has the state, `rules.py` reacts to ticks and messages, and
+this file adds the host's further calls: membership changes, leadership transfer, snapshots, and
+`ready`. The hosts are `node/replica/replica.py` in a node, and `learn/scene_node.py` in a lesson.
+
+The *host* is the code that owns the replica and does its I/O. The replica *hands out* work to it in
+a `Ready`, and the fields `_handed_...` record how far that has gone. A *token* is the sequence
+number of a disk write. `_dirty` says that the next `Ready` may have more than entries to log and to
+apply.
+"""
 
 from eraft._impl import entry_log as entries
 from eraft.errors import (
@@ -19,6 +29,7 @@ from eraft.raft.state import FOLLOWER, LEADER
 from eraft.types import ConfState, HardState, Message
 
 NO_LIMIT = 1 << 62
+"""A size in bytes that no slice of the log reaches."""
 
 
 class RaftReplica(ReplicaRules):
@@ -47,7 +58,7 @@ class RaftReplica(ReplicaRules):
         """
         super().__init__(config, hard_state, log, applied)
         self._changed_at = 0
-        """The last change of the members that was applied since the start."""
+        """The index of the last membership change or snapshot that was applied since the start."""
         self._restored: Restored | None = None
 
     # Proposals
@@ -78,6 +89,7 @@ class RaftReplica(ReplicaRules):
                 f"group {self.gid}: a change up to index {self._pending_change} may be under"
                 f" way, applied is {self.applied}"
             )
+        # The result is not needed: this raises ConfChangeRefused for an illegal change.
         confchange.changed(self.conf, change)
         return self._append_change(confchange.encode(change))
 
@@ -112,9 +124,9 @@ class RaftReplica(ReplicaRules):
             self._dirty = True
 
     def hurry_reads(self) -> bool:
-        """As leader, confirm the reads that wait for the confirmation of earlier ones beside them.
+        """As leader, start the next round of reads although an earlier one is still in progress.
 
-        Return False if there are none.
+        Return False if no reads wait for the next round.
         """
         if self._leadership is None or not self._leadership.reads.hurry():
             return False
@@ -123,11 +135,12 @@ class RaftReplica(ReplicaRules):
 
     def on_unreachable(self, replica_id: int) -> None:
         """Called when the link to a peer was lost, and with it perhaps messages."""
+        # If rounds of reads have relied on that peer, heartbeats let the others confirm them.
         if self._leadership is not None and self._leadership.on_unreachable(replica_id):
             self.broadcast_commit()
 
     def follow_shortly(self, node_id: int) -> None:
-        """`fast_path.enable_fast_path`, as commit fe358ae offered it."""
+        """Call `fast_path.enable_fast_path`. This is the name that it had in the third release."""
         fast_path.enable_fast_path(self, node_id)
 
     # Applying
@@ -197,17 +210,15 @@ class RaftReplica(ReplicaRules):
     def offer_snapshot(
         self, replica_id: int, index: int, log_term: int, metadata: bytes = b""
     ) -> bool:
-        """Offer a peer that `Ready.snapshots` named the state as of the applied entry `index`.
+        """Offer a snapshot as of the applied entry `index` to a peer in `Ready.snapshots`.
 
-        The host keeps that state, and the configuration that belongs to
-        `index`, while it sends them in its own way at the request of the peer's
-        host. At the end it calls `on_snapshot_installed`, or
-        `on_snapshot_failed`, also if the peer is silent for too long. It may
-        repeat the offer, which can get lost.
+        The host keeps that state, and the configuration that belongs to `index`. When the peer's
+        host asks for them, it sends them in its own way. At the end it calls
+        `on_snapshot_installed` or `on_snapshot_failed`. It also calls the latter if the peer is
+        silent for too long. The offer can get lost, so the host may repeat it.
 
-        Return False, without an offer, if this replica does not lead, or the
-        peer is gone or does not need a snapshot. A host whose replica no longer
-        leads stops sending.
+        Return False, without an offer, if this replica does not lead, or the peer is gone or does
+        not need a snapshot. A host whose replica no longer leads stops sending.
         """
         if not 0 < index <= self.applied:
             raise InvariantViolation(
@@ -312,14 +323,16 @@ class RaftReplica(ReplicaRules):
         ready = Ready()
         if self._restored is not None:
             ready.restored, self._restored = self._restored, None
-            self._handed_term = -1  # so that all of it is handed out again
+            # The snapshot replaces all that is on disk, so the hard state is handed out again.
+            self._handed_term = -1
         run = self._persist(ready)
         leadership = self._leadership
         if leadership is not None:
             self._lead(leadership, run, ready)
         elif self._follower_reads.collecting or self._follower_reads.confirmed:
             self._ask_reads(self._follower_reads, ready)
-        first, last = self._handed_apply + 1, self.take_committed()
+        first = self._handed_apply + 1
+        last = self.take_committed()
         if last:
             ready.apply = (first, last)
         if self._messages:
@@ -344,8 +357,10 @@ class RaftReplica(ReplicaRules):
         run = NO_RUN
         if durability.handed_index < last:
             first = durability.handed_index + 1
-            run = (first, *self.log.slice(first, last, NO_LIMIT))
-            ready.first_index, ready.entries = first, run[1]
+            blob, last = self.log.slice(first, last, NO_LIMIT)
+            run = (first, blob, last)
+            ready.first_index = first
+            ready.entries = blob
         elif not self._has_new_vote() and not self._commit_is_due:
             return run
         if self._hand_out():
@@ -361,7 +376,11 @@ class RaftReplica(ReplicaRules):
         could lose power and come back with the old members, long after some of those are gone.
         """
         logged = self._handed_commit
-        return logged < self._changed_at or self._effective_commit() != self.commit != logged
+        if logged < self._changed_at:
+            return True
+        # A leader holds a committed change back until its disk has the commit index.
+        holds_change_back = self._effective_commit() != self.commit
+        return holds_change_back and self.commit != logged
 
     def _lead(self, leadership: Leadership, run: Run, ready: Ready) -> None:
         """Send appends and, once an entry of this term is committed, confirm reads."""

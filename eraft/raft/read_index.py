@@ -13,13 +13,14 @@ term or no context. While one round is in progress, the next one collects reads:
 they batch by themselves, without a timer. Where messages take long, the host
 can let it begin earlier.
 
-A round asks only the replicas that have confirmed the one before, which are a
-quorum. Heartbeats ask all, and then those that answer first take over.
+To save messages, a round asks only the replicas that have confirmed the round before. These are a
+quorum. The periodic heartbeats go to all peers, and the next round then chooses its quorum anew,
+from the peers that answer first.
 
-A read needs no round if it comes with a *witness*: a peer that has looked at
-its own term after the read was requested, and has found the leader's. That is
-all that its answer in a round would prove. So the read is confirmed if the
-witness and the leader are a quorum (`sufficient_witnesses`).
+A read needs no round if it comes with a *witness*. That is a peer which has checked its own term
+after the read was requested, and has found it equal to the leader's. The peer's answer in a round
+would prove no more than that. So the read is confirmed if the witness and the leader are a quorum
+(`sufficient_witnesses`).
 
 A follower asks its leader for a read index, and serves the read itself once it
 has applied that far (`FollowerReads`). For the leader that is a read like any
@@ -34,7 +35,7 @@ from eraft.types import ConfState
 
 
 def sufficient_witnesses(conf: ConfState, leader_id: int) -> frozenset[int]:
-    """Return the peers of which each is a quorum together with the leader."""
+    """Return each peer that forms a quorum together with the leader alone."""
 
     def suffices(peer_id: int) -> bool:
         votes = {leader_id: True, peer_id: True}
@@ -44,7 +45,11 @@ def sufficient_witnesses(conf: ConfState, leader_id: int) -> frozenset[int]:
 
 
 class ReadRounds:
-    """The reads of one leadership."""
+    """The rounds in which one `Leadership` confirms its reads.
+
+    `_answered` has the newest context that each voter has echoed. It is the table that otherwise
+    finds a commit index, so its `record` returns the newest context that a quorum has echoed.
+    """
 
     def __init__(self, conf: ConfState) -> None:
         self.context = 0
@@ -58,14 +63,16 @@ class ReadRounds:
         self._rounds: list[tuple[int, int, list[int]]] = []
         """Context, index and read ids of the rounds in progress."""
         self._collecting: list[int] = []
+        """The read ids for the next round."""
         self._at_once = False
+        """Whether the next round may begin while an earlier one is in progress."""
 
     def add(self, read_id: int) -> None:
         """Add a read to the next round."""
         self._collecting.append(read_id)
 
     def hurry(self) -> bool:
-        """Let the next round begin although another one is in progress; False without reads."""
+        """Let the next round begin while another is in progress. Return whether it has reads."""
         self._at_once = bool(self._collecting)
         return self._at_once
 
@@ -83,8 +90,10 @@ class ReadRounds:
             return False
         self.context += 1
         self._rounds.append((self.context, commit, self._collecting))
-        self._collecting, self._at_once = [], False
+        self._collecting = []
+        self._at_once = False
         self.on_reply(replica_id, self.context)
+        # If the leader alone is a quorum, the round is confirmed already.
         return bool(self._rounds)
 
     def on_reply(self, replica_id: int, context: int) -> None:
@@ -105,10 +114,12 @@ class ReadRounds:
     def confirm_all(self, commit: int) -> None:
         """Confirm all reads without a round. Those in progress come first, to keep the order."""
         self._confirm(self.context)
-        self.quorum.clear()  # those that have answered need not be one
+        # The replicas that have answered so far need not be a quorum, so the next round asks all.
+        self.quorum.clear()
         for read_id in self._collecting:
             self.confirmed.append((read_id, commit))
-        self._collecting, self._at_once = [], False
+        self._collecting = []
+        self._at_once = False
 
     def reconfigure(self, conf: ConfState) -> None:
         """Count the voters of `conf` from now on. Replies to the current rounds stay valid.
@@ -127,7 +138,7 @@ class ReadRounds:
         self._confirm(self._answered.committed())
 
     def drop(self) -> list[int]:
-        """End with the leadership. Return the read ids that were not handed out, in order."""
+        """Called when the leadership ends. Return the read ids not handed out yet, in order."""
         under_way = [read_id for _, _, read_ids in self._rounds for read_id in read_ids]
         return [read_id for read_id, _ in self.confirmed] + under_way + self._collecting
 
@@ -150,12 +161,15 @@ class FollowerReads:
         """(read id, index) of confirmed reads that were not handed out yet."""
         self._context = 0
         self._age = 0
+        """The ticks since the request in progress was sent."""
         self._round: list[int] = []
+        """The read ids of the request in progress."""
 
     def begin(self, random: Random) -> int:
         """Start the next request. Return its context, 0 if there is nothing to send now."""
         if self._round or not self.collecting:
             return 0
+        # The context is never 0, which stands for none.
         self._context = random.getrandbits(62) + 1
         self._age = 0
         self._round, self.collecting = self.collecting, []
@@ -175,14 +189,16 @@ class FollowerReads:
         return lost
 
     def tick(self, limit: int) -> list[int]:
-        """Advance the clock by one tick. Return the read ids of a request that is `limit` old."""
+        """Advance by one tick. Give up a request after `limit` ticks, and return its read ids."""
         if not self._round:
             return []
         self._age += 1
         return self.on_rejected(self._context) if self._age >= limit else []
 
     def drop(self) -> list[int]:
-        """End with leader or term. Return the read ids that were not handed out, in order."""
+        """Called when the leader or the term changes. Return the open read ids, in order."""
         lost = [read_id for read_id, _ in self.confirmed] + self._round + self.collecting
-        self.confirmed, self._round, self.collecting = [], [], []
+        self.confirmed = []
+        self._round = []
+        self.collecting = []
         return lost

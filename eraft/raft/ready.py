@@ -137,12 +137,12 @@ class Ready:
     """The changes since the last Ready, oldest first."""
 
     refusals: Sequence[Refusal] = ()
-    """What this replica has refused its peers since the last Ready, oldest first. They have been
-    told: this is for people."""
+    """The requests that this replica has refused since the last Ready, oldest first. The host need
+    not act on them: they only explain the replica's behaviour to people."""
 
     @property
     def after(self) -> Sequence[Message]:
-        """`persisted_messages`, as it was called in commit b6acc8a."""
+        """The name of `persisted_messages` in the first release."""
         return self.persisted_messages
 
 
@@ -182,8 +182,8 @@ class Status:
     """The replica to which leadership is being transferred, 0 for none."""
     peers: tuple[PeerStatus, ...]
     waited_ticks: int = 0
-    """How long it has heard nothing from a leader."""
+    """The ticks since the election timer was reset, as by a message from the leader."""
     timeout_ticks: int = 0
-    """How long it waits before it campaigns."""
+    """The current election timeout: the replica campaigns once `waited_ticks` reaches it."""
     votes: int = 0
     """How many votes it has got so far in its campaign, its own one included."""

@@ -1,6 +1,7 @@
-"""Why a replica changes its role, or refuses what a peer wants.
+"""The reasons for which a replica changes its role, or refuses a peer's request.
 
-The core says this itself, so that operators and pages that show a group have to guess nothing.
+The core reports them in `Ready.role_changes` and `Ready.refusals`. So a node's log and the lessons
+of `eraft learn` can explain an event without guessing. No rule of Raft depends on them.
 """
 
 from dataclasses import dataclass
@@ -40,12 +41,12 @@ class Reason(Enum):
 
 @dataclass(slots=True, frozen=True)
 class Refusal:
-    """What a replica has refused a peer; of EARLIER_TERM, what it does not commit as leader."""
+    """A request that a replica has refused, or an entry that a leader does not commit yet."""
 
     peer: int
-    """Who wanted it, 0 for EARLIER_TERM."""
+    """The sender of the request. It is 0 for EARLIER_TERM, which refuses no request."""
     why: Reason
     term: int
     """The term of the entry, or of the message if the reason is about no entry."""
     index: int = 0
-    """The entry that this is about, 0 for none: the last one of the peer's log for LOG_BEHIND."""
+    """The entry in question, 0 for none. For LOG_BEHIND, it is the last one of the peer's log."""

@@ -2,6 +2,15 @@
 
 Elections follow sections 5.2 and 5.4.1 of the paper, and section 9.6 of the
 dissertation. `leader` and `follower` have the two sides of log replication.
+
+`ReplicaRules` extends the state in `state.py`, and `RaftReplica` extends it in turn. The host
+enters through `tick`, `step`, `on_persisted` and `on_applied`. The field `hint` of a message has
+another meaning in each kind: `types.MessageKind` lists them.
+
+The *host* is the code that owns the replica and does its I/O. Setting `_dirty` tells it that the
+next `Ready` has work. `_refuse` only records a reason for people, and sends nothing. A *promise* is
+a follower's part of a lease: it votes for nobody for a while (`lease.py`). Setting `leader_node` to
+0 ends the fast path (`fast_path.py`).
 """
 
 from collections.abc import Iterable
@@ -40,7 +49,7 @@ from eraft.types import ConfState, Message
 
 
 class ReplicaRules(ReplicaState):
-    """One replica, as far as its peers see it."""
+    """The reactions of a replica to ticks, to messages, and to finished writes and applies."""
 
     def tick(self) -> None:
         """Advance the replica's clock by one tick."""
@@ -109,6 +118,8 @@ class ReplicaRules(ReplicaState):
         elif kind == HEARTBEAT:
             self._follow_sender(message)
             self._on_heartbeat(message)
+        # In a transfer, `hint` is the stamp up to which the old leader has released the promises.
+        # That leader's term is the one before the candidate's.
         elif kind in (PRE_VOTE, VOTE) and self._promise.holds(message.term - 1, message.hint):
             self._refuse(sender, Reason.PROMISED, message.term)
         elif kind == VOTE:
@@ -154,7 +165,8 @@ class ReplicaRules(ReplicaState):
             )
         self.applied = index
         if self.conf.auto_leave and self.role is LEADER and index >= self._pending_change:
-            # A new leader gets here with the first entry of its term.
+            # The joint configuration is in effect, so leave it. If the last leader has not done
+            # that, a new one does it here, once it has applied the first entry of its term.
             self._append_change(confchange.encode(confchange.LEAVE_JOINT))
         while self.log.size_bytes > self.config.tail_bytes and self.log.base_index < index:
             self.shorten()
@@ -169,7 +181,7 @@ class ReplicaRules(ReplicaState):
         return self._pending_change
 
     def _note_earlier_term(self, leadership: Leadership) -> None:
-        """Note for people if a quorum has an entry that is not committed yet: see `Leadership`."""
+        """Report an entry of an earlier term that a quorum has, but that is not committed yet."""
         have = {peer.replica_id: peer.match_index for peer in leadership.peers()}
         have[self.replica_id] = self._durability.durable_index
         index = commit_index(self.conf.voters, have, self.conf.outgoing)
@@ -210,8 +222,9 @@ class ReplicaRules(ReplicaState):
                 self._become_follower(self.term, 0, Cause.MEMBERS)
             return
         self._commit_to(leadership.reconfigure(conf))
-        # A leader that leaves tells the others what is committed, so that they need not find out.
-        # One that stays may need other replicas than before to confirm reads.
+        # A leader that is no longer a voter sends the commit index before it steps down, so that
+        # the others learn of the change. A leader that stays needs these heartbeats too, because
+        # its reads may now need answers from other replicas.
         leadership.send_heartbeats(self._effective_commit(), self._messages)
         if not conf.votes(self.replica_id):
             self._become_follower(self.term, 0, Cause.NO_VOTER)
@@ -262,7 +275,7 @@ class ReplicaRules(ReplicaState):
         self._count_vote(self.replica_id, True)
 
     def _on_timeout_now(self, message: Message) -> None:
-        """Take over from the leader, unless it has got a promise since it asked for that."""
+        """Campaign at the leader's request, unless a later promise to that leader still holds."""
         released = message.hint or NO_STAMP
         if self._promise.holds(self.term, released):
             self._refuse(message.sender, Reason.PROMISED, message.term)
@@ -285,11 +298,12 @@ class ReplicaRules(ReplicaState):
     def _become_candidate(self, why: Cause = Cause.VOTE, released: int = 0) -> None:
         """Start an election (paper, section 5.2).
 
-        The requests for votes wait until this replica's own vote and log are
-        durable. Otherwise it could crash, come back with a shorter log,
-        campaign in the same term again and win by the old answers. With
-        `released` its leader asked for the election, so voters answer although
-        they hear from that leader, and have made promises up to that stamp.
+        The requests for votes wait until this replica's own vote and log are durable. Otherwise it
+        could crash, come back with a shorter log, campaign in the same term again and win by the
+        old answers.
+
+        `released` is not 0 in a leadership transfer. It is the stamp up to which the leader has
+        released the promises of its lease. Voters then answer although they hear from that leader.
         """
         self.term += 1
         self.vote = self.replica_id
@@ -311,7 +325,8 @@ class ReplicaRules(ReplicaState):
     def _request_votes(
         self, kind: int, term: int, messages: list[Message], released: int = 0
     ) -> None:
-        log, conf = self.log, self.conf
+        log = self.log
+        conf = self.conf
         messages += [
             Message(
                 kind=kind,
@@ -343,7 +358,9 @@ class ReplicaRules(ReplicaState):
         self._learn_commit(message)
         if message.kind == VOTE_REPLY:
             asked = self.role is CANDIDATE
-        else:  # a grant carries the term that was asked about, a rejection the voter's own term
+        else:
+            # A grant carries the term that was asked about, and a rejection the voter's own term.
+            # So this campaign's grants have the next term, and its rejections the current one.
             asked = self.role is PRE_CANDIDATE and message.reject == (message.term == self.term)
         if asked:
             self._count_vote(message.sender, not message.reject)
@@ -358,7 +375,8 @@ class ReplicaRules(ReplicaState):
         from raft-rs.) The campaign ends if a configuration change is among the
         entries that turn out to be committed.
         """
-        log, index = self.log, message.commit
+        log = self.log
+        index = message.commit
         if not message.reject or not self.commit < index <= log.last_index:
             return
         if log.term(index) == message.log_term:
@@ -399,6 +417,7 @@ class ReplicaRules(ReplicaState):
             self._refuse(message.sender, Reason.HAS_VOTED, message.term)
         else:
             self._refuse(message.sender, Reason.LOG_BEHIND, message.log_term, message.index)
+        # The reply names the last committed entry, for the candidate's `_learn_commit`.
         log_term = self.log.term(self._effective_commit())
         self._reply(message, log_term=log_term, reject=True, durable=message.kind == VOTE)
 
@@ -442,6 +461,7 @@ class ReplicaRules(ReplicaState):
             )
         self._commit_to(message.commit)
         reply = self._acknowledge(message, 0, durable=False)
+        # The hint is the leader's lease stamp. Echoing it makes the promise.
         if message.hint:
             reply.hint = self._promise.renew(self.term, message.hint)
 
@@ -450,8 +470,9 @@ class ReplicaRules(ReplicaState):
             self._lost_reads += self._follower_reads.on_rejected(message.context)
             return
         self._follower_reads.on_confirmed(message.context, message.index)
-        # An entry of this term is the leader's. So the read need not wait for the next heartbeat.
-        # The read index itself can be beyond what the leader announces: see `_effective_commit`.
+        # An entry of this term has come from this leader, so both logs match up to it. The commit
+        # index can then advance now, and the read need not wait for the next heartbeat. The reply's
+        # `commit` counts, not its read index, which can be higher: see `_effective_commit`.
         if self.commit < message.commit <= self.log.last_index and (
             self.log.term(message.commit) == self.term
         ):

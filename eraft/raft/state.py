@@ -1,4 +1,16 @@
-"""The state of a replica (Raft paper, figure 2: "State"), and how its role changes."""
+"""The state of a replica (Raft paper, figure 2: "State"), and how its role changes.
+
+`ReplicaState` is the lowest layer of `RaftReplica`: `rules.py` extends it, and `raft_replica.py`
+extends that. It also has the calls that a host makes for each write and read, such as `propose`,
+`read_index` and `take_committed`.
+
+To *hand out* is to give work to the host, in a `Ready` or through `fast_path.py`. The fields
+`_handed_...` record how far that has gone, so that nothing is handed out twice.
+
+The *host* is the code that owns the replica and does its I/O. The *hard state* is the term, the
+vote and the commit index, and a *token* is the sequence number of a disk write. The *context* of a
+message is the number of a round of reads, which the reply echoes (`read_index.py`).
+"""
 
 from eraft._impl import entry_log as entries
 from eraft._impl import raft_message
@@ -44,7 +56,7 @@ def check_restart(
 
 
 class ReplicaState:
-    """The state of one replica. Only `may_campaign` is for the host to set.
+    """The state of one replica. The host sets only `may_campaign` and `applies_soon`.
 
     role, term, vote, leader_id (0 if unknown): Raft paper, figure 2.
     commit: the last index that is known to be committed.
@@ -73,8 +85,9 @@ class ReplicaState:
         """The node whose messages take the fast path, 0 for none: see `fast_path`."""
         self._leadership: Leadership | None = None
         self._elapsed = 0
+        """The ticks since the election timer was reset, or since a leader's last quorum check."""
         self._dirty = True
-        """Whether the next Ready may have more than new entries and entries to apply."""
+        """Whether the next Ready may have other work besides entries to log and to apply."""
         self._pending_change = 0
         """The last entry that may change the configuration, as of when this replica last led.
         Until that entry is applied, no other change may be proposed. A new leader assumes that
@@ -84,14 +97,18 @@ class ReplicaState:
         self._handed_term = hard_state.term
         self._handed_vote = hard_state.vote
         self._handed_commit = hard_state.commit
+        # The last entry that was handed out to be applied.
         self._handed_apply = applied
         self.applies_soon = False
-        """Whether the host is going to have the entries applied that it may apply."""
+        """Whether the host has scheduled a turn to apply the committed entries. Only the host sets
+        and reads this flag."""
         self.role = FOLLOWER
         self.may_campaign = True
         self.conf = config.conf
         self._peer_ids = tuple(i for i in config.conf.members if i != config.replica_id)
         self._listened_to: frozenset[int] = frozenset()
+        """The replicas whose requests are answered even if they are not in `conf`: see `listen_to`.
+        """
         self._removed: set[int] = set()
         """Former members, which are refused even if the host still names them to `listen_to`.
         Those that it no longer names are forgotten."""
@@ -109,7 +126,7 @@ class ReplicaState:
         self._role_changes: list[RoleChange] = []
         self._refusals: list[Refusal] = []
         self._told_index = 0
-        """The last entry of an earlier term that was noted as not committed in this leadership."""
+        """The last index that this leadership has reported with `Reason.EARLIER_TERM`."""
         self._infer_commit()
 
     @property
@@ -166,6 +183,7 @@ class ReplicaState:
         """Whether more than `Config.uncommitted_bytes` of the log are not committed."""
         log = self.log
         limit = self.config.uncommitted_bytes
+        # The first comparison only saves the second one while the whole log is small.
         return log.size_bytes > limit and log.size_from(self.commit + 1) > limit
 
     def propose(self, payload: bytes, kind: int = COMMANDS) -> int:
@@ -208,9 +226,10 @@ class ReplicaState:
         return self._read_id
 
     def witness_term(self) -> int:
-        """Return the term with which this replica witnesses the reads requested so far, or 0.
+        """Return the term with which this replica is a witness for the reads so far, or 0.
 
-        It is 0 while the term is not durable, as the reply in a round would wait for that too.
+        `read_index.py` explains witnesses. The result is 0 while the term is not durable, because
+        this replica's reply in a round of reads would wait for the disk too.
         """
         return self.term if self._durability.durable_term == self.term else 0
 
@@ -295,13 +314,14 @@ class ReplicaState:
     def _hand_out(self) -> bool:
         """Count the log and the hard state as handed to the disk, under a new token.
 
-        Return whether the hard state has changed. It then has to be in one record with the new
-        entries: the commit index must not lag behind them. A replica that restarts with two
-        membership changes above it would campaign with voters whose majorities no longer overlap
-        with the group's.
+        Return whether the hard state has changed. If so, the host has to log it in one record with
+        the new entries, so that the commit index on disk does not lag behind them. Otherwise a
+        replica could restart with two membership changes above its commit index. It would then
+        campaign with voters whose majorities no longer overlap with those of the group.
         """
         changed = self._has_new_vote() or self._handed_commit != self.commit
-        self._handed_term, self._handed_vote = self.term, self.vote
+        self._handed_term = self.term
+        self._handed_vote = self.vote
         self._handed_commit = self.commit
         self._durability.hand_out(self.log.last_index, self.term, self.commit)
         return changed
@@ -325,14 +345,16 @@ class ReplicaState:
         if self.applied < self._pending_change or (
             leadership is not None and before < leadership.first_index
         ):
-            self._dirty = True  # a change of the members has to be logged, or reads can begin
+            # The commit of a membership change has to be logged, and a leader's first commit lets
+            # its reads begin. Both need a Ready.
+            self._dirty = True
 
     def _infer_commit(self) -> None:
         """Commit all membership changes in the log but the last one.
 
         A leader appends a change only after it has applied the one before. So a change proves that
-        the earlier ones are committed, whatever the commit index says. Commit fe358ae could log a
-        commit index that was too low, and pass it on as leader.
+        the earlier ones are committed, whatever the commit index says. This matters for logs of the
+        third release, which could store a commit index that was too low, and pass it on as leader.
         """
         uncommitted = range(self.commit + 1, self.log.last_index + 1)
         changes = [index for index in uncommitted if self.log.kind(index) == CONF_CHANGE]
@@ -375,7 +397,7 @@ class ReplicaState:
         self._timeout = self.config.random.randrange(ticks, 2 * ticks)
 
     def _refuse(self, peer: int, why: Reason, term: int, index: int = 0) -> None:
-        """Note for people what a peer does not get."""
+        """Record a refusal for `Ready.refusals`. This sends no reply."""
         self._refusals.append(Refusal(peer, why, term, index))
         self._dirty = True
 
@@ -392,8 +414,10 @@ class ReplicaState:
     ) -> None:
         """Answer a request, in this replica's term unless another one is given."""
         reply = self._acknowledge(message, index, durable)
-        reply.term, reply.log_term = term or self.term, log_term
-        reply.hint, reply.reject = hint, reject
+        reply.term = term or self.term
+        reply.log_term = log_term
+        reply.hint = hint
+        reply.reject = reject
 
     def _acknowledge(self, message: Message, index: int, durable: bool) -> Message:
         """Queue a positive reply to a request, and return it.
@@ -405,8 +429,11 @@ class ReplicaState:
         for other reads.
         """
         context = message.context if message.term == self.term else 0
-        kind, commit = REPLY_TO[message.kind], self._effective_commit()
-        gid, sender, to = self.gid, self.replica_id, message.sender
+        kind = REPLY_TO[message.kind]
+        commit = self._effective_commit()
+        gid = self.gid
+        sender = self.replica_id
+        to = message.sender
         reply = raft_message.new_message(
             kind, gid, sender, to, self.term, index, 0, commit, context, 0, False, b""
         )

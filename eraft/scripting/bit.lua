@@ -1,12 +1,13 @@
--- The library `bit`: numbers as 32 bits. Results are signed, as those of LuaBitOp.
+-- The library `bit`: bitwise operations on numbers as 32 bits, computed with arithmetic.
+-- Results are signed, as those of LuaBitOp, which Redis has.
 local locations = ...
 local floor, format, upper, rep = math.floor, string.format, string.upper, string.rep
 local tonumber, select = tonumber, select
 
 local WORD = 2 ^ 32
-local ROUND = 2 ^ 52 + 2 ^ 51 -- added and taken away, it leaves the nearest integer
+local ROUND = 2 ^ 52 + 2 ^ 51 -- adding and subtracting this rounds a double to an integer
 
--- The common bits of any two groups of four.
+-- COMMON[16 * a + b] is the bitwise AND of two numbers of four bits.
 local COMMON = {}
 for a = 0, 15 do
   for b = 0, 15 do
@@ -21,6 +22,7 @@ for a = 0, 15 do
   end
 end
 
+-- Returns argument `n` of the function `name` as an unsigned number of 32 bits.
 local function word(name, n, value)
   local number = tonumber(value)
   if not number then
@@ -34,6 +36,7 @@ local function signed(n)
   return n >= WORD / 2 and n - WORD or n
 end
 
+-- Returns the bitwise AND of two words. OR and XOR are derived from it.
 local function common(a, b)
   local both, unit = 0, 1
   for _ = 1, 8 do
@@ -44,6 +47,7 @@ local function common(a, b)
   return both
 end
 
+-- Returns the library's function `name`, which combines any number of arguments from left to right.
 local function folded(name, combine)
   return function(first, ...)
     local result = word(name, 1, first)

@@ -1,12 +1,17 @@
 """Rewriting of Lua 5.1 bytecode, between the compiler and the first run.
 
-Tail calls become ordinary calls. `return redis.call(...)` is a tail call: Lua forgets the function
-that made it. So an error could not tell its line, as it does in Redis, where such functions are
-written in C.
+`runtime.py` passes each compiled script through `rewrite`, which makes two changes.
 
-A vararg function loses its fixed parameters. Lua 5.1.5 reserves no stack for those that a caller
-leaves out, and writes beyond the stack (CVE-2014-5461). `function(a, b, ...)` becomes
-`function(...) local a, b = ...`, and each `...` in it becomes `select(3, ...)`.
+Tail calls become ordinary calls. In a tail call such as `return redis.call(...)`, Lua forgets the
+calling function, so an error could not tell its line. Redis does not have this problem, because its
+`redis.call` is written in C.
+
+A vararg function loses its fixed parameters. Lua 5.1.5 reserves no stack for the parameters that a
+caller leaves out, and then writes beyond the stack (CVE-2014-5461). So `function(a, b, ...)`
+becomes `function(...) local a, b = ...`, and each `...` in it becomes `select(3, ...)`.
+
+The numbers in this file are those of the format that `string.dump` writes on a 64-bit machine. A
+*word* is 4 bytes, and `pc` is the index of a word in a function's code.
 """
 
 from array import array
@@ -32,28 +37,39 @@ _CONSTANT_BYTES: Final = {0: 0, 1: 1, 3: 8}  # nil, boolean, number; a string te
 
 # An instruction has the opcode in bits 0-5, A in 6-13, and either C in 14-22 and B in 23-31, or Bx.
 _OPCODE: Final = 0x3F
-_A, _C, _B, _BX = 6, 14, 23, 14
-_MOVE, _LOADK, _GETGLOBAL, _CALL, _TAILCALL, _SETLIST, _VARARG = 0, 1, 5, 28, 29, 34, 37
+_A = 6
+_C = 14
+_B = 23
+_BX = 14
+_MOVE = 0
+_LOADK = 1
+_GETGLOBAL = 5
+_CALL = 28
+_TAILCALL = 29
+_SETLIST = 34
+_VARARG = 37
 _JUMPS: Final = frozenset((22, 31, 32))  # JMP, FORLOOP, FORPREP
 _MAX_BX: Final = (1 << 18) - 1
 _JUMP_BIAS: Final = _MAX_BX >> 1
 _MAX_REGISTERS: Final = 250
 
 _NEEDS_ARG: Final = 4
-"""Flag of a vararg function that never uses `...`. Lua checks the stack again for its `arg`."""
+"""The flag of a vararg function that never uses `...`. Such a function is safe, because Lua checks
+the stack again when it makes the table `arg`."""
 
 _SAFE_PARAMETERS: Final = 1
-"""Lua's check of the stack leaves one slot to spare."""
+"""A vararg function with this many parameters is safe: Lua's check leaves one slot to spare."""
 
 _SELECT_INSTRUCTIONS: Final = 5
 _MIN_WORDS_WITH_DATA: Final = 511 * 50
-"""Only a table constructor with more items needs an operand that does not fit into SETLIST."""
+"""A shorter function has only instructions. Only a table constructor with more items needs
+an operand that does not fit into SETLIST, and is stored in a word of its own."""
 
 _OPCODES: Final = bytes(byte & _OPCODE for byte in range(256))
 _WITHOUT_TAIL_CALLS: Final = bytes(
     byte + _CALL - _TAILCALL if byte & _OPCODE == _TAILCALL else byte for byte in range(256)
 )
-"""For the first byte of each instruction, which has the opcode."""
+"""A table for `translate` that turns TAILCALL into CALL in the first byte of an instruction."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +109,9 @@ class _Chunk:
     def rewrite_function(self, at: int, is_main: bool = False) -> int:
         """Rewrite the function at this offset, and return where it ends."""
         dump = self._dump
-        code_at = self._after_string(at) + 12  # also its lines, and four counts of a byte each
+        # Skip the source's name, the first and last line, and four fields of one byte: the number
+        # of upvalues, the number of parameters, the vararg flags, and the number of registers.
+        code_at = self._after_string(at) + 12
         constants_at = self._after_words(code_at)
         if self._replace_tail_calls(code_at + 4, constants_at) and not is_main:
             self.had_tail_calls = True
@@ -101,25 +119,30 @@ class _Chunk:
         for _ in range(self._int(constants_at)):
             size = _CONSTANT_BYTES.get(dump[at])
             at = self._after_string(at + 1) if size is None else at + 1 + size
-        children_at, at = at, at + 4
+        children_at = at
+        at += 4
         for _ in range(self._int(children_at)):
             at = self.rewrite_function(at)
-        lines_at, at = at, self._after_words(at)
-        count, at = self._int(at), at + 4
+        lines_at = at
+        at = self._after_words(at)
+        count = self._int(at)
+        at = at + 4
         scopes: list[int] = []
         for _ in range(count):  # local variables, and the instructions where they are valid
             at = self._after_string(at) + 8
             scopes += (at - 8, at - 4)
-        parameters, flags = dump[code_at - 3], dump[code_at - 2]
+        parameters = dump[code_at - 3]
+        flags = dump[code_at - 2]
         if flags and not flags & _NEEDS_ARG and parameters > _SAFE_PARAMETERS:
             self._remove_parameters(code_at, children_at, lines_at, scopes)
-        count, at = self._int(at), at + 4
+        count = self._int(at)
+        at = at + 4
         for _ in range(count):  # names of upvalues
             at = self._after_string(at)
         return at
 
     def _replace_tail_calls(self, start: int, end: int) -> bool:
-        """Return whether there were any in this range of instructions."""
+        """Replace the tail calls in a range of instructions; return whether there were any."""
         before = self._dump[start:end:4]
         after = before.translate(_WITHOUT_TAIL_CALLS)
         if len(before) > _MIN_WORDS_WITH_DATA:
@@ -131,8 +154,16 @@ class _Chunk:
     def _remove_parameters(
         self, code_at: int, children_at: int, lines_at: int, scopes: list[int]
     ) -> None:
-        dump, constants_at = self._dump, self._after_words(code_at)
-        parameters, registers = dump[code_at - 3], dump[code_at - 1]
+        """Rewrite one vararg function.
+
+        The first three arguments are the offsets of its lists of instructions, of nested functions
+        and of line numbers. Its constants end where the nested functions begin. `scopes` has the
+        offsets at which the dump stores the first and last `pc` of each local variable.
+        """
+        dump = self._dump
+        constants_at = self._after_words(code_at)
+        parameters = dump[code_at - 3]
+        registers = dump[code_at - 1]
         constants = self._int(constants_at)
         function = _VarargFunction(self._words(code_at), parameters, registers, constants)
         self._edits += len(function.uses) + len(function.jumps)
@@ -142,7 +173,8 @@ class _Chunk:
                 f"{limits.SCRIPT_VARARG_EDITS} jumps and uses of '...'"
             )
         code, lines = function.rewrite(self._words(lines_at))
-        dump[code_at - 3], dump[code_at - 1] = 0, registers + 3
+        dump[code_at - 3] = 0  # parameters
+        dump[code_at - 1] = registers + 3
         _INT.pack_into(dump, constants_at, constants + 2)
         for at in scopes:
             _INT.pack_into(dump, at, function.moved(self._int(at)))
@@ -174,7 +206,8 @@ class _Chunk:
 class _VarargFunction:
     """The instructions of a function that loses its fixed parameters.
 
-    The new ones use three more registers, and two more constants: SELECT and its first argument.
+    The rewritten function uses three more registers, and two more constants: the name SELECT, and
+    the first argument for `select`.
     """
 
     def __init__(self, code: "array[int]", parameters: int, registers: int, constants: int) -> None:
@@ -187,7 +220,10 @@ class _VarargFunction:
         self._constants: Final = constants
 
     def moved(self, pc: int) -> int:
-        """Return the new index of an instruction."""
+        """Return the new index of an instruction.
+
+        One instruction is added at the start, and each earlier `...` has grown.
+        """
         return 1 + pc + (_SELECT_INSTRUCTIONS - 1) * bisect_left(self.uses, pc)
 
     def rewrite(self, lines: "array[int]") -> tuple["array[int]", "array[int]"]:
@@ -204,14 +240,19 @@ class _VarargFunction:
         for pc in reversed(self.uses):
             code[pc : pc + 1] = array("I", self._select(code[pc]))
             lines[pc : pc + 1] *= _SELECT_INSTRUCTIONS
+        # This is `local a, b = ...`. Operand B of a VARARG is the number of its results plus 1.
         code.insert(0, _VARARG | (self._parameters + 1) << _B)
         lines.insert(0, lines[0])
         return code, lines
 
     def _select(self, vararg: int) -> list[int]:
         """Return the instructions that replace a VARARG."""
-        target, results = vararg >> _A & 0xFF, vararg >> _B
-        is_single = results == 2  # its target can be a variable, with others above it
+        target = vararg >> _A & 0xFF
+        # This is the number of results plus 1, or 0 for all. Operand C of a CALL has the same form.
+        results = vararg >> _B
+        # A single result may go to a variable, with live registers above it. So that call is made
+        # in the new registers.
+        is_single = results == 2
         base = self._registers if is_single else target
         call = [
             _GETGLOBAL | base << _A | self._constants << _BX,
@@ -220,13 +261,15 @@ class _VarargFunction:
             _CALL | base << _A | results << _C,
         ]
         move = _MOVE | target << _A | base << _B
-        # The consumer of an open list of results has to follow its call. There the move is padding.
+        # The instruction that takes an open list of results must directly follow the call. So there
+        # the move comes first. It does nothing, and only keeps all replacements equally long.
         return [*call, move] if is_single else [move, *call]
 
 
 def _find(code: "array[int]", opcode: int) -> list[int]:
     """Return the indexes of the words that have this opcode."""
-    opcodes, found = code.tobytes()[::4].translate(_OPCODES), []
+    opcodes = code.tobytes()[::4].translate(_OPCODES)
+    found = []
     pc = opcodes.find(opcode)
     while pc >= 0:
         found.append(pc)

@@ -1,4 +1,5 @@
--- Numbers as big-endian bytes.
+-- Conversion of integers and IEEE 754 floats to and from big-endian bytes, which Lua 5.1 lacks.
+-- struct.lua and cmsgpack.lua use it.
 local char, byte, unpack = string.char, string.byte, unpack
 local floor, ceil, frexp, ldexp, huge = math.floor, math.ceil, math.frexp, math.ldexp, math.huge
 
@@ -32,11 +33,11 @@ local function integer(s, at, size, is_signed)
   return high * 2 ^ 32 + low
 end
 
--- Bits of the fraction, and the largest exponent, of each size.
+-- For each size in bytes: the number of bits of the fraction, and the largest exponent.
 local FORMATS = { [4] = { 23, 255 }, [8] = { 52, 2047 } }
 
 local function round(n)
-  -- To the nearest integer, and to the even one of two.
+  -- Rounds to the nearest integer, and a tie to the even one.
   local low = floor(n)
   local rest = n - low
   return (rest > 0.5 or rest == 0.5 and low % 2 == 1) and low + 1 or low
@@ -70,7 +71,7 @@ local function float_bytes(n, size)
   if size == 4 then
     return integer_bytes(exponent * 2 ^ bits + fraction, 4)
   end
-  local low = fraction % 2 ^ 24 -- a double has no 64 exact bits
+  local low = fraction % 2 ^ 24 -- in two parts, because a double cannot hold 64 bits exactly
   return integer_bytes(exponent * 2 ^ (bits - 24) + (fraction - low) / 2 ^ 24, 5) .. integer_bytes(low, 3)
 end
 

@@ -1,4 +1,10 @@
--- The library `cjson`. Each run begins with the same settings.
+-- The library `cjson`: JSON with the behaviour and the errors of lua-cjson, which Redis has.
+-- It is written in Lua, so that the guard, the hook that enforces a script's limits, can stop it.
+-- Each run begins with the default settings.
+--
+-- `locations` raises errors that name the script's line. `in_pieces` wraps a function so that it
+-- gets a long text in parts. `find_class` returns the position of the next character of a class,
+-- and `skip_run` the position after a run of them. The guard can stop these two, unlike `find`.
 local locations, in_pieces, scanning = ...
 local find_class, skip_run = scanning.find_class, scanning.skip_run
 local sub, byte, char, find, match = string.sub, string.byte, string.char, string.find, string.match
@@ -24,7 +30,7 @@ local DEFAULTS = {
   keep_buffer = true,
 }
 
-local settings -- of the instance that encodes or decodes
+local settings -- those of the instance that is encoding or decoding right now
 
 -- Writing.
 
@@ -98,7 +104,7 @@ local function append_object(parts, t, depth)
     append(parts, value, depth)
     parts[#parts + 1] = ","
   end
-  -- The last comma, if any, ends the object.
+  -- The closing brace replaces the last comma, if there is one.
   parts[parts[#parts] == "," and #parts or #parts + 1] = "}"
 end
 
@@ -132,6 +138,7 @@ end
 
 -- Reading. Each function gets the text and a position, and returns a value and the position after it.
 
+-- Raises lua-cjson's error for a wrong token at `at`. Without `found`, it names that token itself.
 local function unexpected(s, wanted, at, found)
   if not found then
     local names = {
@@ -168,7 +175,7 @@ local function utf8(code)
 end
 
 local function unicode(s, at)
-  -- Returns nil if it is wrong.
+  -- Reads a \u escape, or a surrogate pair of them, as UTF-8. Returns nil if it is invalid.
   local code = tonumber(match(s, "^\\u(%x%x%x%x)", at) or "", 16)
   if not code or code >= 0xdc00 and code < 0xe000 then
     return nil
@@ -181,6 +188,8 @@ local function unicode(s, at)
   end
 end
 
+-- Characters are compared by their codes here and below: 34 is `"`, 44 `,`, 58 `:`, 91 `[`, 93 `]`,
+-- 123 `{` and 125 `}`.
 local function read_string(s, wanted, at)
   local from, parts = at + 1, nil
   while true do
@@ -234,6 +243,8 @@ local function read_number(s, wanted, at)
   local sign = byte(s, at)
   local from = (sign == 43 or sign == 45) and at + 1 or at
   local after = number_end(s, from)
+  -- Strict JSON has no leading `+` (43), no hexadecimal numbers and no leading zeros. Setting
+  -- `after` to `at` leaves an empty text, which is refused below.
   if not settings.decode_invalid then
     after = (sign == 43 or find(s, "^0[xX%d]", from)) and at or after
   elseif after == from then
@@ -355,6 +366,7 @@ local function decode(...)
   return value
 end
 
+-- Sets a setting. The table DEFAULTS is shared, so the first change gives the instance its own.
 local function change(instance, name, value)
   if instance.settings == DEFAULTS then
     instance.settings = setmetatable({}, { __index = DEFAULTS })
@@ -362,6 +374,7 @@ local function change(instance, name, value)
   instance.settings[name] = value
 end
 
+-- Returns the function `name` of the library, which gets or sets an integer setting.
 local function whole(instance, setting, name, min_value, max_value)
   return function(value)
     if value ~= nil then
@@ -380,6 +393,7 @@ end
 
 local CHOICES = { [true] = true, [false] = false, on = true, off = false }
 
+-- Returns the same for a setting that is on or off. `other` is a third value that it may have.
 local function choice(instance, setting, name, other)
   return function(value)
     if value ~= nil then

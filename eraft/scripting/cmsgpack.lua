@@ -1,13 +1,16 @@
--- The library `cmsgpack`: values as MessagePack.
+-- The library `cmsgpack`: values as MessagePack, with the behaviour of the library in Redis.
+-- `unpack_short` is a compiled shortcut. If it returns nothing, the code here does the work.
+-- `locations` raises errors that name the script's line, and `bytes` converts numbers.
 local locations, bytes, unpack_short = ...
 local integer_bytes, integer = bytes.integer_bytes, bytes.integer
 local sub, byte, char, concat, floor = string.sub, string.byte, string.char, table.concat, math.floor
 local type, next, select, tonumber, tostring, unpack = type, next, select, tonumber, tostring, unpack
 
-local DEPTH = 16 -- of tables; deeper ones are nil
+local DEPTH = 16 -- tables that are nested deeper than this are packed as nil
 
--- The first byte, and how many bytes the size or the number has.
-
+-- Returns the header for a count, or the encoding of an unsigned number. Up to `short_most`, that
+-- is the single byte `short + count`. `forms` lists the longer encodings, as pairs of a first byte
+-- and the size of the count that follows it.
 local function sized(count, short, short_most, forms)
   if count <= short_most then
     return char(short + count)
@@ -23,6 +26,7 @@ end
 local TEXTS, LISTS, MAPS = { 0xd9, 1, 0xda, 2, 0xdb, 4 }, { 0xdc, 2, 0xdd, 4 }, { 0xde, 2, 0xdf, 4 }
 local UNSIGNED = { 0xcc, 1, 0xcd, 2, 0xce, 4, 0xcf, 8 }
 
+-- Packs a number in its shortest form. A float takes 4 bytes if that loses nothing, otherwise 8.
 local function packed_number(n)
   if n ~= floor(n) or n >= 2 ^ 63 or n < -2 ^ 63 then
     local short = bytes.float_bytes(n, 4)
@@ -85,7 +89,7 @@ local function append(parts, value, depth)
   end
 end
 
--- The kind and the size that follow each first byte.
+-- For each first byte: the kind of the value, and the size of the number that follows that byte.
 local FORMATS = {
   [0xca] = { "float", 4 },
   [0xcb] = { "float", 8 },
@@ -104,6 +108,7 @@ end
 
 local read
 
+-- Returns the position after `size` bytes from `at` on, or raises an error if the input is shorter.
 local function part(s, at, size)
   if at + size - 1 > #s then
     locations.complain("Missing bytes in input.")
@@ -134,7 +139,7 @@ end
 function read(s, at)
   local first = byte(s, at) or part(s, at, 1)
   at = at + 1
-  if first >= 0xa0 and first < 0xc0 and at + first - 0xa1 <= #s then -- as most are
+  if first >= 0xa0 and first < 0xc0 and at + first - 0xa1 <= #s then -- the common case
     return sub(s, at, at + first - 0xa1), at + first - 0xa0
   elseif first < 0x80 then
     return first, at
@@ -167,6 +172,8 @@ function read(s, at)
   return container(s, after, kind, n)
 end
 
+-- Reads up to `limit` values from `offset` on. Returns the next offset (-1 at the end of the
+-- input), the values, and their number. `name` is the library's function, for errors.
 local function unpacked(name, s, limit, offset)
   if type(s) ~= "string" and type(s) ~= "number" then
     locations.wrong_type(1, name, "string", s)

@@ -1,11 +1,12 @@
 -- Registration of functions while a library is loaded (redis.register_function).
+-- FLAGS is the set of valid flags. `scanning` searches strings in a way that time limits can stop.
 local FLAGS, scanning = ...
 local type, next, select, lower = type, next, select, string.lower
 local tostring, concat, error = tostring, table.concat, error
 
 local TEXT = { string = true, number = true }
 
--- By name, while a library is loaded: {callback, description, flags}.
+-- Maps each function's name to {callback, description, flags}; nil unless a library is loading.
 local registered
 
 local function fail(text)
@@ -26,6 +27,7 @@ local function flags_of(value)
   return flags
 end
 
+-- Reads the form with one table of named arguments, and returns its four values.
 local function named(arguments)
   if type(arguments) ~= "table" then
     fail(
@@ -89,7 +91,8 @@ local function register(...)
   registered[name] = { callback, description or false, flags or {} }
 end
 
--- Called before and after a library is loaded. Returns the functions that the last one registered.
+-- Called with true before a library is loaded, and with false afterwards. The second call returns
+-- the functions that the library has registered.
 local function collect(is_loading)
   local result = registered
   registered = is_loading and {} or nil

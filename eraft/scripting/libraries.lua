@@ -1,4 +1,8 @@
 -- The libraries `string` and `math`, restricted so that no script can escape or freeze a node.
+--
+-- The guard's hook, which stops a script at its limits, does not run inside a C function. So no
+-- single call into C may take long, and the wrappers here cut large jobs into pieces.
+-- `locations` raises errors that name the script's line, and `patterns` has the matching functions.
 local locations, patterns = ...
 local rep, char, format, reverse = string.rep, string.char, string.format, string.reverse
 local floor, max, min = math.floor, math.max, math.min
@@ -14,8 +18,9 @@ local function chosen(library, names)
   return result
 end
 
--- Converts long strings to numbers under the guard's hook. A C function that converts thousands of
--- arguments then takes no longer than the script has been allowed to.
+-- Converts each long string among the arguments to a number, and drops the result. A C function
+-- such as `math.max` is about to do the same for perhaps thousands of them, where the guard cannot
+-- stop it. If that takes too long, the guard stops the script here first.
 local function prepay(...)
   local values = { ... }
   for n = 1, #values do
@@ -34,7 +39,7 @@ local function check_text(name, s)
   end
 end
 
--- Returns a function that changes each character of a text, as a single call for megabytes takes long.
+-- Wraps a function that changes each character of a text, so that it gets a long text in pieces.
 local function in_pieces(change)
   return function(s, ...)
     if type(s) ~= "string" or #s <= PIECE_BYTES then
@@ -78,7 +83,7 @@ function strings.reverse(s)
 end
 
 local function repeated(s, n)
-  -- In steps that each double it, as Lua's own function copies single bytes, also of nothing.
+  -- Builds the result by doubling. Lua's own `rep` copies single bytes, and loops even for "".
   if n < 1 or #s == 0 then
     return ""
   elseif #s * n <= 4096 then
@@ -93,7 +98,9 @@ function strings.rep(s, n)
   return repeated(tostring(s), locations.int(2, "rep", n))
 end
 
--- These and `max` and `min` are written out, as Lua's errors name the variable that was called.
+-- These two functions, and `max` and `min` below, are not made by a common wrapper. Lua's errors
+-- name the variable that was called, so each needs a variable with its own name. Up to eight
+-- arguments cannot take long, so `prepay` is needed only if there is a ninth.
 
 function strings.char(...)
   local _, _, _, _, _, _, _, _, ninth = ...
@@ -135,12 +142,12 @@ function numbers.min(...)
   return min(...)
 end
 
--- The generator of drand48, as in Redis: 48 bits, here in two halves.
+-- The generator is drand48, as in Redis. Its 48 bits of state are kept in two halves.
 local HALF, FACTOR_HIGH, FACTOR_LOW, SUM = 2 ^ 24, 0x5de, 0xece66d, 0xb
 local MOST = 2 ^ 31 - 1
 
 local high, low = 0, 0x330e
-local saved_high, saved_low -- before the script has chosen its own numbers
+local saved_high, saved_low -- the state before a script's `randomseed`, which `reset` restores
 
 local function random()
   local next_low = low * FACTOR_LOW + SUM

@@ -1,4 +1,4 @@
-"""A library of functions, as FUNCTION LOAD gets it."""
+"""A library of functions, as FUNCTION LOAD gets it, and the parsing of its first line."""
 
 import re
 from dataclasses import dataclass
@@ -34,7 +34,7 @@ class Library:
 
     @property
     def body(self) -> bytes:
-        """The Lua code. It keeps its line numbers."""
+        """The Lua code. The first line is left empty, so that line numbers stay right."""
         return self.source[self.source.index(b"\n") :]
 
 

@@ -1,14 +1,19 @@
 -- Source locations in a script, and argument checks whose errors name them.
+--
+-- In Redis the libraries are written in C, so their errors point to the line of the script that
+-- called them. Here they are written in Lua, and use these functions to raise the same errors.
 local getinfo, error, match, sub = debug.getinfo, error, string.match, string.sub
 local type, tonumber, getfenv = type, tonumber, getfenv
 
 local GLOBALS = _G
 
--- Each look at a level walks the stack, and no hook runs while the guard's error is handled. These
--- suffice for the 1000 nested tables of cjson.
+-- `locate` looks at no more than this many levels of the stack. Each look walks the stack anew, and
+-- the guard, the hook that enforces a script's limits, cannot interrupt the handling of its own
+-- error. The number suffices for cjson's 1000 nested tables.
 local LEVELS = 2100
 
 -- Returns the source and the line of the innermost function that belongs to a script, and its level.
+-- The source of a script is named "@user_script" or "@user_function".
 local function locate()
   local level = 2
   local info = getinfo(level, "Sl")
@@ -62,7 +67,7 @@ local function integer(n, name, value)
   return number < 0 and number + -number % 1 or number - number % 1
 end
 
--- Returns an argument as they take any other integer: only its low 32 bits count.
+-- Returns an argument as Lua's C functions take any other integer: only its low 32 bits count.
 local function int(n, name, value)
   if type(value) == "number" and value % 2 ^ 31 == value and value % 1 == 0 then
     return value
@@ -71,7 +76,8 @@ local function int(n, name, value)
   return number < 2 ^ 31 and number or number - 2 ^ 32
 end
 
--- Returns a callback for a loop in C. The guard's hook only runs in functions of Lua.
+-- Wraps a callback that a loop in C will call, if it might be a C function itself. The guard's hook
+-- runs only in Lua functions, so it could not stop such a loop.
 local function guarded(callback)
   if getfenv(callback) ~= GLOBALS then -- only the functions of scripts have another environment
     return callback

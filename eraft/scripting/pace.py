@@ -1,4 +1,12 @@
-"""The pace of a long script or transaction: its slices, and the limit of its CPU time."""
+"""The pace of a long script or transaction: its slices, and the limit of its CPU time.
+
+A long script runs in a fiber, and has to yield to the event loop regularly.
+`node/shards/long_scripts.py` makes a `Pace` for it, and the guard calls `renew` whenever the time
+of a slice is used up.
+
+The *guard* is the Lua hook that enforces the limits of a script. A *slice* is the part of the
+script that runs in one turn, and `yield_turn` ends it.
+"""
 
 from collections.abc import Callable
 from time import thread_time
@@ -9,15 +17,16 @@ from eraft.scripting.script import Stopped
 
 KILLED: Final = "Script killed by user with SCRIPT KILL"
 _LEAST_S = 1e-6
-"""The guard rounds its time, and takes 0 for the end."""
+"""A slice ends when less than this is left: the guard rounds its time, and takes 0 for "stop"."""
 
 
 class Pace:
-    """Lets the thread that makes it yield to the event loop, and stops it after `limit_s`.
+    """Measures the CPU time of the thread that makes it, and stops that thread after `limit_s`.
 
-    Commands in Python take many times as long as in Redis, for which scripts are written. So only
-    limits.COMMAND_TIME_SHARE of their time counts. Each of the writes, which `count_writes`
-    returns, adds limits.WRITE_TIME_S: so a script can remove a backlog, while a mere loop ends.
+    Scripts are written for Redis, and commands in Python take many times as long. So only
+    limits.COMMAND_TIME_SHARE of the time in commands counts. Each write also extends the limit by
+    limits.WRITE_TIME_S, and `count_writes` returns their number. So a script can remove a large
+    backlog, while a loop that writes nothing is stopped.
 
     `renew` and `end_slice` raise `Stopped` at the limit, and whatever `yield_turn` raises.
     """
@@ -26,7 +35,7 @@ class Pace:
         self, yield_turn: Callable[[], None], limit_s: float, count_writes: Callable[[], int] = int
     ) -> None:
         self.is_killed = False
-        """Set between two slices, to stop it."""
+        """SCRIPT KILL sets this between two slices, to stop the script."""
         self._yield_turn = yield_turn
         self._count_writes = count_writes
         self._limit_s = self._left_s = limit_s
@@ -34,7 +43,7 @@ class Pace:
         self._share = 1.0
 
     def renew(self) -> float:
-        """Yield if it is time; return the seconds until then."""
+        """Yield if the slice is over; return the seconds that are left until the next yield."""
         left_s = self._slice_began_s + limits.LONG_SLICE_S - thread_time()
         if left_s > _LEAST_S:
             return left_s
@@ -56,10 +65,12 @@ class Pace:
         self._count(limits.COMMAND_TIME_SHARE)
 
     def end_command(self) -> None:
-        """Called after it."""
+        """Called after the declared function of a command."""
         self._count(1.0)
 
     def _count(self, next_share: float) -> None:
+        """Charge the time since the last call at the present share, and go on with `next_share`."""
         now_s = thread_time()
         self._left_s -= (now_s - self._counted_s) * self._share
-        self._counted_s, self._share = now_s, next_share
+        self._counted_s = now_s
+        self._share = next_share

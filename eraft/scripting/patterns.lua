@@ -1,9 +1,14 @@
--- find, match, gmatch and gsub with bounded work.
+-- `string.find`, `match`, `gmatch` and `gsub`, in a form that the guard can stop.
 --
--- Lua's own matcher backtracks without limit: 'a?' 300 times would take for ever, and no hook runs
--- meanwhile. It serves short texts and patterns, where it cannot take long. For all others a pattern
--- becomes a chain of functions, one for each item, whose backtracking steps are instructions like any others.
--- They also use Lua's matcher, but only with a single item, which takes linear time.
+-- Lua's own matcher backtracks without limit: 'a?' 300 times would take for ever, and the guard's
+-- hook does not run meanwhile. So it gets only texts and patterns that are too short to take long.
+-- Any other pattern is compiled to a chain of Lua functions, one for each item. Backtracking in it
+-- counts as instructions, like any other code. These functions use Lua's matcher only for
+-- searches that take linear time.
+--
+-- The guard is the hook that enforces a script's limits. `locations` raises errors that name the
+-- script's line. The functions of `scanning` search long texts in parts, and `max_steps` tells how
+-- many steps one call of Lua's matcher may take.
 local locations, scanning = ...
 local find_class, find_text, skip_run = scanning.find_class, scanning.find_text, scanning.skip_run
 local max_steps = scanning.max_steps
@@ -11,21 +16,23 @@ local find, match, gmatch, gsub = string.find, string.match, string.gmatch, stri
 local sub, byte, concat = string.sub, string.byte, table.concat
 local type, tonumber, tostring, unpack, ipairs = type, tonumber, tostring, unpack, ipairs
 
-local PATTERN_BYTES = 256 -- that Lua's matcher takes: it needs stack for each item
-local CACHED = 256
-local POSITION = -1 -- the end of a capture of the form ()
+local PATTERN_BYTES = 256 -- the longest pattern for Lua's matcher, which needs stack for each item
+local CACHED = 256 -- each cache of patterns is emptied when it has this many
+local POSITION = -1 -- stored as the end of a position capture, `()`
 
 -- The cost of Lua's matcher.
 
 local short_bytes, short_size = {}, 0 -- by pattern: the longest text that Lua's matcher may get
 
+-- Tells whether the text `s` is so short that Lua's own matcher may search it for the pattern `p`.
 local function is_short(s, p)
   if #p > PATTERN_BYTES then
     return false
   end
   local max_bytes = short_bytes[p]
   if not max_bytes then
-    -- Each of these may make it read the rest of the text again, and so does each start.
+    -- Each repetition, %b or back reference may read the rest of the text again, and so may each
+    -- starting position. The cost is the length of the text to the power of their number.
     local _, repeated = gsub(p, "[*+?%-]", "")
     local _, others = gsub(p, "%%[b%d]", "")
     max_bytes = max_steps(p) ^ (1 / (repeated + others + 1)) - 2
@@ -37,8 +44,8 @@ local function is_short(s, p)
   return #s <= max_bytes
 end
 
--- The chain of functions. Each gets the text, a position and the captures, and returns the position
--- after the whole rest of the pattern, or nil.
+-- The chain of functions. Each gets the text, a position and the captures. It matches its own item,
+-- and then calls `rest`, the next function. It returns the position after the whole match, or nil.
 
 local function last(_, at)
   return at
@@ -85,7 +92,8 @@ local function lazy(item, rest)
   end
 end
 
--- The item `.-` before a rest that can only begin with a character of a class, or at the end.
+-- Matches `.-` if the rest can only begin with a character of `class`, or at the end of the text.
+-- It skips straight to those positions.
 local function lazy_until(class, rest)
   return function(s, at, found)
     while true do
@@ -120,6 +128,7 @@ local function closing(n, rest)
   end
 end
 
+-- Matches a back reference such as %1. Capture n is the text from found[2n - 1] to found[2n].
 local function same(n, rest)
   return function(s, at, found)
     if found[2 * n] == POSITION then
@@ -140,6 +149,7 @@ end
 
 -- Parsing a pattern. As in Lua, a malformed item is an error only when a search reaches it.
 
+-- Characters are compared by their codes here and below: 37 is `%`, 91 `[`, 93 `]` and 94 `^`.
 local function set_end(p, at)
   -- Returns where the set ends that begins at `at`, or nil. A bracket that comes first is a member.
   at = byte(p, at + 1) == 94 and at + 2 or at + 1
@@ -232,9 +242,10 @@ end
 
 local CAPTURING = { position = true, opening = true, closing = true }
 
--- Returns the class with which the items from `n` on begin, unless they match at the end, or nil.
+-- Returns the character class that a match of the items from `n` on must begin with, unless it is
+-- at the end of the text. Returns nil if there is no such class.
 local function first_class(items, n)
-  -- Only near items are read, as each item of a long pattern may ask.
+  -- Look at only a few items, because this may be called for each item of a long pattern.
   for at = n, n + 3 do
     local item, following = items[at], items[at + 1]
     local kind = item and item[1]
@@ -284,6 +295,7 @@ end
 
 local compiled, compiled_size = {}, 0
 
+-- Returns the compiled form of a pattern. `has_anchor` is false for gmatch, where `^` is no anchor.
 local function pattern(p, has_anchor)
   local key = (has_anchor and "^" or ".") .. p
   local result = compiled[key]
@@ -455,7 +467,7 @@ local function filled(replacement, s, wanted, from, to, found)
   return concat(parts) .. sub(replacement, at)
 end
 
--- Returns the replacement as Lua's own gsub may use it at each position, or nil.
+-- Returns the replacement in a form that Lua's own gsub can use without escaping the guard, or nil.
 local function bounded(replacement, kind, s)
   if kind == "string" then
     return #s < max_steps(replacement) and replacement or nil

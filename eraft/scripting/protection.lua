@@ -1,9 +1,9 @@
--- Read-only tables for scripts.
+-- Read-only tables for scripts. Each is an empty table whose metatable shows the actual values.
 local locations = ...
 local type, setmetatable, getmetatable, error = type, setmetatable, getmetatable, error
 
 local PROBLEM = "Attempt to modify a readonly table"
-local PROTECTED = {} -- what getmetatable returns for each of them, and one itself
+local PROTECTED = {} -- getmetatable returns this for each read-only table; it is read-only itself
 
 local function refuse()
   locations.complain(PROBLEM)
@@ -20,7 +20,7 @@ local function read_only(values)
   return setmetatable({}, showing(values))
 end
 
--- Raises an error if a function may not change this value.
+-- Raises an error for a read-only table. Functions that bypass metatables, as rawset, call this.
 local function check(value)
   if type(value) == "table" and getmetatable(value) == PROTECTED then
     error(PROBLEM, 0)

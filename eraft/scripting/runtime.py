@@ -1,8 +1,18 @@
 """Execution of Lua scripts, one after the other, in a runtime that lives until one is stopped.
 
-Lua handles a failed allocation, but Python's calls into Lua do not: the process would end. So the
-size of each value is estimated before it is passed (`_make_room`), Lua itself may not use the
-reserve (`need_memory` in sandbox.lua), and no script begins in a runtime that `is_full`.
+The node uses only the class `Lua`. It owns a `Runtime`, and replaces that when a script has been
+interrupted. `Runtime` is the Python side of `sandbox.lua`: it caches compiled scripts, passes
+arguments and replies in *parts* of limited size, and executes the commands that a script calls.
+
+Lua handles a failed allocation, but Python's calls into Lua do not: the process would end. So a
+runtime keeps a *reserve* of memory beyond the limit of scripts, and three rules protect it. The
+size of each value is estimated before it is passed (`_make_room`). Lua itself may not use the
+reserve (`need_memory` in sandbox.lua). No script begins in a runtime that `is_full`.
+
+The *guard* is the Lua hook that stops a script at its limits of time and instructions. A script
+that needs more than one turn is run again as a *long script*. That has higher limits, and a `Pace`
+that cuts it into slices. The *words* of a command are its name and arguments. A *flat list* holds a
+nested reply as pairs of tag and value: see `values.py`.
 """
 
 import logging
@@ -28,8 +38,10 @@ __all__ = ["Lua"]
 
 preload_lua()
 
-SCRIPTS_COMPILED = 512  # cached as compiled Lua functions
-LIBRARIES_LOADED = 64  # cached by Lua; others are loaded again when they are called
+# A runtime caches this many compiled scripts, and this many loaded libraries. It compiles or loads
+# any other again when that is called.
+SCRIPTS_COMPILED = 512
+LIBRARIES_LOADED = 64
 Result = TypeVar("Result")
 Call = Callable[[list[bytes]], resp.Reply]
 Authorize = Callable[[list[bytes]], bool | None]
@@ -39,16 +51,17 @@ NO_MEMORY: Final = "not enough memory"
 """Lua's error for a failed allocation."""
 
 _PART: Final = 500
-"""Values that pass between Python and Lua at the same time, as in sandbox.lua."""
+"""At most this many values pass between Python and Lua in one call. sandbox.lua has the same."""
 
 _SMALL_BYTES: Final = 64 * limits.KIB
-"""Up to this size, a part fits into the reserve."""
+"""A part of up to this size fits into the reserve, so it is passed without a check of memory."""
 
 _RESERVE_BYTES: Final = limits.MIB
-"""Beside a quarter of the memory: any new string can make Lua double its table of strings."""
+"""The reserve is this plus a quarter of the memory limit. It needs that quarter because any new
+string can make Lua double its table of strings."""
 
 _ENDLESS: Final = limits.COUNT_LIMIT
-"""The instructions of a long script."""
+"""The limit on the instructions of a long script, which is none in effect."""
 
 _NO_COMMAND: Final = resp.ReplyError(
     b"ERR Please specify at least one argument for this redis lib call"
@@ -74,7 +87,7 @@ class _TimedOut(Exceeded):
 
 
 def _stopped(cause: str, limit_s: float, memory_bytes: int) -> Stopped:
-    """Return the error for the cause of an interruption. Other causes are reasons already."""
+    """Return the error for the cause of an interruption. Any other cause is already its text."""
     if cause == "it takes too long":
         return _TimedOut(f"it takes more than {limit_s * 1000:.4g} ms of CPU time")
     if cause == "too many instructions":
@@ -95,7 +108,7 @@ class Lua:
     ) -> None:
         """`count_time` is called after each script, with its CPU time in seconds.
 
-        With a `pace` the scripts are long ones: that limits their time, and they have more memory.
+        With a `pace`, this runs long scripts: the pace limits their time, and they get more memory.
         """
         self.last_s = 0.0
         """The CPU time of the last script."""
@@ -131,15 +144,16 @@ class Lua:
     ) -> resp.Reply:
         """Return the reply of the script, which executes its commands with `call`.
 
-        `call` returns an error reply for an error that the script may handle. If it raises, the
-        script ends, and so does this method with the same exception. A `RequestError` or
-        `Stopped` keeps the runtime.
-        `limit_s` is for a script that has less time than others, and `authorize` authorizes its
-        commands, by default all.
+        `call` returns an error reply for an error that the script may handle. If `call` raises, the
+        script ends, and this method raises the same exception. The runtime survives that only for a
+        `RequestError` or `Stopped`.
+
+        `limit_s` lowers the time limit for this script. `authorize` answers `redis.acl_check_cmd`,
+        and by default allows everything.
 
         Raises:
             Stopped: the script met a limit that Redis does not have. It cannot catch that.
-                `Exceeded` if a long script has a higher one.
+                It is an `Exceeded` if a long script would have a higher limit.
         """
         return self._answer(limit_s, Runtime.run, (script, keys, args, call, authorize))
 
@@ -171,11 +185,14 @@ class Lua:
     def _attempt(
         self, limit_s: float, action: Callable[..., Result], args: tuple[Any, ...]
     ) -> Result:
+        """Run a method of `Runtime` under the guard, and drop a runtime that it has spoiled."""
         pace = self._pace
         if self._runtime is None:
             self._runtime = Runtime(pace)
         runtime = self._runtime
-        guard, spoiled, limit_s = runtime.guard, False, min(limit_s, limits.SCRIPT_TIME_S)
+        guard = runtime.guard
+        spoiled = False
+        limit_s = min(limit_s, limits.SCRIPT_TIME_S)
         if pace is None:
             guard.begin(limits.SCRIPT_INSTRUCTIONS, limit_s)
         else:
@@ -192,7 +209,7 @@ class Lua:
             if spoiled or runtime.is_full():
                 self.close()
                 if pace is None:
-                    self._runtime = Runtime(None)  # takes milliseconds, which count too
+                    self._runtime = Runtime(None)  # takes milliseconds, charged to this script
             self.last_s = used_s = guard.used_s()
             self._count_time(used_s)
 
@@ -213,12 +230,14 @@ class Runtime:
             unpack_returned_tuples=True,
             max_memory=self.memory_bytes + self.memory_bytes // 4 + _RESERVE_BYTES,
         )
+        # `calls` wraps the functions that cross between the languages: `leave` those that Lua
+        # calls, and `enter` those that Python calls. Its `target` executes the script's commands.
         guard, calls = bind_lua(self._lua)
         self.guard: Any = guard
         self._compiled: Final[OrderedDict[bytes, None]] = OrderedDict()
         """The SHA1 of the scripts that Lua has in compiled form."""
         self._last_script: Script | None = None
-        """The most recently used one of these."""
+        """The script that was compiled or used last. Running it again needs no lookup."""
         self._libraries: Final[OrderedDict[bytes, list[Function]]] = OrderedDict()
         self._calls: Any = calls
         self._authorize: Authorize = _no_call
@@ -331,8 +350,14 @@ class Runtime:
         return code
 
     def _begin(self, values: list[bytes], call: Call, authorize: Authorize) -> list[bytes]:
-        """Prepare a run, and return the values that it gets directly: only a few small ones."""
-        self._calls.target, self._authorize, self._protocol, self._logged = call, authorize, 2, 0
+        """Prepare a run. Return its arguments if they are few and small, to be passed directly.
+
+        Otherwise this passes them to Lua ahead, in parts, and returns an empty list.
+        """
+        self._calls.target = call
+        self._authorize = authorize
+        self._protocol = 2
+        self._logged = 0
         if len(values) <= _PART and _estimate_bytes(values) <= _SMALL_BYTES:
             return values
         for start in range(0, len(values), _PART):
@@ -342,7 +367,14 @@ class Runtime:
         return []
 
     def _reply(self, result: Any, name: bytes | None) -> resp.Reply:
-        """Return the reply that Lua has made. An error tells the name and its line, if any."""
+        """Convert what `send` or `finish` in sandbox.lua has returned into a reply.
+
+        That is a single value, or a tuple of one of these forms:
+
+            (None, *flat)                  a whole flat list: see `values.py`
+            (True, count, *flat)           the first part of a flat list of `count` values
+            (False, text, source, line)    an error, which is reported with the script's `name`
+        """
         if type(result) is not tuple:
             return integer(result) if isinstance(result, float) else result
         if result[0] is None:  # a whole flat list
@@ -366,10 +398,11 @@ class Runtime:
             cause = str(error).partition("\n")[0] or NO_MEMORY  # lupa gives that no text
             raise failure or Interrupted(cause) from None
 
-    # Called from Lua. An exception must not get there: scripts could catch it.
+    # The methods below are called from Lua. They must not raise, because a script could catch the
+    # exception. So they store it in `_failure`, and `_enter` raises it once Lua has stopped.
 
     def renew(self) -> float:
-        """Return the seconds that a long script has next, 0 to stop it."""
+        """Return the seconds of a long script's next slice, 0 to stop the script."""
         try:
             return self._pace.renew() if self._pace and self._failure is None else 0
         except BaseException as error:
@@ -377,12 +410,13 @@ class Runtime:
             return 0
 
     def _take_words(self, before: float, *args: Any) -> None:
-        """Buffer a part of the arguments of a command that follows."""
+        """Buffer some words of a long command. `before` is the number of words before them."""
         self._words[int(before) :] = args
 
     def _all_words(self, before: float, args: tuple[Any, ...]) -> list[bytes]:
         if before:
-            args, self._words = (*self._words, *args), []
+            args = (*self._words, *args)
+            self._words = []
         return [arg if type(arg) is bytes else _word(arg) for arg in args]
 
     def _may_call(self, before: float, *args: Any) -> Any:
@@ -408,10 +442,11 @@ class Runtime:
         return self._convert(reply)
 
     def _convert(self, reply: Any) -> Any:
-        """Return the reply to a command if it is a single value, otherwise None: see `_part`.
+        """Convert the reply to a command for `as_reply` in sandbox.lua.
 
-        Behind the None may come the text of a status, or False and the items of a short list.
-        An exception in place of a reply ends the script.
+        A single value is returned as it is. A status becomes `(None, text)`, and a short list
+        `(None, False, *items)`. For any other reply this returns None, and Lua fetches it with
+        `_part`. An exception in place of a reply ends the script.
         """
         if type(reply) is int or (type(reply) is bytes and len(reply) < _SMALL_BYTES):
             return reply
@@ -430,11 +465,12 @@ class Runtime:
             flatten(reply, self._protocol, self._parts, self._reply_items)
         except Stopped as error:
             self._failure = error
+        # `_part` takes the values from the end of the list, which is cheap.
         self._parts.reverse()
         return None
 
     def _part(self) -> Any:
-        """Return how many parts come after this one, and its values."""
+        """Return the number of parts that follow, and then the values of the next part."""
         if self._failure is not None:
             return _STOP
         part = self._parts[: -_PART - 1 : -1]
@@ -444,10 +480,11 @@ class Runtime:
         except Interrupted as error:
             self._failure = error
             return _STOP
+        # The two minus signs round the division up.
         return -(-len(self._parts) // _PART), *part
 
     def _rewrite(self, dump: bytes) -> Any:
-        """Return the code that a script loads, and whether it had tail calls; None to stop it."""
+        """Rewrite the bytecode of `loadstring` or `load`, as `Bytecode`'s fields; None to stop."""
         if len(dump) > limits.SCRIPT_LOADED_BYTES:
             self._failure = Stopped(f"it loads over {limits.SCRIPT_LOADED_BYTES} bytes of bytecode")
             return None
@@ -482,13 +519,14 @@ class _NotAWord(Exception):
 
 
 def _word(arg: Any) -> bytes:
+    """Return the text of a number in a command. `arg != arg` is true only for NaN, and -0 is 0."""
     if type(arg) is not int and type(arg) is not float:
         raise _NotAWord
     return b"-nan" if arg != arg and copysign(1, arg) < 0 else resp.double_text(arg or 0.0)
 
 
 def _short_list(reply: Any) -> list[Any] | None:
-    """Return the items of a few strings and nulls in RESP2, None for any other reply."""
+    """Return the RESP2 items of a small list or map of strings and nulls; otherwise None."""
     if (type(reply) is not list and type(reply) is not dict) or 2 * len(reply) > _PART:
         return None
     if type(reply) is dict:

@@ -1,5 +1,23 @@
--- The sandbox of scripts. It is made once for a runtime, with new KEYS and ARGV for each run.
--- Shared state is behind empty read-only tables, so no write of a script outlives its run.
+-- The sandbox of scripts: their globals, the table `redis`, and the entry points for runtime.py.
+--
+-- The sandbox is made once for each runtime, and only KEYS and ARGV are new in each run. Scripts
+-- see all shared state through read-only tables, so no write of a script outlives its run.
+--
+-- sandbox.py passes the arguments. `python` has the callbacks of `Runtime`. `stop(reason)` belongs
+-- to the guard, the hook that enforces the limits: it ends the script, which cannot catch that.
+-- `stop("")` is used after a callback has failed, when Python already knows the reason.
+--
+-- The other arguments:
+--   locations      raises errors that name the script's line
+--   protection     makes read-only tables
+--   reset_random, reset_json, forget_window   undo what a run has left in the libraries
+--   follow         gives a coroutine the guard's hook, and stops the caller if that was stopped
+--   encode, decode convert between a value and a *flat list* of pairs (tag, value): see values.lua
+--   flatten_short  a compiled shortcut for `encode`, which may return nothing
+--   memory_kib     the limit on the heap
+--   copied_bytes   the limit on the strings of one command, or of the script's result
+--   SELECT         the global name under which the code from bytecode.py finds `select`
+--   register, collect   redis.register_function and its results: see functions.lua
 local locations, protection, libraries, reset_random, reset_json, forget_window, python, stop,
   follow, encode, decode, flatten_short, memory_kib, copied_bytes, SELECT, register, collect = ...
 
@@ -9,12 +27,12 @@ local setfenv, collectgarbage, load, dump = setfenv, collectgarbage, load, strin
 local loadstring, sub, getinfo = loadstring, string.sub, debug.getinfo
 local find, int, gcinfo = string.find, locations.int, gcinfo
 
-local PART = 500 -- values that pass between Lua and Python at the same time; its stack takes 8000
-local WORDS = 50 -- of a command, for which Python takes a time that grows with the square
+local PART = 500 -- the most values that pass between Lua and Python in one call; 8000 would fit
+local WORDS = 50 -- the most words of a command in one call: Python's time grows with their square
 
-local STACK_SLOTS = 8000 -- of a C function
-local CALLS, C_CALLS = 16000, 195 -- that a script can always nest; Lua has a few more
-local HOOK_LEVELS = 10 -- of the stack, more than the guard's hook and a message handler take
+local STACK_SLOTS = 8000 -- the size of a C function's stack
+local CALLS, C_CALLS = 16000, 195 -- a script can always nest this many; Lua allows a few more
+local HOOK_LEVELS = 10 -- more stack levels than the guard's hook and a message handler take
 
 local protocol = 2
 
@@ -23,7 +41,7 @@ local protocol = 2
 local NO_MEMORY = "not enough memory"
 local TOO_DEEP = "it nests more than " .. CALLS .. " calls, or " .. C_CALLS .. " through pcall or callbacks"
 
--- Lua's own text has nothing before it but a location, which it lacks in a C function.
+-- Tells Lua's own error from a script's similar text: it has at most a location in front.
 local function is_overflow(problem)
   if type(problem) ~= "string" or sub(problem, -14) ~= "stack overflow" then
     return false
@@ -32,8 +50,8 @@ local function is_overflow(problem)
   return before == "" or find(before, ":%-?%d+: $") ~= nil
 end
 
--- Ends the script if a protected call has failed at one of them. That also holds for an overflow
--- that Redis lets a script catch: on a full stack the guard's hook may be what has failed.
+-- Ends the script if a protected call has failed at one of these limits. Redis lets a script catch
+-- a stack overflow. Here it must not: on a full stack, the guard's hook may be what has failed.
 local function stop_at_limit(problem)
   if problem == NO_MEMORY then
     stop(NO_MEMORY)
@@ -44,13 +62,14 @@ end
 
 -- Values that come from Python, and go there.
 
--- Returns a size in bytes that no string exceeds: that of the heap.
+-- Stops the script if it has used up its memory. Returns the size of the heap in bytes, which is an
+-- upper bound for the size of any string.
 local function need_memory()
   -- A failed allocation between Lua and Python cannot be handled, so some memory stays in reserve.
   local used_kib = gcinfo()
   if used_kib >= memory_kib then
     collectgarbage()
-    -- A collection takes milliseconds, so it has to be worth it.
+    -- A collection takes milliseconds. If it frees little, stop instead of repeating it.
     if collectgarbage("count") > 0.9 * memory_kib then
       stop(NO_MEMORY)
     end
@@ -59,7 +78,8 @@ local function need_memory()
 end
 
 local function need_copies(list, count)
-  -- Python gets a copy of each string, also if it is the same one a thousand times.
+  -- Stops the script if the strings in `list` are too large together. Python gets a copy of each,
+  -- even if they are the same string a thousand times.
   local left = copied_bytes
   for n = 1, count do
     left = left - (type(list[n]) == "string" and #list[n] or 0)
@@ -69,6 +89,8 @@ local function need_copies(list, count)
   end
 end
 
+-- Appends the values of one part to `list`, and returns `left`, the number of parts to come. A
+-- negative number says that the callback has failed.
 local function append(list, left, ...)
   if left < 0 then
     stop("")
@@ -80,8 +102,8 @@ local function append(list, left, ...)
   return left
 end
 
--- Returns a reply that is not a single value. It comes as a flat list, in parts: Python returns how
--- many are left, and the next one.
+-- Fetches a reply that is not a single value. It comes as a flat list, in parts. Each call of
+-- `python.more` returns the number of parts that are left, and the values of one part.
 local function received()
   local flat = {}
   repeat
@@ -90,10 +112,10 @@ local function received()
   return (decode(flat, 1, protocol))
 end
 
--- Calls a function of Python with the words of a command.
+-- Calls a Python function with the words of a command. Many words are sent ahead, in parts.
 local function with_words(func, ...)
   local count, heap_bytes = select("#", ...), need_memory()
-  if count <= 8 or count <= WORDS and count * heap_bytes <= copied_bytes then -- they cannot be much
+  if count <= 8 or count <= WORDS and count * heap_bytes <= copied_bytes then -- too small to check
     return func(0, ...)
   end
   local list, before = { ... }, 0
@@ -105,6 +127,7 @@ local function with_words(func, ...)
   return func(before, unpack(list, before + 1, count))
 end
 
+-- Returns the reply for `redis.pcall`. The arguments are the results of `Runtime._convert`.
 local function as_reply(reply, status, ...)
   if status then
     return { ok = status }
@@ -127,13 +150,14 @@ local function unless_error(reply, ...)
   return reply
 end
 
-local sent
+local sent -- the flat list of the script's result, which Python fetches in parts
 
 local function part_from(from)
   return unpack(sent, from, from + PART - 1)
 end
 
--- `...` is the flat list of the value, if that is known.
+-- Returns a script's result in one of the forms that `Runtime._reply` describes. `...` is its flat
+-- list, if the compiled shortcut has made that already.
 local function send_flat(value, ...)
   if ... then
     need_memory()
@@ -288,6 +312,7 @@ function redis.debug() end
 
 -- Replacements for built-ins that would let a script escape, freeze, or change shared state.
 
+-- Turns the results of the real pcall into those that a script gets.
 local function caught(ok, ...)
   if ok then
     return true, ...
@@ -301,6 +326,7 @@ local function caught(ok, ...)
   return false, locations.seen(problem)
 end
 
+-- The same for xpcall. The handler runs only after the stack has been unwound.
 local function handled(handler, ok, ...)
   if ok then
     return true, ...
@@ -317,8 +343,8 @@ function libraries.string.dump()
   stop("it calls string.dump, which eraft does not have")
 end
 
--- Coroutines. Lua ends the process if the stack of one that is suspended has no memory to grow. So
--- no values are put there: it takes them by itself, once it runs.
+-- Coroutines. Lua ends the process if the stack of a suspended coroutine has no memory to grow. So
+-- `resume` pushes no values there. It leaves them in `passed`, and the coroutine takes them itself.
 
 local create, resume, yield = coroutine.create, coroutine.resume, coroutine.yield
 local passed
@@ -387,7 +413,8 @@ end
 
 -- Returns the byte code of a text, or nil and why it has none.
 local function parse(source, name)
-  -- In small parts, as the guard can only stop Lua's parser while it asks for the next one.
+  -- The parser gets the source in small parts: the guard can only stop it when it asks for one.
+  -- Precompiled code begins with the byte 27.
   if source:byte() == 27 then
     return nil, name:sub(2) .. ":1: byte code is not allowed"
   end
@@ -402,9 +429,10 @@ local function parse(source, name)
   return body and dump(body), problem
 end
 
-local tail_calling = {} -- true by SHA1, for the code that bytecode.py has taken tail calls from
-local running -- the SHA1 of the script or library
-local environment -- of the code that it loads
+-- bytecode.py turns tail calls into ordinary calls, so such code needs more stack than in Redis.
+local tail_calling = {} -- has the SHA1 of each script or library whose tail calls were rewritten
+local running -- the SHA1 of the script or library that is running
+local environment -- the environment for code that it loads with `load` or `loadstring`
 
 local function load_text(source, name)
   if type(source) ~= "string" and type(source) ~= "number" then
@@ -528,9 +556,10 @@ end
 getmetatable("").__index = libraries.string
 getmetatable("").__metatable = protection.read_only({ __index = globals.string })
 
+-- The metatable that lets an environment fall back on the globals. An unknown name is an error.
 local found = { __index = setmetatable(globals, { __index = missing }) }
 
--- The environment of all scripts shows the values of the one that runs.
+-- All scripts share the environment `whole`. It is read-only, and shows `of_run`, then the globals.
 local present = protection.showing()
 local whole = setmetatable({}, present)
 local of_run = setmetatable({ _G = whole }, found) -- with KEYS and ARGV; no script gets this table
@@ -540,8 +569,11 @@ local of_functions = protection.read_only(setmetatable({}, found)) -- no KEYS an
 
 -- Called from Python.
 
--- The message handler. Returns nothing for an overflow that Redis might not have.
+-- The message handler: returns {text, source, line} for an error. It returns nil for a stack
+-- overflow that Redis might not have had, which then counts as a limit of eraft.
 local function described(problem)
+  -- The stack is full. That is the script's own error only if it has lost no tail calls, and if the
+  -- top of the stack is its own code, not that of the sandbox.
   if is_overflow(problem) and getinfo(CALLS, "") then
     if tail_calling[running] or sub(getinfo(HOOK_LEVELS, "S").source, 1, 6) ~= "@user_" then
       return nil
@@ -556,6 +588,8 @@ local function described(problem)
   return { type(text) == "string" and text or "ERR unknown error", locations.locate() }
 end
 
+-- Turns the results of xpcall into a form that `Runtime._reply` describes. After an error, `value`
+-- is the result of `described`.
 local function finish(ok, value)
   if ok then
     return send(value)
@@ -566,13 +600,13 @@ local function finish(ok, value)
   return false, value[1], value[2] or false, value[3] or 0
 end
 
-local waiting = {}
+local waiting = {} -- the keys and arguments that Python has sent ahead with `add`
 
 local function add(...)
   append(waiting, 0, ...)
 end
 
--- Returns the two tables of arguments.
+-- Returns the keys and the other arguments as two tables.
 local function divided(key_count, ...)
   local keys, args = { ... }, {}
   if #waiting > 0 then
@@ -591,7 +625,7 @@ local function start(sha1, for_loaded)
   protocol, running, environment = 2, sha1, for_loaded
 end
 
-local scripts = {} -- their functions by their SHA1
+local scripts = {} -- the compiled function of each script, by its SHA1
 
 local function loaded(sha1, code, had_tail_calls, environment)
   local body, problem = loadstring(code)
@@ -612,7 +646,7 @@ end
 
 local function run(sha1, key_count, key, ...)
   start(sha1, whole)
-  if key_count == 1 and key then -- as most have; tables that need not grow are made faster
+  if key_count == 1 and key then -- the common case; tables of a known size are faster to make
     of_run.KEYS, of_run.ARGV = { key }, { ... }
   else
     of_run.KEYS, of_run.ARGV = divided(key_count, key, ...)
@@ -627,7 +661,7 @@ local function clear()
   collectgarbage()
 end
 
--- Libraries of functions. While one is loaded, it sees nothing but these.
+-- Libraries of functions. While a library is being loaded, its `redis` has only these fields.
 
 local loading = { register_function = register, log = redis.log }
 for name, value in pairs(redis) do
@@ -652,6 +686,7 @@ local function load_library(sha1, code, had_tail_calls)
     tail_calling[sha1] = nil
     return finish(false, problem)
   end
+  -- The library is loaded. From now on, its functions see all globals, and the whole table `redis`.
   own.redis, own._G = nil, all
   setmetatable(own, found)
   callbacks[sha1] = {}

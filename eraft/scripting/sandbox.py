@@ -16,7 +16,12 @@ _SOURCES: Final = {
 def load_sandbox(
     lua: Any, callbacks: dict[bytes, Any], guard: Any, calls: Any, memory_bytes: int
 ) -> Any:
-    """Return the table of the sandbox's functions; `callbacks` are its ways to Python."""
+    """Return the table of the sandbox's functions. `callbacks` are the Python functions for it.
+
+    Each Lua file gets its dependencies as arguments, and returns its functions. `guard` is the hook
+    that enforces the limits of scripts. `calls` has compiled shortcuts for unpacking MessagePack
+    and for converting short results. `memory_bytes` is the limit on the memory of a script.
+    """
 
     def load(name: str, *args: Any) -> Any:
         return lua.execute(_SOURCES[f"{name}.lua"], *args, name=b"=[sandbox]")

@@ -1,28 +1,30 @@
 -- Linear searches in strings of any size.
 --
--- No hook runs inside Lua's matcher. So a long string is searched in windows, which double in size:
--- a near result copies little.
-local STEPS = ... -- that Lua's matcher may take in one call
+-- The guard, the hook that enforces a script's limits, does not run inside Lua's matcher. So no
+-- single search may take long. A long string is therefore searched in windows, which are copies of
+-- its parts. They double in size, so a near result copies little. patterns.lua and cjson.lua use
+-- these functions.
+local STEPS = ... -- the most steps that Lua's matcher may take in one call
 local find, sub, floor, min = string.find, string.sub, math.floor, math.min
 
 local FIRST_WINDOW_BYTES = 64
-local HEAD_BYTES = 256 -- of a text, that are compared at each position
+local HEAD_BYTES = 256 -- a search looks for this much of a text, and then compares the rest
 
 -- Returns how many steps a pattern may take in one call. Each can read the whole pattern.
 local function max_steps(p)
   return #p <= 32 and STEPS or STEPS * 32 / #p
 end
 
--- Most results are near, and the next search begins there. So searches share their first window,
--- which has the bytes of `subject` after the first `base`.
-local NEAR_BYTES = floor(STEPS / 200) + 1 -- min size of the window after the start of a search
+-- Most results are near, and the next search begins there. So searches share their first window.
+-- `window` is a copy of the string `subject` from position `base + 1` on.
+local NEAR_BYTES = floor(STEPS / 200) + 1 -- the window reaches this far beyond a search's start
 local subject, base, window
 
 local function move_window(s, at)
   subject, base, window = s, at - 1, sub(s, at, at + 2 * NEAR_BYTES)
 end
 
--- Lets the collector have the last string.
+-- Drops the window, so that its string can be collected.
 local function forget()
   subject, window = nil, nil
 end
@@ -44,6 +46,7 @@ local function search(s, p, at, is_plain)
   local size, max_bytes = FIRST_WINDOW_BYTES, max_steps(p)
   while at <= #s do
     size = min(2 * size, floor(max_bytes) + 1)
+    -- For a plain text the windows overlap, so that a match across their border is found.
     local offset = find(sub(s, at, at + size + (is_plain and #p or 1) - 2), p, 1, is_plain)
     if offset then
       return at + offset - 1

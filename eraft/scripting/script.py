@@ -1,4 +1,7 @@
-"""A script of EVAL, and the flags in its shebang line."""
+"""A script of EVAL, and the flags in its shebang line.
+
+A script that needs more than one turn is run again as a *long script*, which has higher limits.
+"""
 
 from dataclasses import dataclass
 from hashlib import sha1
@@ -28,7 +31,7 @@ class Stopped(ScriptError):
 
 
 class Exceeded(Stopped):
-    """A script met a limit that is higher for a long script."""
+    """A script met a limit that is higher for long scripts, so it may succeed as one of those."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +59,7 @@ class Script:
 
     @property
     def body(self) -> bytes:
-        """The Lua code. It keeps its line numbers."""
+        """The Lua code. A shebang line is left empty, so that line numbers stay right."""
         return self.source[self.source.index(b"\n") :] if self.has_first_line else self.source
 
 

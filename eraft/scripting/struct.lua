@@ -1,10 +1,11 @@
--- The library `struct`: values as the bytes of a C structure.
+-- The library `struct`: packs values into the bytes of a C structure, as the library in Redis does.
+-- `locations` raises errors that name the script's line, and `bytes` converts big-endian numbers.
 local locations, bytes = ...
 local sub, byte, find, match, concat = string.sub, string.byte, string.find, string.match, table.concat
 local rep, reverse = string.rep, string.reverse
 local type, tonumber, tostring, unpack = type, tonumber, tostring, unpack
 
-local MAX_BYTES = 32 -- of an integer
+local MAX_BYTES = 32 -- the largest size of an integer
 local SIZES = { b = 1, h = 2, l = 8, i = 4, B = 1, H = 2, L = 8, I = 4, T = 8, f = 4, d = 8, x = 1, c = 1 }
 
 local function text_of(name, n, value)
@@ -14,8 +15,8 @@ local function text_of(name, n, value)
   return tostring(value)
 end
 
--- Returns a function that gives, for each item of the format: its letter, its size, the bytes that
--- align it, and whether it is little-endian. It gets the position of the item.
+-- Returns an iterator over the items of a format. The caller passes it the offset of the next item.
+-- It returns the item's letter, its size, the padding before it, and whether it is little-endian.
 local function items(name, format)
   format = text_of(name, 1, format)
   local at, is_little, alignment = 1, true, 1
@@ -111,6 +112,7 @@ function struct.unpack(format, data, from)
   while letter do
     at = at + padding
     if letter == "c" and size == 0 then
+      -- `c0` takes its size from the previous value, which is then dropped from the results.
       size = tonumber(values[count])
       if not size then
         locations.complain("format 'c0' needs a previous size")

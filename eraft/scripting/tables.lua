@@ -1,13 +1,19 @@
--- The library `table`, with its loops in Lua or in the guard, where the limits apply.
+-- The library `table`, with its long loops in Lua or in the guard, where a script's limits apply.
 --
--- The length of a table with 30 keys can be 2 ^ 30, and each write into a hole can rehash the table.
+-- Lua's own loops in C could freeze the node even for a small table: the length of a table with 30
+-- keys can be 2 ^ 30, and each write into a hole can rehash the table.
+--
+-- The guard is the hook that enforces a script's limits. Its `shift(t, first, last, step)` gives
+-- each index in that range the value at the index plus `step`. `guarded` wraps a callback so that
+-- the hook runs in it. `protection.check` raises an error for a read-only table, and `locations`
+-- raises errors that name the script's line.
 local locations, protection, shift = ...
 local concat, insert, remove, sort = table.concat, table.insert, table.remove, table.sort
 local type, next, select, rawget, rawset, getmetatable = type, next, select, rawget, rawset, getmetatable
 local foreach, foreachi, min = table.foreach, table.foreachi, math.min
 local int, guarded = locations.int, locations.guarded
 
-local PIECE_ITEMS = 16384 -- that are joined in one call; each can be a number to format
+local PIECE_ITEMS = 16384 -- the most items that one call joins; each may be a number to format
 
 local tables = { getn = table.getn, setn = table.setn }
 
@@ -99,6 +105,7 @@ function tables.maxn(t)
   return max
 end
 
+-- The default comparison is written in Lua, so that the guard's hook runs during a sort.
 local function less(a, b)
   return a < b
 end

@@ -1,14 +1,16 @@
--- Conversion of values between Lua and Python: a flat list of pairs (tag, value), in which the
--- items of a container follow it. values.py has the same tags.
+-- Conversion of values between Lua and Python, through a flat list of pairs (tag, value). The items
+-- of a container follow it in the list. values.py is the other side, with the same tags.
 local SCALAR, NULL, LIST, MAP, STATUS, ERROR, DOUBLE, VERBATIM, BIG_NUMBER = 1, 2, 3, 4, 5, 6, 7, 8, 9
 local SET = 10
-local stop, DEPTH = ... -- of a reply
+-- `stop(reason)` ends the script, which cannot catch that.
+local stop, DEPTH = ... -- DEPTH is the deepest nesting of tables in a reply
 
 local type, rawget, next, error = type, rawget, next, error
 
 local path = setmetatable({}, { __mode = "v" }) -- the tables that are being encoded, by depth
 
--- Redis also fails at a table that contains itself, but not at one that is merely deep.
+-- Fails for a reply that is too deep. Redis also fails for a table that contains itself, so that is
+-- an ordinary error. A table that is merely deep meets a limit of eraft, which stops the script.
 local function refuse_depth(value)
   for depth = 1, DEPTH do
     if rawequal(path[depth], value) then
@@ -21,7 +23,8 @@ end
 local encode
 
 local function encode_special(value, flat, at, protocol, depth)
-  -- The same fields in the same order as Redis.
+  -- Encodes a table such as {err = ...} or {map = ...}, and returns nothing for a plain list. The
+  -- fields are tried in the same order as in Redis.
   local field = rawget(value, "err")
   if type(field) == "string" then
     flat[at], flat[at + 1] = ERROR, field
@@ -65,6 +68,7 @@ local function encode_special(value, flat, at, protocol, depth)
   end
 end
 
+-- Writes a value into `flat` from index `at` on, and returns the next free index.
 function encode(value, flat, at, protocol, depth)
   local kind = type(value)
   if kind == "string" or kind == "number" then
@@ -86,7 +90,7 @@ function encode(value, flat, at, protocol, depth)
     at = at + 2
     local item = rawget(value, 1)
     while item ~= nil do
-      if type(item) == "string" then -- as most are
+      if type(item) == "string" then -- the common case, without a call
         flat[at], flat[at + 1], at = SCALAR, item, at + 2
       else
         at = encode(item, flat, at, protocol, depth + 1)
@@ -104,6 +108,7 @@ end
 
 local decode
 
+-- Reads the value at index `at` of `flat`, and returns it with the index after it.
 function decode(flat, at, protocol)
   local tag, value = flat[at], flat[at + 1]
   at = at + 2
@@ -126,7 +131,7 @@ function decode(flat, at, protocol)
   local items = {}
   if tag == LIST then
     for n = 1, value do
-      if flat[at] == SCALAR then -- as most are
+      if flat[at] == SCALAR then -- the common case, without a call
         items[n], at = flat[at + 1], at + 2
       else
         items[n], at = decode(flat, at, protocol)

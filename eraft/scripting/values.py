@@ -1,7 +1,8 @@
-"""Conversion of replies between Python and Lua: a flat list of pairs (tag, value).
+"""Conversion of replies between Python and Lua, through a flat list of pairs (tag, value).
 
-The items of a container follow it. `values.lua` has the same tags. So no objects belong to both
-worlds: they would be slow, and would have to be kept from scripts.
+The value of a container is the number of its items, which follow it in the list. `values.lua` is
+the other side, with the same tags. So only strings, numbers and booleans pass between the two
+languages. Shared objects would be slow, and would have to be hidden from scripts.
 """
 
 import math
@@ -35,6 +36,7 @@ def flatten(reply: resp.Reply, protocol: int, flat: list[Any], max_items: int) -
     elif isinstance(reply, dict) or type(reply) is (
         resp.NamedPairs if protocol == 3 else resp.Pairs
     ):
+        # RESP3 sends `NamedPairs` as a map, and RESP2 sends `Pairs` as one flat array.
         flat += (MAP, len(reply)) if protocol == 3 else (LIST, 2 * len(reply))
         for name, value in reply.items() if isinstance(reply, dict) else reply:
             flatten(name, protocol, flat, max_items)
@@ -42,7 +44,7 @@ def flatten(reply: resp.Reply, protocol: int, flat: list[Any], max_items: int) -
     elif isinstance(reply, (list, tuple)):
         flat += (SET if protocol == 3 and type(reply) is resp.Set else LIST, len(reply))
         for item in reply:
-            if type(item) is bytes:  # as most are
+            if type(item) is bytes:  # the common case, without a call
                 flat += (SCALAR, item)
             else:
                 flatten(item, protocol, flat, max_items)
@@ -58,7 +60,8 @@ def flatten(reply: resp.Reply, protocol: int, flat: list[Any], max_items: int) -
 
 def unflatten(items: Iterator[Any]) -> resp.Reply:
     """Return the reply that a script has made, from the next items."""
-    tag, value = next(items), next(items)
+    tag = next(items)
+    value = next(items)
     if tag == SCALAR:
         return value if isinstance(value, (bytes, bool)) else integer(value)
     if tag == NULL:
@@ -82,7 +85,7 @@ _ONE_LINE: Final = bytes.maketrans(b"\r\n", b"  ")
 
 
 def integer(number: float) -> int:
-    """Return the number without its fraction, as C does it; the min int64 if it is too large."""
+    """Return the number without its fraction, as C does it; -2**63 if it is out of range."""
     if isinstance(number, float) and not math.isfinite(number):
         return _INT64_MIN
     whole = int(number)
@@ -90,5 +93,5 @@ def integer(number: float) -> int:
 
 
 def _hashable(name: resp.Reply) -> resp.Reply:
-    """Return a name of a map. Lua allows tables as names, and no client can read such a reply."""
+    """Return a key for a map. Lua allows a table as a key, but no client could read that reply."""
     return repr(name).encode() if isinstance(name, (list, dict)) else name

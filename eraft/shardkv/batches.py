@@ -2,18 +2,26 @@
 
     _BATCH tag id replies commands
 
-`tag` is that of the database. `id` is three u64, big-endian: the node, its start, and the number of
-the batch since that start. `commands` are as in the payload of an entry. If `replies` is not empty,
-the leader has executed the batch on a write set: it has the answer, and `commands` only the writes.
+In standalone mode, a node relays the writes of its clients to the leader in batches, and repeats a
+batch if it gets no answer. The state machine uses this module to recognize such a repeat.
 
-A database has one row for each node, with the start, number and replies of its last batch. A higher
-batch is executed, the same one gets these replies again, and a lower one is late and has no effect.
+`tag` is the tag of the database. `id` is three u64, big-endian: the node, its start, and the number
+of the batch since that start. `commands` are encoded as in the payload of an entry. If `replies` is
+not empty, the leader has already executed the batch on a write set. Then `replies` is the answer,
+and `commands` has only the resulting writes.
+
+A database has one row for each node. The row holds the *sequence* (start and number) and the
+replies of that node's last batch. A batch with a higher sequence is executed. A batch with the same
+sequence gets the stored replies again. A batch with a lower one is late, and has no effect.
 The digest does not cover the replies, or no release could correct the text of an error.
 
-A batch without `replies` stops once its own weigh limits.BATCH_REPLY_BYTES, so they always fit a
-frame. Its row has the shorter list, and the node sends the other commands again.
+A batch without `replies` stops as soon as the replies that it has produced weigh
+limits.BATCH_REPLY_BYTES, so that they always fit a frame. Its row then has fewer replies than the
+batch has commands, and the node sends the other commands again.
 
     _BATCH_ROW name row     copy a row from the group that had the bucket before
+
+The *name* of a row is its bucket and then its node.
 """
 
 import struct
@@ -36,8 +44,9 @@ REPLY_LOST: Final = resp.ReplyError(
 )
 
 _USED_NAME: Final = b"batches"
-"""The name of the META row of a group that has ever had a batch. Other groups delete no ranges of
-this kind: the digest covers each range, and earlier releases delete none."""
+"""The name of a META row, a row of the group's own state, that exists once the group has had a
+batch. Without that row, `drop` deletes no range. The digest covers each range deletion, so it would
+differ from that of an earlier release, which knows no batches and deletes nothing here."""
 _BUCKET_BYTES: Final = 2
 _NODE_BYTES: Final = 8
 SEQUENCE_BYTES: Final = ID.size - _NODE_BYTES
@@ -45,7 +54,8 @@ SEQUENCE_BYTES: Final = ID.size - _NODE_BYTES
 
 def known_answer(rows: ReplicaRows, bucket: int, batch_id: bytes) -> bytes | None:
     """Return the encoded replies to the node's last batch, LATE for an earlier one, else None."""
-    row, sequence = rows.get(_row_key(rows, _name(bucket, batch_id))), batch_id[_NODE_BYTES:]
+    row = rows.get(_row_key(rows, _name(bucket, batch_id)))
+    sequence = batch_id[_NODE_BYTES:]
     if row is None or row[:SEQUENCE_BYTES] < sequence:
         return None
     return row[SEQUENCE_BYTES:] if row.startswith(sequence) else LATE
@@ -63,10 +73,11 @@ def keep(rows: ReplicaRows, bucket: int, batch_id: bytes, replies: bytes) -> Non
 
 
 def put(rows: ReplicaRows, name: bytes, row: bytes) -> None:
-    """Set the row of a bucket and a node."""
+    """Set the row of a bucket and a node. The digest covers the sequence, but not the replies."""
     key = _row_key(rows, name)
     if rows.get(key) is None:
         rows.set_meta(_USED_NAME, b"1")
+    # Each `put` changes the digest. So put the sequence alone first, and keep the digest of that.
     rows.put(key, row[:SEQUENCE_BYTES])
     digest = rows.digest
     rows.put(key, row)
@@ -76,13 +87,15 @@ def put(rows: ReplicaRows, name: bytes, row: bytes) -> None:
 def encode_replies(replies: list[Any]) -> bytes:
     """Return the encoded replies to a batch.
 
-    Only a batch that an older leader has logged can exceed a frame. It loses its largest replies.
+    Only a batch that a leader of an older release has logged can exceed a frame. Its largest
+    replies are then replaced by REPLY_LOST.
     """
     encoded = reply_codec.encode(replies)
     if len(encoded) <= limits.RELAY_REPLIES_BYTES:
         return encoded
     sizes = [len(reply_codec.encode(reply)) for reply in replies]
-    excess_bytes, fitting = len(encoded) - limits.RELAY_REPLIES_BYTES, replies.copy()
+    excess_bytes = len(encoded) - limits.RELAY_REPLIES_BYTES
+    fitting = replies.copy()
     for index in sorted(range(len(sizes)), key=sizes.__getitem__, reverse=True):
         if excess_bytes > 0:
             fitting[index] = REPLY_LOST
@@ -91,7 +104,11 @@ def encode_replies(replies: list[Any]) -> bytes:
 
 
 def drop(rows: ReplicaRows, run: Run, *, marks: bool = False) -> None:
-    """Delete the rows of buckets that are not here any longer, or their dirty marks."""
+    """Delete the rows of buckets that have moved away; with `marks`, only their dirty marks.
+
+    A dirty mark is a row which tells a move that another row has changed, and has to be copied
+    again.
+    """
     if rows.meta(_USED_NAME) is not None:
         kind = layout.DIRTY_MARKS[layout.BATCHES] if marks else layout.BATCHES
         rows.delete_range(*layout.bucket_range(rows.generation, kind, run.start, run.end))

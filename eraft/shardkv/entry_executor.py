@@ -1,8 +1,16 @@
 """The loop over the commands of an entry: compiled handlers, declared functions, and tickets.
 
-The loop also bounds replies, without dropping that of any write. It weighs them, alike on all
-replicas, and once their room is used the next command does not begin. A relayed batch then ends,
-and its front sends the rest again. An entry refuses the further writes that return values.
+A replica's `Applying` calls `execute_fast_path`, or `begin` and then `execute` in each turn until
+the entry is done. `ShardStateMachine` extends the loop with the internal commands.
+
+The loop also bounds the size of replies, but never drops the reply to a write. All replicas weigh
+each reply alike, and subtract it from the room of the entry. Once that room is used up, a relayed
+batch ends, and its front sends the rest again. An entry goes on, but refuses the writes that would
+return values.
+
+A command's *declared function* is its definition in Python. `Steps` is a generator that yields
+between two turns, and returns the reply. `rows.signalled` has the written keys for which tickets
+wait, and `rows.noted` the tickets whose note has come. Both are served between two commands.
 """
 
 from __future__ import annotations
@@ -17,6 +25,7 @@ from eraft import features, limits
 from eraft._impl import apply, reply_codec, resp
 from eraft._impl import row_codec as codec
 from eraft._shared import ticket_index
+from eraft.errors import InvariantViolation
 from eraft.shardkv import batches, fence, pubsub
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, spec_of
 from eraft.shardkv.fiber import Steps, YieldTurn, in_slices
@@ -42,9 +51,10 @@ _KEYED: dict[bytes, tuple[Callable[..., Any], int]] = {
     b"_DROP": (bucket_transfer.drop, 1),
     **dict.fromkeys(pubsub.LOGGED, (pubsub.publish, 1)),
 }
-"""Commands that are executed only where the bucket of their first key is served, with its index.
+"""The commands that are executed only where the bucket of their first key is served.
 
-That is 0 for movable keys. Reads are in the log if they ride, or belong to a transaction."""
+Each has its function, and the index of that key among its arguments. The index is 0 if it depends
+on the other arguments. Reads are in the log if they ride, or belong to a transaction."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +74,7 @@ class Entry:
     __slots__ = (
         *("begun", "cached_bytes", "index", "is_serving", "left_bytes", "offset", "payload"),
         *("name", "room_bytes", "served", "steps", "tag", "tickets", "too_large", "weighed"),
-        "epoch_of",
+        *("epoch_of", "is_outermost", "weighs_all"),
     )
 
     def __init__(self, index: int, payload: bytes, served: bytearray, offset: int) -> None:
@@ -73,12 +83,20 @@ class Entry:
         self.served = served
         """1 for each bucket whose commands are executed."""
         self.offset = offset
+        """Where the next command is in the payload."""
+        self.is_outermost = False
+        """Whether these are the commands of the log entry itself, not those within a command."""
         self.name = b""
-        """That of the last command that Python has begun."""
+        """The name of the last command that Python has begun."""
         self.room_bytes = self.left_bytes = limits.ENTRY_REPLY_BYTES
-        """The room that is left for `weighed` replies, and this replica's own count of values."""
-        self.weighed: Container[bytes] | None = ()
-        """The commands whose large replies take room; None in a batch, where each reply does."""
+        """`room_bytes` is the weight that further replies may have. It is equal on all replicas,
+        because it decides which commands are executed. `left_bytes` is the space for the values in
+        replies. Only a replica that answers counts it, so it decides only what clients get."""
+        self.weighed: Container[bytes] = ()
+        """The names of the commands whose large replies reduce `room_bytes`."""
+        self.weighs_all = False
+        """Whether every reply reduces `room_bytes`. That is so in a relayed batch, whose replies
+        have to fit one frame."""
         self.too_large: bytes = batches.REPLY_LOST
         """Within a command, the reply in place of a value beyond `left_bytes`. Only the writes of
         scripts, whose replies nobody reads, and the requests of older leaders get so far."""
@@ -88,12 +106,14 @@ class Entry:
         self.tag = b""
         """`View.tag`, for compiled code."""
         self.begun: tuple[int, list[Any] | None, Any] | None = None
-        """How much of a transaction, a batch or `_TICKETS` compiled code has executed; the rest
-        follows at once. For any other command it is None, or `_EXEC` would skip watched keys."""
+        """How much of a transaction, a batch or `_TICKETS` compiled code has executed: see `Begun`
+        in `eraft._pure.kv.apply`. Python takes it over in the same turn, and sets it to None. If it
+        stayed, the next `_EXEC` would not compare its watched keys."""
         self.steps: Steps | None = None
-        """The command before `offset`, or the serving of tickets behind it, while not done."""
+        """The command before `offset`, or the serving of tickets behind it, while not done. The
+        rows are `torn` exactly while the outermost entry has steps."""
         self.is_serving = False
-        """Whether `steps` are the latter, and so end without a reply."""
+        """Whether `steps` serve tickets, and so end without a reply."""
         self.tickets: ticket_index.TicketIndex | None = None
         """The tickets that are served after each command; None within a transaction."""
         self.epoch_of: Callable[[int], int] | None = None
@@ -101,7 +121,8 @@ class Entry:
 
     def enter(self, commands: bytes) -> tuple[Entry, list[Any] | None]:
         """Return the rest of the commands in an argument, and the replies to those before."""
-        (offset, replies, begun), self.begun = self.begun or (0, None, None), None
+        offset, replies, begun = self.begun or (0, None, None)
+        self.begun = None
         inner = Entry(self.index, commands, self.served, offset)
         inner.begun = begun
         inner.epoch_of = self.epoch_of
@@ -116,25 +137,29 @@ class EntryExecutor:
 
     def __init__(self, rows: ReplicaRows, ownership: Ownership) -> None:
         self.rows = rows
-        self.clock_ms = rows.applied()[2]
+        _, _, self.clock_ms = rows.applied()
         """The largest timestamp applied; the host saves it with the applied index."""
         self.not_owned: NotOwned | None = None
         """The last `NotOwned` reply of the last applied entry, None if it had none."""
         self.failed_at: list[int] = []
         """After an exception: the offset behind the command that has raised it, in the commands
         that contain it, and then the same for each command around it."""
-        self._ownership, self._open = ownership, ownership.open
+        self._ownership = ownership
+        self._open = ownership.open
         self._data = Data(rows)
         self.tickets = TicketTable(rows, ownership, self._data, self._execute_call)
         """The blocked commands."""
         self._entry = self._new_entry(0, b"")
+        """The commands that are being executed. Between two calls, this is the outermost entry."""
         self._answers = False
         """Whether somebody waits for the replies to the present entry."""
         self._others: dict[bytes, Callable[[list[bytes]], Any]] = {}
 
     def _new_entry(self, index: int, payload: bytes) -> Entry:
         entry = Entry(index, payload, self._open, apply.COMMANDS_OFFSET)
-        entry.tickets, entry.weighed = self.tickets.index, WEIGHED
+        entry.tickets = self.tickets.index
+        entry.is_outermost = True
+        entry.weighed = WEIGHED
         entry.epoch_of = self._ownership.epoch_of
         return entry
 
@@ -169,6 +194,7 @@ class EntryExecutor:
         )
         if expiry_ms:
             self._data.expiries.expect(expiry_ms)
+        # Compiled code has stopped within this entry, so Python takes it over.
         if entry.index == index:
             self._data.begin(index, self.clock_ms)
             self.rows.partial = True
@@ -180,6 +206,8 @@ class EntryExecutor:
 
     def begin(self, index: int, payload: bytes) -> None:
         """Begin the entry at `index`; call `execute` until the entry is done."""
+        if self._entry.steps is not None:  # the rows would keep half of a command
+            raise InvariantViolation(f"entries: {index} begins within entry {self._entry.index}")
         self.clock_ms = max(self.clock_ms, apply.timestamp(payload))
         self._data.begin(index, self.clock_ms)
         self.not_owned = None
@@ -203,9 +231,33 @@ class EntryExecutor:
         if self._entry.steps is not None:
             self._entry.steps.close()
 
+    def check_invariants(self) -> None:
+        """Raise InvariantViolation if a command has left something to the next one. For tests."""
+        entry = self._entry
+        rows = self.rows
+        if not entry.is_outermost or entry.begun is not None:
+            raise self._broken("the turn has ended in the middle of a step")
+        if rows.torn != (entry.steps is not None):
+            raise self._broken(f"`torn` is {rows.torn}, but the steps are {entry.steps}")
+        if rows.torn:
+            if not rows.partial:
+                raise self._broken("it counts as applied, but a command is not done")
+            return
+        if entry.is_serving or rows.signalled or rows.noted:
+            raise self._broken("tickets are left to be served")
+        if self._data.tag or self._data.budget.is_waived:
+            raise self._broken("a batch has left its tag, or a transaction its unlimited budget")
+        if rows.importing and not rows.partial:
+            raise self._broken("the next entry would count as imported")
+        self.tickets.check_invariants()
+
+    def _broken(self, what: str) -> InvariantViolation:
+        return InvariantViolation(f"entries: in or after entry {self._entry.index}: {what}")
+
     def _advance(self, replies: list[Any] | None, work_bytes: int) -> bool:
         """Execute commands of the entry, or of the transaction in it that is under way."""
-        rows, entry = self.rows, self._entry
+        rows = self.rows
+        entry = self._entry
         end = len(entry.payload)
         stop_bytes = rows.work_bytes + work_bytes
         if entry.steps is not None and not self._resume(entry.steps, replies):
@@ -217,6 +269,8 @@ class EntryExecutor:
             expiry_ms = apply.apply_fast_path(rows, entry, self.clock_ms, replies, work_bytes)
             if expiry_ms:
                 self._data.expiries.expect(expiry_ms)
+            # Python executes the next command, unless compiled code has stopped to have tickets
+            # served.
             if not ((rows.signalled or rows.noted) and entry.tickets) or entry.begun:
                 if entry.offset == end:
                     break
@@ -237,9 +291,11 @@ class EntryExecutor:
 
     def _execute_next(self, replies: list[Any] | None) -> bool:
         """Execute the next command by its declared function; False if that takes another turn."""
-        entry, self._answers = self._entry, replies is not None
+        entry = self._entry
+        self._answers = replies is not None
         is_full = entry.room_bytes <= 0 and self.rows.protocol >= features.WEIGHED_REPLIES
-        if is_full and entry.weighed is None:
+        # A relayed batch ends here, and its front sends the rest again.
+        if is_full and entry.weighs_all:
             entry.offset = len(entry.payload)
             return True
         args, entry.offset = apply.read_command(entry.payload, entry.offset)
@@ -264,13 +320,15 @@ class EntryExecutor:
 
     def _resume(self, steps: Steps, replies: list[Any] | None) -> bool:
         """Do the next step of a command; return whether that was the last one."""
-        entry, self._answers = self._entry, replies is not None
+        entry = self._entry
+        self._answers = replies is not None
         try:
             next(steps)
         except StopIteration as end:
             if not entry.is_serving:
                 self._add_reply(end.value, replies)
-            entry.steps, entry.is_serving = None, False
+            entry.steps = None
+            entry.is_serving = False
             return True
         except Exception:
             self.failed_at.append(entry.offset)
@@ -279,16 +337,18 @@ class EntryExecutor:
         return False
 
     def _add_reply(self, reply: Any, replies: list[Any] | None) -> None:
-        elements_bytes, self._data.replied_bytes = self._data.replied_bytes, 0
+        """Charge a reply to both kinds of room of the entry, and append it to `replies`."""
+        elements_bytes = self._data.replied_bytes
+        self._data.replied_bytes = 0
         entry = self._entry
-        if entry.weighed is None or entry.name in entry.weighed:
+        if entry.weighs_all or entry.name in entry.weighed:
             size_bytes = reply_codec.weight(reply)
-            if entry.weighed is None or size_bytes > limits.LARGE_REPLY_BYTES:
+            if entry.weighs_all or size_bytes > limits.LARGE_REPLY_BYTES:
                 entry.room_bytes -= size_bytes
         if replies is not None:
             if type(reply) is bytes or elements_bytes:
                 entry.left_bytes -= len(reply) if type(reply) is bytes else elements_bytes
-                if entry.left_bytes < 0 and entry.weighed is not WEIGHED:
+                if entry.left_bytes < 0 and not entry.is_outermost:
                     reply = entry.too_large
                 elif entry.left_bytes < 0 and entry.name in READS:  # followers skip riding reads
                     reply = NO_ROOM
@@ -307,6 +367,7 @@ class EntryExecutor:
         )
         bucket = row_key[_BUCKET_HIGH] << 8 | row_key[_BUCKET_LOW]
         is_open = self._entry.served[bucket]  # spares nearly every command a call
+        # A fence stops the commands on keys, but not published messages.
         if not is_open and not (args[0] in pubsub.LOGGED and self._is_fenced(bucket)):
             return self._reject_unowned(bucket, args)
         if not self._answers and args[0] in READS:
@@ -331,7 +392,8 @@ class EntryExecutor:
 
     def _execute_within(self, inner: Entry, replies: list[Any] | None) -> Steps:
         """Execute the commands in an argument; return the space that is left for replies."""
-        outer, inner.tag = self._entry, self._data.tag
+        outer = self._entry
+        inner.tag = self._data.tag
         while True:
             self._entry = inner
             done = self._advance(replies, limits.APPLY_WORK_BYTES)

@@ -19,13 +19,17 @@ _LIMIT_ERRORS: Final[list[resp.ReplyError]] = []
 
 
 def limit_error(text: bytes) -> resp.ReplyError:
-    """Declare the error for a command that Redis would execute, and eraft does not."""
+    """Declare the error for a command that Redis would execute, and eraft does not.
+
+    Such an error stands for a limit of eraft. A script or transaction that meets one is refused as
+    a whole, without any effect.
+    """
     _LIMIT_ERRORS.append(error(text))
     return _LIMIT_ERRORS[-1]
 
 
 def is_limit_error(reply: object) -> bool:
-    """Return whether `limit_error` has made a reply. Errors of Redis may have the same text."""
+    """Return whether a reply is from `limit_error`. Identity decides: Redis has the same texts."""
     return type(reply) is resp.ReplyError and any(reply is it for it in _LIMIT_ERRORS)
 
 
@@ -42,7 +46,7 @@ REPLY_TOO_LARGE: Final = limit_error(b"the reply exceeds %d bytes" % limits.REPL
 class CommandError(RequestError):
     """A command that is refused as it stands; `reply` says why, in Redis's words.
 
-    `command` is its name if it has the wrong number of arguments, otherwise empty.
+    `command` is the command's name if it has the wrong number of arguments, otherwise empty.
     """
 
     def __init__(self, reply: resp.ReplyError, command: bytes = b"") -> None:
@@ -52,7 +56,7 @@ class CommandError(RequestError):
 
 
 class Aborted(CommandError):
-    """The end of a script or transaction for a reason that only eraft has: it has no effect."""
+    """A script or transaction that ends without any effect, for a reason that Redis lacks."""
 
     def __init__(self, reason: bytes) -> None:
         self.reason = reason.removeprefix(b"ERR ")
@@ -70,10 +74,11 @@ def wrong_arity(name: bytes) -> resp.ReplyError:
 
 
 parse_int: Final = primitives.parse_int
+"""Returns the 64-bit integer that a text is, or None if it is none."""
 
 
 def parse_digits(digits: bytes, max_digits: int) -> int | None:
-    """Read decimal digits with any number of leading zeros; None if others, or too many, follow.
+    """Read a decimal number of at most `max_digits` digits after its leading zeros, else None.
 
     `int` raises ValueError for thousands of digits, even if they are zeros.
     """

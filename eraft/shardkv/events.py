@@ -1,7 +1,8 @@
-"""Events: what an applied entry has done that subscribers on any node have to learn.
+"""Events: the effects of an applied entry that subscribers on any node have to learn of.
 
-An event is a list of byte strings, of which the first is its kind. Commands append them to
-`ReplicaRows.events` when they are executed, so one that has no effect has no event.
+An event is a list of byte strings. The first is its kind, and the docstring of each kind below
+lists the others. A command appends its events to `ReplicaRows.events` while it is executed, so a
+command without effect has no event. `node/events/` carries them to the subscribers.
 """
 
 from typing import Final, TypeAlias
@@ -13,9 +14,12 @@ MESSAGE: Final = b"message"
 SHARD_MESSAGE: Final = b"smessage"
 """`channel message`"""
 BOUNDARY: Final = b"boundary"
-"""`index`: stands between the events of two entries in a frame. Those up to `index` are before."""
+"""`index`: separates the events of two entries in a frame. The events of all entries up to `index`
+come before it."""
 FROZEN: Final = b"frozen"
-"""`epoch start end`: a move has frozen these buckets, so they have no more events in this log."""
+"""`epoch start end`: a move has frozen these buckets, so they have no more events in this log.
+Frozen buckets are not served, while the target group copies their last changes."""
 ACTIVATED: Final = b"activated"
 """`epoch source source_index index`: the entry at `index` has activated the buckets of a move.
-Their earlier events are in the log of the group `source`, up to `source_index`."""
+Their earlier events are in the log of the group `source`, up to `source_index`. To *activate*
+buckets is to begin to serve them in the target group."""

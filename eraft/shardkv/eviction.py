@@ -1,6 +1,11 @@
 """The eviction of a key from a cache database. The leader chooses the key, and logs:
 
-_DISCARD key version    delete the key, unless it has been written since that entry
+    _DISCARD key version
+
+The command deletes the key only if its last write is still that of the entry at index `version`.
+So a key survives if a client writes it after the leader has chosen it.
+
+A *cache database* is one that the setting `cache-databases` names.
 """
 
 from typing import Final
@@ -15,8 +20,9 @@ EVICTED: Final = b"evicted"
 
 
 def discard(rows: ReplicaRows, data: Data, key: bytes, version: int | None) -> bytes | None:
-    """Execute `_DISCARD`."""
+    """Execute `_DISCARD`; return EVICTED, or None if the key is gone or was written since."""
     row_key = codec.data_key(data.prefix, key)
+    # The head is a pair: the row, perhaps without its large value, and the row's whole size.
     if (head := rows.head(row_key)) is None:
         return None
     _, written_index, expiry_ms = codec.decode_header(head[0])

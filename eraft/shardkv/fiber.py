@@ -1,8 +1,9 @@
 """Fibers: plain functions that run over several turns.
 
-A function cannot yield from within its calls, nor from within Lua. So it runs in a thread of its
-own. Two locks let either that thread run or the one that advances it, never both. No other code
-needs a lock then, and a simulation stays exact.
+A long command has to give the event loop its turns. But it cannot use Python's `yield` from deep
+within its calls, nor from within Lua. So it runs in a thread of its own, one *slice* per turn.
+Two locks let either that thread run or the one that advances it, never both. No other code needs a
+lock then, and a simulation stays deterministic.
 """
 
 import sys
@@ -12,7 +13,7 @@ from typing import Any, Generic, TypeAlias, TypeVar
 
 T = TypeVar("T")
 YieldTurn: TypeAlias = Callable[[], None]
-"""Ends the slice of a fiber, and returns in the next one."""
+"""A fiber calls this to end its slice. The call returns when the next slice begins."""
 Steps: TypeAlias = Generator[None, None, Any]
 """Work that may take several turns: it yields between them, and returns its result."""
 
@@ -22,7 +23,7 @@ class Cancelled(BaseException):
 
 
 def in_slices(function: Callable[[YieldTurn], T]) -> Generator[None, None, T]:
-    """Run a function as a fiber, and yield whenever it yields; return or raise what it does."""
+    """Run a function as a fiber, and yield after each slice; pass on its result or exception."""
     fiber = _Fiber(function)
     try:
         while fiber.advance():
@@ -33,8 +34,15 @@ def in_slices(function: Callable[[YieldTurn], T]) -> Generator[None, None, T]:
 
 
 class _Fiber(Generic[T]):
+    """A thread, and the two locks that pass control to it and back.
+
+    Both locks begin locked, and serve as signals: one side releases a lock to wake the other side,
+    which waits to acquire it.
+    """
+
     def __init__(self, function: Callable[[YieldTurn], T]) -> None:
-        self._may_run, self._has_stopped = threading.Lock(), threading.Lock()
+        self._may_run = threading.Lock()
+        self._has_stopped = threading.Lock()
         self._may_run.acquire()
         self._has_stopped.acquire()
         self._cancelled = self._ended = False
@@ -49,8 +57,9 @@ class _Fiber(Generic[T]):
         return not self._ended
 
     def cancel(self) -> None:
-        """End the thread. When the interpreter ends, threads run no longer."""
+        """End the thread, unless the interpreter is shutting down: then it would never run."""
         self._cancelled = True
+        # `_yield_turn` now raises `Cancelled` in the thread, which unwinds the function.
         while not self._ended and not sys.is_finalizing():
             self.advance()
 

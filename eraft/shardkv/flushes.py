@@ -2,9 +2,12 @@
 
     <FLUSHDB | FLUSHALL> sent user address name
 
-`sent` is the client's own command: in standalone mode a FLUSHALL is logged as a FLUSHDB of each
-database. The state machine ignores the arguments. A script leaves the last two empty, and a
-transaction with an idempotency token has none.
+An *archive* is the copy of the logs that `eraft archive` keeps.
+
+`sent` is the command that the client has sent, which may differ from the logged one: in standalone
+mode a FLUSHALL is logged as a FLUSHDB of each database. The state machine ignores all arguments.
+A flush from a script has an empty `address` and `name`. A flush in a transaction with an
+idempotency token has no arguments.
 """
 
 from typing import Final, NamedTuple
@@ -21,7 +24,7 @@ class Sender(NamedTuple):
     user: bytes
     address: bytes
     name: bytes
-    """That of CLIENT SETNAME."""
+    """The name from CLIENT SETNAME."""
 
 
 def sender_of(args: list[bytes]) -> Sender | None:

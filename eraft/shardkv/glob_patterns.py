@@ -1,8 +1,11 @@
-"""The patterns of KEYS and SCAN MATCH: `*`, `?`, `[a-c^]` and `\\`, exactly as Redis reads them.
+"""Glob patterns, as in KEYS and SCAN MATCH: `*`, `?`, `[a-c^]` and `\\`, as Redis reads them.
 
 Text between stars is found with `bytes.find`. A pattern with `?` or a class runs as a bit-parallel
 automaton (Shift-And: Baeza-Yates and Gonnet, 1992). In both cases a key is read once from front to
 back, so a hostile pattern cannot make matching quadratic.
+
+An *element* is a part of a pattern that matches exactly one byte: a literal, a `?` or a class.
+The methods that match are generators, which yield where their caller may pause.
 """
 
 import re
@@ -14,7 +17,8 @@ from typing import Final, NamedTuple
 from eraft import limits
 from eraft._impl import row_slices
 
-MATCH_WORK_BYTES = 16 * limits.KIB  # of keys that are compared with a pattern in one slice of a job
+# Matching pauses each time that it has read this many bytes of keys.
+MATCH_WORK_BYTES = 16 * limits.KIB
 _ANY: Final = (1 << 256) - 1
 """The set of all bytes. A set has bit n if it contains byte n."""
 _STARS: Final = re.compile(rb"\*+")
@@ -65,10 +69,11 @@ class Pattern:
                 return bool(stop.value)
 
     def select(self, keys: list[bytes]) -> Generator[None, None, list[bytes]]:
-        """Return the keys of a slice that match; pause as `search` does.
+        """Return those of the keys that match; pause as `search` does.
 
         Keys that lack the pattern's prefix, or a piece of its other text, need no search.
         """
+        # Only the part before the first class or escape is simple enough to be cut into texts.
         plain = self._pattern.partition(b"[")[0].partition(b"\\")[0]
         prefix, *texts = plain.replace(b"?", b"*").split(b"*")
         keys = row_slices.with_prefix(keys, prefix)
@@ -83,7 +88,7 @@ class Pattern:
         return found
 
     def search(self, key: bytes) -> Generator[None, None, bool]:
-        """Return whether a key matches; pause after every MATCH_WORK_BYTES of all keys."""
+        """Return whether a key matches. Pause after every MATCH_WORK_BYTES, counted across keys."""
         if not key:
             return self._matches_empty
         if self._texts is not None:
@@ -102,6 +107,8 @@ class Pattern:
                 self._work_bytes = 0
                 yield
             for char in part:
+                # Each partial match advances by one element if that accepts the byte. A partial
+                # match that is at a star also stays where it is.
                 state = state << 1 & masks[char] | state & stars
                 if not state:
                     return False
@@ -109,9 +116,10 @@ class Pattern:
 
 
 _STEP_COST: Final = 8
-"""Time that the automaton takes for a byte, compared with a search for text."""
+"""The automaton takes this many times as long for a byte as a search for text does."""
 _PIECE_BYTES: Final = 8
-"""Of the text that `select` looks for without a pause. A longer one has a slower worst case."""
+"""`select` filters keys by at most this many bytes of text. That search cannot pause, and a longer
+text has a slower worst case."""
 
 
 def _has_texts(key: bytes, texts: list[bytes]) -> bool:
@@ -119,7 +127,8 @@ def _has_texts(key: bytes, texts: list[bytes]) -> bool:
     first, last = texts[0], texts[-1]
     if len(texts) == 1:
         return key == first
-    pos, end = len(first), len(key) - len(last)
+    pos = len(first)
+    end = len(key) - len(last)
     if pos > end or not key.startswith(first) or not key.endswith(last):
         return False
     for text in texts[1:-1]:
@@ -133,7 +142,8 @@ def _has_texts(key: bytes, texts: list[bytes]) -> bool:
 def _masks(elements: list[int]) -> list[int]:
     """Return for each byte which of these sets contain it.
 
-    Adjacent bytes are in nearly the same sets, so only the beginning and end of each set are noted.
+    Adjacent bytes are in nearly the same sets. So `changes` notes only the bytes at which a set
+    begins or ends, and a running XOR over them gives the masks.
     """
     changes = [0] * 257
     for number, chosen in enumerate(elements, 1):
@@ -149,7 +159,8 @@ def _parse(pattern: bytes) -> tuple[list[int], int]:
     """Return the set of bytes for each element except the stars, and the positions of the stars."""
     elements: list[int] = []
     stars = 0
-    pos, size = 0, len(pattern)
+    pos = 0
+    size = len(pattern)
     while pos < size:
         char = pattern[pos]
         pos += 1
@@ -176,7 +187,8 @@ def _class(pattern: bytes, pos: int) -> tuple[int, int]:
     """
     size = len(pattern)
     inverted = pattern[pos : pos + 1] == b"^"
-    pos += inverted
+    if inverted:
+        pos += 1
     chosen = 0
     while pos < size:
         rest = size - pos
@@ -188,6 +200,7 @@ def _class(pattern: bytes, pos: int) -> tuple[int, int]:
             pos += 1
             break
         elif rest >= 3 and pattern[pos + 1] == ord("-"):
+            # The ends are in Redis's signed order, so `low` can be the greater byte.
             low, high = sorted((char, pattern[pos + 2]), key=_signed)
             if low <= high:
                 chosen |= (2 << high) - (1 << low)

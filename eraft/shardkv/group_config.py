@@ -1,12 +1,15 @@
-"""The settings on which the effect of logged commands depends. They are in the log themselves.
+"""Settings that change the effect of logged commands, and are therefore logged themselves.
 
     _CONFIG protocol budget [returns]
 
 Nodes learn a new version of the config table at different times, and have settings of their own.
-So commands go by two META rows alone, which change at the same entry on all replicas. `protocol`
-is the version that the cluster uses, and `budget` is in bytes: see `eraft.shardkv.types.budget`.
-`returns` is `ReplicaRows.max_returns`. It exists from features.COUNTED_RETURNS on, and has a row of
-its own.
+Replicas would diverge if commands read those. So the leader proposes `_CONFIG` when its values
+differ from the logged ones (`due`), and commands use only the logged values. These are kept in two
+META rows, the rows of the group's own state. They change at the same entry on all replicas.
+
+`protocol` is the version that the cluster uses. `budget` is the memory budget of commands in bytes:
+see `eraft.shardkv.types.budget`. `returns` is how often a job may return to its queue before it is
+set aside. It exists from features.COUNTED_RETURNS on, and has the second row to itself.
 """
 
 import struct
@@ -36,7 +39,7 @@ def load(rows: ReplicaRows) -> None:
 
 
 def due(rows: ReplicaRows, protocol: int, budget_bytes: int, max_returns: int) -> list[list[bytes]]:
-    """Return the command that logs the leader's values, none if the rows have them."""
+    """Return a list with the command that logs the leader's values; empty if none is needed."""
     protocol = max(protocol, rows.protocol)  # a new leader may have an older config table
     wanted = [protocol, budget_bytes]
     logged = [rows.protocol, rows.budget_bytes]
@@ -54,6 +57,7 @@ def execute(rows: ReplicaRows, args: list[bytes]) -> bytes:
     if len(numbers) != len(args) - 1 or len(numbers) < 2:
         return _MALFORMED
     protocol, budget_bytes, *returns = numbers
+    # The argument `returns` is optional, and only a protocol that counts returns may have it.
     max_extra = 1 if protocol >= features.COUNTED_RETURNS else 0
     if protocol < features.GROUP_CONFIG or budget_bytes < 1 or len(returns) > max_extra:
         return _MALFORMED

@@ -1,4 +1,10 @@
-"""The function that executes each command on keys, from the declarations in `commands`."""
+"""The tables `READS` and `WRITES`, which map the name of each command on keys to its handler.
+
+A handler reads the arguments by the command's declaration, calls the declared function in
+`commands/`, turns exceptions into error replies, and ends the command, which saves its collections.
+Entries, reads, transactions and scripts all use these tables. Importing this module also tells
+compiled code which declared functions it may call directly.
+"""
 
 from collections.abc import Callable
 from functools import partial
@@ -18,7 +24,7 @@ from eraft.shardkv.types.value_types import type_of
 __all__ = ["READS", "WRITES", "commands"]
 
 Write: TypeAlias = Callable[[Data, list[bytes], bytes], Reply]
-"""Takes the keys, the arguments and the row key of the command's first key."""
+"""A write takes the keyspace, its arguments, and the row key of its first key."""
 Read: TypeAlias = Callable[[View, list[bytes]], Reply]
 
 _DAMAGED: Final = error(
@@ -27,10 +33,17 @@ _DAMAGED: Final = error(
 
 
 def _execute(spec: CommandSpec, view: View, args: list[bytes], *_: Any) -> Reply:
-    succeeded, digest = False, view.digest
+    """Execute one command, and return its reply, which may be an error.
+
+    Callers also pass a write the row key of its first key. That is ignored here, because
+    `syntax.read` makes the row keys of all keys. A row key is the key of a key's row in the store.
+    """
+    succeeded = False
+    digest = view.digest
     try:
         values, options = spec.syntax.read(args, view.prefix)
         reply: Reply = spec.function(view, *values, **options)
+        # Only a command that declares `elements` returns elements of collections, as LPOP does.
         if spec.elements is not None and spec.kind is Kind.WRITE and _is_too_large(view, reply):
             return REPLY_TOO_LARGE  # collections change only when their command has succeeded
         succeeded = type(reply) is not resp.ReplyError
@@ -40,7 +53,8 @@ def _execute(spec: CommandSpec, view: View, args: list[bytes], *_: Any) -> Reply
     except tree.DamagedTree:
         return _DAMAGED
     except internal_errors.BUGS as bug:
-        if view.digest != digest:  # a part of a command must never count as its effect
+        # The command has changed rows already. Half a command must never count as its effect.
+        if view.digest != digest:
             raise
         return internal_errors.report(spec.name, bug)
     finally:
@@ -48,7 +62,10 @@ def _execute(spec: CommandSpec, view: View, args: list[bytes], *_: Any) -> Reply
 
 
 def _is_too_large(view: View, reply: Reply) -> bool:
-    """Return whether a reply is refused. A heavy one may fit, as weights overstate most scores."""
+    """Return whether the reply to a write exceeds its limit.
+
+    The weight overstates the size of most scores, so a heavy reply is also encoded and measured.
+    """
     is_weighed = view.protocol >= features.WEIGHED_REPLIES
     is_heavy = is_weighed and reply_codec.weight(reply) > limits.WRITE_REPLY_BYTES
     return is_heavy and len(reply_codec.encode(reply)) > limits.WRITE_REPLY_BYTES
@@ -67,7 +84,9 @@ READS: Final[dict[bytes, Read]] = _of_kind(Kind.READ)
 def runs_on_cursor(spec: CommandSpec) -> bool:
     """Return whether compiled code calls the function of a command: see `cursor_view`.
 
-    Its view cannot replace a collection, copy rows, or read many strings.
+    That lets a command without a compiled handler stay in the compiled loop over an entry. The
+    function then gets a *cursor view*, a compiled stand-in for `Data`. It cannot replace a
+    collection, copy rows, or read many strings, so the commands that need those are left out.
     """
     if spec.kind not in (Kind.READ, Kind.WRITE) or spec.key_patterns is not None:
         return False
@@ -78,6 +97,8 @@ def runs_on_cursor(spec: CommandSpec) -> bool:
     return spec.on_collections or spec.name in (b"PFADD", b"PFCOUNT")
 
 
+# The arguments after the commands and the exceptions are functions that the cursor view needs. It
+# lies in a lower layer, and cannot import them.
 cursor_view.declare(
     [(it, it.kind is Kind.WRITE) for it in ALL_COMMANDS.values() if runs_on_cursor(it)],
     (CommandError, *internal_errors.BUGS),

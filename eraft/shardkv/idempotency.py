@@ -1,18 +1,23 @@
-"""Requests that take effect once, however often a client sends them.
+"""Idempotent requests, which take effect once however often a client sends them.
 
     _ONCE key token digest reply command
 
-`key` is any key of the only bucket that the request uses, and `token` the name that the client has
-given it. `command` is what it executes, as in the payload of an entry. If `reply` is not empty, it
-is the answer: that of a script which has already run, as `reply_codec.py` encodes it. The answer
-is kept in the same entry, and a request with a known token only gets that again. `digest` is a
-number that stands for what the client has sent, so a token for two requests is noticed.
+`key` is any key of the only bucket that the request uses. `token` is the name that the client has
+given the request. `digest` is a checksum of what the client has sent, which reveals a token that is
+used for two different requests. `command` is encoded as in the payload of an entry. `reply` is
+empty unless the leader has already run the request, as it does with a script. Then it is the
+answer, as `reply_codec.py` encodes it.
 
-A token lasts for limits.TOKEN_MS by the log's clock. That is also the length of a period, so only
-two of them have tokens that still count. When the next one begins, its rows take the place of those
-of the last but one, which are deleted as one range.
+The state machine stores the answer in the token's row, in the same entry that executes the command.
+A later request with that token only gets the answer again. The *name* of a row is the bucket and
+the token. Its value is the expiry time (u64), the digest, a blank, and the encoded answer.
 
-    _FORGET             delete all tokens, if none of them counts any longer
+A token lasts for limits.TOKEN_MS by the log's clock. Time is divided into *periods* of that length,
+and a token belongs to the period in which it expires. So only two periods have live tokens, and two
+kinds of rows take turns in holding them. When a new period gets its first token, the rows of the
+period before the previous one are deleted as one range.
+
+    _FORGET             delete all tokens, if all of them have expired
     _TOKEN name row     copy a token from the group that had the bucket before
 """
 
@@ -33,8 +38,9 @@ from eraft.storage.token_filters import PERHAPS
 
 ONCE: Final = b"_ONCE"
 PERIOD_NAME: Final = b"tokens"
-"""The name of the META row with the number of the newest period that has tokens, in decimal. It is
-0 once all of them are gone, and missing in a group that has never had any."""
+"""The name of a META row, a row of the group's own state. It has the number of the newest period
+with tokens, in decimal. That is 0 once all of them are gone. The row is missing in a group that has
+never had any, and then `rows.token_period` is NO_TOKENS."""
 REUSED: Final = error(b"this token was used for another request")
 _WRONG_LENGTH: Final = error(b"a token has 1 to %d bytes" % limits.TOKEN_BYTES)
 COPY: Final = b"_TOKEN"
@@ -76,8 +82,8 @@ def check_length(token: bytes) -> None:
 class Tokens:
     """The tokens of one replica, and the replies to their requests.
 
-    Nearly all tokens are new. The filters of the rows tell that without a look into the store. For
-    most of these, compiled code does what `find` and `keep` do.
+    Nearly all tokens are new. Each period has a Bloom filter, which shows that without a read of
+    the store. For most new tokens, compiled code does the work of `find` and `keep`.
     """
 
     def __init__(self, rows: ReplicaRows) -> None:
@@ -86,7 +92,7 @@ class Tokens:
         rows.token_period = int(rows.meta(PERIOD_NAME) or NO_TOKENS)
 
     def find(self, name: bytes, clock_ms: int) -> bytes | None:
-        """Return what `answer` wants of a token, None if it is unknown.
+        """Return the digest and reply of a token, for `answer`; None if it is unknown or expired.
 
         `name` is the bucket and then the token.
         """
@@ -107,11 +113,15 @@ class Tokens:
     def put(self, name: bytes, row: bytes, clock_ms: int) -> None:
         """Set the row of a token."""
         rows = self._rows
+        # A copied token has its time from the clock of another group, which may be ahead of this
+        # one.
         expiry_ms = min(_expiry_ms(row), clock_ms + limits.TOKEN_MS)
         if expiry_ms <= clock_ms:
             return
         period = expiry_ms // limits.TOKEN_MS
         if period > rows.token_period:
+            # Each period that begins takes over the kind of rows of the period two before it. There
+            # are only two kinds, so only the last two of these periods matter.
             for later in range(max(rows.token_period + 1, period - 1), period + 1):
                 self._clear(later % 2, rows.store.token_filters.of(later))
             self._set_period(period)
@@ -121,12 +131,13 @@ class Tokens:
         rows.put(self._prefixes[period % 2] + name, row)
 
     def outlived(self, now_ms: int) -> bool:
-        """Whether there are tokens, but none that still counts."""
+        """Whether the group has tokens, and all of them have expired."""
         return 0 < self._rows.token_period < now_ms // limits.TOKEN_MS
 
     def forget(self, clock_ms: int) -> None:
-        """Delete all tokens if they are outlived: no later one takes their place."""
+        """Delete all tokens if they have expired. Without new tokens, nothing else would."""
         if self.outlived(clock_ms):
+            # PERHAPS is a tiny filter that rules out no token. A new period brings a real one.
             self._clear(0, bytearray(PERHAPS))
             self._clear(1, bytearray(PERHAPS))
             self._set_period(0)
@@ -136,13 +147,17 @@ class Tokens:
         self._drop(layout.TOKENS, run)
 
     def drop_marks(self, run: Run) -> None:
-        """Delete the dirty marks of tokens in buckets that are not copied any longer."""
+        """Delete the dirty marks of tokens in buckets that are not copied any longer.
+
+        A dirty mark is a row which tells a move that another row has to be copied again.
+        """
         self._drop([layout.DIRTY_MARKS[kind] for kind in layout.TOKENS], run)
 
     def _drop(self, kinds: Iterable[int], run: Run) -> None:
         """Delete rows, unless this group has never had tokens.
 
-        The digest covers each range, and releases without tokens delete none.
+        The replica's digest covers each range deletion. So it would differ from that of an earlier
+        release, which knows no tokens and deletes nothing here.
         """
         rows = self._rows
         if rows.token_period != NO_TOKENS:
@@ -150,7 +165,7 @@ class Tokens:
                 rows.delete_range(*layout.bucket_range(rows.generation, kind, run.start, run.end))
 
     def _clear(self, pos: int, known: bytearray) -> None:
-        """Make room for the tokens of another period, with its filter."""
+        """Delete the tokens of one of the two kinds, and install the filter of its next period."""
         rows = self._rows
         rows.delete_range(*layout.kind_range(rows.generation, layout.TOKENS[pos]))
         rows.token_filters[pos] = known
@@ -171,7 +186,11 @@ def name_of(bucket: int, token: bytes) -> bytes:
 
 
 def answer(kept: bytes, digest: bytes) -> resp.Reply:
-    """Return the reply to a request whose token is known."""
+    """Return the reply to a request whose token is known.
+
+    `kept` is the result of `Tokens.find`. If the request differs from the first one with this
+    token, the reply is REUSED.
+    """
     used_for, _, reply = kept.partition(b" ")
     return reply_codec.decode(reply) if used_for == digest else REUSED
 

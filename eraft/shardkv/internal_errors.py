@@ -1,7 +1,8 @@
 """Internal errors: exceptions that a bug raises while a command has not changed anything yet.
 
-The command gets an error reply, and its group goes on. In the log that reply is the command's
-effect, as any other. So a mend that lets such a write succeed needs a new protocol version.
+The command gets an error reply, and its group goes on. If the command is in the log, that error is
+its effect, and every later replay has to give the same. So a fix that lets such a write succeed
+needs a new protocol version.
 """
 
 import logging
@@ -24,14 +25,15 @@ MemoryError, RecursionError, RuntimeError and OSError depend on the node, and er
 are control flow."""
 
 REPLY: Final = limit_error(b"internal error")
-"""The digest covers it if the command has an idempotency token, so the text must never change."""
+"""If the command has an idempotency token, this reply is stored in a row, which the digest covers.
+So the text must never change."""
 
 counts: Final[Counter[tuple[bytes, type[Exception]]]] = Counter()
 """The internal errors of this process, by command and kind of exception."""
 
 
 def count(name: bytes, error: Exception) -> int:
-    """Count an exception in a command, b"" for an unknown one; return how many are of its kind."""
+    """Count an exception in the named command (b"" if unknown); return the count of that pair."""
     counts[name, type(error)] += 1
     return counts[name, type(error)]
 

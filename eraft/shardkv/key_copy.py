@@ -1,4 +1,9 @@
-"""A consistent copy of the keys of a group, as commands that make them anew."""
+"""A consistent copy of the keys of a group, as commands that recreate them.
+
+Backups get their data from here, through `node/admin/copy_command.py`. The archive uses the same
+class for a state that it has replayed. The copy reads from a snapshot, a chunk at a time, so the
+group goes on serving meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +28,8 @@ from eraft.shardkv.types.value_types import TreeType, type_of
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import MergedScan
 
-COPY_SLICE_ROWS = 128  # or elements, that a turn reads
+# One turn reads at most this many rows, or this many elements of collections.
+COPY_SLICE_ROWS = 128
 _SHOWN_BYTES: Final = 60
 _DAMAGED: Final = (
     b"the key %b has lost elements, as its group was recovered while it moved: delete it"
@@ -35,9 +41,10 @@ _RELEASED: Final = resp.ReplyError(
 
 
 class KeyCopy:
-    """The keys of some buckets when this is made. Until `close` they cost disk space.
+    """A snapshot of the keys of some buckets. It keeps disk space in use until `close`.
 
-    The elements in tickets are back in their keys: no worker is known to have them yet.
+    A popped element that is still in its ticket appears in the copy as if it had not been popped,
+    because no worker is known to have it yet.
     """
 
     def __init__(
@@ -53,14 +60,21 @@ class KeyCopy:
         Args:
             machine: The state machine of the group.
             buckets: 1 for each bucket to copy, otherwise 0.
-            offset_ms: How far the group's clock is ahead. The copy has expiry times by the wall
-                clocks, as any other database takes them.
-            as_deletions: Whether each key is only a DEL.
+            offset_ms: How far the group's clock is ahead of the wall clocks. It is subtracted from
+                the expiry times, so that the copy fits any other database.
+            as_deletions: Whether to return a DEL for each key instead of its value.
         """
-        rows, first, last = machine.rows, max(buckets.find(1), 0), buckets.rfind(1)
-        self._buckets, self._offset_ms, self._as_deletions = buckets, offset_ms, as_deletions
+        rows = machine.rows
+        # Without any bucket, both searches give -1. The scan then covers only bucket 0, and
+        # `_is_copied` drops its keys.
+        first = max(buckets.find(1), 0)
+        last = buckets.rfind(1)
+        self._buckets = buckets
+        self._offset_ms = offset_ms
+        self._as_deletions = as_deletions
         self._keys = self._elements = 0
-        self._index, self._clock_ms = rows.applied()[0], machine.clock_ms
+        self._index, _, _ = rows.applied()
+        self._clock_ms = machine.clock_ms
         self._popped = machine.tickets.popped(buckets)
         self._range = layout.bucket_range(rows.generation, layout.DATA, first, max(last, first))
         with ExitStack() as stack:
@@ -72,7 +86,11 @@ class KeyCopy:
         self._error: bytes | None = None
 
     def read(self) -> Generator[None, None, bytes | int]:
-        """Return the next commands, at the end the number of all keys, or an error reply."""
+        """Read the next chunk, and yield wherever a turn should end.
+
+        The result is a chunk of encoded commands, or an error reply if the copy has failed. After
+        the last chunk, it is the number of the keys that were copied.
+        """
         parts: list[bytes] = []
         size_bytes = 0
         for command in self._commands:
@@ -96,15 +114,18 @@ class KeyCopy:
     def _read_keys(self) -> Generator[bytes | None, None, None]:
         """Yield all commands, and None where a turn ends."""
         yield from self._return_popped()
+        # The scan began before the popped elements were put back, so merge those changes into it.
         changed = codec.sorted_rows(self._rows.rows, *self._range)
         scan = MergedScan(self._scan, self._scan.close, *changed, ())
         for number, (row_key, row) in enumerate(scan, 1):
+            # A row of None is no key. It is a point at which the scan offers to pause.
             if row is None or not number % COPY_SLICE_ROWS:
                 yield None
             if row is None or not self._is_copied(row_key, row):
                 continue
             self._keys += 1
-            key, value_type = row_key[layout.NAME_OFFSET :], type_of(row[0])
+            key = row_key[layout.NAME_OFFSET :]
+            value_type = type_of(row[0])
             if self._as_deletions:
                 yield row_commands.encode([b"DEL", key])
             elif not isinstance(value_type, TreeType):
@@ -117,11 +138,13 @@ class KeyCopy:
                     return
 
     def _return_popped(self) -> Steps:
+        """Put the elements of tickets back into their keys, in the snapshot alone."""
         data = Data(self._rows)
         data.begin(self._index, self._clock_ms)
 
         def run(args: list[bytes]) -> Steps:
             yield
+            # Without a limit, the command cannot raise `TurnOver` to ask for a fiber.
             data.limit_work(inf)
             return WRITES[args[0]](data, args, codec.data_key(data.prefix, args[1]))
 
@@ -130,12 +153,19 @@ class KeyCopy:
                 yield from returns.put_back(data, found, popped.expiry_ms, run)
 
     def _is_copied(self, row_key: bytes, row: bytes) -> bool:
-        is_expired = 0 < codec.decode_header(row)[2] <= self._clock_ms
+        _, _, expiry_ms = codec.decode_header(row)
+        is_expired = 0 < expiry_ms <= self._clock_ms
         return bool(self._buckets[layout.bucket_in(row_key)]) and not is_expired
 
     def _read_collection(self, row_key: bytes, cutter: Cutter) -> Iterator[bytes | None]:
+        """Yield the ERAFT.FILL commands that rebuild a collection, and None where a turn ends.
+
+        The `form` of its type reads the elements, and `cutter` groups them into pieces, each of
+        which fits one command.
+        """
         form = FORMS[cutter.type]
-        # With the fields that have expired: a hash may have no others, and is counted already.
+        # The clock is 0, so expired fields are copied too. A hash may have no other fields, and it
+        # has already been counted as a key.
         collection = form.kind.open(View(self._rows, 0, 0), row_key)
         for element in form.read(collection):
             if piece := cutter.add(element):

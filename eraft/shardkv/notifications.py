@@ -1,7 +1,8 @@
 """Keyspace notifications as events of applied entries, and the flags that choose them.
 
-A command reports each notification by its name in Redis. None changes a row, so replicas may differ
-in which they record. A write set has no notifier: its writes notify when their entry is applied.
+A command reports each notification by its name in Redis, and the replica's `Notifier` records those
+that are turned on. A notification changes no row, so replicas may differ in which they record.
+A write set has no notifier: its writes notify later, when their entry is applied.
 """
 
 import struct
@@ -15,10 +16,11 @@ from eraft.shardkv import internal_errors
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
-KEYS_EVENT_BYTES = 1 * limits.KIB  # of notifications, after which the next event begins
+# A KEYS event takes further notifications until it has this size. Then the next event begins.
+KEYS_EVENT_BYTES = 1 * limits.KIB
 KEYS: Final = b"keys"
-"""The event `channels records`. `channels` has the flags K and E. Each record is a notification:
-`u8 size of the name, u32 size of the key, name, key`."""
+"""The kind of the event `channels records`. `channels` has those of the flags K and E that are set.
+Each record is a notification: `u8 size of the name, u32 size of the key, name, key`."""
 KEYS_LOST: Final = b"keys lost"
 """The event in place of an entry's notifications beyond limits.ENTRY_NOTIFICATION_BYTES."""
 
@@ -45,6 +47,7 @@ _SIZES: Final = struct.Struct(">BI")
 
 def names_of(flags: str) -> frozenset[bytes]:
     """Return the notifications that a value of `notify-keyspace-events` turns on."""
+    # CHANNELS are the flags K and E. Without either, Redis publishes nothing.
     if set(flags).isdisjoint(CHANNELS):
         return frozenset()
     classes = flags.replace("A", ALL_CLASSES)
@@ -71,13 +74,16 @@ class Notifier:
 
     def notify(self, index: int, name: bytes, row_key: bytes) -> None:
         rows = self._rows
+        # Rows that a move copies from another group are no changes for clients.
         if name not in self.names or rows.importing:
             return
         if index != self._index:
-            self._index, self._left_bytes = index, limits.ENTRY_NOTIFICATION_BYTES
+            self._index = index
+            self._left_bytes = limits.ENTRY_NOTIFICATION_BYTES
         elif self._left_bytes < 0:
             return
-        key, events = row_key[layout.NAME_OFFSET :], rows.events[index]
+        key = row_key[layout.NAME_OFFSET :]
+        events = rows.events[index]
         record = _SIZES.pack(len(name), len(key)) + name + key
         self._left_bytes -= len(record)
         if self._left_bytes < 0:
@@ -88,11 +94,16 @@ class Notifier:
             events.append([KEYS, self.channels, record])
 
     def before_put(self, index: int, row_key: bytes, clock_ms: int) -> None:
+        """Record `expired` and `new`, as far as they apply to a key that gets a new value."""
         rows = self._rows
-        is_missing, expiry_ms = False, rows.key_index.expiry_ms(row_key)
+        is_missing = False
+        # The key index in memory gives -1 if it does not know the key yet. It gives 0 both for a
+        # missing key and for one without a TTL, so `new` needs a look at the row.
+        expiry_ms = rows.key_index.expiry_ms(row_key)
         if expiry_ms < 0 or b"new" in self.names:  # otherwise the index spares a read of the store
             head = rows.head(row_key)
-            is_missing, expiry_ms = head is None, codec.decode_header(head[0])[2] if head else 0
+            is_missing = head is None
+            expiry_ms = codec.decode_header(head[0])[2] if head else 0
         has_expired = 0 < expiry_ms <= clock_ms
         if has_expired:
             self.notify(index, b"expired", row_key)

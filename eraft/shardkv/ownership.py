@@ -1,7 +1,10 @@
-"""The buckets that a group serves, according to its own applied log: the BUCKET rows.
+"""Ownership of buckets: which of them a group serves, according to its own applied log.
 
-Adjacent buckets are mostly alike, so a row stands for its bucket and all buckets before the next
-row. Buckets before the first row have never been owned.
+The state machine asks here before it executes a command, and `moves/bucket_transfer.py` changes the
+states. They are stored as BUCKET rows.
+
+Adjacent buckets mostly have the same state, so they are kept as *runs*. A row stands for its bucket
+and all buckets before the next row. Buckets before the first row have never been owned.
 """
 
 import re
@@ -30,7 +33,7 @@ class State(IntEnum):
     """The state of a bucket in a group."""
 
     NONE = 0
-    """It has never been in any other state."""
+    """This group has never had the bucket."""
     OWNED = 1
     """Served."""
     EXPORTING = 2
@@ -45,20 +48,20 @@ class State(IntEnum):
 
 SERVED: Final = frozenset((State.OWNED, State.EXPORTING))
 MARKED: Final = frozenset((State.EXPORTING, State.FROZEN))
-"""The states in which each change of a row is marked for the other group."""
+"""The states in which each changed row gets a *dirty mark*, so that the move copies it again."""
 _MOVING = (State.EXPORTING, State.FROZEN, State.IMPORTING)
 _STATES = frozenset(int(state) for state in State)
 
 
 class Run(NamedTuple):
-    """Adjacent buckets from `start` to `end`, both included, that are alike."""
+    """Adjacent buckets from `start` to `end`, both included, with one state, epoch and peer."""
 
     start: int
     end: int
     state: State
     epoch: int = 0
-    """The version of the config table that began their last move: 1 after the first assignment, and
-    after a recovery the version that the group knew."""
+    """The version of the config table that began their last move. It is 1 after the first
+    assignment. After a recovery, it is the version that the group knew then."""
     peer: int = 0
     """The other group of the move of `epoch`."""
 
@@ -69,7 +72,8 @@ class Ownership(base_classes.OwnershipBase):
     def __init__(self, rows: ReplicaRows) -> None:
         super().__init__()
         self._before_export: dict[int, int] = {}
-        """By the bucket of a database: its epoch before its last export. No row has that."""
+        """For the bucket of each database: its epoch before its last export. This is kept only in
+        memory, so after a restart `has_served_since` may answer False."""
         self._rows = rows
         self.runs = _load(rows)
         """All buckets, in order; neighbours that are alike are one run."""
@@ -82,7 +86,7 @@ class Ownership(base_classes.OwnershipBase):
         self.fencings = 0
         """Counts how often a bucket was fenced."""
         self.open = bytearray(BUCKETS)
-        """As `served`, without the fenced buckets: the commands of these are executed."""
+        """Like `served`, but 0 for fenced buckets. Only commands on open buckets are executed."""
         self._starts: dict[int, set[int]] = {}
         """By epoch: where its runs begin."""
         self._moving: dict[int, Run] = {}
@@ -118,14 +122,19 @@ class Ownership(base_classes.OwnershipBase):
     def epoch_of(self, bucket: int) -> int:
         """Return the version of the config table that began the bucket's last move.
 
-        It is negative while the bucket is exported. The other group will have the same epoch, and
-        what clients watch here says nothing about the other group's log.
+        WATCH records this number, and EXEC fails if it has changed. The versions of keys are log
+        indexes, so they cannot be compared between groups. But source and target have the same
+        epoch for a move. To tell them apart, the result is negated while the bucket is exported.
         """
         run = self.runs[self._pos(bucket)]
         return -run.epoch if run.state is State.EXPORTING else run.epoch
 
     def has_served_since(self, bucket: int, epoch: int) -> bool:
-        """Return whether a database that is served here has certainly been so since `epoch_of`."""
+        """Return whether a served database has certainly stayed since `epoch_of` gave `epoch`.
+
+        That is so if the epoch is the same, or if only an export has begun since, during which the
+        bucket is still served here.
+        """
         present = self.epoch_of(bucket)
         return epoch == present or (present < 0 and epoch == self._before_export.get(bucket))
 
@@ -134,8 +143,11 @@ class Ownership(base_classes.OwnershipBase):
         fenced = frozenset(it for it in buckets if self.served[it])
         for bucket in self.fenced | fenced:
             self.open[bucket] = self.served[bucket] and bucket not in fenced
-        self.version += fenced != self.fenced
-        self.fencings += not fenced <= self.fenced
+        # `version` tells the users of `served` and `open` that these have changed.
+        if fenced != self.fenced:
+            self.version += 1
+        if not fenced <= self.fenced:
+            self.fencings += 1
         self.fenced = fenced
 
     def export(self, run: Run) -> None:
@@ -152,7 +164,10 @@ class Ownership(base_classes.OwnershipBase):
 
     def set(self, run: Run) -> None:
         """Give buckets another state."""
-        rows, generation = self._rows, self._rows.generation
+        rows = self._rows
+        generation = self._rows.generation
+        # A row also stands for the buckets behind it. So the first bucket behind the run needs a
+        # row of its own, to keep its state. The rows within the run are then replaced by one.
         behind = run.end + 1
         if behind < BUCKETS:
             next_key = layout.bucket_key(generation, behind)
@@ -164,7 +179,7 @@ class Ownership(base_classes.OwnershipBase):
         for key in [key for key, _ in replaced]:
             rows.delete(key)
         rows.put(layout.bucket_key(generation, run.start), _encode(run))
-        # With a neighbour on either side, which may now be like the new run.
+        # Rebuild the runs in memory, with a neighbour on either side that may now merge with `run`.
         first = max(self._pos(run.start) - 1, 0)
         last = min(self._pos(run.end) + 1, len(self.runs) - 1)
         around = self.runs[first : last + 1]
@@ -172,16 +187,20 @@ class Ownership(base_classes.OwnershipBase):
         after = _cut(around, behind, around[-1].end)
         merged = self.runs[first : last + 1] = _merged([*before, run, *after])
         self._index(around, merged)
-        self.version += self._note(run)
+        if self._note(run):
+            self.version += 1
         self.changes += 1
-        self.gone += run.state == State.GONE
+        if run.state == State.GONE:
+            self.gone += 1
         if self._rows.marked or run.state in MARKED:
             self._mark()
 
     def replace(self, runs: Iterable[Run]) -> None:
-        """Give all buckets another state at once: in this order, the runs have every bucket."""
-        rows, generation = self._rows, self._rows.generation
-        known, self.runs = self.runs, _merged(runs)
+        """Give all buckets another state at once. The runs are in order, and cover every bucket."""
+        rows = self._rows
+        generation = self._rows.generation
+        known = self.runs
+        self.runs = _merged(runs)
         self._index(known, self.runs)
         rows.delete_range(*layout.kind_range(generation, layout.BUCKET))
         for run in self.runs:
@@ -193,7 +212,7 @@ class Ownership(base_classes.OwnershipBase):
         self._mark()
 
     def _pos(self, bucket: int) -> int:
-        """Return the index of the range that a bucket is in."""
+        """Return the index in `runs` of the run that contains a bucket."""
         return bisect_right(self.runs, bucket, key=_start) - 1
 
     def _index(self, before: Iterable[Run], after: Iterable[Run]) -> None:
@@ -221,14 +240,17 @@ class Ownership(base_classes.OwnershipBase):
         return changed
 
     def _mark(self) -> None:
-        """Have changes marked in exactly the buckets that another group copies."""
+        """Tell the rows to write dirty marks in exactly the buckets that another group copies."""
         self._rows.marked = [
             layout.bucket_range(self._rows.generation, kind, run.start, run.end)
             for run in self.moving_runs
             if run.state in MARKED
             for kind in layout.DIRTY_MARKS
         ]
-        self._rows.release_shadows()  # another replica may send a page that ends in memory here
+        # A shadow page that is deleted again is simply forgotten, and would get no dirty mark. But
+        # another replica may have sent that page to the target, which must learn of the deletion.
+        # So the present shadow pages become ordinary rows.
+        self._rows.release_shadows()
 
 
 def runs_in(buckets: bytes | bytearray) -> list[tuple[int, int]]:
@@ -288,7 +310,7 @@ def _cut(runs: list[Run], start: int, end: int) -> list[Run]:
 
 
 def _merged(runs: Iterable[Run]) -> list[Run]:
-    """Join neighbours that are alike."""
+    """Join neighbours that have the same state, epoch and peer."""
     merged: list[Run] = []
     for run in runs:
         if merged and merged[-1][2:] == run[2:]:

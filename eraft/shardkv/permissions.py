@@ -1,6 +1,8 @@
-"""The commands, keys and channels that a user may use, by the rules of Redis 7.0.
+"""ACL permissions: the commands, keys and channels that a user may use, by Redis 7.0's rules.
 
-A command is authorized when it is admitted, never when it is applied.
+`Permissions` compiles the rules of one user. The node authorizes a command when it admits it, never
+when it applies it. The compiled parser admits common commands by itself, so it gets a table of what
+the user may certainly do. All that the table does not allow goes to `Permissions.authorize`.
 """
 
 from __future__ import annotations
@@ -26,8 +28,10 @@ from eraft.shardkv.errors import CommandError
 from eraft.shardkv.glob_patterns import Pattern, automaton_of
 from eraft.shardkv.tickets.returns import PLAIN_POPS
 
-FAST_PATTERNS = 8  # of a user's key patterns other than `~prefix*`, those that the parser matches
-FAST_PATTERN_KEY_BYTES = 1 * limits.KIB  # longer keys are matched on the slow path
+# The parser matches at most this many of a user's key patterns, besides those like `~prefix*`.
+FAST_PATTERNS = 8
+# The parser matches keys of at most this size against them. Longer keys take the slow path.
+FAST_PATTERN_KEY_BYTES = 1 * limits.KIB
 _LITERAL_AND_REST = re.compile(rb"([^*?\[\\]*)(.*)", re.DOTALL)
 _NO_KEY: Final = resp.ReplyError(
     b"NOPERM this user has no permissions to access one of the keys used as arguments"
@@ -43,7 +47,7 @@ _ON_CHANNELS: Final = frozenset(
     (b"PUBLISH", b"SPUBLISH", b"SUBSCRIBE", b"PSUBSCRIBE", b"SSUBSCRIBE")
 )
 _MATCH_BYTES: Final = 20
-"""To compare a key with a pattern takes as long as for so many more bytes."""
+"""The fixed cost of comparing one key with one pattern, expressed in bytes of the key."""
 
 
 class Denied(NamedTuple):
@@ -85,7 +89,11 @@ def table_of(
     patterns: tuple[KeyPattern, ...],
     protocol: int,
 ) -> resp.CommandTable:
-    """Return the parser's table of the commands `names`. Users with the same rules share it."""
+    """Return the parser's table of the commands `names`. Users with the same rules share it.
+
+    `allowed` has all commands of the user, which tells whether the parser may admit MULTI, EXEC and
+    ERAFT.ONCE. A key passes if it has one of the `prefixes`, or matches one of the `patterns`.
+    """
     fast = [it for it in fast_path_commands(protocol) if it.name in names]
     one_value = ONE_VALUE if protocol >= features.VALUE_TRANSACTIONS else None
     inspected = inspectors(names, protocol)
@@ -114,18 +122,20 @@ class Permissions:
         rules = [] if self.every_key else self._keys
         self._prefixes = prefixes = tuple(rule.prefix for rule in rules if rule.is_prefix)
         patterns = tuple(_fast_patterns(rules))
+        # Without any key rule that the parser can check, it admits no command by itself.
         names = self.commands if self.every_key or prefixes or patterns else frozenset()
         rest = self.commands, prefixes, patterns, protocol
         self.fast_commands = table_of(names, *rest)
         """The commands that the parser of the user's connections admits by itself."""
         self.fast_without_pops = table_of(names - PLAIN_POPS, *rest)
-        """The same while all pops take tickets."""
+        """The table to use instead while even non-blocking pops, such as RPOP, take tickets. It
+        lacks those pops, so that they take the slow path."""
         self.operates = all(
             spec.name in self.commands
             for spec in ALL_COMMANDS.values()
             if "admin" in spec.categories
         )
-        """Whether the user may do all that operators do."""
+        """Whether the user is an operator, who may call every command of the category `admin`."""
 
     def authorize(self, spec: CommandSpec, args: list[bytes]) -> Denied | None:
         """Return why the user may not call this command, None if that is allowed."""
@@ -134,22 +144,26 @@ class Permissions:
         if spec.name not in self.commands and not self._allows_first_arg(spec, args):
             return Denied(b"command", spec.name.lower())
         if spec.name in _ON_CHANNELS:
+            # The declared function of these commands returns their channels or patterns.
             scope, names = spec.function(args)
             size_bytes = sum(map(len, names)) + _MATCH_BYTES * len(names)
+            # Matching cannot pause, so a command that needs too much of it is denied.
             if not self._every_channel and size_bytes * len(self._channels) > limits.ACL_KEYS_BYTES:
                 return Denied(b"channel", names[-1])
             return self.authorize_names(scope, names)
         if self.every_key:
             return None
+        # The BY and GET patterns of SORT can name any key, so they need the right to read all.
         patterns = spec.key_patterns(args) if spec.key_patterns else []
         if patterns and not self.reads_every_key:
             return Denied(b"key", patterns[0])
         allowing = {use: self._rules_for(use) for use in spec.uses_of_keys(args)}
+        # The same limit on matching holds for keys.
         left_bytes = limits.ACL_KEYS_BYTES
         try:
             keys = list(keys_with_use(spec, args))
         except CommandError:
-            return None  # the number of keys is wrong, which is the reply
+            return None  # the key count is invalid, and the command itself will say so
         for key, use in keys:
             if key.startswith(self._prefixes):
                 continue
@@ -167,7 +181,10 @@ class Permissions:
         return [key for key in keys if any(rule.pattern.matches(key) for rule in rules)]
 
     def authorize_names(self, scope: pubsub.Scope, names: Iterable[bytes]) -> Denied | None:
-        """Return why the user may not use these channels. A pattern has to be one of the user's."""
+        """Return why the user may not use these channels, or None.
+
+        A pattern is allowed only if it is literally one of the user's patterns.
+        """
         for name in () if self._every_channel else names:
             if not (name in self._channels if scope is pubsub.Scope.PATTERN else self._has(name)):
                 return Denied(b"channel", name)
@@ -180,13 +197,15 @@ class Permissions:
         return len(args) > 1 and args[1].lower() in self._first_args.get(spec.name, ())
 
     def _rules_for(self, use: KeyUse) -> list[_KeyRule]:
-        """Return the rules that allow this effect on the keys that they are about."""
-        needed = READ * ("access" in use) | WRITE * (not _WRITING.isdisjoint(use))
+        """Return the key rules that grant the rights which this use of a key needs."""
+        needed = READ if "access" in use else 0
+        if not _WRITING.isdisjoint(use):
+            needed |= WRITE
         return [it for it in self._keys if it.rights & needed == needed]
 
 
 def _allowed(rules: Iterable[str]) -> frozenset[bytes]:
-    """Return the commands that are allowed after these rules; later ones count more.
+    """Return the commands that these rules allow. A later rule overrides an earlier one.
 
     Rules about commands that this version does not know have no effect.
     """
@@ -224,19 +243,25 @@ def _named(name: str) -> set[bytes]:
 
 def _key_rule(rule: str) -> _KeyRule:
     access, _, text = rule.partition("~")
-    rights = READ * ("R" in access) | WRITE * ("W" in access) if access else READ | WRITE
+    rights = 0
+    if not access or "R" in access:
+        rights |= READ
+    if not access or "W" in access:
+        rights |= WRITE
     pattern = text.encode("latin-1")
     _, prefix, rest, _ = _LITERAL_AND_REST.split(pattern, 1)
     return _KeyRule(Pattern(pattern), rights, prefix, rest)
 
 
 def _fast_patterns(rules: Sequence[_KeyRule]) -> Iterator[KeyPattern]:
-    """Yield the first patterns for the parser. What they do not allow, `authorize` decides."""
+    """Yield the first patterns in the parser's form. `authorize` decides about other keys."""
     for rule in [it for it in rules if not it.is_prefix][:FAST_PATTERNS]:
-        # So that the parser admits nothing that `authorize` would refuse as too much work.
+        # The parser must admit nothing that `authorize` would refuse as too much work. So limit the
+        # size of a key as if all arguments were keys, and each were matched against all rules.
         key_bytes = limits.ACL_KEYS_BYTES // (FAST_ARGS * len(rules)) - _MATCH_BYTES
         key_bytes = min(key_bytes, FAST_PATTERN_KEY_BYTES)
         masks, stars, end = automaton_of(rule.rest)
+        # The state of the parser's automaton has 64 bits, so a longer pattern does not fit.
         if end <= 1 << PATTERN_ELEMENTS:
             table = array("Q", masks).tobytes()
             yield KeyPattern(rule.rights, key_bytes, rule.prefix, table, stars, end)
@@ -251,7 +276,8 @@ def check_command_rules(rules: Iterable[str]) -> None:
     categories = {f"@{name}" for name in ("all", *CATEGORIES, *redis_names.CATEGORIES)}
     containers = {name.partition("|")[0] for name in commands if "|" in name}
     for rule in rules:
-        sign, name = rule[:1], rule[1:].lower()
+        sign = rule[:1]
+        name = rule[1:].lower()
         if sign not in ("+", "-") or name in commands or name in categories:
             continue
         command, _, first_arg = name.partition("|")

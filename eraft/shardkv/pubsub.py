@@ -1,10 +1,14 @@
-"""The commands that publish and subscribe, and the form of a message in the log.
+"""Pub/Sub: the declarations of its commands, and the form of a published message in the log.
 
     _PUBLISH key channel message receivers
     _SPUBLISH key channel message receivers
 
-They change no row, and make an event. `key` is any key of the bucket whose log orders the
-message. `receivers` is the reply: no replica knows the subscribers.
+These two commands change no row. They only emit an event, which `node/events/` delivers to the
+subscribers. `key` is any key of the bucket whose log orders the message. `receivers` is the reply.
+It is counted before the command is logged, because no replica knows the subscribers.
+
+The declared functions of this file execute nothing. Each only returns the channels or patterns in
+its command's arguments, for the checks and for the node.
 """
 
 from collections.abc import Callable
@@ -38,7 +42,9 @@ class Scope(IntEnum):
     SHARD = 2
 
 
-_CHANNEL, _PATTERN = Scope.CHANNEL, Scope.PATTERN  # the members of an enum are slow to look up
+# The members of an enum are slow to look up.
+_CHANNEL = Scope.CHANNEL
+_PATTERN = Scope.PATTERN
 
 Names: TypeAlias = tuple[Scope, list[bytes]]
 """The channels or patterns of a command, which its declared function returns."""

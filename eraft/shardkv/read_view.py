@@ -1,4 +1,10 @@
-"""Execution of reads that are not in the log, with a count of their hits and misses."""
+"""Execution of reads that are not in the log, with a count of their hits and misses.
+
+`ShardStateMachine.read` and `read_in_slices` make one `ReadView` for each read.
+
+A read that is too much for one turn raises `TurnOver`, and is executed again in a fiber. It is then
+a *long read*.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -12,7 +18,7 @@ from eraft.storage.replica_rows import ReplicaRows
 
 
 class ReadView(View):
-    """The keys as commands see them that only read, with a count of hits and misses."""
+    """A view for one read. It counts the keys that it finds and those that it misses."""
 
     __slots__ = ("hits", "misses")
 
@@ -21,12 +27,18 @@ class ReadView(View):
         self.hits = self.misses = 0
 
     def answer(self, args: list[bytes], epoch: int, counts: pending_replies.Counts) -> Any:
-        """Return the reply to a read or a read-only transaction, and add to `counts`."""
+        """Return the reply to a read or a read-only transaction, and add to `counts`.
+
+        `epoch` is the present epoch of the bucket, which a transaction compares with that of its
+        WATCH.
+        """
         if args[0] == transactions.READ:
             reply = transactions.read(self, args, epoch)
             is_cut = type(reply) is list and any(it is REPLY_TOO_LARGE for it in reply)
         else:
-            reply, is_cut = READS[args[0]](self, args), False
+            reply = READS[args[0]](self, args)
+            is_cut = False
+        # Outside a fiber, the limit on replies is lower. So let the caller retry as a long read.
         if (is_cut or reply is REPLY_TOO_LARGE) and self._yield_turn is None:
             raise TurnOver("a long read may have a larger reply")
         counts.hits += self.hits
@@ -39,12 +51,12 @@ class ReadView(View):
 
     def find(self, row_key: bytes) -> Found:
         found = super().find(row_key)
-        self._count(found is None)
+        self._count(1 if found is None else 0)
         return found
 
     def head(self, row_key: bytes) -> Head:
         head = super().head(row_key)
-        self._count(head is None)
+        self._count(1 if head is None else 0)
         return head
 
     def values(self, row_keys: Sequence[bytes]) -> list[bytes | None]:

@@ -2,19 +2,24 @@
 
     _REPLAY key expected next commands
 
-A replica lags behind its master. By its own clock a key could expire although a command that
-prolongs it is on the way. So the commands run with a clock at which nothing has expired, and the
-leader removes no expired key from their database. The master's own DELs do that.
+A live import (`tools/importer/`) follows a Redis master, and sends its writes in this command.
+This module has the format. `ShardStateMachine` executes the command.
+
+The import lags behind the master. By eraft's own clock, a key could expire although a command that
+extends its TTL is on the way. So the commands run with a clock at which nothing has expired, and
+the leader removes no expired key from their database. The master's own DELs do that. Some commands
+store the present time, so `CLOCK ms` among the commands sets the clock for those that follow.
 
 `key` is the *checkpoint* of the database. The commands are executed only if it has the value
 `expected`, and then it gets the value `next`, so a repeat has no effect. The empty value stands for
-no key, and ends the replay. Commands that fail do not stop the others, but the checkpoint then
-tells their indexes and the number of commands, as in `failed 1 7 of 12`. So a client that has lost
-the reply still learns which keys to repair. Before protocol 5 it has only the first: `failed 1`.
+a missing key, and an empty `next` ends the replay.
 
-Among the commands, `CLOCK ms` sets the clock for those behind it, as some store the present time.
-The reply has the checkpoint, the number of the database's keys with the expired ones, and the first
-error if there is one. With another `key`, the command restores a backup: see `fence.py`.
+A command that fails does not stop the others. The checkpoint then gets the indexes of the failed
+commands and the number of all commands, as in `failed 1 7 of 12`. So a client that has lost the
+reply still learns which keys to repair. Before protocol 5 it gets only the first: `failed 1`.
+
+The reply has the checkpoint, the number of the database's keys including expired ones, and the
+first error, if any. If `key` is one of `fence.KEYS`, the command restores a backup instead.
 """
 
 from collections.abc import Iterator
@@ -33,10 +38,10 @@ EARLIEST_MS: Final = 1
 """The clock at the start of the commands."""
 FAILED: Final = b"failed "
 UNCOUNTED: Final = -1
-"""The number of keys while a leader that has just started is still reading them."""
+"""The reply has this in place of the number of keys while the key index is still being loaded."""
 CHECKPOINT: Final = b"__eraft_replay__"
 CHECKPOINTS: Final = tuple(tag + CHECKPOINT for tag in databases.TAGS)
-"""The stored keys, by database."""
+"""The key of the checkpoint, with its tag, for each database."""
 
 _OF: Final = b" of "
 _CLOCK_HEAD: Final = b"*2\r\n$%d\r\n%b\r\n" % (len(CLOCK), CLOCK)
@@ -45,7 +50,10 @@ transactions.declare(REPLAY, "key expected next commands", Kind.WRITE)
 
 
 def is_under_way(rows: ReplicaRows, bucket: int) -> bool:
-    """Return whether a bucket is that of a database with a checkpoint."""
+    """Return whether a bucket is that of a database with a checkpoint.
+
+    The checkpoint exists from the first `_REPLAY` of an import until the one that ends it.
+    """
     database = databases.BY_BUCKET.get(bucket)
     if database is None:
         return False
@@ -53,7 +61,7 @@ def is_under_way(rows: ReplicaRows, bucket: int) -> bool:
 
 
 def failed_checkpoint(errors: list[bytes], protocol: int) -> bytes:
-    """Return the checkpoint after failures. `errors` has an empty one for each other command."""
+    """Return the checkpoint after failures. `errors` has b"" for each command that succeeded."""
     indexes = [b"%d" % index for index, error in enumerate(errors) if error]
     if protocol < features.REPLAY_FAILURES:
         return FAILED + indexes[0]
@@ -68,12 +76,15 @@ def read_failed(checkpoint: bytes) -> tuple[list[int], bool]:
 
 def by_clock(commands: bytes) -> Iterator[tuple[int, bytes]]:
     """Yield each clock with the commands up to the next CLOCK."""
-    clock_ms, start = EARLIEST_MS, 0
+    clock_ms = EARLIEST_MS
+    start = 0
+    # Without any CLOCK, skip the loop, so that no command has to be parsed.
     offset = 0 if _CLOCK_HEAD in commands else len(commands)
     while offset < len(commands):
         args, end = apply.read_command(commands, offset)
         if args[0] == CLOCK:
             yield clock_ms, commands[start:offset]
-            clock_ms, start = int(args[1]), end
+            clock_ms = int(args[1])
+            start = end
         offset = end
     yield clock_ms, commands[start:]

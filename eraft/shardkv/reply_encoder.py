@@ -1,7 +1,8 @@
 """Encoding of the reply to a long read, piece by piece while it is read.
 
 As Python objects, a million elements would take several times their size, and to encode or even to
-free them at once would stop the event loop.
+free them at once would stop the event loop. A long read is one that takes several turns. The node
+gives it a `ReplyEncoder`, and sends the resulting `Encoded` to the client in slices.
 """
 
 from __future__ import annotations
@@ -21,9 +22,9 @@ NO_ROOM: Final = limit_error(
 
 _CONTAINERS: Final = (list, tuple, dict)
 _ITEM_BYTES: Final = 16
-"""The size that an item counts besides its own bytes."""
+"""The size that is counted for each item on top of its own bytes."""
 _FEW_ITEMS: Final = 64
-"""Of a container that may be encoded at once."""
+"""A nested container with more items than this is always encoded piece by piece."""
 
 
 class Encoded:
@@ -42,7 +43,9 @@ class Encoded:
 
     def take(self) -> bytes:
         """Remove and return the next limits.REPLY_SLICE_BYTES, or the rest."""
-        pieces, taken, left_bytes = self.pieces, [], limits.REPLY_SLICE_BYTES
+        pieces = self.pieces
+        taken = []
+        left_bytes = limits.REPLY_SLICE_BYTES
         while pieces and left_bytes:
             piece = memoryview(pieces.popleft())
             if len(piece) > left_bytes:
@@ -54,7 +57,11 @@ class Encoded:
 
 
 class ReplyEncoder:
-    """The encoder for one read. `reserve` gets the size so far, and returns whether that fits."""
+    """The encoder for one read. `protocol` is the client's version of RESP, 2 or 3.
+
+    After each piece, it calls `reserve` with the size of the reply so far. That function returns
+    whether the memory for clients has room for it.
+    """
 
     def __init__(self, protocol: int, reserve: Callable[[int], bool]) -> None:
         self.protocol = protocol
@@ -71,7 +78,8 @@ class ReplyEncoder:
 
     def encode(self, kind: type, items: Iterable[Any]) -> Generator[None, None, Encoded]:
         """Encode a container of this kind, with a pause behind each piece; raises as `piece`."""
-        before_bytes, container = self.size_bytes, Container(self, kind)
+        before_bytes = self.size_bytes
+        container = Container(self, kind)
         try:
             yield from container.extend(items)
             return container.end()
@@ -88,12 +96,14 @@ class ReplyEncoder:
 
 
 class Container:
-    """A list, set or map whose items are encoded as they come. Its header is known last."""
+    """A list, set or map whose items are encoded as they come. `end` puts the header in front."""
 
     def __init__(self, encoder: ReplyEncoder, kind: type = list) -> None:
         is_resp3 = encoder.protocol == 3
         self._encoder = encoder
         self._is_flat = kind is dict or kind is (resp.NamedPairs if is_resp3 else resp.Pairs)
+        """Whether the items are pairs whose halves are sent one after the other. That is so for a
+        map, for `NamedPairs` in RESP3 (a map), and for `Pairs` in RESP2 (a flat array)."""
         self._mark = b"*"
         if is_resp3 and (self._is_flat or kind is resp.Set):
             self._mark = b"%" if self._is_flat else b"~"
@@ -108,6 +118,7 @@ class Container:
         for item in chain.from_iterable(items) if self._is_flat else items:
             self._count += 1
             size_bytes = _ITEM_BYTES + len(item) if type(item) is bytes else _size_of(item)
+            # A large nested container gets pieces of its own, behind those of the items so far.
             if size_bytes >= limits.ENCODED_AT_ONCE_BYTES and not isinstance(item, bytes):
                 self._flush()
                 inner = yield from self._encoder.finish(item)
@@ -123,10 +134,11 @@ class Container:
     def _flush(self) -> None:
         if self._items:
             self._encoded.add(self._encoder.piece(self._items))
-            self._items, self._items_bytes = [], 0
+            self._items = []
+            self._items_bytes = 0
 
     def end(self) -> Encoded:
-        """Return all of it; raises as `ReplyEncoder.piece`."""
+        """Return the encoded container; raises as `ReplyEncoder.piece`."""
         self._flush()
         count = self._count // 2 if self._mark == b"%" else self._count
         header = b"%b%d\r\n" % (self._mark, count)
@@ -136,7 +148,7 @@ class Container:
 
 
 def _size_of(item: Any) -> int:
-    """Return about the size of an item; a whole piece for one that is not encoded at once."""
+    """Estimate an item's size. One that needs pieces of its own counts as a whole piece."""
     if isinstance(item, bytes):
         return _ITEM_BYTES + len(item)
     if not isinstance(item, _CONTAINERS):

@@ -1,4 +1,8 @@
-"""Validation of the rows of a data group that come from another node, as in a snapshot."""
+"""Validation of the rows of a data group that come from another node, as in a snapshot.
+
+`storage/rows.py` describes the layout of each kind of row. Most kinds are checked by the module
+that owns them. That either raises ProtocolError itself, or answers `readable`.
+"""
 
 from eraft.errors import ProtocolError
 from eraft.shardkv import batches, group_config, idempotency, ownership
@@ -10,11 +14,16 @@ from eraft.types import BUCKETS
 
 DATA_KEY_BYTES = 1 + 2 + 4  # kind, bucket, hash
 _MARK_BYTES = 8
+"""The size of a dirty mark: the log index by which a move learns that a row has changed."""
 
 
 def check_row(key: bytes, row: bytes) -> None:
-    """Raise ProtocolError if the state machine could not read it; `key` begins with the kind."""
-    kind, bucket = key[0], int.from_bytes(key[1:3], "big")
+    """Raise ProtocolError if the state machine could not read a row.
+
+    `key` lacks the generation, so its first byte is the kind of the row.
+    """
+    kind = key[0]
+    bucket = int.from_bytes(key[1:3], "big")
     good = True
     if kind == layout.META:
         good = all(it.readable(key[1:], row) for it in (bucket_transfer, group_config, idempotency))
@@ -38,6 +47,7 @@ def check_row(key: bytes, row: bytes) -> None:
     elif kind in layout.DIRTY_MARKS.values():
         good = len(key) > 3 and bucket < BUCKETS and len(row) == _MARK_BYTES
     elif kind == layout.EXPIRY:
+        # An entry of the expiry index has a u64 time between its kind and the rest of a DATA key.
         good = len(key) >= 8 + DATA_KEY_BYTES
     if not good:
         raise ProtocolError(f"no data group has a row {key[:40]!r} of {len(row)} bytes")

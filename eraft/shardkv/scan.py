@@ -1,14 +1,20 @@
 """Commands on all keys of a node: SCAN, KEYS, DBSIZE, RANDOMKEY and the keys of one slot.
 
-Each is a generator that yields after a slice of rows, so that the host can do other work, and
-returns the reply. It reads the buckets that the given groups serve, in the order of the buckets,
-whichever group serves them. Inside a bucket keys are in the order of their hashes.
+This file declares and executes them, and also declares FLUSHDB and FLUSHALL. Each scan is a
+generator that yields after a slice of rows, so that the node can do other work, and returns the
+reply. It reads a `Space`: the buckets that some groups serve, one database, or in a script or a
+transaction one bucket of a write set.
 
-A position in the key space is the number `bucket << 32 | crc32(key)`. It is also SCAN's cursor,
-which therefore means the same on every node. Keys that are due by the log's clock do not count.
-One that is due only by its group's time raises ClockBehind, as in any read.
+The *position* of a key is the number `bucket << 32 | crc32(key)`. Keys are read in the order of
+their positions, whichever group serves them. A position is also SCAN's cursor, which therefore
+means the same on every node.
 
-In a script or a transaction, the same functions read one bucket of a write set.
+Keys that have expired by the log's clock are skipped. A key that has expired by the present time,
+but not yet by the log's clock, raises ClockBehind, as in any read.
+
+The *log's clock* is the highest timestamp of the applied entries. After ClockBehind, the node
+advances it and tries again. The *key index* is a table in memory with all keys of a replica and
+their expiry times, which is filled gradually after a start.
 """
 
 from bisect import bisect_right
@@ -50,15 +56,16 @@ _POS = slice(layout.PREFIX_BYTES, layout.PREFIX_BYTES + 6)
 _POS_BYTES = 6
 ROWS_PER_SLICE = 128
 SCAN_PAUSES = 50
-"""After so many pauses of the store, SCAN answers with fewer keys than its COUNT."""
+"""SCAN answers with fewer keys than its COUNT once the store has paused this often. The store
+pauses while it crosses many deleted rows."""
 _ALL_SHARDS = "request_policy:all_shards"
 _ROW_BYTES = 512
 """If rows are larger than this on average, a slice has fewer of them."""
 _SLICE_WORK_BYTES = 64 * limits.ELEMENT_WORK_BYTES
 _OVERLAY_ROW_WORK_BYTES = 128
-"""Of each unwritten row: a scan begins with a look at all of them."""
+"""The work that is charged for each changed row of a write set: a scan first looks at them all."""
 OF_BUCKET: Final = frozenset((b"DBSIZE", b"KEYS", b"RANDOMKEY", b"SCAN"))
-"""The commands that scripts and transactions may have."""
+"""The commands that can be limited to one bucket. Only these may be in scripts and transactions."""
 
 
 generic = CommandGroup(
@@ -82,8 +89,8 @@ def execute(
         args: The command, of `Kind.KEYSPACE` and without the flag `write`.
         shards: The groups whose keys are the node's; no bucket is owned by two of them.
         random_u64: A random number below 2**64; only RANDOMKEY uses it.
-        encoder: Takes a list of all keys as they come; its CommandError ends the command.
-        times_ms: The time of each group at the first attempt.
+        encoder: Encodes a list of keys while they are read. Its CommandError ends the command.
+        times_ms: The present time of each group when the command was first attempted.
     """
     return _begin(Space(shards, random_u64, times_ms), args, encoder)
 
@@ -101,7 +108,11 @@ def execute_in_database(
 
 
 def is_in_bucket(spec: CommandSpec, tag: bytes) -> bool:
-    """Return whether a script or transaction may have this command on all keys of its bucket."""
+    """Return whether a script or transaction may run this command, limited to its bucket.
+
+    `tag` is empty in cluster mode. FLUSHDB is allowed only in standalone mode, where a database is
+    one bucket.
+    """
     return spec.name in OF_BUCKET or (bool(tag) and spec.name == b"FLUSHDB")
 
 
@@ -119,7 +130,8 @@ def execute_in_bucket(data: WriteSet, bucket: int, args: list[bytes]) -> Reply:
 
 
 def _begin(space: "Space", args: list[bytes], encoder: ReplyEncoder | None = None) -> Slices:
-    spec, space.encoder = ALL_COMMANDS[args[0]], encoder
+    spec = ALL_COMMANDS[args[0]]
+    space.encoder = encoder
     try:
         values, options = spec.syntax.read(args)
         slices: Slices = spec.function(space, *values, **options)
@@ -157,7 +169,9 @@ def _count_bucket(shards: Sequence[ShardStateMachine], bucket: int) -> Generator
 
 
 def _load(shards: Sequence[ShardStateMachine]) -> Generator[None, None, None]:
+    """Load the rest of the key indexes, and wait until no group is in the middle of a command."""
     for shard in shards:
+        # The cursor is None once the index has all keys.
         while shard.rows.key_index.cursor is not None:
             shard.rows.load_keys(limits.KEYS_LOADED)
             yield
@@ -166,7 +180,8 @@ def _load(shards: Sequence[ShardStateMachine]) -> Generator[None, None, None]:
 
 
 def sizes(shards: Sequence[ShardStateMachine]) -> Generator[None, None, list[int]]:
-    """Sum the sizes of keys and values over runs of buckets, limits.LOAD_RANGES of equal length."""
+    """Return the size of keys and values in each of limits.LOAD_RANGES equal ranges of buckets."""
+    # Shifting a position by this many bits leaves the number of its range.
     shift = _HASH_BITS + (BUCKETS // limits.LOAD_RANGES).bit_length() - 1
     found = [0] * limits.LOAD_RANGES
     for row_keys, rows in Space(shards).keys(verify=False):
@@ -216,7 +231,7 @@ class Space:
         self.tag = b""
         """The tag of a database, which its clients do not see."""
         self.store_pauses = 0
-        """How often the store has paused, as among tombstones."""
+        """How often the store has paused the scan, as it does among tombstones."""
         self.reached = 0
         """The position of the last such pause."""
 
@@ -233,8 +248,8 @@ class Space:
     ) -> Iterator[Slice]:
         """Yield the keys with start <= position < end in slices, which may be empty.
 
-        The caller pauses after each slice. If it expects to stop after `needed` keys, few others
-        are read ahead.
+        The caller pauses after each slice. If it expects to stop after `needed` keys, this reads
+        few keys beyond those. Without `verify`, the store skips its checksums.
         """
         for run in self.runs:
             if run.start < end and run.end > start:
@@ -252,17 +267,20 @@ class Space:
         max_bytes = self.slice_rows * _ROW_BYTES
         expired = excess_bytes = 0
         while True:
-            # Among expired keys the slices grow, or each of those could take a turn.
+            # Read one more row for each expired key so far. Otherwise, with a small `needed`,
+            # each expired key could take a turn of its own.
             max_rows = min(needed + expired, self.slice_rows) if needed > 0 else self.slice_rows
             row_keys, rows, size_bytes, pause = row_slices.take(steps, max_rows, max_bytes)
             has_ended = pause is None and len(rows) < max_rows and size_bytes < max_bytes
             if pause is not None:
                 self.store_pauses += 1
                 self.reached = _position(pause)
-            expiries_ms = row_slices.headers(rows)[1]
+            _, expiries_ms = row_slices.headers(rows)
+            # If the key that expires first is alive, all are.
             if any(expiries_ms) and not run.lives(min(filter(None, expiries_ms))):
                 alive = [not expiry_ms or run.lives(expiry_ms) for expiry_ms in expiries_ms]
-                row_keys, rows = [*compress(row_keys, alive)], [*compress(rows, alive)]
+                row_keys = [*compress(row_keys, alive)]
+                rows = [*compress(rows, alive)]
                 expired += alive.count(False)
             needed -= len(rows)
             yield row_keys, rows
@@ -278,15 +296,17 @@ class _Database(Space):
     """The keys of one database."""
 
     slice_rows = 8 * ROWS_PER_SLICE
-    """Takes 1 to 2 ms. Only limits.LONG_READS such scans of a group share a turn."""
+    """A slice takes 1 to 2 ms. At most limits.LONG_READS such scans of a group share a turn."""
 
     def __init__(
         self, shard: ShardStateMachine, database: int, random_u64: int, now_ms: int
     ) -> None:
         super().__init__((), random_u64)
-        self.shards, self.tag = (shard,), databases.TAGS[database]
+        self.shards = (shard,)
+        self.tag = databases.TAGS[database]
         self._bucket = databases.BUCKET_OF[database]
-        start, lives = self._bucket << _HASH_BITS, partial(_lives_in, shard, now_ms)
+        start = self._bucket << _HASH_BITS
+        lives = partial(_lives_in, shard, now_ms)
         self.runs = [_Run(start, start + (1 << _HASH_BITS), shard.rows, lives)]
 
     def count(self) -> Generator[None, None, int]:
@@ -300,7 +320,8 @@ class _Bucket(Space):
         super().__init__((), Chance.of_read(data).below(1 << 64))
         self.runs = [_Run(bucket << _HASH_BITS, (bucket + 1) << _HASH_BITS, data.rows, data.lives)]
         self.tag = data.tag
-        self._data, self._bucket = data, bucket
+        self._data = data
+        self._bucket = bucket
 
     def count(self) -> Generator[None, None, int]:
         """Count the keys; one by one as long as the replica's index is being filled."""
@@ -410,18 +431,21 @@ def scan(
     count: int = 10,
     kind: bytes | None = None,
 ) -> Slices:
-    """The cursor is the position of the next key. Keys of equal hashes go out together."""
-    wanted, kind = Pattern(pattern), kind and kind.lower()
+    """The cursor is the position of the next key. Keys with one position share a reply."""
+    wanted = Pattern(pattern)
+    kind = kind and kind.lower()
     found: list[Reply] = []
     seen = size_bytes = last_pos = 0
+    # One key more than `count` is needed, because its position is the next cursor.
     for row_keys, rows in space.keys(cursor, needed=count + 1):
         if counted := row_keys[: max(count - seen, 0)]:
             last_pos = _position(counted[-1])
+        # Also take the keys that share the position of the last one: no cursor lies between them.
         taken = bisect_right(row_keys, last_pos, len(counted), key=_position)
         seen += taken
         names = space.names(row_keys[:taken])
         if kind is not None:
-            flags = row_slices.headers(rows)[0]
+            flags, _ = row_slices.headers(rows)
             names = [*compress(names, (type_of(each).name == kind for each in flags))]
         names = yield from wanted.select(names)
         found += names
@@ -430,6 +454,7 @@ def scan(
             return REPLY_TOO_LARGE
         if taken < len(row_keys):
             return [b"%d" % _position(row_keys[taken]), found]
+        # Among many deleted rows, end the call early, provided that the cursor has advanced.
         if space.store_pauses >= SCAN_PAUSES and space.reached > max(cursor, last_pos):
             return [b"%d" % space.reached, found]
         yield
@@ -444,7 +469,7 @@ def scan(
     tips=f"{_ALL_SHARDS} nondeterministic_output",
 )
 def randomkey(space: Space) -> Slices:
-    """The first key from a random position of a random bucket on, cyclically."""
+    """Return the first key at or after a random position, wrapping around at the end."""
     bucket_number, pos_hash = divmod(space.random_u64, 1 << _HASH_BITS)
     owned = sum((run.end - run.start) >> _HASH_BITS for run in space.runs)
     if not owned:

@@ -1,4 +1,12 @@
-"""The state machine of a data group: buckets and their keys."""
+"""The state machine of a data group: buckets and their keys.
+
+Each `ShardReplica` has one, which applies its committed entries and answers its reads.
+`EntryExecutor` has the loop over the commands of an entry, and executes those of clients. This file
+adds the internal commands, which wrap other commands or change the state of the group.
+
+Most of them are described in the module that defines their name. `entry_executor.py` explains the
+room for replies, and what `Steps` are.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +36,6 @@ from eraft.shardkv.command_table.bounded import REPLY_PER_BYTE
 from eraft.shardkv.commands import hash_expiry
 from eraft.shardkv.entry_executor import (
     UNKNOWN,
-    WEIGHED,
     Entry,
     EntryExecutor,
     NotOwned,
@@ -181,7 +188,8 @@ class ShardStateMachine(EntryExecutor):
         with self.rows.frozen() as rows:
             rows.budget_bytes = max(rows.budget_bytes, self.read_budget_bytes)
             view = ReadView(rows, self.clock_ms, now_ms, inf)
-            view.tag, view.encoder = tag, encoder
+            view.tag = tag
+            view.encoder = encoder
 
             def read(yield_turn: YieldTurn) -> Any:
                 view.limit_work(limits.READ_WORK_BYTES, partial(_share, view, reads, yield_turn))
@@ -211,12 +219,14 @@ class ShardStateMachine(EntryExecutor):
         return bucket in self.ownership.fenced or replay.is_under_way(self.rows, bucket)
 
     def _discard(self, args: list[bytes]) -> Reply:
+        """`_DISCARD`: evict a key of a cache, except during a restore or a live import."""
         bucket = hashing.bucket_of(args[1]) if len(args) == 3 else -1
         if bucket < 0 or not self._entry.served[bucket] or self.is_replayed(bucket):
             return None
         return eviction.discard(self.rows, self._data, args[1], parse_int(args[2]))
 
     def _measure(self, args: list[bytes]) -> Any:
+        """`_MEASURE key`: find the size of the largest element that a collection still has."""
         if len(args) != 2 or not self._entry.served[hashing.bucket_of(args[1])]:
             return resp.OK
         row_key = codec.data_key(self._data.prefix, args[1])
@@ -224,15 +234,17 @@ class ShardStateMachine(EntryExecutor):
 
     def _exec(self, args: list[bytes]) -> Steps:
         """`_EXEC` and `_EXEC_VALUE`: execute a transaction, unless a watched key has changed."""
-        entry, bucket = self._entry, hashing.bucket_of(args[1])
+        entry = self._entry
+        bucket = hashing.bucket_of(args[1])
         if rejected := self._reject_unowned(bucket, args):
             return rejected
         # If compiled code has begun the transaction, its own writes would count as changes.
         if entry.begun is None and changed(self._data, args[2], self.ownership.epoch_of(bucket)):
             return resp.NO_ARRAY
         inner, replies = entry.enter(args[3])
-        inner.left_bytes, inner.too_large = entry.left_bytes, entry.too_large
-        if entry.weighed is WEIGHED:  # other clients' values must not take the room of its reply
+        inner.left_bytes = entry.left_bytes
+        inner.too_large = entry.too_large
+        if entry.is_outermost:  # other clients' values must not take the room of its reply
             inner.left_bytes = max(inner.left_bytes, REPLY_PER_BYTE * len(args[3]))
         if args[0] == transactions.EXEC_VALUE and not inner.offset:
             value = yield from self._execute_first(inner)
@@ -242,9 +254,11 @@ class ShardStateMachine(EntryExecutor):
         if replies is None and self._answers:
             replies = []
         budget = self._data.budget
+        # The memory budget must not refuse a transaction halfway.
         budget.is_waived = self.rows.protocol >= features.WEIGHED_REPLIES
         left_bytes = yield from self._execute_within(inner, replies)
-        entry.left_bytes, budget.is_waived = min(entry.left_bytes, left_bytes), False
+        entry.left_bytes = min(entry.left_bytes, left_bytes)
+        budget.is_waived = False
         return replies
 
     def _execute_first(self, inner: Entry) -> Steps:
@@ -263,7 +277,9 @@ class ShardStateMachine(EntryExecutor):
     def _once(self, args: list[bytes]) -> Steps:
         """`_ONCE`: execute a request, unless its token is known; see `tokens`."""
         _, key, token, digest, given, command = args
-        entry, bucket, clock_ms = self._entry, hashing.bucket_of(key), self.clock_ms
+        entry = self._entry
+        bucket = hashing.bucket_of(key)
+        clock_ms = self.clock_ms
         if rejected := self._reject_unowned(bucket, args):
             return rejected
         name = idempotency.name_of(bucket, token)
@@ -272,10 +288,12 @@ class ShardStateMachine(EntryExecutor):
             return idempotency.answer(known, digest)
         replies: list[Any] = []
         inner = Entry(entry.index, command, entry.served, 0)
-        inner.left_bytes, inner.too_large = entry.cached_bytes, REPLY_TOO_LARGE
+        inner.left_bytes = entry.cached_bytes
+        inner.too_large = REPLY_TOO_LARGE
         left_bytes = yield from self._execute_within(inner, replies)
         if self.rows.protocol < features.WEIGHED_REPLIES:
             entry.cached_bytes = left_bytes
+        # A reply is `given` if the leader has already run the request, as it does with a script.
         reply = reply_codec.decode(given) if given else replies[0]
         kept = given or reply_codec.encode(reply)
         if len(kept) > limits.TOKEN_REPLIES_BYTES:
@@ -287,7 +305,8 @@ class ShardStateMachine(EntryExecutor):
     def _replay(self, args: list[bytes]) -> Steps:
         """`_REPLAY`: execute another server's writes if the checkpoint is the expected one."""
         _, key, expected, checkpoint, commands = args
-        data, bucket = self._data, hashing.bucket_of(key)
+        data = self._data
+        bucket = hashing.bucket_of(key)
         is_restore = key in fence.KEYS
         rejected = self._reject_unowned(bucket, args)
         if rejected and not (is_restore and rejected is fence.LOADING):
@@ -299,7 +318,9 @@ class ShardStateMachine(EntryExecutor):
             found = data.find_short(row_key)
         except CommandError as refusal:
             return refusal.reply
-        present, error = found[2] if found else b"", None
+        # The checkpoint is the value of `key`, and a missing key counts as empty.
+        present = found[2] if found else b""
+        error = None
         if present == expected:
             errors = yield from self._execute_replayed(
                 key.removesuffix(replay.CHECKPOINT), commands
@@ -315,8 +336,10 @@ class ShardStateMachine(EntryExecutor):
     def _restore(self, bucket: int, args: list[bytes]) -> Steps:
         """`_REPLAY` with the key of a fence. The reply also has the fence's position."""
         _, key, expected, checkpoint, commands = args
-        found, error = fence.read(self.rows, bucket), None
+        found = fence.read(self.rows, bucket)
+        error = None
         if found.checkpoint == expected:
+            # This request raises the fence, whose position is that of this command in the log.
             if not found.is_up:
                 if replay.is_under_way(self.rows, bucket):
                     return fence.IMPORTING
@@ -345,15 +368,19 @@ class ShardStateMachine(EntryExecutor):
 
     def _execute_at(self, clock_ms: int, tag: bytes, commands: bytes) -> Steps:
         """Return the replies to commands that see another clock, which nothing else does."""
-        data, own_ms, replies = self._data, self.clock_ms, list[Any]()
+        data = self._data
+        own_ms = self.clock_ms
+        replies = list[Any]()
         inner = Entry(self._entry.index, commands, self.ownership.served, 0)
-        inner.left_bytes, inner.too_large = limits.RELAY_RESERVED_BYTES, resp.OK
+        inner.left_bytes = limits.RELAY_RESERVED_BYTES
+        inner.too_large = resp.OK
         with closing(self._execute_within(inner, replies)) as steps:
             is_done = False
             while not is_done:
                 self.clock_ms = data.clock_ms = data.now_ms = clock_ms
                 data.tag = tag
                 try:
+                    # The generator itself serves as the sentinel for its end.
                     is_done = next(steps, steps) is steps
                 finally:
                     self.clock_ms = data.clock_ms = data.now_ms = own_ms
@@ -365,18 +392,21 @@ class ShardStateMachine(EntryExecutor):
     def _batch(self, args: list[bytes]) -> Steps:
         """`_BATCH`: execute relayed commands unless that was done before; return their replies."""
         _, tag, batch_id, given, commands = args
-        entry, bucket = self._entry, hashing.bucket_of(tag)
+        entry = self._entry
+        bucket = hashing.bucket_of(tag)
         inner, replies = entry.enter(commands)
         replies = replies or []
         rejected = self._reject_unowned(bucket, args)
-        if rejected and (given or rejected is not fence.LOADING):  # else each command is refused
+        # Behind a fence, a batch without replies still runs, and each of its commands is refused.
+        if rejected and (given or rejected is not fence.LOADING):
             return rejected
         known = batches.known_answer(self.rows, bucket, batch_id)
         if known is not None:
             return known
-        self._data.tag, inner.tickets = tag, self.tickets.index
+        self._data.tag = tag
+        inner.tickets = self.tickets.index
         if not given:
-            inner.weighed = None
+            inner.weighs_all = True
             inner.room_bytes = limits.BATCH_REPLY_BYTES - reply_codec.weight(replies)
         yield from self._execute_within(inner, None if given else replies)
         self._data.tag = b""
@@ -385,21 +415,28 @@ class ShardStateMachine(EntryExecutor):
         return kept
 
     def _on_tickets(self, args: list[bytes]) -> Any:
-        entry, message = self._entry, messages.Message.read(args)
-        issued, entry.begun = entry.begun[0] if entry.begun else None, None
+        """`_TICKETS`: execute a front's message, which compiled code may have begun."""
+        entry = self._entry
+        message = messages.Message.read(args)
+        issued, _, _ = entry.begun or (None, None, None)
+        entry.begun = None
         is_served = entry.served[message.head.bucket] or self._is_fenced(message.head.bucket)
         return self.tickets.on_message(message, issued) if is_served else None
 
     def _evict(self, args: list[bytes]) -> Any:
+        """`_EVICT`: take back the tickets of a silent front."""
         head = messages.Head.decode(args[1])
         is_served = self._entry.served[head.bucket] or self._is_fenced(head.bucket)
         return self.tickets.evict(head, messages.Extent(int(args[2]))) if is_served else None
 
     def _take(self, args: list[bytes]) -> Any:
-        owner, write = takes.Owner.decode(args[1]), args[takes.WRITE_AT :]
+        """`_TAKE`: execute the pop of a script, and keep its element in a ticket."""
+        owner = takes.Owner.decode(args[1])
+        write = args[takes.WRITE_AT :]
         is_served = self._entry.served[owner.bucket]
         return self.tickets.take(owner, self._data.tag, write) if is_served else None
 
+    # The next four commands copy rows from the source of a move.
     def _copy_ticket(self, args: list[bytes]) -> Reply:
         return self.tickets.records.put_copy(args, self._entry.served)
 
@@ -427,17 +464,20 @@ class ShardStateMachine(EntryExecutor):
         return transactions.KEYLESS[args[0]](args, self.clock_ms)
 
     def _note_origin(self, args: list[bytes]) -> Reply:
+        """`_ORIGIN number`: tell key tracking which client makes the following changes."""
         note_change(self.rows, int(args[1]))
         return resp.OK
 
     def _flush(self, args: list[bytes]) -> Reply:
         """FLUSHALL: delete every key of the buckets that are served, unless some are frozen."""
-        rows, states = self.rows, self.ownership.states
+        rows = self.rows
+        states = self.ownership.states
         generation = rows.generation
         if State.FROZEN in states:
             return bucket_transfer.FROZEN
         if self.ownership.fenced:
             return fence.LOADING
+        # The rows of buckets that are still being imported have to stay.
         if State.IMPORTING in states:
             for first, last in self.ownership.served_runs:
                 rows.delete_range(*layout.bucket_range(generation, layout.DATA, first, last))
@@ -469,11 +509,13 @@ class ShardStateMachine(EntryExecutor):
         `row_key` is the key of the DATA row from the bucket on.
         """
         expiry_ms = parse_int(args[3]) if len(args) == 4 else None
+        # DATA_KEY_BYTES includes the byte of the kind, which this argument lacks.
         if expiry_ms is None or expiry_ms < 0 or len(args[2]) < DATA_KEY_BYTES - 1:
             return _MALFORMED
         if expiry_ms > self.clock_ms or not self._entry.served[args[2][0] << 8 | args[2][1]]:
             return 0
-        rows, row_key = self.rows, self._data.prefix + args[2]
+        rows = self.rows
+        row_key = self._data.prefix + args[2]
         rows.delete(layout.expiry_key(rows.generation, expiry_ms, row_key))
         row = rows.get(row_key)
         row_expiry_ms = 0 if row is None else codec.decode_row(row)[1]
@@ -486,6 +528,7 @@ class ShardStateMachine(EntryExecutor):
         return 1
 
     def _expire_fields(self, args: list[bytes]) -> Any:
+        """`_EXPIRE_FIELDS row_key expiry max_count`: delete the expired fields of a hash."""
         numbers = [parse_int(it) or 0 for it in args[2:]]
         if len(numbers) != 2 or min(numbers) < 1 or len(args[1]) < DATA_KEY_BYTES - 1:
             return _MALFORMED
@@ -501,6 +544,7 @@ class ShardStateMachine(EntryExecutor):
         reply = self._moves.execute(args, self._entry.index, self.clock_ms)
         if self.ownership.version != version:
             self._data.expiries.next_key = b""  # keys of buckets that are served now may be due
+            # Such buckets may also have brought garbage.
             self.rows.has_garbage = self.rows.has_pages
             self.ownership.fence(fence.fenced_buckets(self.rows))
             self.tickets.load()
@@ -514,7 +558,9 @@ class ShardStateMachine(EntryExecutor):
     def _chunk(self, args: list[bytes]) -> Reply:
         """`_CHUNK`: the other commands of this entry are rows of buckets that are imported."""
         entry = self._entry
-        entry.served, self.rows.importing = bytearray(BUCKETS), True
+        # The rest of the entry may write only the buckets of this move, and none if it is rejected.
+        entry.served = bytearray(BUCKETS)
+        self.rows.importing = True
         run = self._moves.chunk(args, len(entry.payload))
         if not isinstance(run, Run):
             return run

@@ -1,15 +1,21 @@
-"""Transactions: commands of a client that the log has as one, so they take effect together.
+"""Transactions in the log: one command that contains a client's, so they take effect together.
 
     _EXEC key watched commands
 
-`key` is any key of the only bucket that they use. `commands` has them as in the payload of an
-entry, `watched` the keys that may not have changed, as `watching.py` explains.
+`key` is any key of the only bucket that the commands use. `commands` are encoded as in the payload
+of an entry. `watched` has the keys that must not have changed, as `watching.py` explains. The node
+builds these commands, and `ShardStateMachine` executes them.
 
-`_EXEC_VALUE` has the same arguments, and its first command returns one value (`bounded.py`). An
-entry weighs and refuses it as a whole, as it does a GETSET. That needs a name of its own, because
-an `_EXEC` may have the writes of a script, whose client has been promised their effect.
+`_EXEC_VALUE` has the same arguments. It is for a transaction whose first command returns one value,
+which may be large (`bounded.py`). If the entry has no room left for large replies, it refuses the
+whole transaction, as it would a GETSET. An `_EXEC` must never be refused for that reason: it may
+hold the writes of a script, whose client has been promised their effect.
 
-A transaction that only reads is not logged. As `_EXEC_RO` it waits for a read index instead.
+A transaction that only reads is not logged. As `_EXEC_RO` it waits for a read index instead, and
+`read` answers it.
+
+Commands are in *canonical form* if they are encoded as in an entry: each is a RESP array of
+strings, with its name in upper case.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -35,12 +41,13 @@ EXEC_VALUE: Final = b"_EXEC_VALUE"
 LOGGED: Final = (EXEC, EXEC_VALUE)
 READ: Final = b"_EXEC_RO"
 ERROR: Final = b"_ERROR"
-"""Stands for a command that is answered with its argument, an error."""
+"""`_ERROR text` replaces a command in a transaction. Its only effect is that error reply."""
 REPLY: Final = b"_REPLY"
-"""Stands for a command whose reply is its argument, in `reply_codec`. Only fronts of protocol 3
-make it."""
+"""`_REPLY reply` replaces a command whose reply is already known, encoded by `reply_codec`. Only
+fronts of protocol 3 make it."""
 ORIGIN: Final = b"_ORIGIN"
-"""Tells the tracking of keys whose changes follow: a client's with NOLOOP, or with 0 anybody's."""
+"""`_ORIGIN number` tells key tracking who makes the following changes, so that a client with NOLOOP
+is not told of its own. The number 0 stands for any other client."""
 
 
 def declare(name: bytes, arguments: str, kind: Kind) -> None:
@@ -66,7 +73,10 @@ def is_value_transaction(commands: bytes) -> bool:
 
 
 def meets_no_limit(args: list[bytes]) -> bool:
-    """Return whether a command may be anywhere in a transaction that is logged as it is."""
+    """Return whether a command cannot fail at a limit, so that its transaction needs no dry run.
+
+    A dry run executes a transaction on a write set, before it is logged.
+    """
     return args[0] in WITHOUT_ROWS or is_bounded(args)
 
 
@@ -130,7 +140,11 @@ WITHOUT_ROWS: Final = frozenset((*KEYLESS, *pubsub.LOGGED))
 
 
 def read(view: View, args: list[bytes], epoch: int) -> resp.Reply:
-    """Answer a transaction that only reads, see `changed` for the epoch."""
+    """Answer a transaction that only reads. `epoch` is the present epoch of its bucket.
+
+    The reply is null if a watched key has changed. A view has an `encoder` if the read takes
+    several turns, and then only the memory for clients limits the reply.
+    """
     if changed(view, args[2], epoch):
         return resp.NO_ARRAY
     if view.encoder is not None:

@@ -9,12 +9,12 @@ from enum import IntEnum
 
 
 class Urgency(IntEnum):
-    """The lower its urgency, the earlier a write is refused. Nodes send these values."""
+    """The lower its urgency, the earlier a write is refused. The values are sent between nodes."""
 
     PUSH = 1
     """A request that pushes to a list or stream and removes nothing, or a large command."""
     COMMAND = 2
-    """A small command that grows, such as the SET of a lock."""
+    """A small command that *grows*, which means that it may add data, such as the SET of a lock."""
     TRANSACTION = 3
     """A transaction or script that grows and removes nothing."""
     EXCHANGE = 4

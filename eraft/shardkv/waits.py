@@ -1,7 +1,11 @@
-"""The conditions that blocking commands wait for, from their arguments.
+"""The conditions that blocking commands wait for, derived from their arguments.
 
+`BLOCKING_COMMANDS` turns a command such as BLPOP or XREAD into a `BlockingRequest`, which has one
+condition for each key. Tickets and the node's blocked commands ask `holds` when a key has changed.
 A condition only tells when a command is worth executing. The command itself decides what its client
 gets.
+
+`clock_ms` is the log's clock, the highest timestamp of the applied entries.
 """
 
 from __future__ import annotations
@@ -40,11 +44,11 @@ class GroupGone(CommandError):
 
 
 class Condition(Hashable, Protocol):
-    """The condition of commands at a key. Those with equal ones compete for the same elements."""
+    """What a command waits for at a key. Commands with equal conditions compete for elements."""
 
     @property
     def can_end(self) -> bool:
-        """Whether an error of `holds` also ends the waits that have begun before its cause."""
+        """Whether an error of `holds` also ends the commands that were already waiting."""
 
     def holds(self, rows: ReplicaRows, clock_ms: int, row_key: bytes) -> bool:
         """Return whether a command would get something; CommandError if it would fail."""
@@ -52,7 +56,10 @@ class Condition(Hashable, Protocol):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Elements:
-    """The condition of pops. There is one for each type, and no key of these is empty."""
+    """The condition of pops: the key exists. A list or sorted set that exists is never empty.
+
+    Each type has one instance, so these conditions are compared by identity.
+    """
 
     type: ValueType
     can_end = False
@@ -78,6 +85,7 @@ class Entries(NamedTuple):
     def holds(self, rows: ReplicaRows, clock_ms: int, row_key: bytes) -> bool:
         items = _stream_of(rows, clock_ms, row_key)
         if self.group is None:
+            # `$` and `+` mean nothing until `resolve_ids` has replaced them by actual ids.
             return self.id_text not in AT_END and has_entry_behind(items, to_id(self.id_text))
         if (last_id := last_id_of(items, self.group)) is None:
             raise GroupGone(row_key, self.group)
@@ -85,15 +93,16 @@ class Entries(NamedTuple):
 
 
 def _row_of(rows: ReplicaRows, clock_ms: int, row_key: bytes, kind: ValueType) -> bytes | None:
-    """Return the row of a collection, as `View.open_root` finds it in five times the time."""
+    """Return the row of a live collection, or None. `View.open_root` takes five times as long."""
     if (head := rows.head(row_key)) is None:
         return None
-    flags, _, expiry_ms = codec.decode_header(head[0])
+    row, _ = head
+    flags, _, expiry_ms = codec.decode_header(row)
     if 0 < expiry_ms <= clock_ms:
         return None
     if type_of(flags) is not kind:
         raise CommandError(WRONG_TYPE)
-    return head[0]
+    return row
 
 
 def _stream_of(rows: ReplicaRows, clock_ms: int, row_key: bytes) -> tree.Tree:
@@ -107,22 +116,23 @@ class BlockingRequest:
     """A blocking command, and what it waits for."""
 
     args: list[bytes]
-    """Those of a pop have 0 as timeout, so that the workers of a queue make equal commands."""
+    """A pop has its timeout replaced by 0, so that all workers of a queue make equal commands."""
     timeout_ms: int
-    """0 for none."""
+    """0 means that the command waits forever."""
     conditions: list[tuple[bytes, Condition]]
-    """With their keys; one of them is enough."""
+    """Each key with its condition. The command is worth executing if any of them holds."""
     resolve_ids: Callable[[View], BlockingRequest] | None = None
-    """Set if the command depends on the keys as they are when it begins: returns the command that
-    means the same from then on, or raises CommandError."""
+    """Set if the command has an id such as `$`, whose meaning depends on when it begins. The
+    function returns the request with actual ids, or raises CommandError."""
     renewal_ms: int = 0
-    """If time alone can give it something: after how long the command has to begin anew.
+    """If not 0, the command has to begin anew after this time.
 
-    No condition may depend on time, as replicas look at them at different moments. So such a
-    command is executed once before it waits.
+    That is for XREADGROUP with CLAIM, which can get an entry merely because time passes. No
+    condition may depend on time, as replicas check them at different moments. So such a command is
+    executed once each time before it waits.
     """
     has_consumer: bool = False
-    """Whether it reads for a consumer, whom its group notes even if the command has to wait."""
+    """Whether it is an XREADGROUP, whose group records the consumer even if it has to wait."""
 
     def row_conditions(self, prefix: bytes) -> tuple[tuple[bytes, Condition], ...]:
         """Return the conditions with the keys of their DATA rows, each pair once."""
@@ -134,6 +144,7 @@ def holds(rows: ReplicaRows, clock_ms: int, row_key: bytes, condition: Condition
     try:
         return condition.holds(rows, clock_ms, row_key)
     except tree.DamagedTree:
+        # The key has lost pages in a recovery.
         return True  # the command says what is wrong
     except internal_errors.BUGS as bug:
         internal_errors.report(b"a blocking command", bug)
@@ -141,6 +152,7 @@ def holds(rows: ReplicaRows, clock_ms: int, row_key: bytes, condition: Condition
 
 
 def _pop(condition: Condition, keys: slice, args: list[bytes]) -> BlockingRequest:
+    """Parse a pop whose timeout is its last argument. `keys` selects the keys that it waits for."""
     conditions = [(key, condition) for key in args[keys]]
     return BlockingRequest([*args[:-1], b"0"], blocking_pops.to_timeout_ms(args[-1]), conditions)
 
@@ -148,12 +160,14 @@ def _pop(condition: Condition, keys: slice, args: list[bytes]) -> BlockingReques
 def _pop_many(
     condition: Condition, ends: tuple[bytes, bytes], args: list[bytes]
 ) -> BlockingRequest:
+    """Parse BLMPOP or BZMPOP, whose timeout is the first argument."""
     _, timeout_ms = blocking_pops.read_pop(args, ends)
     conditions = [(key, condition) for key in counted_keys(args, 2)]
     return BlockingRequest([args[0], b"0", *args[2:]], timeout_ms, conditions)
 
 
 def _read(args: list[bytes]) -> BlockingRequest | None:
+    """Parse XREAD or XREADGROUP; return None if it does not block."""
     read = StreamRead.parse(args)
     if read.block_ms is None or (read.group is not None and set(read.ids) != {b">"}):
         return None  # pending entries are returned at once, even if there are none
@@ -161,6 +175,7 @@ def _read(args: list[bytes]) -> BlockingRequest | None:
         (key, Entries(text, read.group)) for key, text in zip(read.keys, read.ids, strict=True)
     ]
     resolve_ids = partial(_resolve_ids, args) if any(it in AT_END for it in read.ids) else None
+    # With CLAIM, begin anew after half of the idle time, but after 0.1 s to 1 s.
     renewal_ms = 0 if read.min_idle_ms is None else min(max(read.min_idle_ms // 2, 100), 1000)
     has_consumer = read.group is not None
     return BlockingRequest(args, read.block_ms, conditions, resolve_ids, renewal_ms, has_consumer)
@@ -181,4 +196,5 @@ BLOCKING_COMMANDS: Final[dict[bytes, Callable[[list[bytes]], BlockingRequest | N
     b"XREAD": _read,
     b"XREADGROUP": _read,
 }
-"""By name: reads an admitted command, or raises CommandError. None means that it does not block."""
+"""The parser of each blocking command. It takes the admitted arguments, and may raise CommandError.
+It returns None if the command does not block with these arguments."""

@@ -1,10 +1,13 @@
-"""Keys that a client watches: its next transaction takes effect only if they have not changed.
+"""WATCH: the versions of watched keys, and the check that they have not changed before EXEC.
 
-A key that exists has a version, which all replicas compare when they apply the transaction. A key
-that does not exist may be set and deleted again, which leaves no row. Only the replica that has
-answered WATCH notes such deletions, in memory. So that replica has to validate the transaction, on
-the write set of its next entry, and the log never has an absent key among the watched ones. If the
-replica has forgotten the key, or installed a snapshot, the key counts as changed.
+The version of a key that exists is the index of the entry that changed it last. The transaction
+carries it into the log, and all replicas compare it when they apply the transaction.
+
+A key that does not exist is harder: it may be set and deleted again, which leaves no row. Only the
+replica that has answered WATCH notes such deletions, in memory. So that replica has to validate the
+transaction itself, on the write set of its next entry. No transaction in the log watches an absent
+key. If the replica has forgotten the key, or installed a snapshot, the key counts as changed.
+An absent key has a negative version: see `watch_key`.
 """
 
 from collections.abc import Iterator
@@ -15,7 +18,7 @@ from eraft._impl import row_codec as codec
 from eraft.shardkv.types.keyspace import View
 
 _NO_EPOCH = 0
-"""No bucket that is served has it."""
+"""No served bucket has this epoch, so a transaction with it always fails."""
 
 
 @dataclass(slots=True)
@@ -23,9 +26,10 @@ class Watched:
     """Keys of one bucket as they were when a client began to watch them."""
 
     epoch: int
-    """The epoch of the bucket's last move. Another group has another log, so other versions."""
+    """The epoch of the bucket's last move. After another move, versions cannot be compared: they
+    are indexes in the log of another group."""
     versions: dict[bytes, int]
-    """By key, as `watch_key` returns it."""
+    """The version of each key, as `watch_key` returns it."""
     size_bytes: int
     """The size of all keys."""
 
@@ -54,7 +58,10 @@ class Watched:
 
 
 def watch_key(view: View, row_key: bytes) -> int:
-    """Return the index of the entry that changed a key last; ~(applied index) if it is absent."""
+    """Return the index of the entry that changed a key last; ~(applied index) if it is absent.
+
+    The complement is negative even for index 0, and tells since when the key has been absent.
+    """
     return view.version_of(row_key) or ~view.watch_absence(row_key)
 
 
@@ -82,7 +89,10 @@ def changed(view: View, watched: bytes, epoch: int) -> bool:
 
 
 def _key_changed(view: View, row_key: bytes, version: int) -> bool:
-    """Entries of release fe358ae have the version 0 for an absent key, as `version_of` has."""
+    """Return whether one key may have changed.
+
+    Entries of release fe358ae give an absent key the version 0, as `version_of` does.
+    """
     if version < 0:
         return not view.stayed_absent(row_key, ~version)
     return view.version_of(row_key) != version

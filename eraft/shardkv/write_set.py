@@ -1,4 +1,12 @@
-"""The write set of the next entry: its changes to the rows, while the leader still makes it."""
+"""Write sets, on which the leader executes scripts and transactions before it logs them.
+
+A write set is a layer of changed rows in memory, above the replica's rows. Commands see it as they
+will see the keys when the next entry is applied, but the replica itself stays unchanged. So the
+leader learns the replies and the writes of a request, and can still refuse it without any effect.
+`node/execution/write_sets.py` runs requests on it.
+
+The *key index* is a table in memory with the row keys and their expiry times.
+"""
 
 from typing import cast
 
@@ -15,8 +23,11 @@ from eraft.shardkv.types.value_types import extent_of
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows, StateStore
 
-SERVED_TICKETS = 256  # on one write set
-SERVED_BYTES = limits.ENTRY_TICKET_BYTES // 16  # of their replies: replicas fill all of these
+# A write set serves at most this many tickets. Then it takes no further requests.
+SERVED_TICKETS = 256
+# The same holds once the replies of these tickets have this size. It is far below the limit of an
+# entry, so that the replicas are certain to fill all of them.
+SERVED_BYTES = limits.ENTRY_TICKET_BYTES // 16
 
 
 class WriteSet(Data):
@@ -42,21 +53,22 @@ class WriteSet(Data):
         super().__init__(rows)
         self.rows = rows
         self.replica_index = replica_index
-        """The keys before the changes. The index of `rows` has only those that were used here."""
+        """The key index before the changes. That of `rows` has only the keys that were used."""
         self.cleared: set[int] = set()
         """The buckets whose keys were all deleted here."""
         self.fast = fast
         """Executes fast-path commands on the same rows."""
         self.fast_bytes = limits.FAST_CALLS_BYTES
-        """The work that it may do at a time."""
+        """The work that `fast` may do in a row, before Python checks the limits again."""
         self.tokens: set[bytes] = set()
         """The names of the idempotency tokens that the entry will have."""
         self.large = rows.large
         """The row keys of the large values that were written here."""
         self.expired_ms = 0
-        """The latest expiry time of a key that a command has found expired."""
+        """The latest expiry time of a key that a command has found expired. The log has to reach
+        this time even if the request writes nothing, or a later leader could show the key again."""
         self.absences: dict[bytes, int] = {}
-        """Those that `note_absences` has noted for the present request."""
+        """The result of `note_absences` for the present request."""
         self._served: set[Ticket] = set()
         self._served_bytes = 0
 
@@ -69,15 +81,18 @@ class WriteSet(Data):
     def copy_limit_bytes(self) -> int:
         """By how much the changed rows may exceed the commands that change them.
 
-        A short command can copy a large string, which the budget does not count when it is applied.
+        A short command such as COPY can make a large row. The memory budget does not count a
+        copied string when the entry is applied, so the write set has to limit it.
         """
         return max(self.rows.budget_bytes, limits.LARGEST_VALUE_BYTES + limits.MIB)
 
     def serve(self) -> bool:
-        """Execute the tickets that replicas will fill behind the last request, without a reply.
+        """Execute the tickets that the last request has made ready, and drop their replies.
 
-        Return False if that is too much: then no further request may use the write set.
+        Replicas will fill these tickets right after that request, so later requests must see the
+        effect. Return False if that is too much: then no further request may use the write set.
         """
+        # `signalled` has the keys that were written while tickets wait for them.
         if self.rows.signalled and self._served_bytes < SERVED_BYTES:
             tag = self.tag
             self.limit_work(limits.APPLY_WORK_BYTES)
@@ -85,16 +100,18 @@ class WriteSet(Data):
                 for ticket in lines.ready(self.rows, self.clock_ms, self._served):
                     self._served.add(ticket)
                     reply_bytes = len(encode_reply(self._execute(ticket)))
+                    # Each ticket counts with a minimum size, so this sum also limits their number.
                     self._served_bytes += max(reply_bytes, SERVED_BYTES // SERVED_TICKETS)
                     if self._served_bytes >= SERVED_BYTES:
                         break
-            except TurnOver:
+            except TurnOver:  # the ticket's command is too much work for one turn
                 self._served_bytes = SERVED_BYTES
             self.tag = tag
         return self._served_bytes < SERVED_BYTES
 
     def _execute(self, ticket: Ticket) -> Reply:
-        self.tag, args = ticket.call.tag, ticket.call.args
+        self.tag = ticket.call.tag
+        args = ticket.call.args
         if args[0] in READS:
             return READS[args[0]](self, args)
         return WRITES[args[0]](self, args, codec.data_key(self.prefix, spec_of(args).key_of(args)))
@@ -107,16 +124,21 @@ class WriteSet(Data):
     def clear(self, bucket: int) -> None:
         super().clear(bucket)
         self.cleared.add(bucket)
-        self.fast.left_bytes = self.fast_bytes = 0  # it would find the keys in the replica's index
+        # Stop using compiled handlers: they would still find the keys in the replica's index.
+        self.fast.left_bytes = self.fast_bytes = 0
 
     def note_absences(self, keys: list[bytes]) -> None:
-        """Remember since when the watched keys of the transaction that begins are absent."""
+        """Save since when a transaction's watched keys are absent, before the transaction runs.
+
+        `absent` has, for each watched key that is missing, the index since which it has not been
+        deleted. Its keys are row keys that are cut off behind their hash.
+        """
         absent = self.rows.key_index.absent
         hashed = (codec.data_key(self.prefix, key)[: layout.NAME_OFFSET] for key in keys)
         self.absences = {it: absent[it] for it in hashed if it in absent}
 
     def restore_absences(self) -> None:
-        """Forget that this transaction has deleted its watched keys, as it is to run again."""
+        """Undo the transaction's own deletions of absent watched keys, so that it can run again."""
         self.rows.key_index.absent.update(self.absences)
 
     def size_of(self, row_key: bytes) -> int:
@@ -131,11 +153,13 @@ class WriteSet(Data):
 
 
 class _Beneath:
-    """The present rows, in the place of a store. Nothing is written to it."""
+    """The replica's rows, posing as the store beneath a write set. Nothing is written to it."""
 
     def __init__(self, rows: ReplicaRows) -> None:
         self.overlay = rows
-        self.get, self.get_many, self.head = rows.get, rows.get_many, rows.head
+        self.get = rows.get
+        self.get_many = rows.get_many
+        self.head = rows.head
         self.sliced_scan = rows.sliced_scan
         self.cached = rows.rows
 
@@ -143,15 +167,20 @@ class _Beneath:
 def new_write_set(rows: ReplicaRows, index: int, clock_ms: int) -> WriteSet:
     """Return the write set of the entry at `index`.
 
-    The changes are in memory, and lost with the write set. They are right if all earlier entries
-    are applied, and if the entry has the commands that were executed on the write set, from its
-    beginning.
+    The changes are in memory, and are lost with the write set. They match what replicas will do if
+    all earlier entries are applied, and if the entry begins with exactly the commands that were
+    executed on the write set.
     """
     above = ReplicaRows(cast(StateStore, _Beneath(rows)), rows.generation)
     above.late_expiries = rows.late_expiries
-    above.protocol, above.budget_bytes = rows.protocol, rows.budget_bytes
-    above.has_pages, above.awaited, above.draws = True, rows.awaited, rows.draws
-    above.key_index.cursor = None  # `fast` lets it know the keys that it uses
+    above.protocol = rows.protocol
+    above.budget_bytes = rows.budget_bytes
+    # Assume that there are pages. Otherwise the first page would add a row that records this.
+    above.has_pages = True
+    above.awaited = rows.awaited
+    above.draws = rows.draws
+    # The index counts as complete, because `fast` adds each key to it before using that key.
+    above.key_index.cursor = None
     above.key_index.absent = rows.key_index.absent  # a deletion on the write set counts at once
     data = WriteSet(above, fast_calls.FastCalls(above, rows, index, clock_ms), rows.key_index)
     data.begin(index, clock_ms)

@@ -1,25 +1,33 @@
-"""The disk space of unfinished compactions, which comes back when they end."""
+"""Estimate of the disk space that unfinished compactions have borrowed.
+
+A compaction writes its new files before it deletes the old ones, so the free space drops for a
+while. The node should not refuse writes because of that. So `eraft.net.disk_work` adds this
+estimate to the free space that it measures.
+"""
 
 from collections import deque
 
-BORROWED_S = 2.0  # for which a file that is being written or deleted may still count as free
+BORROWED_S = 2.0
+"""A file that is being written or deleted can distort a measurement. So the estimate uses the
+largest share that was measured within this time."""
 
 
 class BorrowedSpace:
-    """Estimates it, as RocksDB does not tell the size of the files that it is writing.
+    """Estimates the borrowed space, as RocksDB does not tell the size of its unfinished files.
 
-    A node's *share* is the free space, its log and the finished files of its store together.
-    The node's writes do not change that sum. So what it lacks during a compaction is borrowed.
+    A node's *share* is the sum of the free space, its log and the finished files of its store. The
+    node's ordinary writes do not change that sum. So if the share shrinks during a compaction, the
+    compaction has borrowed the difference.
     """
 
     def __init__(self, max_bytes: int) -> None:
         self._max_bytes = max_bytes
-        """Of a compaction. The rest of a loss is that of other programs' files."""
+        """The most that a compaction can borrow. Any further loss is due to other programs."""
         self._shares: deque[tuple[float, int]] = deque()
-        """The times and sizes of the last shares without a compaction."""
+        """The last shares that were measured while no compaction ran, each with its time."""
 
     def on_idle(self, share_bytes: int, now_s: float) -> None:
-        """Called with the share while no compaction runs. Its old files may still be there."""
+        """Record a share that was measured while no compaction ran."""
         while self._shares and self._shares[0][0] <= now_s - BORROWED_S:
             self._shares.popleft()
         self._shares.append((now_s, share_bytes))

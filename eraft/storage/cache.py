@@ -1,4 +1,9 @@
-"""How much of the store's rows is read at a time: heads of large rows, and the first of many."""
+"""Helpers that bound how much of the store's rows is kept or read at a time.
+
+The row cache keeps only the *head* of a large row: its header and its size. A read of many keys
+returns only the *first rows*, up to a limit in bytes. The stores and the overlay share these two
+rules. The row cache itself is in `eraft._pure.kv.row_cache`.
+"""
 
 from collections.abc import Callable, Sequence
 from typing import TypeAlias
@@ -14,6 +19,7 @@ def head_of(row: bytes) -> Head:
     """Return the head of a row, without copying a large row."""
     size_bytes = len(row)
     if size_bytes > limits.CACHED_ROW_BYTES:
+        # The first byte has the row's flags, which determine the length of its header.
         row = row[: codec.value_at(row[0])]
     return row, size_bytes
 

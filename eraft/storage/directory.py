@@ -5,6 +5,9 @@ LOCK            locked by the process that serves the directory
 pid             the id of that process, for people and for tools
 log/            the write-ahead log
 state/          RocksDB
+
+An *identity* names the node, its cluster and the metaserver's first members. The *bootstrap
+members* are those first members, with which a new cluster begins.
 """
 
 import contextlib
@@ -29,10 +32,11 @@ from eraft.types import METASERVER_GID, ConfState, GroupState, ReplicaAddress
 
 FORMAT_VERSION = 1
 IDENTITY_BYTES = 1 * limits.MIB
+"""At most this much of the identity file is read."""
 STORE_ID_BYTES = 16
 QUICK_SEGMENT_BYTES = 4 * limits.MIB
-"""The first segment of a node for which somebody waits: it is written and read before the node
-serves. The next one is prepared in the background."""
+"""A small size for the first log segment, for a node whose start a user waits for. That segment is
+written and read before the node serves. The next one is prepared in the background."""
 
 _IDENTITY = "identity.json"
 _LOCK = "LOCK"
@@ -49,8 +53,8 @@ class Identity:
 
     `store_id` is drawn at random when the directory is formatted, so a wiped node that comes back
     under its old node id has another one. `metaserver` maps the node ids of the bootstrap members
-    to host:peerport. `insecure` marks a directory of commit b6acc8a, which had neither passwords
-    nor TLS: its node runs as with the setting of that name.
+    to host:peerport. `insecure` marks a directory of the first release (b6acc8a), which had neither
+    passwords nor TLS: its node runs as with the setting of that name.
     """
 
     cluster_id: str
@@ -175,7 +179,10 @@ def format_directory(
 
 @contextlib.contextmanager
 def _reserved(path: str) -> Iterator[None]:
-    """Make a directory, and keep others from formatting it: a failed format removes its files."""
+    """Create a directory, and lock it against other processes that want to format it.
+
+    Without the lock, a format that fails could remove the files of the other process.
+    """
     os.makedirs(path, exist_ok=True)
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
@@ -221,7 +228,9 @@ def open_directory(path: str) -> DataDirectory:
         try:
             _lock(path, lock)
             identity = _read_identity(path)
-            if identity.insecure:  # noted before the database is opened, which removes the signs
+            # Record the flag before the database is opened. That rewrites the OPTIONS files, by
+            # which `_predates_passwords` recognizes an old directory.
+            if identity.insecure:
                 _write_identity(path, identity)
             return DataDirectory(path, identity, lock)
         except BaseException:
@@ -273,6 +282,7 @@ def _lock(path: str, lock: int) -> None:
     except BlockingIOError:
         holder = os.pread(lock, 32, 0).decode("ascii", "replace").strip() or "unknown"
         raise ConfigError(f"{path} is in use by another process, pid {holder}") from None
+    # The lock file has the holder's pid, for the error message above in another process.
     os.ftruncate(lock, 0)
     os.pwrite(lock, b"%d\n" % os.getpid(), 0)
 
@@ -310,9 +320,9 @@ def _read_identity(path: str) -> Identity:
 
 
 def _predates_passwords(path: str) -> bool:
-    """Return whether commit b6acc8a has made a directory, or it was never served.
+    """Return whether a directory was made by the first release, or has never been served.
 
-    Every later release has made databases with blob files.
+    Every later release enables blob files, which RocksDB records in its OPTIONS files.
     """
     files = glob.glob(os.path.join(glob.escape(path), _STATE, "OPTIONS-*"))
     return not any(b"enable_blob_files=true" in Path(name).read_bytes() for name in files)

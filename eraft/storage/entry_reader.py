@@ -1,4 +1,13 @@
-"""Reader of entries from the segments of the write-ahead log."""
+"""Reader of entries from the segments of the write-ahead log.
+
+`WriteAheadLog` calls `read_entries` for entries that are not in memory: when a replica starts, when
+a follower is far behind, and when the log copies old entries. The log's index says in which record
+a range of entries begins (a `Row`). The reader scans the records from there on, and skips the items
+of other groups.
+
+A record of the log is a list of *items*, and an item has entries or state of one group. A group's
+*base* is the last entry that was compacted away.
+"""
 
 import struct
 from collections.abc import Iterator
@@ -13,8 +22,10 @@ from eraft.storage.segments import Segment
 from eraft.storage.wal_tail import Row
 
 WINDOW_BYTES = 128 * limits.KIB
+"""The size of one read from a segment. A larger record gets a read of its own."""
 
 _LENGTH = struct.Struct("<8xI")
+"""The length of a record's body, which follows the two checksums in its header."""
 
 
 def read_entries(
@@ -42,6 +53,8 @@ def read_entries(
         last = min(row.last_index, last_index)
         entries = _read_row(segments[row.sequence], index.state.gid, row, last)
         blob, end = entries.slice(next_index, last, max(limit_bytes - size, 0))
+        # `slice` returns one entry even if that is above the limit. Only the first entry of the
+        # whole result may exceed it.
         if parts and size + len(blob) > limit_bytes:
             break
         parts.append(blob)
@@ -55,13 +68,16 @@ def read_entries(
 def _read_row(segment: Segment, gid: int, row: Row, last_index: int) -> entry_log.EntryLog:
     """Return the entries of one row of the index, at least up to `last_index`.
 
-    Entries of an item beyond the row's last entry are superseded.
+    The result may go beyond the row's last entry. Such entries are superseded, and the caller must
+    not use them.
     """
     entries = entry_log.EntryLog(row.first_index - 1)
     skip = row.item
     row_kind = None
     for items in _records(segment, row.offset):
         for item_gid, kind, item_first, payload in items[skip:]:
+            # The first item tells whether the row has ENTRIES or a COPY. The group's items of other
+            # kinds do not belong to this row.
             row_kind = row_kind or kind
             if item_gid == gid and kind == row_kind:
                 entries.extend(item_first, payload)
@@ -84,6 +100,9 @@ def _records(segment: Segment, offset: int) -> Iterator[list[Item]]:
             yield items
             start = end
             continue
+        # The window has no whole record at `start`. If that is its beginning, the record is larger
+        # than the window, or the segment has no more records. Otherwise the window may have cut the
+        # record, so read again from there.
         if start == 0:
             window = _whole_record(segment, offset, window)
             if not window:

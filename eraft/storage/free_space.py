@@ -1,8 +1,9 @@
 """Free disk space for this process, within the file system's quotas.
 
-`statvfs` knows only quotas of whole directory trees ("projects"). Those of users and groups, and of
-subvolumes of btrfs, let a write fail although it reports free space. RocksDB does not recover from
-that.
+`statvfs` knows only the quotas of whole directory trees ("projects"). It ignores the quotas of
+users, of groups and of btrfs subvolumes. So a write can fail although `statvfs` reports free space,
+and RocksDB does not recover from that error. This module asks the kernel for those quotas too.
+`DataDirectory` measures its disk with it.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ from uuid import UUID
 _QUOTACTL_FD = 443
 """The number of this Linux system call."""
 _GET_QUOTA = 0x800007 << 8
-_USER, _GROUP = 0, 1
+_USER = 0
+_GROUP = 1
 _BLOCK_BYTES = 1024
 _DQBLK = struct.Struct("=3Q48x")
 """Hard limit and soft limit in blocks, used bytes; the other fields are not used."""
@@ -30,6 +32,7 @@ _BTRFS_INO_LOOKUP = 0xD0009412
 _BTRFS_TOP = 256
 """The inode of a subvolume's top directory."""
 _BTRFS_LIMITS = {1: ("max_referenced", "referenced"), 2: ("max_exclusive", "exclusive")}
+"""By its bit in `limit_flags`: the files in sysfs that have a limit and the use of that limit."""
 
 _libc = ctypes.CDLL(None)
 
@@ -62,7 +65,7 @@ class FileSystem:
     def _of_owner(self) -> Iterator[_Space]:
         """Yield the quotas of the user and the group.
 
-        Soft limits count as well: after some days they are hard ones.
+        Soft limits count as well, because the kernel enforces them after a grace period.
         """
         found = ctypes.create_string_buffer(_DQBLK.size)
         for kind, owner in ((_USER, os.geteuid()), (_GROUP, os.getegid())):
@@ -73,6 +76,9 @@ class FileSystem:
                 yield from (_Space(it, it - used_bytes) for it in sizes)
 
     def _of_subvolume(self) -> Iterator[_Space]:
+        """Yield the quotas of the btrfs subvolume. Space reserved for pending writes counts as
+        used.
+        """
         if self._subvolume is None:
             return
         with suppress(OSError):  # quotas are off
@@ -84,10 +90,8 @@ class FileSystem:
 
 def _subvolume(descriptor: int) -> Path | None:
     """Return where the kernel shows the quota of a file's subvolume, None if it is not btrfs."""
-    system, lookup = (
-        bytearray(1024),
-        bytearray(struct.pack("=QQ", 0, _BTRFS_TOP).ljust(4096, b"\0")),
-    )
+    system = bytearray(1024)
+    lookup = bytearray(struct.pack("=QQ", 0, _BTRFS_TOP).ljust(4096, b"\0"))
     try:
         ioctl(descriptor, _BTRFS_FS_INFO, system)
         ioctl(descriptor, _BTRFS_INO_LOOKUP, lookup)

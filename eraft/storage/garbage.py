@@ -1,14 +1,22 @@
-"""Compactions for deleted rows.
+"""Planning of the compactions that free the disk space of deleted rows.
 
 RocksDB compacts only as new data arrives. So deleted rows would keep their disk space, and slow
-down scans, for as long as little else is written.
+down scans, for as long as little else is written. `RocksStore` reports each batch to `Garbage`,
+which estimates that space and plans compactions. `eraft.net.compactor` runs them.
 
-A *pass* compacts the *regions* with many deletions. A region has the rows of one kind and replica,
-so the pages of a queue do not have all keys rewritten. Only after a pass RocksDB knows the garbage
-in its blob files. If those have much of it, further passes copy their live values.
+A *region* holds the rows of one kind and one replica. A *pass* compacts the regions that have had
+many deletions, so draining a queue rewrites its pages, but not all other keys. A pass is divided
+into *pieces*, which are key ranges that are compacted one at a time. RocksDB learns of the garbage
+in its blob files only by a pass. If there is much of it, further passes copy the live values out of
+those files.
 
-Nobody knows the size of a row that is deleted or overwritten. So a deleted row is taken to be like
-those that were written in its region, and the worst case is assumed once the disk is nearly full.
+The node does not know the size of a row that it deletes or overwrites. So the estimate assumes that
+a deleted row is as large as the rows that were written in its region. Once the disk is nearly full,
+it assumes the worst case.
+
+RocksDB keeps keys and small values in *table* files, and large values in *blob* files. A
+*tombstone* is its record of a deletion. A *large row* is one that is too large for the row cache.
+The disk is *short* if it has little free space left.
 """
 
 from bisect import bisect_left
@@ -25,17 +33,20 @@ Piece: TypeAlias = tuple[bytes | None, bytes | None]
 """The first and the last key of a compaction, None for an open end."""
 
 SHARE: Final = 1 / 4
-"""The share of garbage from which a pass is due. So a deletion costs a few rewritten rows."""
+"""A pass is due once garbage takes this share of the database. So the node rewrites only a few rows
+for each deleted one."""
 SHARE_IF_SHORT: Final = 1 / 32
-"""The share of garbage from which a pass is due while the database exceeds the free space."""
+"""Replaces SHARE while the database is larger than the free space."""
 _ALL: Final[Piece] = None, None
 _PAGE: Final = bytes((PAGE,))
 _MINOR: Final = 1 / 16
-"""A pass spares a region with less than this share of the greatest one's deletions and garbage."""
+"""A pass skips a region if both its deletions and its garbage are below this share of the maximum
+among all regions."""
 _REMEMBERED_ROWS: Final = 1 << 20
-"""Of a region, for their mean size. Earlier ones count less and less."""
+"""A region halves its totals once it has counted this many written rows. So its mean row size
+follows the recent writes."""
 _BEHIND: Final = b"\xff" * 8
-"""Follows the prefix of a region in its last key: no bucket, time or name is so high."""
+"""A region's prefix and these bytes form its last key. No bucket, time or name is that high."""
 
 
 class Usage(NamedTuple):
@@ -62,21 +73,26 @@ class Usage(NamedTuple):
 @dataclass(slots=True)
 class _Region:
     tombstones: int = 0
-    """Since its last pass began."""
+    """The number of deletions since the region's last pass began."""
     rows: int = 0
     size_bytes: int = 0
-    """Of the rows that were written."""
+    """The total size of the `rows` that were written, with their keys."""
     keys: int = 0
+    """The number of clients' keys in the region now."""
     max_keys: int = 0
-    """Of clients: how many it has, and has had since its last pass began."""
+    """The highest value of `keys` since the region's last pass began."""
 
     @property
     def lost_keys(self) -> int:
-        """The tombstones of keys that have lasted, unlike locks."""
+        """The number of deleted keys that had lived for a while, unlike short-lived locks."""
         return min(self.max_keys - self.keys, self.tombstones)
 
     def dead_bytes(self, older_bytes: float) -> float:
-        """Return its garbage. Deletions beyond the written rows are of older ones of that size."""
+        """Return the estimated size of the region's garbage.
+
+        Deletions beyond the number of written rows must have hit older rows. Each of those counts
+        as `older_bytes`.
+        """
         own = min(self.tombstones, self.rows)
         return own * self.size_bytes / max(self.rows, 1) + (self.tombstones - own) * older_bytes
 
@@ -87,49 +103,56 @@ class Garbage:
     def __init__(self, tables: Sequence[dict[str, Any]], piece_bytes: int) -> None:
         """`tables` are the files of the database when it is opened."""
         self._piece_bytes = piece_bytes
-        """About so much is copied for one piece."""
+        """The compaction of one piece copies about this much."""
         self._weight = 1.0
         """The bytes that are copied for each byte of a table, blobs included."""
         self._regions: defaultdict[bytes, _Region] = defaultdict(_Region)
-        """By the prefix of their keys."""
+        """The regions, by the prefix of their keys."""
         self._unplaced: int = sum(table["num_deletions"] for table in tables)
         """The deletions from before the start, whose regions are not known."""
         self.changes = limits.COUNT_LIMIT
-        """The written rows since the last pass over all began; before the start it may be any."""
+        """The number of rows that were written or deleted since the last pass over all rows began.
+        It begins at the limit, because the changes before the node's start are unknown."""
         self.requested = False
         """Whether an operator wants a pass."""
         self.pieces: list[Piece] = []
         """The rest of the pass that is under way; the first piece may be running."""
         self._spans: list[Piece] = []
-        """The keys that these pieces cover."""
+        """The key ranges that these pieces cover."""
         self.blob_share = 0.0
         """The share of the blob files, the oldest ones, whose live values this pass copies."""
         self._dead_blob_bytes = inf
-        """Before the last pass that copied blobs: another one follows only if that has helped."""
+        """The garbage in the blob files before the last pass that copied blobs. Another such pass
+        follows only if the garbage has shrunk since."""
         self._has_compacted = False
         self._large_rows = 0
         self._first_large_rows: int | None = None
+        """The number of large rows when the last pass over all rows began, or when that number
+        became known. None while it is unknown."""
         self._max_large_rows = 0
-        """Both since the last pass over all rows began, or since their number is known."""
+        """The highest number of large rows since then."""
         self._largest_bytes = 0
-        """Of the rows that were written."""
+        """The size of the largest row that was written."""
 
     @property
     def tombstones(self) -> int:
-        """The number of deletions that no pass has met."""
+        """The number of deletions that no pass has compacted yet."""
         return self._unplaced + sum(it.tombstones for it in self._regions.values())
 
     def count(self, keys: list[bytes], rows: list[bytes | None]) -> None:
-        """Note a batch, whose keys are sorted."""
+        """Count a batch that the store has written. Its keys are sorted; None is a deletion."""
         self.changes += len(keys)
         start = 0
         while start < len(keys):
             prefix = keys[start][:PREFIX_BYTES]
             end = bisect_left(keys, prefix + _BEHIND, start + 1)
-            region, own = self._regions[prefix], rows[start:end]
-            tombstones, sizes = own.count(None), [*map(len, filter(None, own))]
+            region = self._regions[prefix]
+            own = rows[start:end]
+            tombstones = own.count(None)
+            sizes = [*map(len, filter(None, own))]
             if region.rows > _REMEMBERED_ROWS:
-                region.rows, region.size_bytes = region.rows // 2, region.size_bytes // 2
+                region.rows //= 2
+                region.size_bytes //= 2
             region.tombstones += tombstones
             region.rows += len(own) - tombstones
             region.size_bytes += sum(sizes) + len(keys[start]) * (len(own) - tombstones)
@@ -137,17 +160,24 @@ class Garbage:
             start = end
 
     def count_keys(self, prefix: bytes, count: int) -> None:
-        """Note the number of keys in a region. Those that go may be unlike all recent writes."""
+        """Note the number of clients' keys in a region.
+
+        The keys that are deleted may be much larger than all recent writes, so the estimate also
+        looks at how far this number drops.
+        """
         region = self._regions[prefix]
-        region.keys, region.max_keys = count, max(region.max_keys, count)
+        region.keys = count
+        region.max_keys = max(region.max_keys, count)
 
     def count_large_rows(self, count: int | None) -> None:
         """Note the number of large rows, None if it is unknown.
 
-        A few of them may take more space than millions of others, so tombstones say too little.
+        A few large rows may take more space than millions of others, so the number of tombstones
+        alone would miss their garbage.
         """
         if count is None or self._first_large_rows is None:
-            self._first_large_rows, self._max_large_rows = count, 0
+            self._first_large_rows = count
+            self._max_large_rows = 0
         self._large_rows = count or 0
         self._max_large_rows = max(self._max_large_rows, self._large_rows)
 
@@ -157,9 +187,13 @@ class Garbage:
         return not self.pieces and bool(self.requested or rows or self._has_compacted)
 
     def plan(self, usage: Usage, usual_share: float) -> None:
-        """Begin a pass if one is due. Every compaction copies the `usual_share` of the blobs."""
+        """Begin a pass if one is due.
+
+        `usual_share` is the share of the blob files that any compaction of RocksDB copies.
+        """
         dead_bytes = usage.dead_blob_bytes
         has_dead_blobs = usage.is_much(dead_bytes) and dead_bytes < self._dead_blob_bytes
+        # The garbage in the blob files is known only after a pass, hence `_has_compacted`.
         copies_blobs = self.requested or (self._has_compacted and has_dead_blobs)
         of_all = copies_blobs or self._may_fill_disk(usage)
         self._spans = [_ALL] if of_all else self._choose(usage)
@@ -169,33 +203,43 @@ class Garbage:
             return
         # Blob files are freed only at the end, so the copies need room until then.
         fits = usage.free_bytes / 2 / max(usage.blob_bytes - dead_bytes, 1)
-        if usage.is_urgent:  # the oldest values of a queue are the next to go
+        # Copy no blobs: the oldest values of a queue are the next ones to be deleted.
+        if usage.is_urgent:
             usual_share = 0.0
         self.blob_share = min(1.0 if copies_blobs and usage.blob_bytes else usual_share, fits)
         self._weight = 1 + self.blob_share * usage.blob_bytes / max(usage.total("size"), 1)
         self.pieces = self._divide(usage.tables)
         for prefix, region in self._regions.items():
             if self._spans == [_ALL] or _span(prefix) in self._spans:
-                region.tombstones, region.max_keys = 0, region.keys
+                region.tombstones = 0
+                region.max_keys = region.keys
         if self._spans == [_ALL]:
-            self._unplaced, self.changes, self.requested = 0, 0, False
+            self._unplaced = 0
+            self.changes = 0
+            self.requested = False
             self._first_large_rows = self._max_large_rows = self._large_rows
 
     def advance(self, tables: Sequence[dict[str, Any]]) -> None:
-        """Note that the first piece is done, and divide the rest by the `tables` of now.
+        """Note that the first piece is done, and divide the rest anew by the present `tables`.
 
-        A compaction takes whole files, so it may have shrunk much more than its piece. The old
+        A compaction takes whole files, so it may have shrunk much more than its own piece. The old
         pieces would then copy the same few files again and again.
         """
+        # The finished piece is the beginning of the first span. Cut it off that span.
         (_, end), *others = self._spans
-        is_whole = self.pieces[0][1] == end
-        self._spans = others if is_whole else [(self.pieces[1][0], end), *others]
+        _, done_end = self.pieces[0]
+        if done_end == end:
+            self._spans = others
+        else:
+            next_start, _ = self.pieces[1]
+            self._spans = [(next_start, end), *others]
         self.pieces = self._divide(tables)
 
     def _divide(self, tables: Sequence[dict[str, Any]]) -> list[Piece]:
         return [piece for span in self._spans for piece in self._pieces_of(span, tables)]
 
     def _pieces_of(self, span: Piece, tables: Sequence[dict[str, Any]]) -> list[Piece]:
+        """Cut a key range at the ends of table files, into pieces of about `_piece_bytes`."""
         start, end = span
         rest = sorted(
             (it["end_key"], it["size"])
@@ -204,11 +248,13 @@ class Garbage:
         )
         cuts: list[bytes] = []
         size_bytes = 0.0
+        # There is no cut behind the last table, because the last piece reaches to the span's end.
         for end_key, table_bytes in rest[:-1]:
             size_bytes += self._weight * table_bytes
             if size_bytes >= self._piece_bytes and end_key not in cuts[-1:]:
                 cuts.append(end_key)
                 size_bytes = 0.0
+        # A piece includes its last key, so the next one begins at that key's successor.
         return [*zip([start, *(it + b"\0" for it in cuts)], [*cuts, end], strict=True)]
 
     def _may_fill_disk(self, usage: Usage) -> bool:
@@ -218,23 +264,29 @@ class Garbage:
         return usage.is_urgent and self.changes > 0 and max_bytes >= self._piece_bytes
 
     def _choose(self, usage: Usage) -> list[Piece]:
-        """Return the keys for a pass, none if the garbage that no compaction has met is little."""
-        in_tables, size_bytes = usage.total("num_deletions"), usage.total("size") + usage.blob_bytes
+        """Return the key ranges for a pass, or none if there is too little garbage."""
+        in_tables = usage.total("num_deletions")
+        size_bytes = usage.total("size") + usage.blob_bytes
         rows = max(usage.total("num_entries") - in_tables, 1)
-        mean_bytes, without_blobs = size_bytes / rows, usage.total("size") / rows
-        # Most deletions of keys without a write before are of locks, and the like.
+        mean_bytes = size_bytes / rows
+        without_blobs = usage.total("size") / rows
+        # Outside of pages, a deletion without an earlier write is mostly that of a lock or a
+        # similar small key. So it counts without the blobs. Lost keys count at most as small rows,
+        # because `_dead_large_bytes` covers the large ones.
         dead = {
             prefix: max(
                 it.dead_bytes(mean_bytes if prefix[GENERATION_BYTES:] == _PAGE else without_blobs),
-                it.lost_keys * min(mean_bytes, limits.CACHED_ROW_BYTES),  # large rows are counted
+                it.lost_keys * min(mean_bytes, limits.CACHED_ROW_BYTES),
             )
             for prefix, it in self._regions.items()
         }
-        unplaced = self._unplaced + max(in_tables - self.tombstones, 0)  # a pass may have failed
+        # The tables have more deletions than were counted here if a pass has failed.
+        unplaced = self._unplaced + max(in_tables - self.tombstones, 0)
         unplaced_bytes = unplaced * mean_bytes + self._dead_large_bytes(usage.blob_bytes)
         if not usage.is_much(min(sum(dead.values()) + unplaced_bytes, size_bytes)):
             return []
         least_bytes = _MINOR * max(dead.values(), default=0)
+        # Garbage whose region is not known can only be reached by a pass over all rows.
         if unplaced_bytes >= least_bytes:
             return [_ALL]
         least = _MINOR * max(it.tombstones for it in self._regions.values())
@@ -244,7 +296,10 @@ class Garbage:
         ]
 
     def _dead_large_bytes(self, blob_bytes: int) -> float:
-        """Return the garbage of large rows. Those that were there at first may have any size."""
+        """Return the estimated garbage of large rows.
+
+        Rows that existed before the counting began may be larger than any that was written since.
+        """
         each_bytes = blob_bytes / max(self._max_large_rows, 1)
         if self._large_rows >= (self._first_large_rows or 0):
             each_bytes = min(each_bytes, self._largest_bytes)

@@ -1,13 +1,17 @@
 """The rows of a program's own state machine: one ordered map of keys, the same on every replica.
 
-A program never sees the keys of the store, which begin with the replica's generation. Its keys are
-stored in that generation, so that snapshots have them and none can hit a row of eraft:
+A program that uses `eraft.host` gets this `ReplicaRows` in its `apply`. The program never sees the
+keys of the store, which begin with the replica's generation. This module translates the program's
+keys into keys of that generation, so that snapshots include them and none collides with a row of
+eraft:
 
     `data_prefix` and a name    the DATA row of that name
     any other key               the PLAIN row of the whole key
 
 The digest covers the program's keys, as it did in releases that stored them unchanged: replicas of
 those releases take part in the same comparisons during an upgrade.
+
+DATA and PLAIN are two kinds of rows in `eraft.storage.rows`.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -22,7 +26,8 @@ from eraft.storage.cache import Head
 from eraft.storage.replica_rows import MergedScan, StateStore, digest_deleted_range
 
 DATA_PREFIX: Final = b"\x00\xe7\xaf\x7a" + bytes((layout.DATA,))
-"""Arbitrary bytes in the place of the generation, which the digest leaves out."""
+"""The `data_prefix` that programs see. Its first four bytes are arbitrary. They take the place of
+the generation, which the digest leaves out."""
 _DATA_END: Final = layout.prefix_end(DATA_PREFIX)
 _Row = TypeVar("_Row", bound=bytes | None)
 _Row_co = TypeVar("_Row_co", covariant=True)
@@ -34,7 +39,7 @@ class _Scan(Protocol[_Row_co]):
 
 
 class ReplicaRows(replica_rows.ReplicaRows):
-    """The state of one replica: an ordered map from `bytes` to `bytes`, in which any key is good.
+    """The state of one replica: an ordered map from `bytes` to `bytes`, which accepts any key.
 
     `digest` covers everything that was ever written here, in order; replicas compare it.
     `data_prefix` is a constant, with which programs for earlier releases begin their keys.
@@ -82,6 +87,8 @@ class ReplicaRows(replica_rows.ReplicaRows):
     def _set(self, stored: bytes, key: bytes, row: bytes | None) -> None:
         self._check_writable()
         _check_bytes("row", row)
+        # The base class would add the stored key to the digest. So compute the digest of the
+        # program's key first, and put it in place afterwards.
         digest = codec.digest_change(self.digest, _digested(key), row)
         if row is None:
             super().delete(stored)
@@ -111,6 +118,11 @@ class ReplicaRows(replica_rows.ReplicaRows):
         self._set(self._stored_name(name), self._meta_prefix + name, None)
 
     def _stored_name(self, name: bytes) -> bytes:
+        """Return the store's key for a name of `meta`.
+
+        eraft has META rows of its own. If the program uses one of their names, its value goes into
+        a SHADOWED row instead.
+        """
         _check_bytes("name", name)
         kind = layout.SHADOWED if name in layout.RESERVED_NAMES else layout.META
         return layout.prefix(self.generation, kind) + name
@@ -122,7 +134,8 @@ class ReplicaRows(replica_rows.ReplicaRows):
     def sliced_scan(
         self, start: bytes, end: bytes, *, verify: bool = True
     ) -> MergedScan[bytes | None]:
-        """Return the rows of `scan`, and between them keys with None: chances to pause."""
+        """Return the rows of `scan`, and between them keys with None, where the caller may
+        pause."""
         return self._scan(super().sliced_scan, start, end, verify)
 
     def _scan(
@@ -137,10 +150,14 @@ class ReplicaRows(replica_rows.ReplicaRows):
             for scan, _ in scans:
                 scan.close()
 
+        # The scans include the overlay already. `MergedScan` only adds `close` to their chain.
         return MergedScan(chain(*(_with_prefix(*it) for it in scans)), close, [], [], ())
 
     def _pieces(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """Yield the stored ranges of a range in order, each with the prefix that its keys lack."""
+        """Translate a range of the program's keys into up to three ranges of the store, in order.
+
+        Each comes with the prefix that turns its stored names back into the program's keys.
+        """
         _check_bytes("key", start)
         _check_bytes("key", end)
         if start < (after := min(end, DATA_PREFIX)):
@@ -154,7 +171,8 @@ class ReplicaRows(replica_rows.ReplicaRows):
 
 @contextmanager
 def read_only(rows: ReplicaRows) -> Iterator[None]:
-    """Refuse writes, which outside of `apply` would change one replica alone."""
+    """Refuse writes within this block. Outside of `apply`, a write would change only one
+    replica."""
     rows._is_read_only = True
     try:
         yield
@@ -173,7 +191,10 @@ def stored_key(named: bytes, plain: bytes, key: bytes) -> bytes:
 
 
 def _digested(key: bytes) -> bytes:
-    """Return a key as the digest takes it. Earlier releases refused those that need padding."""
+    """Return a key as the digest takes it: padded if it is shorter than a generation.
+
+    The padding changes no existing digest, because earlier releases refused such short keys.
+    """
     return key if len(key) >= layout.GENERATION_BYTES else bytes(layout.GENERATION_BYTES) + key
 
 

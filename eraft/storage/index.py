@@ -1,4 +1,17 @@
-"""The index of the write-ahead log: the locations of each group's entries."""
+"""The index of the write-ahead log: the locations of each group's entries.
+
+The records of all groups are interleaved in one log. This index, which is only in memory, says
+where a group's entries are, and what its latest state is. `log_recovery` builds it at a start, and
+`WriteAheadLog` adds each new record. The most common items are indexed by `wal_tail`.
+
+A *row* of this index locates a range of one group's entries; it has nothing to do with a row of the
+state store. A group's *base* is the last entry that was compacted away. A *sequence* is the number
+of a segment. A *copy* repeats entries at the end of the log, so that their old segment can be
+freed.
+
+A record is a list of *items*, whose kinds `eraft.storage.items` describes. A TOMBSTONE removes a
+replica from this node. A CHECKPOINT repeats a group's state at the start of a segment.
+"""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
@@ -29,8 +42,8 @@ _last_index = attrgetter("last_index")
 class GroupIndex(LogEnd):
     """The logged state of one group, and where its entries are.
 
-    Its `rows` are in the order of their entries, without gaps. Only while recovery reads the log
-    from a later segment on, entries are missing; in the end these must be compacted or copied.
+    Its `rows` are in the order of their entries, without gaps. The exception is recovery, which may
+    begin at a later segment: the entries that it misses must turn out to be compacted or copied.
     Entries that replace others begin a new row, so nothing is superseded within a row. A copy
     replaces older rows.
     """
@@ -38,7 +51,7 @@ class GroupIndex(LogEnd):
     __slots__ = ("base_index", "base_term", "released", "state")
 
     def __init__(self, state: GroupState, last_index: int = 0) -> None:
-        hard_state_payload = hard_state_item(state.gid, state.hard_state)[3]
+        _, _, _, hard_state_payload = hard_state_item(state.gid, state.hard_state)
         super().__init__(max(state.base_index, last_index), hard_state_payload)
         self.state = state
         self.base_index = state.base_index
@@ -85,6 +98,8 @@ class GroupIndex(LogEnd):
                 f"not fit the log of {self.base_index + 1}..{self.last_index}"
             )
         self.last_index = first_index + count - 1
+        # The new entries replace the log from `first_index` on. So drop the rows that begin there
+        # or later, and shorten a row that reaches that far.
         keep = bisect_left(self.rows, first_index, key=_first_index)
         if keep and self.rows[keep - 1].last_index >= first_index:
             self.rows[keep - 1].last_index = first_index - 1
@@ -187,8 +202,10 @@ class LogIndex:
         self.tombstones: dict[int, int] = {}
         """By group: no replica with this id or a smaller one may be created on this node."""
         self.before_quarantine: dict[int, GroupIndex] = {}
-        """By group: the log of a replica before it was quarantined. Nothing keeps its segments."""
+        """By group: the log that a replica had before it was quarantined. Its segments may be freed
+        at any time."""
         self._begun = False
+        """Whether the first record has been added."""
 
     def checkpoint(self) -> list[Item]:
         """Return the items that begin a new segment, so that recovery can begin there."""
@@ -220,7 +237,7 @@ class LogIndex:
         self._begun = True
 
     def _add(self, item: Item, sequence: int, offset: int, at: int) -> None:
-        """Add an item that `continue_logs` has left over."""
+        """Add an item that `continue_logs` has left over. `at` is its number in the record."""
         gid, kind, first_index, payload = item
         group = self.groups.get(gid)
         if kind == codec.NODE:
@@ -228,6 +245,7 @@ class LogIndex:
         elif kind == codec.GROUP_STATE or kind == codec.CHECKPOINT:
             self._add_state(gid, kind, first_index, payload)
         elif kind == codec.TOMBSTONE:
+            # In a TOMBSTONE, the field `first_index` has the id of the removed replica.
             self.tombstones[gid] = max(first_index, self.tombstones.get(gid, 0))
             if group is not None and group.state.replica_id <= first_index:
                 del self.groups[gid]

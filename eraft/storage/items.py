@@ -1,6 +1,8 @@
 """The items of a log record and their payloads.
 
-`eraft._pure.log.wal` says what each kind does. The payloads (integers are little-endian):
+A record of the write-ahead log is a list of *items*, each of which changes the logged state of one
+group or of the node. The node makes them with the functions here, and the log's index decodes them.
+`eraft._pure.log.wal` says what each kind does. These are the payloads, with little-endian integers:
 
     GROUP_STATE, CHECKPOINT   the JSON of a `GroupState`, without `quarantined` if that is empty
     HARD_STATE                u64 term, u64 vote (a replica id, 0 for none), u64 commit index
@@ -9,6 +11,9 @@
                               as a crash can leave an older one in the state store; then empty
     COMPACT                   u64 term
     TOMBSTONE                 nothing
+
+A group's *base* is the last entry that was compacted away. Each item has a field for a first index.
+CHECKPOINT, COMPACT and TOMBSTONE use that field for another number, as their functions show.
 """
 
 import struct

@@ -9,11 +9,13 @@ Range: TypeAlias = tuple[bytes, bytes]
 
 
 def add_range(ranges: list[Range], start: bytes, end: bytes) -> None:
-    """Add a range to a list; it becomes one with those that it overlaps or touches."""
-    first, after = bisect_left(ranges, start, key=_end), bisect_right(ranges, end, key=_start)
+    """Add a range to a list, and merge it with the ranges that it overlaps or touches."""
+    first = bisect_left(ranges, start, key=_end)
+    after = bisect_right(ranges, end, key=_start)
     touched = ranges[first:after]
     if touched:
-        start, end = min(start, touched[0][0]), max(end, touched[-1][1])
+        start = min(start, _start(touched[0]))
+        end = max(end, _end(touched[-1]))
     ranges[first:after] = [(start, end)]
 
 

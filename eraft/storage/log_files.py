@@ -1,7 +1,8 @@
-"""The files of the write-ahead log.
+"""The files of the write-ahead log, and some helpers for directories.
 
-The log never calls the operating system itself: it works on the `DiskFiles` that it is given. In
-simulations `MemoryFiles` take their place, which lose unsynced writes in a crash.
+The log never calls the operating system itself: it works on the `DiskFiles` that it is given.
+Simulations pass `MemoryFiles` instead, which lose unsynced writes in a crash. The data directory
+and the tools also use the helpers that check and sync a directory.
 """
 
 import errno
@@ -23,8 +24,9 @@ def names_in(directory: str | os.PathLike[str]) -> set[str]:
 
 
 def not_empty(names: set[str]) -> str:
-    """Return the words that blame these names, for a message about their directory."""
-    return f"is not empty (it has {min(names)!r}{f' and {len(names) - 1} more' * (len(names) > 1)})"
+    """Return the part of an error message which says that a directory holds these names."""
+    others = f" and {len(names) - 1} more" if len(names) > 1 else ""
+    return f"is not empty (it has {min(names)!r}{others})"
 
 
 class DiskFile:
@@ -153,7 +155,7 @@ class DiskFiles:
 
 
 def fill_with_zeros(file: DiskFile, size_bytes: int, offset: int = 0) -> None:
-    """Write zeros from `offset` up to `size_bytes` in pieces of 1 MiB."""
+    """Write zeros from `offset` up to the offset `size_bytes`, in pieces of 1 MiB."""
     while offset < size_bytes:
         piece = _ZEROS[: size_bytes - offset]
         file.pwrite(piece, offset)

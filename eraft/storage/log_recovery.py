@@ -1,9 +1,17 @@
 """Crash recovery of the write-ahead log: valid records, a torn tail, or corruption.
 
-Reading can begin at any segment. The first record of each segment but the first sums up the
-segments before it: NODE, all TOMBSTONEs and a CHECKPOINT of each group come before its other items.
-In the first segment that is read, entries that a CHECKPOINT names may be missing, if a later
-COMPACT or COPY covers them. Every later CHECKPOINT has to agree with what was read.
+`WriteAheadLog.open` calls `recover` at each start. It reads all records that are still needed, and
+builds the log's index. A record's *position* is its number in the log. A *torn tail* consists of
+the last records, which a crash interrupted before they were durable.
+
+Reading can begin at any segment, because the first record of a segment sums up all earlier
+segments. That record begins with NODE, all TOMBSTONEs and a CHECKPOINT of each group. The first
+CHECKPOINT that is read may name entries in segments that are gone. That is valid if a later COMPACT
+or COPY covers those entries. Every later CHECKPOINT has to agree with what was read.
+
+The log consists of *segment* files, and a *sequence* is the number of a segment. Each segment has a
+random *salt*, which the header of each of its records repeats. NODE, CHECKPOINT and the other names
+in capitals are kinds of the items in a record: see `eraft.storage.items`.
 """
 
 import itertools
@@ -73,8 +81,8 @@ def recover(files: DiskFiles, store_id: str) -> Recovered:
     told that the missing record was durable. It and all records after it are a torn tail, which is
     overwritten with zeros. All records that are kept are durable afterwards.
 
-    No later header covers the very last record, so if that is damaged, it is taken for torn. So is
-    the end of the newest segment if it is lost with all its headers.
+    Two kinds of damage cannot be told from a torn tail, because no later header covers them: a
+    damaged last record, and the loss of the end of the newest segment with all its headers.
 
     Raises:
         LogCorrupt: a record that had been durable, a header or a whole segment is missing or
@@ -84,6 +92,8 @@ def recover(files: DiskFiles, store_id: str) -> Recovered:
     """
     opened = _open_segments(files, store_id)
     try:
+        # Each header names the oldest segment that was still needed when it was written. Reading
+        # begins at the highest of these.
         newest = max((header for _, header in opened), key=lambda header: header.oldest_sequence)
         needed = [segment for segment, _ in opened if segment.sequence >= newest.oldest_sequence]
         for sequence, segment in enumerate(needed, newest.oldest_sequence):
@@ -112,16 +122,21 @@ class _Reader:
     def __init__(self, oldest_position: int, oldest: Segment) -> None:
         self.index = LogIndex()
         self.expected = oldest_position
+        """The position that the next record must have."""
         self.last = oldest
         """The segment that holds the last valid record."""
         self._proven = 0
+        """The highest position that any header has declared durable."""
         self._unproven: deque[_Record] = deque()
+        """The valid records after that position, which `repair` writes again."""
         self._begun_to: dict[int, int] = {}
+        """By segment: the offset up to which it has records, whole or damaged."""
         self._gap = ""
+        """The part of an error message that describes the first gap, "" while there is no gap."""
         self._data = mmap(-1, 1)
-        """The current segment and a byte of padding. All segments are read into this buffer,
-        which begins at a page: to map new pages and to copy to an unaligned address each took
-        the kernel longer than the reading."""
+        """The buffer for the current segment and a byte of padding. It is aligned to a page, and is
+        reused for all segments. Mapping new pages, or copying to an unaligned address, would take
+        the kernel longer than the read itself."""
 
     def read(self, segment: Segment) -> None:
         """Index the records of the next segment."""
@@ -132,6 +147,8 @@ class _Reader:
         for record in _records(self._data, segment):
             header_end = record.offset + codec.RECORD_HEADER_BYTES
             self._begun_to[segment.sequence] = max(record.end, header_end)
+            # A damaged header says nothing. After a gap, valid headers are still read, because they
+            # may prove that the missing record was durable.
             if record.position == 0:
                 continue
             self._proven = max(self._proven, record.durable)
@@ -195,6 +212,7 @@ class _Reader:
                 f"log segment {record.segment.file.name}: record {record.position} at offset "
                 f"{record.offset}: {error}"
             ) from error
+        # `repair` needs only the place of the record, so its items can be freed.
         record.items = None
         if not record.segment.first_position:
             record.segment.first_position = record.position
@@ -246,6 +264,8 @@ def _arrange(
             retired.append(segment)
     used = [segment for segment in segments if segment.sequence <= reader.last.sequence]
     unused = segments[len(used) :]
+    # The first unused segment becomes the spare one. The others are removed from the last one
+    # backwards, so that a crash leaves no gap in the sequences.
     for segment in reversed(unused[1:]):
         _remove(files, segment)
     return Recovered(

@@ -1,4 +1,8 @@
-"""A state store in memory that can crash: the double of RocksStore in simulations."""
+"""A state store in memory, which takes the place of `RocksStore` in simulations.
+
+It has the same methods, and also `crash`. That loses a random number of the last unflushed batches,
+as a crash of a real node does.
+"""
 
 import random
 from bisect import bisect_left, insort
@@ -39,7 +43,8 @@ class MemoryScan:
 
     def close(self) -> None:
         """Release the rows; the scan is exhausted afterwards."""
-        self._rows, self._items = None, zip(strict=True)
+        self._rows = None
+        self._items = zip(strict=True)
 
 
 class MemoryStore:
@@ -54,12 +59,15 @@ class MemoryStore:
         self.token_filters = TokenFilters()
         self.read_times = ReadTimes()
         self.copied_bytes = 0
+        """The size of the rows that were read past the cache. Here it stays 0."""
         self._rows: dict[bytes, bytes] = {}
         self._keys: list[bytes] = []
         self._shared = False
         """Whether a scan reads `_rows`, which then must not change."""
         self._undo: list[_Undo] = []
+        """For each unflushed batch: the keys that it changed, with their earlier rows."""
         self._flushed = 0
+        """The number of batches that survive any crash."""
 
     @property
     def batches(self) -> int:
@@ -76,14 +84,18 @@ class MemoryStore:
         return self._rows.get(key)
 
     def head(self, key: bytes) -> Head | None:
-        """Return the head of the row at `key`, None if there is none."""
+        """Return the head of the row at `key` (see `cache.Head`), None if there is none."""
         row = self._rows.get(key)
         return None if row is None else head_of(row)
 
     def known_deadline_ms(self, key: bytes) -> int:
         """Return the expiry time of a row, which is always known here."""
         head = self.head(key)
-        return 0 if head is None else codec.decode_row(head[0])[1]
+        if head is None:
+            return 0
+        row, _ = head
+        _, expiry_ms, _ = codec.decode_row(row)
+        return expiry_ms
 
     def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
         """Return the values of the first keys; see `RocksStore.get_many`."""
@@ -117,7 +129,8 @@ class MemoryStore:
         self._unshare()
         undo: _Undo = []
         for start, end in ranges:
-            first, after = bisect_left(self._keys, start), bisect_left(self._keys, end)
+            first = bisect_left(self._keys, start)
+            after = bisect_left(self._keys, end)
             for key in self._keys[first:after]:
                 undo.append((key, self._rows.pop(key)))
             del self._keys[first:after]
@@ -161,7 +174,9 @@ class MemoryStore:
     def _unshare(self) -> None:
         """Before a change, copy the rows if a scan reads them."""
         if self._shared:
-            self._rows, self._keys, self._shared = self._rows.copy(), self._keys.copy(), False
+            self._rows = self._rows.copy()
+            self._keys = self._keys.copy()
+            self._shared = False
 
     def _put(self, key: bytes, row: bytes | None) -> bytes | None:
         """Set or remove one row; return the old one."""

@@ -1,4 +1,13 @@
-"""The unwritten rows of a replica: what every command reads and changes."""
+"""The overlay: the rows that a replica has applied, but not yet written to the state store.
+
+Every command reads and changes rows through this write-back cache. A read looks here first, and
+then in the store. This file has only the operations on single rows, which are hot and therefore
+compiled (`overlay.pxd`). The subclass `ReplicaRows` has the rest.
+
+A *full key* is a key of the store, which begins with the generation and the kind of the row. A DATA
+row is that of a client's key. A *tree* is a collection or a long string that is stored in pages.
+*The host* is the node's code that applies entries.
+"""
 
 from array import array
 from typing import Any
@@ -21,14 +30,14 @@ class Overlay(RowState):
     def __init__(self, store: RocksStore | MemoryStore, generation: int) -> None:
         self.store = store
         self._beneath: Overlay | None = getattr(store, "overlay", None)
-        """The rows that stand in the place of the store, for a write set."""
+        """If this overlay is a write set: the replica's overlay, which serves as its store."""
         self.generation = generation
         self.data_prefix = layout.prefix(generation, layout.DATA)
         self.rows: dict[bytes, bytes | None] = {}
         """Unwritten rows by full key, None where deleted; `apply.apply_fast_path` changes them."""
         self.size_hint = 0
-        """Approximate size of the unwritten rows but `shadows`. Code that adds to `rows` directly
-        has to add here too."""
+        """The approximate size of the unwritten rows, without the shadow pages. Code that adds to
+        `rows` directly has to add here too."""
         self.shadows = ShadowPages()
         self.replaced = 0
         """How many changes since the last `write` replaced an unwritten row."""
@@ -50,9 +59,10 @@ class Overlay(RowState):
         self.unnoted: dict[bytes, list[Any]] = {}
         """By delivery tag, oldest first: the tickets that await a note of Celery."""
         self.noted: list[list[Any]] = []
-        """For each note that the present command has written: those tickets in its bucket."""
+        """For each note that the present command has written: the `unnoted` tickets with the note's
+        delivery tag, in the note's bucket."""
         self.arrivals: dict[bytes, array[int]] = {}
-        """By the key of a watched list or sorted set: a counter of the elements that it has got."""
+        """By the key of a monitored list or sorted set: a counter of the elements added to it."""
         self._ranges: list[Range] = []
         """The unwritten range deletions: in order, and none touches another one."""
         self._work_bytes = 0
@@ -70,11 +80,12 @@ class Overlay(RowState):
     def in_memory(
         self,
     ) -> tuple[dict[bytes, bytes | None], row_cache.RowCache | dict[bytes, bytes | None]]:
-        """What compiled code searches before `get`: unwritten rows, then cached ones.
+        """The maps that compiled code searches before it calls `get`: unwritten and cached rows.
 
-        None at a key means that there is no such row. Both are valid until the next `delete_range`
-        or write to the store.
+        None at a key means that there is no such row. Both maps are valid until the next
+        `delete_range` or write to the store.
         """
+        # An unwritten range deletion may cover cached rows, so the cache cannot be used then.
         return self.rows, {} if self._ranges else self.store.cached
 
     def get(self, key: bytes) -> bytes | None:
@@ -114,7 +125,10 @@ class Overlay(RowState):
 
     def _change(self, key: bytes, row: bytes | None) -> None:
         """Set or remove an unwritten row; `apply.apply_fast_path` does the same."""
-        rows, pending = self.rows, len(self.rows)
+        rows = self.rows
+        # This needs only one lookup for a new key. If `setdefault` does not make the dict grow, the
+        # key had an unwritten row already, which is then replaced.
+        pending = len(self.rows)
         old = rows.setdefault(key, row)
         if len(rows) == pending:
             rows[key] = row
@@ -149,6 +163,8 @@ class Overlay(RowState):
         """Add the row of a client's key to `key_index`, and to `large` if it has large elements."""
         paged = bool(row[0] & layout.PAGED)
         self.key_index.put(key, expiry_ms, paged)
+        # The first byte of a row has its flags. The first field of a tree's root is the size of its
+        # largest long value.
         if row[0] == layout.PAGED_STRING or (
             paged and tree.decode_root(codec.decode_row(row)[2])[0] > limits.CACHED_ROW_BYTES
         ):

@@ -1,7 +1,8 @@
-"""The exact size of a range of rows, which the eviction of a cache needs.
+"""The exact size of a range of rows, by which `node/sizes/` enforces the size of a database.
 
-An estimate from samples misses rare large values, and lags behind the writes. So one scan measures
-the stored rows, and each later write adds its difference. That costs a read of each replaced row.
+An estimate from samples would miss rare large values, and lag behind the writes. So one scan
+measures the stored rows, a slice at a time. Each write of `ReplicaRows` then adds its difference
+for the part that is already scanned. That costs a read of each replaced row.
 """
 
 from collections.abc import Sequence
@@ -22,6 +23,7 @@ class RangeSize:
         self._store = store
         self._start, self._end = span
         self._cursor = self._start
+        """The key at which the scan continues."""
         self._stored_bytes = 0
         """The size of the stored rows below the cursor."""
         self._known_bytes: dict[bytes, int] = {}
@@ -39,6 +41,8 @@ class RangeSize:
                 scan, limits.KEYS_LOADED, limits.ROWS_FETCHED_BYTES
             )
         self._stored_bytes += size_bytes
+        # Continue where the scan has paused, or else behind the last key. With neither a pause nor
+        # a key, the scan has ended.
         self._cursor = pause or (keys[-1] + b"\0" if keys else self._end)
 
     def after(self, rows: dict[bytes, bytes | None], ranges: Sequence[Range]) -> int:
@@ -46,7 +50,8 @@ class RangeSize:
         if self._is_hit(ranges):  # only the new rows are sure to be left
             new = zip(*codec.sorted_rows(rows, self._start, self._end), strict=True)
             return sum(len(key) + len(row) for key, row in new if row is not None)
-        size_bytes, known = self._stored_bytes, self._known_bytes
+        size_bytes = self._stored_bytes
+        known = self._known_bytes
         for key, row in zip(*codec.sorted_rows(rows, self._start, self._cursor), strict=True):
             if key not in known:
                 head = self._store.head(key)
@@ -55,13 +60,16 @@ class RangeSize:
         return size_bytes
 
     def on_written(self, size_bytes: int, ranges: Sequence[Range]) -> None:
-        """Called after a write, with its result of `after`."""
+        """Called after a write, with the size that `after` returned for that write."""
         self._stored_bytes = size_bytes
         self._known_bytes.clear()
+        # If the whole range was deleted, `size_bytes` is exact, and nothing is left to scan.
         if any(start <= self._start and self._end <= end for start, end in ranges):
             self._cursor = self._end
         elif self._is_hit(ranges):  # only a new scan can tell what is left
-            self._stored_bytes, self._cursor = 0, self._start
+            self._stored_bytes = 0
+            self._cursor = self._start
 
     def _is_hit(self, ranges: Sequence[Range]) -> bool:
+        """Return whether one of these range deletions overlaps the measured range."""
         return any(start < self._end and self._start < end for start, end in ranges)

@@ -1,21 +1,28 @@
-"""Detection of reads that wait for the disk, by their time and by the kernel's counters."""
+"""Detection of reads that wait for the disk, by their time and by the kernel's counters.
+
+`RocksStore` times its reads, and reports them here. Once reads count as `slow`,
+`eraft.node.disk.prefetching` lets threads fetch rows ahead of the event loop.
+"""
 
 from collections.abc import Callable
 
 from eraft import limits
 
-SLOW_READS_S = 0.004  # of waits for the disk that fast reads have not made up for: prefetch
+SLOW_READS_S = 0.004
+"""The capacity of the bucket. Reads are `slow`, and prefetching begins, once the waits for the disk
+that fast reads have not made up for reach this time."""
 
 
 class ReadTimes:
     """A leaky bucket of the time for which reads from the database have waited for the disk.
 
-    A late read counts only if `count_waits` has changed, as the process may have been paused. Each
-    read adds at most a quarter of the bucket, and those from memory drain it.
+    A read is *late* if it takes longer than a read from memory would. A late read counts only if
+    `count_waits` has changed, because the process may merely have been paused. Each late read fills
+    at most a quarter of the bucket, and fast reads drain it.
 
-    Asking the kernel takes a system call. So until it is `alert`, the store calls neither `begin`
-    nor `add` for a read within limits.FAST_READ_S. The first late read may thus be charged with an
-    earlier wait of the thread, but no further one.
+    Asking the kernel takes a system call. So while `alert` is false, the store never calls `begin`,
+    and calls `add` only for a read that exceeds limits.FAST_READ_S. The first late read may thus be
+    charged with an earlier wait of the thread, but no further read can be.
     """
 
     __slots__ = ("_waits", "alert", "clock", "count_waits", "late_s", "on_wait", "slow", "waited")
@@ -24,16 +31,18 @@ class ReadTimes:
         """`clock` returns seconds. By default it stands still, and no read is slow."""
         self.clock = clock
         self.count_waits: Callable[[], int] | None = None
-        """See `eraft.net.disk_waits`. Without it, as in a simulation, each late read has waited."""
+        """Returns a counter of waits for the disk: see `eraft.net.disk_waits`. Without it, as in a
+        simulation, every late read counts as a wait."""
         self._waits = 0
         self.alert = False
         """Whether reads are `slow`, or the bucket is not empty."""
         self.slow = False
         """Whether the bucket has been full since the last `reset`."""
         self.waited = False
-        """Set by each late read while reads are `slow`; it ends the applying of a turn."""
+        """Set by each late read while reads are `slow`. The replica then stops applying entries for
+        this turn."""
         self.on_wait: Callable[[], object] = bool
-        """Called after each such read."""
+        """Called after each such read. The default, `bool`, does nothing."""
         self.late_s = 0.0
         """The level of the bucket."""
 
@@ -45,6 +54,7 @@ class ReadTimes:
         """Count a read that took this long for a row of this size."""
         late_s = duration_s - limits.FAST_READ_S - size_bytes / limits.FAST_READ_BYTES_PER_S
         if late_s > 0 and not self._has_waited():
+            # The process was only paused, so the read drains the bucket as the fastest one would.
             late_s = -limits.FAST_READ_S
         self.late_s = max(self.late_s + min(late_s, SLOW_READS_S / 4), 0.0)
         self.alert = self.slow or self.late_s > 0
@@ -60,6 +70,6 @@ class ReadTimes:
         return self._waits != before
 
     def reset(self) -> None:
-        """Take reads for fast again."""
+        """Empty the bucket, so that reads count as fast again."""
         self.alert = self.slow = self.waited = False
         self.late_s = 0.0

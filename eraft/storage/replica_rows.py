@@ -1,4 +1,17 @@
-"""The rows of a state machine: an overlay of unwritten rows above the state store."""
+"""The rows of a state machine: an overlay of unwritten rows above the state store.
+
+Each replica has one `ReplicaRows`, through which its state machine reads and changes all of its
+state. `eraft.node.disk.writing` decides when the changes go to the store. The base class `Overlay`
+handles single rows. This file adds range deletions, scans and the writes to the store.
+
+The object also carries the state that commands share with the node, such as the group's settings
+and its pending events. *The host* is the node's code that drives the state machine.
+`eraft.storage.rows` explains the kinds of rows, such as DATA and META.
+
+A *staged write* stores a huge overlay in many batches, and still atomically: see
+`eraft.storage.staging`. While a move copies a bucket, a *dirty mark* records that a row of it has
+changed, and has to be copied again. A *large row* is one that is too large for the row cache.
+"""
 
 from bisect import bisect_left
 from collections import defaultdict, deque
@@ -27,12 +40,17 @@ from eraft.types import ConfState, ReplicaAddress
 
 __all__ = ["MemoryStore", "ReplicaRows", "RocksStore", "StateStore"]
 
-LARGE_ROWS = 64 * 1024  # rows too large for the row cache, whose keys a replica keeps in memory
-FLUSH_SPARED_KEYS = 64  # watched absent keys that a flush looks up; older ones count as changed
+LARGE_ROWS = 64 * 1024
+"""A replica tracks the keys of at most this many rows that are too large for the row cache."""
+FLUSH_SPARED_KEYS = 64
+"""A client may WATCH a key that does not exist. A range deletion, as by FLUSHDB, does not change
+such a key, but it takes a scan to prove that the key is still missing. So a deletion checks only
+this many of these keys, the most recently watched. The others count as changed."""
 NO_TOKENS = -1
 """The token period of a group that has never had an idempotency token."""
 _PAUSES_PER_LOAD = 4
-"""Of the scan in `load_keys`. A new scan seeks in every file, and loses the readahead."""
+"""One call of `load_keys` continues its scan through at most this many slices. It does not stop at
+the first pause, because a new scan seeks in every file and loses the readahead."""
 _UP_TO = b"deleted up to "
 _Row = TypeVar("_Row", bound=bytes | None)
 
@@ -81,18 +99,20 @@ class ReplicaRows(Overlay):
         The entry then finds the row alive, and is replaced by a later one. Release 040397c would
         forget the row instead, so this is only for clusters that cannot go back to it.
         """
-        self.protocol = features.GROUP_CONFIG - 1  # for all versions that groups did not log
+        # A group logs its protocol version only once that is at least GROUP_CONFIG. Until then, the
+        # log does not tell which older version is in use, so all count as GROUP_CONFIG - 1.
+        self.protocol = features.GROUP_CONFIG - 1
         """The version of formats and protocols by the group's own log, as of these rows.
         `shardkv.group_config` keeps this and the next two up to date."""
         self.budget_bytes = limits.GATHERED_BYTES
         """The memory budget of commands."""
         self.max_returns = 0
-        """The counted returns of a job before it is set aside. While this is 0, the group counts no
-        returns and awaits no notes."""
+        """How often a job may return to its queue before it is set aside. While this is 0, the
+        group counts no returns and awaits no notes."""
         self.partial = False
         """Whether an entry is partly applied: the rows then belong to no applied index."""
         self.torn = False
-        """Whether even a command is partly applied: nobody may read then."""
+        """Whether a single command is partly applied. Nothing may read the rows then."""
         self.may_stage = False
         """Whether a huge overlay is written in steps. Releases of protocol 2 know no STAGED rows,
         so this is only for clusters that cannot go back to them."""
@@ -103,8 +123,9 @@ class ReplicaRows(Overlay):
         self.notifier: KeyObserver | None = None
         """None while keyspace notifications are off."""
         self.changed: list[bytes | int] | None = None
-        """While clients track keys of this group, and it is led here: the keys of the DATA rows
-        that have changed. A number is the origin of those behind it: see `shardkv.changed_keys`."""
+        """The keys of the DATA rows that have changed. It is None unless this replica leads, and
+        clients track keys of the group. A number in the list names the origin of the keys that
+        follow it: see `shardkv.changed_keys`."""
         self.has_pages = False
         """Whether the group has ever had PAGE rows; `shardkv.types.pages` keeps this and the next
         two up to date."""
@@ -115,7 +136,8 @@ class ReplicaRows(Overlay):
         self.on_large_tree: Callable[[bytes, int], None] = lambda key, elements: None
         """Called when a collection with a large element is written."""
         self.events: defaultdict[int, list[list[bytes]]] = defaultdict(list)
-        """By index of their entry: see `shardkv.events`. The replica moves them to its ring."""
+        """The events that applied entries have caused, by the index of their entry: see
+        `shardkv.events`. The replica moves them to its ring."""
         self.marked: list[Range] = []
         """Key ranges that another group copies: `write` adds dirty marks for their changes."""
         self.large_rows: set[bytes] | None = None
@@ -127,22 +149,23 @@ class ReplicaRows(Overlay):
         self.token_filters = [bytearray(PERHAPS) for _ in layout.TOKENS]
         """The filter for each kind of tokens: see `TokenFilters`."""
         self.longest: LongestTrees | None = None
-        """None unless the DATA rows are keys of clients."""
+        """The longest collections. None unless the DATA rows are keys of clients."""
         self.matched: MatchedKeys | None = None
-        """None unless the host looks for job queues."""
+        """The keys that may belong to job queues. None unless the node looks for queues."""
         self.matched_in_caches: list[MatchedKeys] = []
-        """The same for each cache database, whose keys those of no other one can crowd out."""
+        """The same for each cache database that spares queues. Each has its own, so that the keys
+        of other databases cannot crowd out its matches."""
         self.sizes: list[RangeSize] = []
         """The ranges whose sizes each write keeps up to date."""
         self.draws = SimpleNamespace(count=0)
-        """How many reads have drawn at random, here and on the write sets, which share this."""
+        """Counts the reads that have made a random choice. Write sets share this counter."""
         self._too_many_large = False
         self._meta_prefix = layout.prefix(generation, layout.META)
 
     @property
     def pending(self) -> int:
         """The number of rows and range deletions that wait; never 0 during a staged write."""
-        return len(self.rows) + len(self._ranges) or int(self.staging is not None)
+        return len(self.rows) + len(self._ranges) or (0 if self.staging is None else 1)
 
     @property
     def needs_steps(self) -> bool:
@@ -161,7 +184,11 @@ class ReplicaRows(Overlay):
         For programs written for earlier releases: eraft itself asks `key_index`.
         """
         head = self.head(key)
-        return 0 if head is None else codec.decode_row(head[0])[1]
+        if head is None:
+            return 0
+        row, _ = head
+        _, expiry_ms, _ = codec.decode_row(row)
+        return expiry_ms
 
     def get_many(self, keys: Sequence[bytes]) -> list[bytes | None]:
         """Return the row at each full key, None where there is none.
@@ -198,7 +225,12 @@ class ReplicaRows(Overlay):
 
     def delete_range(self, start: bytes, end: bytes) -> None:
         """Remove every row with start <= key < end."""
-        self.release_shadows()  # the range would delete those that are spilled before it
+        # A shadow page could be spilled before this deletion is written, which would then delete
+        # that page too.
+        self.release_shadows()
+        # `key_index.absent` lists the keys that were missing when a client watched them. `drop`
+        # removes those in the range from that table, after which WATCH counts them as changed. This
+        # deletion does not change a key that is still missing, so such keys are put back.
         still_absent = self._find_absent(start, end)
         for key in codec.sorted_rows(self.rows, start, end)[0]:
             del self.rows[key]
@@ -207,6 +239,7 @@ class ReplicaRows(Overlay):
         if self.longest:
             self.longest.drop(start, end)
         self.large -= {key for key in self.large if start <= key < end}
+        # Once all keys are deleted, no large row is unknown, so tracking them can begin again.
         if start <= self.data_prefix and end >= layout.prefix_end(self.data_prefix):
             self._too_many_large = False
         if start < end:
@@ -215,9 +248,13 @@ class ReplicaRows(Overlay):
             self.digest = digest_deleted_range(self.digest, start, end)
 
     def _find_absent(self, start: bytes, end: bytes) -> list[tuple[bytes, int]]:
-        """Return the newest items of `key_index.absent` in a range that still have no row."""
-        items = [it for it in self.key_index.absent.items() if start <= it[0] < end]
-        return [it for it in items[-FLUSH_SPARED_KEYS:] if self._is_empty(it[0])]
+        """Return the newest items of `key_index.absent` in a range that still have no row.
+
+        That table holds each row key only up to its checksum, without the client's key. So a key of
+        the table is a prefix, and counts as missing only if no row begins with it.
+        """
+        items = [(key, value) for key, value in self.key_index.absent.items() if start <= key < end]
+        return [(key, value) for key, value in items[-FLUSH_SPARED_KEYS:] if self._is_empty(key)]
 
     def _is_empty(self, prefix: bytes) -> bool:
         with closing(self.sliced_scan(prefix, layout.prefix_end(prefix), verify=False)) as scan:
@@ -242,9 +279,11 @@ class ReplicaRows(Overlay):
     def stored_index(self) -> int:
         """Return an applied index that a start would find, if the store were flushed now.
 
-        A staged write changes that row only behind its commit mark, so a start has the rest too.
+        A staged write stores the applied index only after its commit mark. So a start that finds
+        the new index can also recover all other rows of that write.
         """
-        return layout.decode_applied(self.store.get(self._applied_key))[0]
+        index, _, _, _ = layout.decode_applied(self.store.get(self._applied_key))
+        return index
 
     def conf(self) -> tuple[ConfState, tuple[ReplicaAddress, ...]] | None:
         """Return the group's configuration and its members as of the last applied entry.
@@ -275,9 +314,9 @@ class ReplicaRows(Overlay):
     def sliced_scan(
         self, start: bytes, end: bytes, *, verify: bool = True
     ) -> "SlicedScan | MemoryScan | MergedScan[bytes | None]":
-        """Return the rows of `scan`, and between them keys with None: chances to pause.
+        """Return the rows of `scan`, and between them keys with None, where the caller may pause.
 
-        All rows before such a key have come. Close the scan after use.
+        All rows before such a key have been returned. Close the scan after use.
         """
         stored = self.store.sliced_scan(start, end, verify=verify)
         overlay = self._overlay(start, end)
@@ -303,7 +342,8 @@ class ReplicaRows(Overlay):
         overlay = self._overlay(start, index.cursor or end)
         if any(overlay):
             merged = dict(_merge(zip(keys, rows, strict=True), *overlay))
-            keys, rows = [*merged], [*merged.values()]
+            keys = [*merged]
+            rows = [*merged.values()]
         flags, expiries_ms = row_slices.headers(rows)
         if any(flags):
             self._note(dict(zip(keys, rows, strict=True)))
@@ -314,6 +354,7 @@ class ReplicaRows(Overlay):
                     self.large.add(key)
                 self.index_key(key, row, expiry_ms)
         else:
+            # A deque of length 0 runs the calls faster than a loop would.
             deque(map(index.put, keys, expiries_ms), 0)
         self._check_large()
 
@@ -339,22 +380,28 @@ class ReplicaRows(Overlay):
 
     @contextmanager
     def frozen(self) -> Iterator["ReplicaRows"]:
-        """Yield rows that stay as these are now, for single reads. They cost disk space."""
+        """Yield a view of the rows as they are now, for reads of single rows.
+
+        The view keeps RocksDB from freeing the disk space of rows that change meanwhile.
+        """
         with closing(self.store.frozen()) as store:
             rows = type(self)(cast(StateStore, store), self.generation)
-            rows.rows, rows._ranges = self.rows.copy(), self._ranges.copy()
+            rows.rows = self.rows.copy()
+            rows._ranges = self._ranges.copy()
             rows.key_index.absent = self.key_index.absent
-            rows.protocol, rows.budget_bytes = self.protocol, self.budget_bytes
+            rows.protocol = self.protocol
+            rows.budget_bytes = self.budget_bytes
             yield rows
 
     def recover(self) -> None:
-        """Take up a staged write that was interrupted, and undo spills. Call this first of all."""
+        """Resume an interrupted staged write, and drop orphaned spilled pages. Call this first."""
         rows, self.staging = staging.recover(self.store, self.generation)
         self.rows.update(rows)
+        # A SPILLED row names pages that were written ahead of a batch that never came.
         for key, _ in self.scan(*layout.kind_range(self.generation, layout.SPILLED)):
             add_range(self._ranges, *undo_records.orphans(key))
             self.discard(key)
-        self.digest = layout.decode_applied(super().get(self._applied_key))[3]
+        _, _, _, self.digest = layout.decode_applied(super().get(self._applied_key))
 
     def spill(self, max_bytes: int) -> None:
         """Write some shadow pages to the store, ahead of the rows that refer to them.
@@ -368,6 +415,8 @@ class ReplicaRows(Overlay):
         self.shadows.forget(pages)
         for key in pages:
             del self.rows[key]
+        # The deletion of the undo records waits in the overlay. So it is written in one batch with
+        # the rows that refer to the pages.
         for key in undo:
             self.discard(key)
 
@@ -406,7 +455,11 @@ class ReplicaRows(Overlay):
             self._on_written()
 
     def _slices(self) -> Iterator[staging.Rows]:
-        """Yield the overlay in slices. Dirty marks come last, as they replace discarded ones."""
+        """Yield the overlay in slices, and then the dirty marks for these slices.
+
+        The overlay may hold the deletion of a row's old mark, which has the same key as its new
+        mark. The new marks come last, so that such a deletion cannot remove them.
+        """
         slices = []
         for rows in staging.cut(self.rows.copy()):
             slices.append(rows)
@@ -437,24 +490,29 @@ class ReplicaRows(Overlay):
         self._on_written()
 
     def _store(self, rows: dict[bytes, bytes | None], ranges: Sequence[Range]) -> None:
+        """Write a batch, and let the trackers of long collections and of queues see its rows."""
         self._write(rows, ranges)
         self._note(rows)
 
     def _write(self, rows: dict[bytes, bytes | None], ranges: Sequence[Range]) -> None:
+        """Write a batch, and update `sizes`. They read the old rows, so they are asked first."""
         sizes_bytes = [it.after(rows, ranges) for it in self.sizes]
         self.store.write(rows, ranges)
         for size, size_bytes in zip(self.sizes, sizes_bytes, strict=True):
             size.on_written(size_bytes, ranges)
 
     def _on_written(self) -> None:
-        self.size_hint = self.replaced = 0
+        self.size_hint = 0
+        self.replaced = 0
         self._check_large()
 
     def _check_large(self) -> None:
-        """Offer `large_rows` once all are known, and forget them if they are too many."""
+        """Set `large_rows` once all large rows are known, and forget them if they are too many."""
         if len(self.large) > LARGE_ROWS:
             self._too_many_large = True
-            self.large = set()  # write batches keep the old set until the next tick
+            # The group's write batch shares the old set until the next tick. Clearing that set
+            # would tell the parser that no row is large, so it is replaced instead.
+            self.large = set()
         known = self.key_index.cursor is None and not self._too_many_large
         self.large_rows = self.large if known else None
 
@@ -465,6 +523,7 @@ class ReplicaRows(Overlay):
             kind: layout.prefix(self.generation, mark) for kind, mark in layout.DIRTY_MARKS.items()
         }
         keys = codec.sorted_rows(rows)[0]
+        # A mark has the key of its row under another kind, and the applied index as its value.
         return {
             prefixes[start[layout.GENERATION_BYTES]] + key[layout.PREFIX_BYTES :]: index
             for start, end in self.marked
@@ -510,14 +569,15 @@ def _merge(
     ranges: tuple[Range, ...],
 ) -> Generator[tuple[bytes, _Row | bytes], None, None]:
     """Yield the stored rows and pauses, as an overlay changes them."""
-    index, count = 0, len(own_keys)
+    index = 0
+    count = len(own_keys)
     for key, row in stored:
         while index < count and own_keys[index] < key:
             own_row = own_rows[index]
             index += 1
             if own_row is not None:
                 yield own_keys[index - 1], own_row
-        # If ours replaces it, that is yielded before the store's next key.
+        # If the overlay replaces this row, its own row is yielded before the store's next key.
         is_replaced = index < count and own_keys[index] == key
         if row is None or not (is_replaced or (ranges and covers(ranges, key))):
             yield key, row

@@ -1,9 +1,15 @@
 """Log compaction: the retention of segments, and the items that free the others.
 
 The log keeps as many of the newest segments as the retention allows, so that a follower that was
-away can catch up from them. Entries in older segments are compacted if their group has released
-them, and otherwise copied into the next record. Both are items of ordinary records, so recovery
-knows them, and a segment is free only once these records are durable.
+away can catch up from them. `WriteAheadLog` runs a `Compaction` to free the older ones.
+
+A group *releases* an entry once the entry is applied and its rows are flushed. Released entries in
+old segments are dropped by a COMPACT item. The other entries there are repeated in a COPY item.
+Both are items of ordinary records, so recovery knows them, and a segment is free only once these
+records are durable.
+
+A *sequence* is the number of a segment file. A *row* is a row of the log's index here, which
+locates a range of one group's entries. A group's *base* is the last entry that was compacted away.
 """
 
 import logging
@@ -16,9 +22,13 @@ from eraft.storage.items import Item, compact_item, copy_item
 from eraft.storage.segments import Segment
 from eraft.storage.wal_tail import Row
 
-COMPACTION_SLICE_GROUPS = 256  # examined for each record, to free old segments
-COMPACTION_SLICE_BYTES = 256 * limits.KIB  # of entries that are read for that
-COMPACTION_SLICE_ROWS = 8  # of the log's index; the entries of one row can be spread over 1 MiB
+COMPACTION_SLICE_GROUPS = 256
+"""One step of a compaction, which goes into one record, examines at most this many groups."""
+COMPACTION_SLICE_BYTES = 256 * limits.KIB
+"""One step reads about this many bytes of entries at most."""
+COMPACTION_SLICE_ROWS = 8
+"""One step reads at most this many rows of the log's index, because the entries of one row can be
+spread over 1 MiB of the log."""
 Read = Callable[[int, int, int, int], tuple[bytes, int]]
 """`WriteAheadLog.read`."""
 
@@ -64,10 +74,13 @@ class Compaction:
         self._allowed_bytes = allowed_bytes
         self._may_copy = copy
         self._left = list(reversed(index.groups))
+        """The groups that the pass has yet to handle, the next one last."""
         self._begun = False
         """Whether an earlier step has handled a part of the last group in `_left`."""
         self._copying = False
+        """Whether the entries of the present group are copied."""
         self._done: list[int] = []
+        """The groups that the last step has finished."""
 
     @property
     def over(self) -> bool:
@@ -120,6 +133,8 @@ class Compaction:
         if not rows:
             return 0
         cost = 0
+        # `last` is the last released entry in the old segments. A COMPACT item is worth logging
+        # only if it drops a whole row, or if the entries after it are copied.
         last = max(min(rows[-1].last_index, released), group.base_index)
         if last > group.base_index and (self._copying or last >= rows[0].last_index):
             items.append(compact_item(group.state.gid, last, _term(group, last, read)))
@@ -129,6 +144,7 @@ class Compaction:
             item, item_cost = _copy(group, last + 1, rows, budget_bytes - cost, read)
             items.append(item)
             cost += item_cost
+        # If the budget has ended before the rows, the next step continues with this group.
         self._begun = self._copying and bool(rows)
         if rows and self._may_copy and not self._copying:
             _logger.warning(
@@ -170,6 +186,7 @@ def _cost(row: Row) -> int:
 
 
 def _term(group: GroupIndex, index: int, read: Read) -> int:
+    """Return the term of an entry. Unless it is the base, that takes a read of the entry."""
     if index == group.base_index:
         return group.base_term
     probe = entry_log.EntryLog(index - 1)

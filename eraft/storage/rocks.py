@@ -1,4 +1,13 @@
-"""The state store on RocksDB, through rocksdict."""
+"""The state store on RocksDB, through rocksdict.
+
+A node has one `RocksStore` for the applied rows of all its replicas, which use it through
+`ReplicaRows`. The store adds a cache of rows, and turns RocksDB's errors into eraft's. The event
+loop makes all reads and writes. Threads call only `flush`, `compact` and `prefetch`.
+`rocks_options.py` has the settings, and `garbage.py` plans the compactions.
+
+RocksDB keeps keys and small values in *table* files, and large values in *blob* files. A *pass* is
+a compaction that eraft has planned, and it runs one *piece* of the key space at a time.
+"""
 
 import weakref
 from collections import deque
@@ -36,10 +45,11 @@ _UNKNOWN: Final = object()
 _WAIT = ("Write stall", "No space left on device")
 """Errors after which RocksDB resumes by itself, once it has caught up or the disk has space.
 
-After "Disk quota exceeded" it does not, until it is opened again. `DataDirectory.free_bytes` sees
-to it that a node takes no more writes before that."""
+After "Disk quota exceeded", RocksDB does not resume until it is opened again. So
+`DataDirectory.free_bytes` includes quotas, and the node refuses writes before it reaches one.
+"""
 _NOT_FOUND = "key not found"
-"""The text of the plain `Exception` by which a snapshot of rocksdict says so."""
+"""A snapshot of rocksdict reports a missing key by a plain `Exception` with this text."""
 _REFUSALS = 40
 """After this many refused batches in a row, an idle RocksDB is told to schedule compactions."""
 _RUNNING = ("rocksdb.num-running-flushes", "rocksdb.num-running-compactions")
@@ -58,7 +68,8 @@ _PROPERTIES = {
 _FILTER = b"fullfilter."
 """The prefix of a filter's name in a table's index of its parts (`kFullFilterBlockPrefix`)."""
 _TAIL_BYTES = 512
-"""At the end of a table there are this index, which takes some 200 bytes, and a footer of 53."""
+"""`lacks_filter` searches this many bytes at the end of a table. They hold the index of its parts,
+which takes some 200 bytes, and a footer of 53 bytes."""
 
 
 class RocksScan:
@@ -132,11 +143,13 @@ class RocksStore:
         self.deleted: list[Range] = []
         """Deleted ranges whose rows still take disk space, until `compact`."""
         self._rewritten_bytes = COMPACTION * write_buffer_bytes
-        """After this many bytes, `compact` leaves other files without a filter to its next call."""
+        """One call of `compact` rewrites about this many bytes to add filters. It is also the size
+        of one piece of a pass: see `eraft.storage.garbage`."""
         self._blocks = Cache(BLOCK_CACHE_BYTES)
         self._cache_bytes = cache_bytes
         self.cached = row_cache.RowCache(cache_bytes - BLOCK_CACHE_BYTES)
-        """The rows that take no call into RocksDB, None where there is none."""
+        """The row cache, which saves calls into RocksDB. None at a key means that there is no
+        row."""
         self._misses = 0
         self._last_large: dict[bytes, bytes] = {}
         """The large row that was read last: if many clients read it, it is copied once."""
@@ -151,8 +164,9 @@ class RocksStore:
             raise StorageError(f"{path}: {_open_error(str(error))}") from error
         self.garbage = Garbage(self._unchecked, self._rewritten_bytes)
         self._renewed = BLOB_RENEWED
-        """The present setting of RocksDB."""
-        self._sorted_rows, self._with_ranges = write_options(True), write_options(False)
+        """The share of the blob files that compactions rewrite, as RocksDB is now configured."""
+        self._sorted_rows = write_options(True)
+        self._with_ranges = write_options(False)
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of `key`, None if there is none."""
@@ -173,6 +187,8 @@ class RocksStore:
     def _read(self, key: bytes) -> bytes | None:
         """Return the value of `key` from the database. All reads but scans pass through here."""
         times = self.read_times
+        # Reads are timed to detect a slow disk. Unless some were late recently (`alert`), a fast
+        # read is not reported, which saves a system call.
         if times.alert:
             times.begin()
         started_s = times.clock()
@@ -205,7 +221,8 @@ class RocksStore:
 
         Any thread may call it until `close`. With a list, rocksdict reads without the GIL.
         """
-        with suppress(Exception):  # the `get` that follows reports it
+        # The `get` that follows a prefetch reports any error.
+        with suppress(Exception):
             self._database.get([*keys])
 
     def scan(self, start: bytes, end: bytes, *, verify: bool = True) -> RocksScan:
@@ -214,6 +231,7 @@ class RocksStore:
         To `verify` the checksum of a large row takes twice as long as to read it.
         """
         options = scan_options(verify)
+        # If `end` is below `start`, the range is empty.
         options.set_iterate_upper_bound(max(start, end))
         try:
             rows = self._database.iter(options)
@@ -242,7 +260,8 @@ class RocksStore:
 
     def sliced_scan(self, start: bytes, end: bytes, *, verify: bool = True) -> SlicedScan:
         """Return the rows of `scan`, with chances to pause if `read_times` has a clock."""
-        options, clock = scan_options(verify), self.read_times.clock
+        options = scan_options(verify)
+        clock = self.read_times.clock
         scan = SlicedScan(self._database.iter, options, (start, end), clock, self.path)
         self._scans.add(scan)
         return scan
@@ -274,8 +293,10 @@ class RocksStore:
                 else:
                     changes.put(key, row)
         else:
-            deque(map(changes.put, keys, values), 0)  # takes a third less than a loop
+            # This takes a third less time than a loop.
+            deque(map(changes.put, keys, values), 0)
         try:
+            # `_sorted_rows` has insert hints, with which a range deletion would crash RocksDB.
             self._database.write(changes, self._with_ranges if ranges else self._sorted_rows)
         except Exception as error:
             if any(text in str(error) for text in _WAIT):
@@ -349,7 +370,10 @@ class RocksStore:
 
     @property
     def pinned_bytes(self) -> int:
-        """The size of the tables if a long scan keeps them, so that a compaction only adds more."""
+        """The size of all tables while a sliced scan is open, and otherwise 0.
+
+        Such a scan keeps the old files on the disk, so a compaction would only add new ones.
+        """
         if not any(isinstance(it, SlicedScan) and it.is_open for it in self._scans):
             return 0
         return self._database.property_int_value(_PROPERTIES["files_bytes"]) or 0
@@ -364,10 +388,12 @@ class RocksStore:
         self.garbage.requested = True
 
     def plan_compaction(self, free_bytes: int, is_urgent: bool = False) -> bool:
-        """Begin a pass over all rows if one is due, and return whether it is. `compact` does it."""
+        """Plan a pass of compactions if one is due, and return whether it is. `compact` runs it."""
         value = self._database.property_int_value
         blob_bytes = value(_PROPERTIES["blob_files_bytes"]) or 0
         dead_bytes = value("rocksdb.live-blob-file-garbage-size") or 0
+        # Between passes, let RocksDB's own compactions rewrite more of the blob files while much of
+        # these is garbage, and the disk has room for the copies.
         if not self.garbage.pieces:
             live_bytes = blob_bytes - dead_bytes
             is_dead = dead_bytes > max(live_bytes, self._rewritten_bytes) // 2
@@ -383,9 +409,9 @@ class RocksStore:
     def compact(self) -> None:
         """Do compactions that RocksDB may never do by itself.
 
-        They free the disk space of deleted ranges and rows, and give files without a filter one,
-        some files in each call. Call it in a thread, as `flush`. It takes a part of a second for
-        each of a few ranges, and longer for large ones.
+        They free the disk space of deleted ranges and rows. They also rewrite files that lack a
+        Bloom filter, a few in each call. Call this in a thread, like `flush`. Each deleted range
+        takes a fraction of a second, and a large one takes longer.
 
         Raises:
             StoreStalled: the disk is too full; try again later.
@@ -406,17 +432,22 @@ class RocksStore:
         garbage = self.garbage
         self._renew(garbage.blob_share)
         self._database.compact_range(*garbage.pieces[0], compact_options(last_level_too=True))
+        # That was the last piece, so RocksDB's own compactions get their usual share again.
         if len(garbage.pieces) == 1:
             self._renew(BLOB_RENEWED)
         garbage.advance(self._database.live_files())
 
     def _renew(self, blob_share: float) -> None:
-        """Change a setting only if needed: that syncs a file, and holds the GIL meanwhile."""
+        """Set the share of the blob files that compactions rewrite, unless it is set already.
+
+        Changing an option syncs a file, and holds the GIL meanwhile.
+        """
         if blob_share != self._renewed:
             self._renewed = blob_share  # RocksDB takes it even if it cannot write that file
             self._database.set_options({"blob_garbage_collection_age_cutoff": f"{blob_share:f}"})
 
     def _add_filters(self) -> None:
+        """Compact some of the files that lack a Bloom filter, so that they get one."""
         options = compact_options(last_level_too=True)
         left_bytes = self._rewritten_bytes
         while self._unchecked and left_bytes > 0:
@@ -430,10 +461,11 @@ class RocksStore:
         """Return statistics, for operators and for backpressure before RocksDB stalls."""
         value = self._database.property_int_value
         stats = {name: value(key) or 0 for name, key in _PROPERTIES.items()}
+        requested_steps = 1 if self.garbage.requested else 0
         return stats | {
             "stalls": self.stalls,
             "tombstones": self.garbage.tombstones,
-            "compaction_steps_left": self.garbage.requested + len(self.garbage.pieces),
+            "compaction_steps_left": requested_steps + len(self.garbage.pieces),
             "cache_limit_bytes": self._cache_bytes,
             "row_cache_bytes": self.cached.size_bytes,
             "row_cache_hits": self.cached.hits,

@@ -1,4 +1,7 @@
-"""The settings of RocksDB, each with its reason."""
+"""The options with which `RocksStore` opens and uses RocksDB, each with its reason.
+
+The sizes that bound the use of the disk are in `rocks_bounds.py`.
+"""
 
 from rocksdict import (
     BlockBasedOptions,
@@ -15,17 +18,19 @@ from eraft import limits
 from eraft.storage import rocks_bounds as bounds
 
 WRITE_BUFFERS = 3
-"""One is filled, one is flushed and one is spare: with two, writers wait for a flush."""
+"""The number of write buffers: one is filled, one is flushed and one is spare. With only two,
+writes would have to wait for a flush."""
 ARENA_BLOCKS = 32
-"""The pieces in which a write buffer is allocated, each smaller than limits.OWN_PAGES_BYTES.
+"""A write buffer is allocated in this many blocks, each smaller than limits.OWN_PAGES_BYTES.
 
-So the heap uses them again. With page faults for new ones, rows of 1 KiB take half as long again.
+The heap reuses blocks of that size. New blocks would cause page faults, with which writing rows of
+1 KiB takes 50% longer.
 """
 MEMORY_FILTER = 0.02
 """The share of a write buffer for its Bloom filter, which saves up to 2 us per read."""
 BLOCK_CACHE_BYTES = limits.MIN_CACHE_BYTES // 2
-"""The rest of `cache_bytes` is for rows. The kernel caches the files too, so with ten times as many
-blocks a read from RocksDB is no faster."""
+"""The size of RocksDB's block cache. The rest of `cache_bytes` goes to the row cache. The kernel
+caches the files too, so a block cache of ten times this size makes reads no faster."""
 BLOOM_BITS_PER_KEY = 10
 INFO_LOG_FILES = 2
 BLOB_BYTES = 4 * limits.KIB
@@ -37,10 +42,12 @@ The price: an uncached read takes twice as long, as rocksdict computes a blob's 
 BLOB_RENEWED = 0.1
 """The share of the blob files, the oldest ones, from which compactions remove obsolete values."""
 BLOB_RENEWED_IF_DEAD = 0.33
-"""The same while a third of the blobs are obsolete, or overwrites exceed the bound on disk use."""
+"""Replaces BLOB_RENEWED while a third of the blobs are obsolete. Otherwise overwrites would exceed
+the bound on disk use."""
 
 BYTES_PER_SYNC = 256 * limits.KIB
-"""New files go to the disk bit by bit. All at once, the log's next sync would wait for that."""
+"""RocksDB writes a new file back to the disk in pieces of this size. If it did so all at once, the
+log's next sync would have to wait."""
 
 
 def database_options(cache: Cache, write_buffer_bytes: int) -> Options:
@@ -48,7 +55,8 @@ def database_options(cache: Cache, write_buffer_bytes: int) -> Options:
     table = BlockBasedOptions()
     table.set_block_cache(cache)
     table.set_bloom_filter(BLOOM_BITS_PER_KEY, False)
-    # In the cache, data blocks would evict indexes and filters: 96 us for a random get, not 5.
+    # In the block cache, data blocks would evict indexes and filters. A random read would then take
+    # 96 us instead of 5 us.
     table.set_cache_index_and_filter_blocks(False)
     options = Options(raw_mode=True)
     options.create_if_missing(True)
@@ -99,7 +107,7 @@ def scan_options(verify: bool) -> ReadOptions:
 
 
 def compact_options(*, last_level_too: bool) -> CompactOptions:
-    """Return the settings of a compaction that lets those of RocksDB go on."""
+    """Return the settings of a manual compaction, beside which automatic ones may run."""
     options = CompactOptions()
     options.set_exclusive_manual_compaction(False)
     if last_level_too:

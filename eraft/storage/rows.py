@@ -15,6 +15,8 @@ entries up to the applied index, and the digest does not cover them:
               missing before the first one: then the GROUP_STATE in the log has them.
 
 `eraft.shardkv.moves.bucket_transfer` and `eraft.metaserver` describe the other META rows.
+
+Each constant below names a kind of row. Its docstring has the form "rest of the key -> value".
 """
 
 import struct
@@ -49,6 +51,7 @@ u64 expiry time in ms, rounded up (see `expiry_index_ms`), then a DATA key witho
 nothing. The entry for the fields of a hash has `OF_FIELDS` in the first byte of the bucket.
 """
 OF_FIELDS = 0x80
+"""The bit that marks an entry of the expiry index as one for fields. No bucket has it set."""
 TOKENS = (8, 9)
 """Idempotency tokens: see `eraft.shardkv.idempotency`.
 
@@ -172,7 +175,7 @@ def conf_key(generation: int) -> bytes:
 
 
 encode_applied = _APPLIED.pack
-"""Return the value of the row at `applied_key`, of index, term, clock in ms and digest."""
+"""Encodes index, term, clock in ms and digest as the value of the row at `applied_key`."""
 
 
 def decode_applied(row: bytes | None) -> tuple[int, int, int, int]:

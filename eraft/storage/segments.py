@@ -14,10 +14,19 @@ Records begin after the header and follow each other without gaps. The first byt
 belong to a valid record ends them. Behind it are zeros, or in a recycled file old records.
 
 A segment may be recycled once nothing in it is needed. It gets a new sequence and a new salt, so
-that the records of its earlier use are no longer valid. Each header says which segment was the
-oldest one needed when its own was prepared; the highest of these sequences is valid. So a file goes
-only once a durable header of another segment says that it is not needed, and it loses its name
-before its header is overwritten.
+that the records of its earlier use are no longer valid.
+
+Each header names the oldest segment that was needed when that header was made. Recovery begins at
+the highest sequence that any header names. So a file may be removed or recycled only once the
+durable header of another segment says that it is not needed. A recycled file is renamed before its
+header is overwritten.
+
+`WriteAheadLog` plans each new segment as a `Preparation`, which `eraft.net.disk_work` runs in a
+thread.
+
+The *sequence* is the number of a segment, and a *position* is the number of a record in the whole
+log. Each record repeats the salt of its segment, and is valid only if the two agree. A *spare*
+segment is prepared, but not yet in use.
 """
 
 import contextlib
@@ -63,8 +72,9 @@ class SegmentHeader:
 class Segment:
     """A segment in use or ready for use.
 
-    `oldest_sequence` is that of its header, `end` the offset of the next record, `first_position`
-    the position of its first record, also of one that is still to come; 0 if it is a spare one.
+    `oldest_sequence` is copied from its header. `end` is the offset of the next record.
+    `first_position` is the position of its first record, even if that record is still to come; it
+    is 0 in a spare segment.
     """
 
     file: DiskFile
@@ -83,9 +93,9 @@ class Preparation:
     `recycled` names the segment whose file is used again, "" for a new file. `removed` names the
     files to remove, which no header refers to any longer.
 
-    With `replaces` the segment takes the place of one with the same name that was never used. The
-    old one must not be removed before: after a crash its header can be the only one that does not
-    refer to segments that are gone.
+    With `replaces`, the segment takes the place of an unused one with the same name. The old file
+    must not be removed first. After a crash, its header can be the only one that does not refer to
+    segments that are gone.
 
     `urgent` is for a segment that the log waits for, or soon will. Its disk space is reserved,
     not written, so records take longer to sync.
@@ -136,6 +146,7 @@ class Preparation:
         file = files.open(self.temporary) if recycled else files.create(self.temporary)
         try:
             file.pwrite(encode_header(self.header), 0)
+            # A recycled file needs no zeros, because its old records have another salt.
             done = self.header.size_bytes if recycled else HEADER_BYTES
             if self.urgent:
                 file.reserve(self.header.size_bytes)

@@ -3,6 +3,11 @@
 An iterator skips tombstones within one call, which takes a second for millions. It can be told to
 give up after some, but then does not say where it is. So this scan narrows the iterator's upper
 bound to a window with fewer tombstones, and crosses them window by window.
+
+`RocksStore.sliced_scan` makes these scans for work that must not block the event loop, such as
+SCAN, snapshots and the loading of the key index.
+
+A *tombstone* is RocksDB's record of a deleted key, which stays until a compaction removes it.
 """
 
 import ctypes
@@ -13,12 +18,16 @@ from rocksdict import RdictIter, ReadOptions
 
 from eraft.errors import StorageError
 
-SCAN_SLICE_S = 0.002  # in RocksDB, after which a scan may pause
-SCAN_TOMBSTONES = 512  # that RocksDB skips in one call: takes 0.2 ms
+SCAN_SLICE_S = 0.002
+"""A scan offers a pause each time that it has spent this long in RocksDB."""
+SCAN_TOMBSTONES = 512
+"""RocksDB gives up after skipping this many tombstones in one call, which takes about 0.2 ms."""
 Step: TypeAlias = tuple[bytes, bytes | None]
-"""A key and its row. With None it is a chance to pause: all rows before that key have come."""
+"""A key and its row. If the row is None, the caller may pause: all rows before that key have been
+returned."""
 
 _BOUND_BYTES: Final = 32
+"""The bound of a window has this length. The scan treats bounds as numbers, to add a width."""
 _BITS: Final = 8 * _BOUND_BYTES
 _GAVE_UP: Final = "Too many internal keys skipped"
 _STREAK: Final = 4
@@ -26,7 +35,14 @@ _STREAK: Final = 4
 
 
 class _Window:
-    """The width of the next window, as a power of two: a binary search, then steps of one."""
+    """The width of the next window, which is 2 ** `bits`.
+
+    A binary search finds the width that suits the density of the tombstones. After that, `bits`
+    changes by one at a time.
+
+    `_step` is the next change of `bits`, which halves during a search. `_streak` counts the changes
+    in one direction, and is negative if they have narrowed the window.
+    """
 
     def __init__(self) -> None:
         self.bits = _BITS
@@ -39,11 +55,12 @@ class _Window:
         return self._step == 1
 
     def change(self, direction: int) -> None:
-        """Widen with 1, after a window was crossed; narrow with -1, if it had too many."""
+        """Widen the window (1) after it was crossed, or narrow it (-1) if RocksDB gave up."""
         if self.is_settled:
             self._streak = direction + (self._streak if self._streak * direction > 0 else 0)
         if abs(self._streak) == _STREAK:
-            self._streak, self._step = 0, _BITS
+            self._streak = 0
+            self._step = _BITS
         self._step = max(self._step // 2, 1)
         self.bits = min(max(self.bits + direction * self._step, 0), _BITS)
 
@@ -62,7 +79,10 @@ class SlicedScan:
         clock: Callable[[], float],
         path: str,
     ) -> None:
-        """`iterate` makes an iterator with `options`; nothing is written between two calls."""
+        """`iterate` makes an iterator with `options`.
+
+        It is called twice with no write in between, so both iterators see the same rows.
+        """
         self._start, self._end = span
         self._clock = clock
         self._path = path
@@ -73,6 +93,7 @@ class SlicedScan:
         unlimited = iterate(options)
         options.set_max_skippable_internal_keys(SCAN_TOMBSTONES)
         self._iterators = [iterate(options), unlimited]
+        """The first iterator gives up after SCAN_TOMBSTONES; the second one never does."""
         self._steps = self._walk(self._start)
 
     def __iter__(self) -> Iterator[Step]:
@@ -99,16 +120,22 @@ class SlicedScan:
 
     def _walk(self, start: bytes) -> Generator[Step, None, None]:
         """Yield the rows, and a pause after each SCAN_SLICE_S that was spent on them."""
-        clock, slice_s = self._clock, SCAN_SLICE_S
+        clock = self._clock
+        slice_s = SCAN_SLICE_S
         # A pause always comes with progress, so callers may begin a new scan at its key.
-        paused, deadline_s = start, clock() + slice_s
-        window, end = _Window(), self._end
+        paused = start
+        deadline_s = clock() + slice_s
+        window = _Window()
+        end = self._end
+        # `_number` cuts long keys, so only the next number is sure to be above `end`. The loop
+        # therefore compares each key with `end` itself.
         last = min(_number(end) + 1, (1 << _BITS) - 1)
         while start < end:
             number = min(_number(start) + (1 << window.bits), last)
             bound = number.to_bytes(_BOUND_BYTES, "big")
             ctypes.memmove(ctypes.c_char_p(self._bound), bound, _BOUND_BYTES)
-            # No bound separates keys that have a longer common prefix.
+            # The narrowest window cannot be divided: its keys share their first _BOUND_BYTES. So
+            # the iterator that never gives up has to cross it.
             rows = self._iterators[0 if window.bits else 1]
             key = None
             try:
@@ -119,15 +146,18 @@ class SlicedScan:
                     row = rows.value()
                     left_s = deadline_s - clock()
                     if left_s <= 0.0 and key > paused:
-                        paused, left_s = key, slice_s
+                        paused = key
+                        left_s = slice_s
                         yield key, None
                     yield key, row
+                    # The time that the caller has spent on the row does not count.
                     deadline_s = clock() + left_s
                     rows.next()
                 rows.status()
             except Exception as error:
                 if _GAVE_UP not in str(error):
                     raise StorageError(f"{self._path}: cannot scan: {error}") from error
+                # RocksDB has given up. Try a narrower window, from behind the last row returned.
                 start = start if key is None else key + b"\0"
                 window.change(-1)
                 continue
@@ -136,7 +166,8 @@ class SlicedScan:
             start = bound
             if start < end and (window.is_settled or not window.bits) and clock() >= deadline_s:
                 yield start, None
-                paused, deadline_s = start, clock() + slice_s
+                paused = start
+                deadline_s = clock() + slice_s
             window.change(1)
 
 

@@ -1,5 +1,8 @@
 """Snapshots of one replica's state: cut into chunks by a source, put together by a sink.
 
+`node/replica/snapshots/` uses these to bring a follower up to date, and the archive stores the same
+chunks.
+
 A snapshot has all rows of one generation as of one applied index, in key order and without the
 generation. The first chunk is the head: the group, its members, and that index. Chunks of rows
 follow. The last chunk is the end, with the count and checksum of all rows. Numbers are
@@ -23,6 +26,9 @@ A `Cursor` is the progress of a sink. Over a new connection the source continues
 as it is the same snapshot. It is encoded as u64 number of the next chunk, u64 rows so far, u32
 CRC-32 so far, last key. Within a split row the top bit of the number is set, and the u64 offset
 comes before the key.
+
+*A program* is one with its own state machine (`eraft.host`). An *orphan* is a generation that has
+rows in the store, but belongs to no replica.
 """
 
 import struct
@@ -54,7 +60,8 @@ PART = 4
 ROWS_PER_CHECK = 64
 """After this many rows a source checks whether it may continue."""
 PAUSES_PER_CHUNK = 256
-"""After this many pauses among tombstones a chunk ends, even empty, or the sink would give up."""
+"""A source ends a chunk after this many pauses among tombstones, even if the chunk is empty.
+Otherwise the sink would hear nothing for so long that it gives up."""
 
 _CHECKSUM = struct.Struct("<I")
 _HEADER = struct.Struct("<IIQQB")
@@ -78,11 +85,12 @@ class Cursor:
     checksum: int = 0
     last_key: bytes = b""
     offset: int = 0
-    """How much has come of the next row, if that is split."""
+    """How many bytes of the next row have arrived, if that row is split."""
 
     def encode(self) -> bytes:
         """Return the cursor as bytes."""
-        flag, offset = (_HAS_OFFSET, _OFFSET.pack(self.offset)) if self.offset else (0, b"")
+        flag = _HAS_OFFSET if self.offset else 0
+        offset = _OFFSET.pack(self.offset) if self.offset else b""
         return _CURSOR.pack(self.number | flag, self.rows, self.checksum) + offset + self.last_key
 
     @classmethod
@@ -172,7 +180,7 @@ class SnapshotSource:
 
     @property
     def is_behind_split(self) -> bool:
-        """Whether the last chunk has ended a split row. The next one drops that from memory."""
+        """Whether the last chunk has ended a split row, which the next `advance` frees."""
         return self._split is not None and self._split.rank < self.cursor.rows
 
     def advance(self, more: Callable[[], bool]) -> bytes | None:
@@ -185,6 +193,7 @@ class SnapshotSource:
         if self.cursor.number == 0:
             self.resume(Cursor(1))
             return self._chunk(0, HEAD, orjson.dumps(self.head))
+        # Read further rows, unless the row at the cursor is a split one that is still being sent.
         if self._split is None or self._split.rank != self.cursor.rows:
             self._split = None
             if not self._read(more):
@@ -208,13 +217,15 @@ class SnapshotSource:
         """Read rows for the next chunk; return whether it is complete."""
         prefix_bytes = len(self._generation)
         for looked, (stored_key, row) in enumerate(self._snapshot, 1):
+            # The scan has crossed many deleted rows, and offers a pause.
             if row is None:
                 self._pauses += 1
                 return self._pauses >= PAUSES_PER_CHUNK
             key = stored_key[prefix_bytes:]
             self._size_bytes += _ROW.size + len(key) + len(row)
             fits = _HEADER.size + self._size_bytes <= limits.SNAPSHOT_CHUNK_LIMIT_BYTES
-            if not fits or self.cursor.offset:  # a row that was begun in parts may fit alone
+            # A row that was begun in parts stays split, even if it would now fit into a chunk.
+            if not fits or self.cursor.offset:
                 rank = self.cursor.rows + len(self._rows)
                 self._split = _SplitRow(rank, key, _encode_rows([(key, row)]))
                 break
@@ -226,19 +237,22 @@ class SnapshotSource:
         return True
 
     def _next_part(self, split: _SplitRow) -> bytes:
-        """Return the body of the part at the cursor, and move that behind it."""
-        cursor, size_bytes = self.cursor, len(split.body)
+        """Return the body of the part at the cursor, and advance the cursor past that part."""
+        cursor = self.cursor
+        size_bytes = len(split.body)
         part = split.body[cursor.offset : cursor.offset + self._chunk_bytes]
         if cursor.offset + len(part) < size_bytes:
             self.cursor = cursor.after_part(len(part))
         else:
+            # This is the last part. `resume` also puts the scan behind the split row.
             self.resume(cursor.after(split.body, [split.key]))
         return _PART.pack(size_bytes, cursor.offset) + part
 
     def resume(self, cursor: Cursor) -> None:
         """Continue from the sink's cursor."""
         if cursor == self.cursor and not self.finished:
-            return  # the sink is impatient: the tombstones so far are not crossed again
+            # The sink has only asked again. A seek would cross the same tombstones once more.
+            return
         self.cursor = cursor
         self.finished = False
         self._rows = []
@@ -250,7 +264,8 @@ class SnapshotSource:
     def close(self) -> None:
         """Release the store's snapshot."""
         self.finished = True
-        self._rows, self._split = [], None
+        self._rows = []
+        self._split = None
         self._snapshot.close()
 
     def _chunk(self, number: int, kind: int, body: bytes) -> bytes:
@@ -325,6 +340,7 @@ class SnapshotSink:
         if (kind == HEAD) != (number == 0) or kind not in (HEAD, ROWS, PART, END):
             raise ProtocolError(f"{where}: unexpected kind {kind}")
         body = chunk[_HEADER.size :]
+        # Only an empty chunk may come between the parts of a row: see PAUSES_PER_CHUNK.
         if self.cursor.offset and kind != PART and body:
             raise ProtocolError(f"{where}: expected the next part of a row")
         if kind == ROWS:
@@ -387,6 +403,7 @@ class SnapshotSink:
             self._check(key, row)
         prefix = self._prefix
         self._store.write({prefix + key: row for key, row in rows})
+        # Keep the row with the applied index, which `_take_end` compares with the head.
         applied_key = layout.applied_key(self.generation)[len(prefix) :]
         for key, row in rows:
             if key == applied_key:
@@ -401,7 +418,8 @@ class SnapshotSink:
             raise ProtocolError(
                 f"{where}: bytes {offset} to {end} of {size_bytes}, {self.cursor.offset} are here"
             )
-        self._parts.truncate(offset)  # a last part comes again if it was not taken
+        # The last part is added again if the store has refused its row.
+        self._parts.truncate(offset)
         self._parts.seek(offset)
         self._parts.write(part)
         if end < size_bytes:

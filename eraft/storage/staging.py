@@ -9,6 +9,8 @@ The STAGED rows of the replica's generation are redo records, which keep that at
 A crash leaves a prefix of these batches. With the mark, the state is that of the store with the
 remaining slices above it. Without the mark, slices are deleted and the entries are applied again.
 
+`ReplicaRows.write_step` writes one batch in each call. The STAGED rows are, after their prefix:
+
     (nothing)    -> nothing: the commit mark
     u32 number   -> u32 count, an i32 size of each key and then of each row (-1: deleted), all keys,
                     all rows
@@ -54,7 +56,10 @@ class Staging:
 
 
 def is_needed(rows: Rows, size_bytes: int) -> bool:
-    """Return whether rows are too many for one batch. The largest needs a batch in any case."""
+    """Return whether the rows are too many or too large for one batch.
+
+    The largest row does not count, because staging could not divide it anyway.
+    """
     return len(rows) >= limits.STAGED_ROWS or (
         size_bytes >= limits.STAGED_BYTES
         and size_bytes - max(map(len, filter(None, rows.values())), default=0)
@@ -69,7 +74,8 @@ def cut(rows: Rows) -> Iterator[Rows]:
     for key, row in rows.items():
         if len(part) >= limits.SLICE_ROWS or size_bytes >= limits.SLICE_BYTES:
             yield part
-            part, size_bytes = {}, 0
+            part = {}
+            size_bytes = 0
         part[key] = row
         size_bytes += len(key) + len(row or b"")
     yield part
@@ -97,6 +103,7 @@ def recover(store: RocksStore | MemoryStore, generation: int) -> tuple[Rows, Sta
     found = dict(store.scan(mark, end))
     if not found:
         return {}, None
+    # Without the commit mark the write never happened, and one batch deletes its slices.
     if found.pop(mark, None) is None:
         return {}, Staging(iter([Batch(dict.fromkeys(found))]))
     staged = {key: _decode(record) for key, record in found.items()}

@@ -1,4 +1,9 @@
-"""The interface between a Raft group and its state machine."""
+"""The interface between a Raft group and its state machine.
+
+A replica passes each committed entry to a `StateMachine`. The state machines of the data groups
+(`eraft.shardkv`) and of the metaserver implement this protocol. A program's own state machine
+follows `eraft.storage.hosted_rows.StateMachine`, whose rows have the program's keys.
+"""
 
 from collections.abc import Callable
 from typing import Any, Protocol, TypeAlias

@@ -1,12 +1,14 @@
 """Adoption of the rows that earlier releases stored under a program's own keys.
 
-Those releases stored a key without `data_prefix` as it was, outside of the replica's generation.
-All groups of the node saw such a row, no snapshot had it, and the next start deleted it as an
-orphan. So the first start after an upgrade has to move it before the orphans are deleted.
+This concerns only programs with their own state machine (`eraft.host`). Earlier releases stored a
+key without `data_prefix` unchanged, outside of the replica's generation. Such a row is a *stray*.
+All groups of the node saw it, no snapshot had it, and the next start deleted it as an orphan. So at
+the first start after an upgrade, `eraft.node.disk.generations` calls `adopt` to move the strays
+before the orphans are deleted.
 
 A replica is *mixed* if such a release has installed a snapshot with PLAIN rows in it. That release
-did not see them, and went on with its strays. So either of the two may be the newer one, and a
-deletion has left no trace: the replica's state cannot be repaired.
+did not see the PLAIN rows, and went on using its strays. So either version of a key may be the
+newer one, and a deletion has left no trace. The replica's state cannot be repaired.
 
 The node's own generation has two META rows for this:
 
@@ -14,6 +16,10 @@ The node's own generation has two META rows for this:
     adopted   empty; written after the last one, and by the first start in a new directory
 
 A crash leaves a prefix of the batches, so neither row needs a flush.
+
+An *orphan* is a generation that has rows in the store, but belongs to no replica. A *hosted*
+generation is that of a replica with a program's state machine. Today, a key without `data_prefix`
+is stored as a PLAIN row of its generation (see `eraft.storage.hosted_rows`).
 """
 
 from collections.abc import Collection, Iterator
@@ -55,6 +61,7 @@ def adopt(store: StateStore, named: Collection[int], hosted: Collection[int]) ->
     targets = {*hosted} - found
     count = _move(store, named, targets)
     _write(store, {_ADOPTED: b""})
+    # Without a target the strays were only deleted.
     return count if targets else 0
 
 
@@ -75,19 +82,21 @@ def _move(store: StateStore, named: Collection[int], targets: Collection[int]) -
     count = size_bytes = 0
     for key, row in _strays(store, named):
         batch[key] = None
+        # All groups of the node could see the stray, so each of them gets a copy.
         batch |= {stored_key(*it, key): row for it in prefixes}
         count += 1
         size_bytes += len(key) + len(prefixes) * (len(key) + len(row))
         if size_bytes >= limits.SLICE_BYTES:
             _write(store, batch)
-            batch, size_bytes = {}, 0
+            batch = {}
+            size_bytes = 0
     if batch:
         _write(store, batch)
     return count
 
 
 def _strays(store: StateStore, named: Collection[int]) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the rows that are not eraft's. Its own are skipped a kind at a time."""
+    """Yield the rows that are not eraft's own. The scan skips each kind of eraft's rows whole."""
     is_own = lru_cache(1)(partial(_is_own, store, named))
     start: bytes | None = b""
     while start is not None:
@@ -104,7 +113,8 @@ def _is_own(store: StateStore, named: Collection[int], prefix: bytes) -> bool:
     """Return whether the keys with a prefix are the node's, a replica's or an orphan's."""
     if len(prefix) < layout.PREFIX_BYTES:
         return False
-    generation, kind = int.from_bytes(prefix[: layout.GENERATION_BYTES]), prefix[-1]
+    generation = int.from_bytes(prefix[: layout.GENERATION_BYTES])
+    kind = prefix[-1]
     if generation == layout.NODE_GENERATION:
         return kind in (layout.META, layout.DATA)
     applied_key = layout.applied_key(generation)
@@ -112,7 +122,8 @@ def _is_own(store: StateStore, named: Collection[int], prefix: bytes) -> bool:
         return kind in _KINDS
     if kind != layout.META:
         return False
-    # Only a snapshot that broke off before its applied index has none. It has whole chunks.
+    # A generation lacks its applied index only if a snapshot broke off before that row. The META
+    # rows before it then fill at least one chunk.
     with closing(store.scan(prefix, applied_key)) as scan:
         return fills_chunk(scan)
 

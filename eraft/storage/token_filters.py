@@ -1,14 +1,22 @@
-"""Filters that recognize new idempotency tokens without a read from the store."""
+"""Filters that recognize new idempotency tokens without a read from the store.
+
+Nearly every token is new, so looking it up in RocksDB would be wasted. `eraft.shardkv.idempotency`
+stores tokens by *periods* of the log's clock, and sets one bit in the period's filter for each
+token. The store owns the filters, so that all groups of a node share their memory.
+"""
 
 from typing import Final
 
 from eraft import limits
 
-TOKEN_FILTER_BYTES = 4 * limits.MIB  # of a node's filter for the tokens of TOKEN_MS
+TOKEN_FILTER_BYTES = 4 * limits.MIB
+"""The size of the filter for the tokens of one period."""
 PERHAPS: Final = b"\xff"
-"""The filter of a period that began before this process: it may have any token."""
+"""A filter with all bits set, which says "perhaps" for every token. It serves for a period that
+began before this process did."""
 _PERIODS = 4
-"""The number of periods whose filters are shared. The clocks of groups mostly differ by less."""
+"""The node shares the filters of this many periods. The clocks of its groups rarely differ by that
+many periods."""
 
 
 class TokenFilters:

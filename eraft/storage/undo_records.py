@@ -1,9 +1,11 @@
 """The undo records of spilled pages: see `eraft._shared.shadow_pages`.
 
-After a crash, spilled pages are in the store although the entries that made them are not. A SPILLED
-row, which that atomic batch deletes, tells where they begin:
+To *spill* new pages is to write them to the store before the atomic batch that refers to them. If
+the node crashes between the two, the store has pages of entries that count as not applied. So
+`ReplicaRows.spill` also writes a SPILLED row for each bucket, which the atomic batch deletes. If
+`ReplicaRows.recover` finds such a row, it deletes the pages that the row names:
 
-    u16 bucket, u64 number -> nothing: the bucket has no other pages from this number on
+    u16 bucket, u64 number -> nothing: all pages of the bucket from this number on are spilled
 """
 
 from collections.abc import Iterable
@@ -17,7 +19,7 @@ _NUMBER_AT: Final = layout.PREFIX_BYTES + 2
 
 
 def undo_keys(pages: Iterable[bytes]) -> list[bytes]:
-    """Return the keys of the SPILLED rows for these keys of pages."""
+    """Return the keys of the SPILLED rows for these pages: one for each bucket's lowest page."""
     first = {key[:_NUMBER_AT]: key for key in sorted(pages, reverse=True)}
     return [_of_kind(key, layout.SPILLED) for key in first.values()]
 

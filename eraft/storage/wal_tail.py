@@ -1,7 +1,12 @@
 # cython: nonecheck=False
-"""The tail of each group's log in the write-ahead log, for `eraft.storage.index`.
+"""The fast path of the write-ahead log's index: items that continue the tail of a group's log.
 
-Nearly all items continue the log of their group, or change its hard state. They are indexed here.
+Nearly all items either append entries to the log of their group, or change its hard state.
+`continue_logs` indexes those, and is compiled (`wal_tail.pxd`). `WriteAheadLog` calls it for each
+new record. `eraft.storage.index` calls it too, and handles the items that it leaves over.
+
+A record of the log is a list of *items*, each with a gid, a kind, a first index and a payload. A
+*sequence* is the number of a segment file. A COPY item repeats old entries at the end of the log.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,19 +16,23 @@ from eraft._impl import entry_log, wal
 from eraft.errors import ProtocolError
 
 _ROW_ENTRIES_BYTES = 64 * limits.KIB
-"""A row covers about this much of a group's entries..."""
+"""Once a row covers this many bytes of a group's entries, the next entries begin a new row."""
 _ROW_DISTANCE_BYTES = 1 * limits.MIB
-"""...or this much of the log, so that a quiet group's entries are found fast in a busy log."""
+"""A new row also begins at this distance from the last row's start. So a read finds the entries of
+a quiet group quickly, even in a busy log."""
 _HARD_STATE_BYTES = 24
-_HARD_STATE, _ENTRIES, _check_entries = wal.HARD_STATE, wal.ENTRIES, entry_log.check_entries
+_HARD_STATE = wal.HARD_STATE
+_ENTRIES = wal.ENTRIES
+_check_entries = entry_log.check_entries
 
 
 class Row:
     """A row of the log's index: a range of a group's entries, and where it begins.
 
-    That is an item of the record at `offset` of a segment. The range continues in the group's next
-    items of the same segment, up to the row's last entry. It has at most `size_bytes`, less if some
-    entries were superseded. A copy is one row and one item.
+    The range begins in item number `item` of the record at `offset` of segment `sequence`. It
+    continues in the group's next items in the same segment, up to `last_index`. Its entries take at
+    most `size_bytes`, and less if some were superseded. If the row is `copied`, it consists of one
+    COPY item.
     """
 
     __slots__ = ("copied", "first_index", "item", "last_index", "offset", "sequence", "size_bytes")

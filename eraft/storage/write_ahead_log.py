@@ -1,8 +1,17 @@
 """The write-ahead log (WAL) of a node: one stream of records, a group commit for all groups.
 
-The log itself writes no records: `append` returns a `WriteRequest`, which the caller carries out
-and then reports with `on_durable`. The caller also prepares segments, with `Preparation.run`, off
-the event loop.
+The log itself writes no records. `eraft.node.disk.journal` calls `append`, which returns a
+`WriteRequest`. The shell carries that out, and the journal reports its end with `on_durable`.
+Likewise, `eraft.net.disk_work` runs the log's `preparations` of new segments in a thread.
+
+A record's *position* is its number in the log, and a *sequence* is the number of a segment file.
+The *spare* segment is prepared, but not yet in use. A *retired* segment is no longer needed, and
+its file waits to be recycled or removed. *Upkeep* means the items that the log adds to a record by
+itself: checkpoints, and those of `eraft.storage.retention`.
+
+A record is a list of *items*, each of which changes the logged state of one group or of the node. A
+*checkpoint* repeats that state at the start of a segment. A group's *base* is the last entry that
+was compacted away. The *retention* is the size of the old segments that are kept for followers.
 """
 
 import errno
@@ -33,10 +42,13 @@ from eraft.storage.segments import (
 )
 from eraft.types import GroupState
 
-COPIED_DIVISOR = 4  # at most 1/4 of the retained log is copies of entries that groups still need
+COPIED_DIVISOR = 4
+"""Copies of entries that groups still need take at most the retention divided by this number."""
 LOAD_BYTES = 4 * limits.MIB
+"""A replica that starts reads its entries in pieces of this size."""
 LARGE_RECORD_BYTES = 8 * limits.KIB
-"""Records of this size fill segments so fast that zeros ahead of them would delay their syncs."""
+"""If the records of a segment exceed this size on average, later segments are not filled with zeros
+in advance. Such records use up segments so fast that writing the zeros would delay their syncs."""
 
 _logger = logging.getLogger(__name__)
 
@@ -120,6 +132,7 @@ class WriteAheadLog:
         """How often a segment had to be made on the spot because none was ready."""
         self._files = files
         self._segments = {segment.sequence: segment for segment in recovered.segments}
+        # If the current segment has no record yet, the next record will be its first.
         self._current.first_position = self._current.first_position or self.position + 1
         self._spare = recovered.spare
         self._oldest_sequence = recovered.oldest_sequence
@@ -128,13 +141,17 @@ class WriteAheadLog:
         self._compaction: Compaction | None = None
         self._compaction_due = True
         self._copy_due = False
+        """Whether the next compaction may copy entries. Each `release` allows that once."""
         self._needed = self._oldest_sequence
         """Segments before this one can be retired once everything is durable."""
         self._preparing = False
         self._failing = False
+        """Whether the last preparation has failed. Only the first failure in a row is logged."""
         self._retry_awaited = False
         self._leftover: list[str] = []
+        """The files of failed preparations, which the next one removes."""
         self._prepared = 0
+        """The number of preparations so far, which makes their temporary names unique."""
         self._records_are_large = False
 
     @classmethod
@@ -176,7 +193,7 @@ class WriteAheadLog:
 
     @property
     def is_oversized(self) -> bool:
-        """Whether it takes more than its retention explains."""
+        """Whether the log is larger than its retention and the few segments allowed beyond that."""
         unretained_bytes = limits.UNRETAINED_SEGMENTS * self.options.segment_size_bytes
         return self.size_bytes > self.retention_bytes + unretained_bytes
 
@@ -231,6 +248,7 @@ class WriteAheadLog:
         segment = self._current
         offset = segment.end
         try:
+            # Compiled code indexes the common items, and stops at the first other one.
             done = wal_tail.continue_logs(self._index.groups, items, 0, segment.sequence, offset)
             if done < len(items):
                 self._index.add(items, segment.sequence, offset, done)
@@ -262,7 +280,8 @@ class WriteAheadLog:
         if compaction is not None:
             compaction.on_indexed()
             if compaction.over:
-                self._needed, self._compaction = compaction.needed, None
+                self._needed = compaction.needed
+                self._compaction = None
                 self._retires = self._needed > self._oldest_sequence
         self._upkeep_due = self._compaction_due or self._compaction is not None
         return request
@@ -290,9 +309,10 @@ class WriteAheadLog:
         self._compaction_due = self._copy_due = self._upkeep_due = True
 
     def hurry(self) -> None:
-        """Let the next record begin a new segment, if that brings retired ones nearer to their end.
+        """Let the next record begin a new segment, if many retired segments wait for removal.
 
-        Their files go only when the header of the current segment says that they are not needed.
+        A retired file can be removed only once the header of the current segment says that it is
+        not needed. So a log that gets few records would keep such files for long.
         """
         retired_bytes = sum(segment.size_bytes for segment in self._retired)
         if self._spare and retired_bytes > 2 * self.options.segment_size_bytes:
@@ -347,6 +367,7 @@ class WriteAheadLog:
                 f"but the log ends at {group.last_index}"
             )
         term = group.base_term
+        # The log must have the applied entry in the same term. Read that entry to learn its term.
         if applied_index > group.base_index:
             blob, _ = self.read(gid, applied_index, applied_index, 0)
             probe = entry_log.EntryLog(applied_index - 1)
@@ -397,6 +418,7 @@ class WriteAheadLog:
         """Called when `preparation.run` has made its segment."""
         self._preparing = False
         self._failing = False
+        # The log may have made this segment on the spot meanwhile, and may be using it already.
         if self._spare is None and preparation.header.sequence == self._current.sequence + 1:
             self._spare = self._open(preparation.header.sequence)
 
@@ -467,6 +489,8 @@ class WriteAheadLog:
             except OSError as error:
                 raise StorageError(f"a log segment cannot be made: {error}") from error
             segment = self._open(sequence)
+        # The mean size of the records in the segment that ends decides how later ones are prepared:
+        # see LARGE_RECORD_BYTES.
         records = self.position + 1 - self._current.first_position
         self._records_are_large = self._current.end > records * LARGE_RECORD_BYTES
         segment.first_position = self.position + 1
@@ -477,8 +501,10 @@ class WriteAheadLog:
     def _preparation(self, size_bytes: int, replaces: bool = False) -> Preparation:
         """Return the preparation of the next segment, in a retired file if there is one."""
         recycled = ""
-        removed, self._leftover = [name for name in self._leftover if name], []
-        # The others have to stay: after a crash the newest header would refer to them.
+        removed = [name for name in self._leftover if name]
+        self._leftover = []
+        # Only the retired segments before `marked` may go. After a crash, recovery may begin at the
+        # segment that the current header names.
         marked = self._current.oldest_sequence
         for segment in self._retired:
             if segment.sequence < marked and segment.size_bytes == size_bytes and not recycled:

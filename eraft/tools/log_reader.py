@@ -1,4 +1,14 @@
-"""The unapplied entries in the log of a stopped node, with their commands as text."""
+"""The unapplied entries in the log of a stopped node, with their commands as text.
+
+An operator needs them if a command stops every replica that applies it. The command is then
+skipped by its position GROUP:INDEX:NUMBER, which this module shows, with warnings about what
+skipping it would mean. `eraft log` calls `read_log`.
+
+A logged command may contain others: a relayed batch, a transaction, or an idempotent request.
+`Command.within` lists those around a command, and `Command.commands` has those in it. The last of
+the `args` of a batch or an idempotent request has its replies, if the leader has executed it in
+advance and has logged only its writes.
+"""
 
 import glob
 import os
@@ -44,12 +54,15 @@ def _check_directory(path: str) -> None:
         raise ConfigError(f"{path} is not the data directory of a node{hint}") from None
     except OSError as error:
         raise ConfigError(f"{path}: {error.strerror}") from error
-    if os.stat(path).st_uid != os.geteuid() == 0:
+    if os.stat(path).st_uid != 0 and os.geteuid() == 0:
         raise ConfigError(f"run this as the owner of {path}: its node cannot open root's files")
 
 
 def read_log(path: str, selection: tuple[int, ...]) -> list[Shown]:
-    """Open the log and the store as a start does, and return the selected groups."""
+    """Open the log and the store as a start does, and return the selected groups.
+
+    `selection` has as many as are given of a gid, an entry's index, and a command's number.
+    """
     _check_directory(path)
     with (
         open_directory(path) as directory,
@@ -96,6 +109,7 @@ def _entry(gid: int, entries: entry_log.EntryLog, index: int, number: int) -> Sh
             for command in logged_commands.numbered(entries.payload(index)):
                 if number in (0, command.number):
                     commands.append(_command(f"{gid}:{index}", command, in_full=bool(number)))
+                # The selected command gets a warning if another outermost command follows it.
                 elif commands and not command.within:
                     commands[0]["warnings"].append(_LATER % f"{gid}:{index}:{command.number}")
                     break
@@ -139,7 +153,8 @@ def _warnings(entry: str, command: Command) -> Iterator[str]:
     elif command.args[0].startswith(b"_"):
         yield "it is an internal command: without it, a bucket move may lose keys or never end"
     for outer in command.within:
-        name, position = outer.args[0], f"{entry}:{outer.number}"
+        name = outer.args[0]
+        position = f"{entry}:{outer.number}"
         if name in transactions.LOGGED:
             yield (
                 "it is part of a transaction or script, whose other writes take effect without it;"

@@ -1,4 +1,8 @@
-"""Disaster recovery: the groups that have lost their quorum, and the node to recover each from."""
+"""Disaster recovery: the groups that have lost their quorum, and the node to recover each from.
+
+`eraft recover` makes its choices with these functions, from a status report. The nodes carry out
+the recovery: see `eraft.node.placement.group_recovery`.
+"""
 
 from eraft.diagnosis.advice import listed, name_of
 from eraft.errors import EraftError
@@ -40,10 +44,15 @@ def choose_groups(report: status_report.Status, gid: int | None) -> list[int]:
 
 
 def survivors(report: status_report.Status, gid: int) -> Survivors:
+    """Return the nodes that have state of a group. Quarantined replicas rank lowest.
+
+    Logs are compared as in an election: by their last term, and then by their last index.
+    """
     group = next(it for it in report["groups"] if it["gid"] == gid)
     logs: Survivors = {
         it["node_id"]: (int(not it["quarantined"]), it["last_term"], it["last_index"])
         for it in group["replicas"]
+        # A replica without voters is new, and still waits for its first snapshot.
         if it["voters"]
     }
     if gid != METASERVER_GID:

@@ -14,7 +14,7 @@ _ISO_8601: Final = re.compile(
     r"(\d{4}-\d\d-\d\d|\d{8}|\d{4}-?W\d\d-?\d)"
     r"([^\d+](?!\d\d-\d\d$)\d\d(:?\d\d(:?\d\d([.,]\d+)?)?)? ?(Z|[+-]\d\d(:?[0-5]\d){0,2})?)?"
 )
-"""Python's own reader guesses: it takes 14.05 for 14:00:00.05, and skips a PM."""
+"""The accepted forms. Python's own parser guesses: it reads 14.05 as 14:00:00.05, and skips PM."""
 _UNIT_MS: Final = {"s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 
 

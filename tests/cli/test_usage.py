@@ -8,7 +8,7 @@ import sys
 import pytest
 
 import eraft
-from eraft.cli.main import MODULES
+from eraft.cli.main import GROUPS, MODULES
 from tests.cli import local
 from tests.cli.local import ERAFT
 
@@ -111,14 +111,20 @@ def test_a_full_disk_for_output_and_messages_is_status_1(buffered, full):
     assert _run("--version", buffered=buffered, stdout=full, stderr=full).returncode == 1
 
 
-def test_help_lists_the_commands(cli):
+def test_help_lists_each_command_once_under_its_heading(cli):
     result = cli("--help")
     assert result.status == 0
+    assert re.findall(r"^  (\w[\w-]+)  +\w", result.out, re.MULTILINE) == list(MODULES)
     for command in {words[0] for words in COMMANDS}:
-        assert f"\n    {command} " in result.out
-    assert re.findall(r"^    ([\w-]+)\s", result.out, re.MULTILINE) == list(MODULES)
+        assert f"\n  {command} " in result.out
+    for heading, group in GROUPS.items():
+        assert f"\n\n{heading}:\n  {next(iter(group))} " in result.out
     for command in MODULES:
         assert f"usage: eraft {command} " in cli(command, "--help").out
+
+
+def test_help_suggests_standalone_mode(cli):
+    assert "eraft cluster start --dir ./try --mode standalone" in cli("--help").out
 
 
 @pytest.mark.slow

@@ -35,9 +35,9 @@ def test_cluster_mode_has_no_databases_to_move(cluster: Cluster) -> None:
     assert (result.returncode, "has no databases" in result.stderr) == (2, True)
 
 
-def test_the_benchmark_loads_database_0(standalone: Cluster) -> None:
+def test_the_benchmark_leaves_no_key_in_database_0(standalone: Cluster) -> None:
     load = ("--ops", "incr", "--keys", 1, "--requests", 200, "--clients", 4)
     result = eraft("bench", "--dir", standalone.directory, *load)
-    assert result.returncode == 0, result.stderr
+    assert (result.returncode, "\nincr  200 " in result.stdout) == (0, True), result.stderr
     with Redis.from_url(standalone.url()) as client:
-        assert client.getdel("counter:0") == b"200"
+        assert client.keys("*counter:0") == []

@@ -21,6 +21,7 @@ from eraft.node.options import NodeOptions
 
 MODULES = (
     *("eraft", "eraft.errors", "eraft.types", "eraft.host", "eraft.storage.machine"),
+    "eraft.objects",
     "eraft.client",
     "eraft.client.asyncio",
     *("eraft.raft", "eraft.raft.quorum", "eraft.raft.confchange"),
@@ -91,11 +92,14 @@ def members(path: str, it: type) -> Iterator[str]:
         if not base.__module__.startswith("eraft")
         for name in {*vars(base)} | {*getattr(base, "__annotations__", ())}
     }
-    annotated = {name for base in it.__mro__ for name in getattr(base, "__annotations__", ())}
+    # A base class in `_shared` declares fields only for the compiled code, and promises none.
+    bases = [base for base in it.__mro__ if not base.__module__.startswith("eraft._shared")]
+    annotated = {name for base in bases for name in getattr(base, "__annotations__", ())}
     for name in ({*dir(it)} | annotated) - foreign:
         if not name.startswith("_"):
             one = inspect.getattr_static(it, name, None)
             one = getattr(one, "__func__", one)
+            one = getattr(one, "function", one)  # a method with @write or @read
             yield f"{path}.{name}"
             if inspect.isfunction(one):
                 yield from arguments(f"{path}.{name}", one)

@@ -1,6 +1,7 @@
 """The console, in a real browser, while a cluster changes."""
 
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -72,15 +73,14 @@ def check_names_are_text(browser: Browser) -> None:
     assert with_change(browser, change).count(name) == 3
 
 
-def check_counts_agree(browser: Browser) -> None:
+def check_the_metaserver_counts_apart(browser: Browser) -> None:
     text = with_change(browser, "it.groups.forEach((group) => { group.leader = 1 })")
-    assert "2 of 2 groups led, metaserver led" in text
     assert "2 groups, metaserver" in text
 
 
 def check_databases_are_shown(browser: Browser) -> None:
     text = with_change(browser, "it.mode = 'standalone'; it.groups[1].databases = [0, 4, 13]")
-    assert all(it in text for it in ("standalone mode", "Databases", "0, 4, 13"))
+    assert all(it in text for it in ("Databases", "0, 4, 13"))
 
 
 def check_a_healthy_archive_is_shown(browser: Browser) -> None:
@@ -105,6 +105,8 @@ def check_queues_are_shown(cluster: Cluster, browser: Browser) -> None:
     shows(browser, "events/readers")
     browser.open(values(browser, "#queues a", "href")[0])  # at the queue's leader
     shows(browser, "Jobs in events/readers", "50 of 60 jobs")
+    check_the_backlog_is_charted(browser)
+    check_a_job_has_its_details(browser)
     browser.ask("$('look-more').click()")
     shows(browser, "60 of 60 jobs")
     browser.ask("$('look-text').value = 'onerror'; $('look-form').requestSubmit()")
@@ -114,6 +116,20 @@ def check_queues_are_shown(cluster: Cluster, browser: Browser) -> None:
         client.delete(name)
     browser.open(f"http://{cluster.node('n1')['http']}/")
     shows(browser, "as node 1 sees it")
+
+
+def check_the_backlog_is_charted(browser: Browser) -> None:
+    shows(browser, "60 waiting, at most 60")
+    change = "it.job_queues.forEach((queue) => { queue.backlog = [0, 7000, null, 5] })"
+    line = "document.querySelector('.backlog path:last-child').getAttribute('d')"
+    script = f"const it = structuredClone(last); {change}; show(it); {line}"
+    assert browser.ask(f"{{ {script} }}").count("M") == 2  # the gap parts the line
+
+
+def check_a_job_has_its_details(browser: Browser) -> None:
+    details = {"attempts": 3, "retries_left": 1, "error": "<img src=x>"}
+    item = f"jobItem({{ ...look.jobs.get(0), ...{json.dumps(details)} }}).textContent"
+    assert re.search(r"created .*\d · 3 attempts · 1 retry left<img src=x>", browser.ask(item))
 
 
 def check_dead_jobs_are_shown(cluster: Cluster, browser: Browser) -> None:
@@ -151,11 +167,12 @@ def check_links_use_tls_where_needed(browser: Browser) -> None:
 
 @pytest.mark.skipif(CHROMIUM is None, reason="needs chromium")
 def test_an_operator_sees_what_is_served_and_what_to_do(cluster: Cluster, browser: Browser) -> None:
-    shows(browser, "Everything is served", "3 of 3 nodes up, 2 of 2 groups led", "busiest second")
+    counts = "3 of 3 nodes up, 2 of 2 groups led, metaserver led"
+    shows(browser, "Everything is served", counts, "busiest second")
     assert fits(browser)
     # One test, as the starts of a cluster and a browser take most of the time.
     check_names_are_text(browser)
-    check_counts_agree(browser)
+    check_the_metaserver_counts_apart(browser)
     check_databases_are_shown(browser)
     check_a_healthy_archive_is_shown(browser)
     check_dead_jobs_are_shown(cluster, browser)

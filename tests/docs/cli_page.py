@@ -10,7 +10,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from eraft.cli.main import build_parser
+from eraft.cli.main import GROUPS, MODULES, build_parser
 from eraft.node.options import SETTINGS
 from eraft.tools.settings.node_settings import flag
 from tests.docs import markup
@@ -57,12 +57,21 @@ class Command:
 
 def parts() -> dict[str, str]:
     root = Command("eraft", "", build_parser())
-    commands = root.subcommands()
+    by_word = {it.word: it for it in root.subcommands()}
+    commands = [by_word[it] for it in MODULES]
     uses = Counter(row for it in commands for row in _operations_by_row(it, _is_own))
     shared = [row for row, count in uses.items() if count >= _SHARED_BY]
-    index = [(f"[`{it.name}`](#{it.name.replace(' ', '-')})", _cell(it.summary)) for it in commands]
+    index = [
+        (
+            "" if position else heading,
+            f"[`eraft {word}`](#eraft-{word})",
+            _cell(by_word[word].summary),
+        )
+        for heading, group in GROUPS.items()
+        for position, word in enumerate(group)
+    ]
     return {
-        "index": markup.table(("Command", "Purpose"), index),
+        "index": markup.table(("To", "Command", "Purpose"), index),
         "flags": markup.table(_HEADER, map(_row, root.arguments())),
         "shared": markup.table(_HEADER, shared),
         "commands": "\n\n".join(_sections(commands, shared)),

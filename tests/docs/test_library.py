@@ -8,7 +8,7 @@ import inspect
 import pytest
 
 import eraft.raft
-from eraft import host
+from eraft import host, objects
 from eraft._pure.log import entry_log
 from eraft.raft import confchange, quorum
 from tests.docs.pages import DOCS, ROOT, blocks
@@ -28,16 +28,23 @@ def test_the_page_has_blocks_of_both_kinds():
 
 @pytest.mark.parametrize("block", SHOWN, ids=lambda block: block.split("\n")[0][:40].strip())
 def test_what_is_shown_is_in_an_example(block):
-    assert any("\n" + block in path.read_text() for path in EXAMPLES)
+    assert any("\n" + block in "\n" + path.read_text() for path in EXAMPLES)
 
 
 @pytest.mark.parametrize(
-    ("name", "page"), [("hello.py", "README.md"), ("scheduler.py", "programs.md")]
+    ("name", "page"),
+    [
+        ("locked_dict.py", "README.md"),
+        ("locked_dict.py", "comparison.md"),
+        ("scheduler.py", "programs.md"),
+        ("scheduler.py", "comparison.md"),
+        ("hello.py", "host.md"),
+    ],
 )
 def test_a_page_has_the_whole_program(name, page):
     source = (ROOT / "examples" / name).read_text()
-    shown = "".join(blocks(f"library/{page}", "python"))
-    assert "".join(source[source.index("import asyncio") :].split()) in "".join(shown.split())
+    program = source[source.index("import ") :]
+    assert program in blocks(f"library/{page}", "python")
 
 
 @pytest.mark.parametrize("session", SESSIONS)
@@ -48,13 +55,16 @@ def test_sessions_answer_as_shown(session):
     assert not result.failed
 
 
-@pytest.mark.parametrize("name", ["counter.py", "locks.py"])
-def test_programs_on_the_ready_host_are_short(name):
-    assert len((ROOT / "examples" / name).read_text().splitlines()) < 100
+@pytest.mark.parametrize(
+    ("name", "max_lines"), [("locked_dict.py", 16), ("scheduler.py", 30), ("counter.py", 99)]
+)
+def test_programs_are_short(name, max_lines):
+    lines = (ROOT / "examples" / name).read_text().splitlines()
+    assert len([it for it in lines if it]) <= max_lines
 
 
 def public():
-    for module in (eraft.raft, host, quorum, confchange):
+    for module in (eraft.raft, host, objects, quorum, confchange):
         names = getattr(module, "__all__", None) or [
             name
             for name, it in vars(module).items()

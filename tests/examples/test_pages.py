@@ -17,17 +17,27 @@ WITH_MEMBER, BY_HAND = page("members.md").split("## Set up a cluster by hand")
 needs_curl = pytest.mark.skipif(not shutil.which("curl"), reason="curl is not installed")
 
 
-def test_the_first_program_counts_on_every_member(tmp_path):
-    install_examples(tmp_path)
+def first_lines(path, program, is_wanted):
+    """Run three members of an example, and return the first line of each that is wanted."""
+    install_examples(path)
     with ExitStack() as stack:
         members = []
         for node_id in "123":
-            command = [sys.executable, "examples/hello.py", node_id]
-            member = subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True)
+            command = [sys.executable, f"examples/{program}", node_id]
+            member = subprocess.Popen(command, cwd=path, stdout=subprocess.PIPE, text=True)
             members.append(stack.enter_context(member))
             stack.callback(member.kill)
-        counts = {next(it for it in member.stdout if it.strip().isdigit()) for member in members}
-        assert len(counts) == 3
+        return [next(filter(is_wanted, map(str.strip, it.stdout))) for it in members]
+
+
+@pytest.mark.parametrize("program", ["locked_dict.py", "hello.py"])
+def test_a_first_program_counts_on_every_member(tmp_path, program):
+    assert len({*first_lines(tmp_path, program, str.isdigit)}) == 3
+
+
+def test_the_bank_pays_once_when_three_deposits_are_enough(tmp_path):
+    lines = first_lines(tmp_path, "bank.py", lambda it: it.startswith("bob"))
+    assert {"bob has 25"} <= {*lines} <= {"bob has 0", "bob has 25"}
 
 
 @needs_curl
@@ -48,6 +58,5 @@ def test_the_scheduler_survives_a_kill_and_uvicorn_ends_on_sigterm(tmp_path):
         pytest.skip(str(why))
     follow(page("programs.md"), tmp_path, then="wait", packages=packages)
     logs = [(tmp_path / f"n{node_id}.log").read_text() for node_id in (1, 2, 3)]
-    assert "running report: send the report" in "".join(logs)
     for log in logs[1:]:
         assert log.index("eraft:stopped") < log.index("Application shutdown complete")

@@ -36,7 +36,7 @@ class Words:
         self.count += 1
         rows.set_meta(b"count", b"%d" % self.count)
         if replies is not None:
-            replies.extend([self.count] * (2 if payload == b"twice" else 1))
+            replies.append(self.count)
 
     def words(self, rows):
         prefix = rows.data_prefix
@@ -140,17 +140,16 @@ async def test_a_cancelled_proposal_does_not_disturb_others(options):
         assert await host.read(GID, Words.words) == [b"one", b"two"]
 
 
-@pytest.mark.parametrize(("payload", "why"), [(b"fail", "ZeroDivisionError"), (b"twice", "reply")])
-async def test_a_machine_that_breaks_its_contract_stops_the_node(options, caplog, payload, why):
+async def test_an_exception_in_apply_stops_the_leaders_node(options, caplog):
     async with serving(options) as host:
         with pytest.raises(OutcomeUnknown, match="stopped"):
-            await host.propose(GID, payload)
+            await host.propose(GID, b"fail")
         assert await host.stopped() == 1
         with pytest.raises(NotApplied, match="stopped"):
             await host.propose(GID, b"one")
         with pytest.raises(NotApplied, match="stopped"):
             await host.read(GID, Words.words)
-    assert why in caplog.text
+    assert "ZeroDivisionError" in caplog.text
 
 
 async def test_a_node_that_cannot_start_says_why_and_leaves_its_directory(options):

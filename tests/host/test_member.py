@@ -85,6 +85,8 @@ async def test_a_request_gives_up_and_says_what_the_cluster_waits_for(tmp_path):
         (1, {1: "127.0.0.1:1", 2: "127.0.0.1:1"}, {}, "listed twice"),
         (1, {1: "127.0.0.1:1", 2: "127.0.0.1:2"}, {"replaces": 2}, "remove it from the peers"),
         (1, {1: "127.0.0.1:1"}, {"joins": True}, "needs the address of another"),
+        (1, {1: "127.0.0.1:1"}, {"timeout": 3}, "no setting 'timeout'"),
+        (1, {1: "127.0.0.1:1"}, {"admin": 7101}, "admin must be a text"),
         (1, {1: "127.0.0.1:1"}, {"groups": 0}, "groups must be"),
         (1, {1: "127.0.0.1:1"}, {"peer": "0.0.0.0:1"}, "nothing there is encrypted"),
     ],

@@ -4,6 +4,7 @@ import pytest
 
 from eraft import limits
 from eraft._impl import entry_log, reply_codec, resp
+from eraft.errors import InvariantViolation
 from eraft.raft.kinds import COMMANDS
 from eraft.shardkv import batches, transactions
 from eraft.shardkv.row_checks import check_row
@@ -227,6 +228,15 @@ def test_many_tickets_take_several_turns_in_which_the_rows_are_torn(front):
     while not machine.execute(got, limits.APPLY_WORK_BYTES):
         pass
     assert (got, len(front.replies())) == ([2000], 2000)
+
+
+def test_no_entry_begins_while_a_command_is_under_way(front):
+    front.send(*["BLPOP $k 0"] * 2000)
+    machine = front.state_machine
+    machine.begin(front.index + 1, encode(front.wall_ms, words("RPUSH $k" + " a" * 2000)))
+    assert not machine.execute(None, limits.APPLY_WORK_BYTES)
+    with pytest.raises(InvariantViolation, match="begins within entry"):
+        machine.begin(front.index + 2, encode(front.wall_ms))
 
 
 def test_a_replica_that_has_restarted_makes_the_same_rows():

@@ -7,6 +7,7 @@ python -m tests.sim --minutes 60 --keep soak.txt
 With --moves these are other seeds, in which buckets move between groups. With --types, alone or
 together with that, clients use hashes, lists, sets, sorted sets and streams. With --standalone
 each of these kinds runs in standalone mode. --sizes adds databases with sizes to that mode.
+With --objects, which stands alone, programs use replicated objects in place of the store.
 """
 
 from __future__ import annotations
@@ -124,12 +125,15 @@ def main() -> int:
     parser.add_argument("--types", action="store_true", help="seeds with collections")
     parser.add_argument("--standalone", action="store_true", help="seeds in standalone mode")
     parser.add_argument("--sizes", action="store_true", help="standalone seeds with sizes")
+    parser.add_argument("--objects", action="store_true", help="seeds with replicated objects")
     parser.add_argument("--hunt", action="store_true", help="end with the first seed that fails")
     parser.add_argument("--minutes", type=float, default=0, help="run new seeds for so long")
     parser.add_argument("--keep", default="", help="append failing seeds to this file")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1)
     args = parser.parse_args()
-    mode = Mode(args.moves, args.types, args.standalone or args.sizes, args.sizes)
+    mode = Mode(args.moves, args.types, args.standalone or args.sizes, args.sizes, args.objects)
+    if mode.objects and mode != Mode(objects=True):
+        parser.error("--objects cannot be combined with another kind of seeds")
     if args.trace:
         return trace(args.seed, mode)
     seeds = iter(range(args.seed, 1 << 62 if args.minutes else args.seed + args.seeds))

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from tests.sim import standalone
 from tests.sim.moving import MovingSimulation
+from tests.sim.objects.simulation import ObjectSimulation
 from tests.sim.run import MIN_STRIKES, Simulation
 from tests.sim.with_types import MovingTypesSimulation, TypesSimulation
 
@@ -20,13 +21,17 @@ class Mode(NamedTuple):
     standalone: bool = False
     sizes: bool = False
     """Only in standalone mode."""
+    objects: bool = False
+    """Only without the others."""
 
     @property
     def flags(self) -> list[str]:
         """Those that choose it on the command line."""
         return [f"--{name}" for name, chosen in self._asdict().items() if chosen]
 
-    def simulation(self, seed: int, trace_lines: list[str] | None = None) -> Simulation:
+    def simulation(
+        self, seed: int, trace_lines: list[str] | None = None
+    ) -> Simulation | ObjectSimulation:
         """Return the simulation of a seed."""
         if self.sizes:
             return _SIMULATIONS[self._replace(sizes=False)](seed, trace_lines, has_sizes=True)
@@ -42,6 +47,7 @@ _SIMULATIONS = {
     Mode(moves=True, standalone=True): standalone.MovingStandaloneSimulation,
     Mode(types=True, standalone=True): standalone.TypesStandaloneSimulation,
     Mode(moves=True, types=True, standalone=True): standalone.MovingTypesStandaloneSimulation,
+    Mode(objects=True): ObjectSimulation,
 }
 
 

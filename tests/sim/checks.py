@@ -35,6 +35,7 @@ from eraft.types import ConfState, GroupState, HardState, Message
 from tests.sim.check_commits import CommitChecks
 from tests.sim.check_elections import ElectionChecks
 from tests.sim.check_flow import FlowChecks
+from tests.sim.check_invariants import InvariantChecks
 from tests.sim.check_members import MemberChecks
 from tests.sim.check_moves import MoveChecks
 from tests.sim.check_reads import ReadChecks, check_leases
@@ -87,6 +88,7 @@ class Checks:
         self.commits = CommitChecks(self)
         self.members = MemberChecks(self, world)
         self.moves = MoveChecks(world)
+        self.invariants = InvariantChecks(world)
         self._flow = FlowChecks()
         self._elections = ElectionChecks(self)
         self._reads = ReadChecks(self)
@@ -477,6 +479,7 @@ class Checks:
                 self._durable(node_id, replica)
                 self._announce_change(node_id, seen)
         self._flow.turned(node_id, node.replicas)
+        self.invariants.turned(node)
 
     def _announce_change(self, node_id: int, seen: Seen) -> None:
         """Tell the world's `on_change` of a membership change that a leader has just appended."""

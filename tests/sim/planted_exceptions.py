@@ -63,6 +63,8 @@ def example(spec: CommandSpec) -> list[bytes]:
     """Return a command that is admitted, and does not wait."""
     if spec.name == b"ERAFT.RESTORE":
         return [spec.name, b"{k}", row_codec.encode_row(1, 0, b"value")]
+    if spec.name == b"WATCH":  # With fewer keys, compiled code answers without the function.
+        return [spec.name, *(b"{k}%d" % it for it in range(limits.FAST_WATCHED_KEYS + 1))]
     rng = Random(1)
     for _ in range(1000):
         args = draw(rng, spec, oddness=0)

@@ -133,6 +133,7 @@ class Simulation:
         conditions.patience_s = PATIENCE_S if seed % PATIENCE_EVERY == 0 else 0.0
         start = replace(conditions, drop=0.0, duplicate=0.0, late=0.0, spike_chance=0.0)
         self.world = self._open(start)
+        self.world.checks.invariants.is_on = True
         has_leases = seed % LEASES_EVERY == LEASES_EVERY - 1
         if has_leases:
             enable_leases(self.world)

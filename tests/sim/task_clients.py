@@ -174,7 +174,8 @@ class TaskClients:
     def _has_tickets(self) -> bool:
         world, bucket = self._world, BUCKET_OF[DATABASE]
         gid = world.table.owner(bucket)
-        if not world.ready(gid):
+        # `World.ready` would wait for ever for a wiped node, which the others do not let in.
+        if not (leader := world.leader(gid)):
             return True
-        shard = world.nodes[world.leader(gid)].replicas[gid]
+        shard = world.nodes[leader].replicas[gid]
         return not shard.serves(bucket) or bucket in shard.state_machine.tickets.index.buckets()

@@ -1,5 +1,6 @@
 """Orders of a batch's attempts that seeds meet only rarely; `docs/spec/relay.pml` has them all."""
 
+import re
 from collections.abc import Callable
 from functools import partial
 
@@ -56,6 +57,22 @@ def test_the_refusal_of_an_old_attempt_does_not_count() -> None:
     release(world, leader)
     deliver(world, leader, frames.RELAYED, FRONT, refusal)
     assert answer(world, client) == replies(1)
+
+
+def test_a_read_waits_for_a_repeated_write_though_the_write_between_them_is_refused() -> None:
+    world = standalone()
+    client = world.connect(FRONT)
+    intercept(world, FRONT, frames.RELAY)
+    client.ask("SET a 1")
+    client.ask("SET b 1")
+    set_free_disk(world, 0)
+    release(world, FRONT)
+    _, refused = client.client.replies.waiting
+    world.until(lambda: refused.data is not None)
+    client.ask("GET a")
+    set_free_disk(world, 1 << 40)
+    world.until(lambda: not len(client.client.replies))
+    assert re.fullmatch(rb"\+OK\r\n-MISCONF .*\r\n\$1\r\n1\r\n", client.received)
 
 
 def test_a_first_attempt_that_has_only_read_is_not_executed_again() -> None:

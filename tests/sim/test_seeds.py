@@ -75,6 +75,13 @@ def test_workers_are_not_idle_while_a_push_is_on_its_way() -> None:
 
 
 @pytest.mark.system
+def test_the_tasks_are_counted_though_a_wiped_node_knows_no_leader() -> None:
+    simulation = Mode(types=True, standalone=True).simulation(508)
+    simulation.run()
+    assert simulation.nemesis.victims
+
+
+@pytest.mark.system
 @pytest.mark.parametrize("seed", [1, 2])
 def test_clients_wait_for_room_in_entries(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """An entry is full after one command, so clients and their pipelines wait in line."""

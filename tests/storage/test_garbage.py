@@ -9,6 +9,7 @@ from eraft import limits
 from eraft.storage import rows as layout
 from eraft.storage.garbage import Garbage, Usage
 from eraft.storage.rocks import RocksStore
+from eraft.storage.rocks_options import database_options
 
 ROOM = 1 << 40
 KEYS, PAGES = layout.prefix(1, layout.DATA), layout.prefix(1, layout.PAGE)
@@ -29,6 +30,12 @@ def filled(path: Path, count: int, value_bytes: int, prefix=KEYS):
     return store, keys
 
 
+def without_own_compactions(*settings):
+    options = database_options(*settings)
+    options.set_disable_auto_compactions(True)
+    return options
+
+
 def compacts(store: RocksStore, free_bytes: int = ROOM, is_urgent: bool = False) -> bool:
     store.plan_compaction(free_bytes, is_urgent)
     is_due = bool(store.garbage.pieces)
@@ -47,6 +54,9 @@ def test_four_fifths_come_back(
     monkeypatch.setattr(limits, "GARBAGE_BYTES", limits.MIB)
     store, keys = filled(tmp_path, 15 * limits.MIB // value_bytes, value_bytes)
     before_bytes = size_bytes(store)
+    # RocksDB might happen to merge the deletions first, and leave the store nothing to do.
+    store._database.set_options({"disable_auto_compactions": "true"})
+    monkeypatch.setattr("eraft.storage.rocks.database_options", without_own_compactions)
     store.garbage.count_large_rows(len(keys))
     store.write({key: None for number, key in enumerate(keys) if number % 10})
     store.garbage.count_large_rows(len(keys) // 10)

@@ -124,6 +124,7 @@ cdef class ConnectionInput:
             self.parser.keep(data, size)
             self._callbacks.wait_for_turn(self)
             return 0
+        # The twin explains the reservation, and `Parser.parse` there lists the kinds of items.
         if len(self.replies) == 0:
             self.parser.reserved_bytes = 0
         if self.memory.scarce:
@@ -159,7 +160,8 @@ cdef class ConnectionInput:
                 if kind == _MIXED:
                     names, rides = <tuple>item[2]
                 else:
-                    names, rides = item[2], None
+                    names = item[2]
+                    rides = None
                 deadline_s = self._turn.now_s + self._turn.answer_s
                 pending = self.replies.open_logged(
                     number, names, rides, self.session.protocol, deadline_s
@@ -193,7 +195,8 @@ cdef class ConnectionInput:
         pending.after_writes = self.begin_read()
         self.replies._pending.append(pending)
         if self.parser.tag:
-            self.replies.writing, self.replies._last_write = _DIRECT_READ, pending
+            self.replies.writing = _DIRECT_READ
+            self.replies._last_write = pending
         if pending.after_writes or reads.retired:
             shard.read(pending)
             return 0
@@ -238,7 +241,10 @@ cdef class _Serving(RowFinder):
         )
 
     cdef bytes call(self, PendingRead pending):
-        """Run compiled handlers, and return their encoded replies; None for the slow path."""
+        """Run compiled handlers, and return their encoded replies; None for the slow path.
+
+        Each of `pending.keys` is an encoded command here, behind the first bytes of a row key.
+        """
         cdef Counts counts = pending.client.counts
         cdef Bulk[MAX_ARGS] args
         cdef const Command *command
@@ -251,8 +257,10 @@ cdef class _Serving(RowFinder):
                 return None
             key = self.key = Key(self.rows, _served)
             key.begin(0, self.clock_ms)
-            key.answers, key.tag = True, b""
-        key.now_ms, key.reply_bytes = pending.now_ms or self.now_ms, self.large_bytes
+            key.answers = True
+            key.tag = b""
+        key.now_ms = pending.now_ms or self.now_ms
+        key.reply_bytes = self.large_bytes
         key.work_bytes = key.hits = key.misses = 0
         try:
             for encoded in pending.keys:

@@ -25,6 +25,7 @@ from eraft.fast_syntax import RANGE_LIMIT, ReplyShape
 eraft_checksum_init()
 
 cdef Py_ssize_t _key_limit_bytes = limits.KEY_SIZE_BYTES
+# Bit n is set if the commands of shape n may go into the log: writes, and reads that can ride.
 cdef int _logged_shapes = sum([1 << shape for shape in (0, *MISSING_KEY_REPLIES)])
 cdef int _value = ReplyShape.VALUE
 cdef int _element = ReplyShape.ELEMENT
@@ -48,8 +49,11 @@ cdef class _Pattern:
         if len(masks) != sizeof(self.masks):
             raise ValueError(f"the masks of a pattern have {len(masks)} bytes")
         memcpy(self.masks, PyBytes_AS_STRING(masks), sizeof(self.masks))
-        self.rights, self.key_bytes, self.prefix = rights, key_bytes, prefix
-        self.stars, self.end = stars, end
+        self.rights = rights
+        self.key_bytes = key_bytes
+        self.prefix = prefix
+        self.stars = stars
+        self.end = end
 
     cdef bint matches(self, const unsigned char *key, Py_ssize_t size) noexcept:
         cdef uint64_t state = 1
@@ -57,6 +61,7 @@ cdef class _Pattern:
         if not 0 < size <= self.key_bytes or not _begins(key, size, self.prefix):
             return False
         for i in range(PyBytes_GET_SIZE(self.prefix), size):
+            # This is a step of the Shift-And automaton that `KeyPattern` describes.
             state = state << 1 & self.masks[key[i]] | state & self.stars
         return state & self.end != 0
 
@@ -165,6 +170,7 @@ cdef class CommandTable:
         call.is_inspected = False
         call.keys = 0
         for i in range(count if fast.repeats else fast.kinds.size):
+            # Behind the declared kinds of arguments, the last `repeats` of them begin again.
             kind = fast.kinds.data[
                 i if i < fast.kinds.size
                 else fast.kinds.size - fast.repeats + (i - fast.kinds.size) % fast.repeats
@@ -186,6 +192,8 @@ cdef bint may_be_logged(const Call *call) noexcept:
     return _logged_shapes >> (call.shape & 0xFF) & 1
 
 
+# This and the next three functions are `whole`, `values`, `appends` and `is_bounded` of the twin's
+# `Call`.
 cdef bint takes_whole(const Call *call) noexcept:
     return call.command.whole or not may_be_logged(call)
 
@@ -245,8 +253,12 @@ cdef object inspect(inspector, list args, FastCommand *fast, Call *call, bint in
     _describe(command, fast)
     if not fast.kinds.size + 1 == len(args) <= FAST_ARGS:
         raise ValueError(f"{command} is not the syntax of {len(args)} arguments")
-    call.command, call.shape, call.copies = fast, fast.shape, fast.copies
-    call.extended, call.is_inspected, call.keys = True, True, 0
+    call.command = fast
+    call.shape = fast.shape
+    call.copies = fast.copies
+    call.extended = True
+    call.is_inspected = True
+    call.keys = 0
     for i in range(fast.kinds.size):
         if fast.kinds.data[i] == b"k":
             call.key_at[call.keys] = <unsigned char>(i + 1)
@@ -373,4 +385,6 @@ cdef inline bint _fits(unsigned char kind, const unsigned char *arg, Py_ssize_t 
         return size <= 32 and _is_fraction(arg, size)
     if kind == b"b":
         return size == 1 and (arg[0] == b"0" or arg[0] == b"1")
-    return size <= 18 + (size > 0 and arg[0] == b"-") and read_number(arg, size, &number)
+    if size > 0 and arg[0] == b"-":
+        return size <= 19 and read_number(arg, size, &number)
+    return size <= 18 and read_number(arg, size, &number)

@@ -63,6 +63,7 @@ cdef struct Found:
 cdef Outcome _find(
     object row, uint64_t clock_ms, uint64_t now_ms, bint any_type, Found *found
 ) except *:
+    """Decode a row into `found`. Without `any_type`, only a string in one row is accepted."""
     cdef const unsigned char *pos
     found.value = NULL
     found.size = 0
@@ -93,7 +94,10 @@ cdef inline unsigned char *_write_text(unsigned char *pos, const char *text) noe
 cdef inline unsigned char *_write_left(
     unsigned char *pos, const Found *found, uint64_t since_ms, uint64_t scale
 ) noexcept:
-    """Write the time from `since_ms` to the expiry time, rounded."""
+    """Write the time from `since_ms` to the expiry time, rounded.
+
+    As in Redis, the reply is -2 for a missing key, and -1 for a key that does not expire.
+    """
     if found.value == NULL:
         return eraft_write_number(pos, b":", 2, True)
     if found.expiry_ms == 0:
@@ -166,7 +170,8 @@ cpdef bytes encode(
             return None
         if outcome == OTHER:
             return b""
-        hits += outcome == FOUND
+        if outcome == FOUND:
+            hits += 1
         limit_bytes += ERAFT_LINE_BYTES + (found.size + 2 if has_values else 0)
     made = _new_bytes(NULL, limit_bytes)
     pos = <unsigned char *>_start_of(made)

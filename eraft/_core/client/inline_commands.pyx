@@ -32,6 +32,7 @@ cdef inline int _hex(unsigned char byte) noexcept:
 
 
 cdef inline unsigned char _named(unsigned char byte) noexcept:
+    """Return the byte that a backslash and this letter stand for."""
     if byte == b"n":
         return 10
     if byte == b"r":

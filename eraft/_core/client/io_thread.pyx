@@ -65,7 +65,8 @@ cdef bint _send_if_due(Send *it, int eventfd) noexcept nogil:
 cdef class IoThread:
     def __cinit__(self, Py_ssize_t min_batch):
         cdef Py_ssize_t index
-        self._min_batch, self._capacity = min_batch, limits.IO_THREAD_SENDS
+        self._min_batch = min_batch
+        self._capacity = limits.IO_THREAD_SENDS
         self._unsettled = [None] * self._capacity
         self._ring = <Send *>calloc(self._capacity, sizeof(Send))
         if self._ring == NULL:
@@ -92,11 +93,15 @@ cdef class IoThread:
         cdef int64_t number = self._submitted + 1
         cdef Py_ssize_t index = number % self._capacity, size = len(data)
         cdef Send *it = &self._ring[index]
+        # Complete the older send that has this index of the ring.
         self.settle(number - self._capacity)
         self._unsettled[index] = sender, data, replies
         self._submitted = number
         pthread_mutex_lock(&it.mutex)
-        it.fd, it.data, it.size, it.is_due = fd, PyBytes_AS_STRING(data), size, True
+        it.fd = fd
+        it.data = PyBytes_AS_STRING(data)
+        it.size = size
+        it.is_due = True
         pthread_mutex_unlock(&it.mutex)
         if number - self._announced >= WAKE_SENDS:
             self._announce(number)
@@ -115,6 +120,7 @@ cdef class IoThread:
         cdef Py_ssize_t index = number % self._capacity
         cdef Send *it = &self._ring[index]
         cdef tuple unsettled = self._unsettled[index]
+        # A send whose index a later one has taken was settled then.
         if unsettled is None or number <= self._submitted - self._capacity:
             return 0
         self._unsettled[index] = None
@@ -136,6 +142,7 @@ cdef class IoThread:
             return
         self.settle_all()
         if self._thread.is_alive():
+            # A negative number ends the thread.
             self._announce(-1)
             self._thread.join()
         os.close(self._eventfd)

@@ -4,6 +4,13 @@ Most clients send everything from MULTI to EXEC at once. The parser then calls `
 ahead through it, and `Multi.write` to append one `_EXEC` to the write batch. So no queued command
 passes through Python. ERAFT.ONCE becomes one `_ONCE` in the same way.
 
+A transaction is logged as `_EXEC_VALUE` instead if its first command returns one value, which may
+be large, and all its other commands are bounded. Unlike an `_EXEC`, it is refused as a whole if its
+entry has no room left for a large reply.
+
+`tag` is the tag of the client's database in standalone mode, where every request is relayed to its
+leader. It is empty in cluster mode.
+
 The twin `eraft._pure.client.multi` says which requests qualify.
 """
 
@@ -85,7 +92,8 @@ cdef class Multi:
             found = table.tokens and is_named(measure, data, b"ERAFT.ONCE")
         if not found:
             return 0
-        self._tag, self.bucket = tag, -1
+        self._tag = tag
+        self.bucket = -1
         self.values = 0
         self.appends = self._writes = self._begins_with_value = False
         self.names = []
@@ -139,8 +147,10 @@ cdef class Multi:
         cdef bytes command
         if not 0 < token_size <= _max_token_bytes or measure.size > _max_bytes:
             return False
+        # The arguments behind the token become a command of their own.
         command = b"*%d\r\n" % (measure.args - TOKEN_ARGS)
         command += PyBytes_FromStringAndSize(<const char *>data + start, measure.size - start)
+        # Only a write whose reply has no stored value or element qualifies.
         if (
             not self._add(table, command, len(command), only_bounded=False)
             or not self._writes or self.values
@@ -151,6 +161,8 @@ cdef class Multi:
         self.name = b"ERAFT.ONCE"
         self.names = [self.name]
         self.replies = None
+        # The checksum reveals a token that is used for two different requests. The empty argument
+        # is for a reply that is known in advance, as that of a script is.
         self._args = [
             b"_ONCE",
             PyBytes_FromStringAndSize(<const char *>key, key_size),
@@ -174,6 +186,9 @@ cdef class Multi:
             return False
         if measure.args > FAST_ARGS or not table.find(measure, data, &call):
             return False
+        # An `_EXEC_VALUE` needs all later commands to be bounded. In cluster mode, a transaction
+        # has `only_bounded` set, and an unbounded command sends it to the slow path. In standalone
+        # mode, the transaction becomes an `_EXEC`, which the leader checks when it gets it.
         if not self._inner.count and table.returns_one_value(&call, measure):
             self._begins_with_value = True
         elif (only_bounded or self._begins_with_value) and not is_bounded(&call, measure, data):
@@ -181,20 +196,24 @@ cdef class Multi:
                 return False
             self._begins_with_value = False
         if self._tag:
+            # All keys of a database are in one bucket, so its number does not matter here.
             bucket = 0 if table.allows(&call, measure, data) else -1
         else:
             bucket = table.bucket_of(&call, measure, data)
         if bucket < 0 or self.bucket not in (-1, bucket):
             return False
         self.bucket = bucket
+        # The parser reserves room for each stored value or element that the reply can have.
         values = values_of(&call)
         self.values += values
         self.appends |= appends(&call)
+        # Only reads have a reply shape. That of a write is 0.
         self._writes |= call.shape == 0
         if call.copies or values:
             for at in call.key_at[:call.keys]:
                 key = (data + measure.offsets[at])[:measure.sizes[at]]
                 self._copied.append((key, takes_whole(&call)))
+        # The first key of the transaction names its bucket in the log.
         if not self._args:
             self._args.append(self._tag + (data + measure.offsets[1])[:measure.sizes[1]])
         if self._tag:

@@ -22,7 +22,7 @@ from eraft._core.client.row_finder cimport RowFinder
 from eraft._core.client.write_batch cimport WriteBatch
 from eraft._core.kv.handler_table cimport MAX_ARGS, Command, find_command, read_args
 from eraft._core.kv.key_cursor cimport Key
-from eraft._core.kv.row_codec cimport Bulk, bulk_of, new_key, text_of
+from eraft._core.kv.row_codec cimport Bulk, begins_with, bulk_of, new_key, text_of
 cimport eraft._core.kv.watching as watching
 from eraft._core.wire.checksum_h cimport eraft_bucket, eraft_checksum_init
 from eraft._core.wire.reply_codec cimport encode as encode_cached
@@ -54,10 +54,6 @@ cdef const unsigned char *_start
 # If an inspector has described that command: its syntax, and the object that owns the strings.
 cdef FastCommand _inspected
 cdef object _syntax
-
-
-cdef inline bint _begins_with(const Bulk *text, bytes start) noexcept:
-    return text.size >= len(start) and not memcmp(text.data, <char *>start, <size_t>len(start))
 
 
 cdef class Scanner:
@@ -108,11 +104,11 @@ cdef class Scanner:
         if not 0 <= self.offset < rest.size:
             return -1
         rest = Bulk(start + self.offset, rest.size - self.offset)
-        cdef bint has_value = _begins_with(&rest, b"*4\r\n$11\r\n_EXEC_VALUE\r\n")
-        if not (has_value or _begins_with(&rest, b"*4\r\n$5\r\n_EXEC\r\n")):
+        cdef bint has_value = begins_with(&rest, b"*4\r\n$11\r\n_EXEC_VALUE\r\n")
+        if not (has_value or begins_with(&rest, b"*4\r\n$5\r\n_EXEC\r\n")):
             return -1
         end = read_args(rest.data, rest.data + rest.size, _args, &count)
-        if end == NULL or not _begins_with(&_args[1], self._tag):
+        if end == NULL or not begins_with(&_args[1], self._tag):
             return -1
         if _args[3].size > _max_bytes:
             return -1
@@ -154,6 +150,7 @@ cdef class Scanner:
             is_fast = self._read() and _call.shape != 0
             if not is_fast and (epoch_of is None or self.offset == len(self._commands)):
                 break
+            # The shapes below CALL need only rows. All others need a compiled handler.
             if is_fast and _call.shape & 0xFF < _call_shape:
                 data = self._look_up(finder, run_keys, clock_ms, now_ms, counts)
                 if not data and run_keys > 1:  # a key needs Python: answer those before it singly
@@ -164,7 +161,9 @@ cdef class Scanner:
                 if key is None:
                     key = Key(rows, _served)
                     key.begin(0, clock_ms)
-                    key.answers, key.now_ms, key.tag = True, now_ms, self._tag
+                    key.answers = True
+                    key.now_ms = now_ms
+                    key.tag = self._tag
                     key.epoch_of = epoch_of
                 data = self._handle(key, counts) if is_fast else self._watch(key)
                 work_bytes += _command_bytes + key.work_bytes + len(data)
@@ -185,6 +184,7 @@ cdef class Scanner:
         cdef Py_ssize_t start = self.offset
         cdef int64_t shape = _call.shape
         cdef list keys = [], found
+        # A command such as MGET has one reply for all its keys, so no other can join it.
         if count_replies(shape, 2) == 1:
             run_keys = 1
         while not keys or (len(keys) < run_keys and self._read() and _call.shape == shape):
@@ -242,7 +242,6 @@ cdef class Scanner:
         global _start
         cdef const unsigned char *start = <const unsigned char *>PyBytes_AS_STRING(self._commands)
         cdef const unsigned char *end = start + len(self._commands)
-        cdef Py_ssize_t tag_size = len(self._tag)
         cdef const Bulk *key
         cdef int count = 0, i
         if not 0 <= self.offset < end - start:
@@ -251,7 +250,9 @@ cdef class Scanner:
         end = read_args(start, end, _args, &count)
         if end == NULL or end - start > _max_bytes or count > FAST_ARGS:
             return False
-        _measure.size, _measure.args = end - start, count
+        # The table takes a measured command, so fill in `_measure` as the parser would.
+        _measure.size = end - start
+        _measure.args = count
         for i in range(count):
             _measure.offsets[i] = <int>(_args[i].data - start)
             _measure.sizes[i] = <int>_args[i].size
@@ -259,13 +260,15 @@ cdef class Scanner:
             return False
         for i in range(_call.keys):
             key = &_args[_call.key_at[i]]
-            if key.size < tag_size or memcmp(key.data, <char *>self._tag, <size_t>tag_size) != 0:
+            if not begins_with(key, self._tag):
                 return False
+        # The table ignores the case of a name, but the log must have it in upper case.
         return _args[0].size == _call.command.name.size and not memcmp(
             _args[0].data, _call.command.name.data, <size_t>_args[0].size
         )
 
     cdef bint _inspect(self) except -1:
+        """Let an inspector describe the present command in `_call`; return whether it has."""
         global _syntax
         cdef bytes name = (<const char *>_args[0].data)[:_args[0].size]
         inspector = self._table.inspectors.get(name.partition(b"|")[0])

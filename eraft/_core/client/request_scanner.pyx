@@ -91,6 +91,7 @@ cdef class Measure:
         memcpy(pos, data, <size_t>self.size)
         # The input may have another case of the name, and other bytes in place of CR LF.
         memcpy(pos + self.offsets[0], name, <size_t>self.sizes[0])
+        # The first line ends behind the `*` and the one to three digits of the count.
         memcpy(pos + 2 + (self.args >= 10) + (self.args >= 100), b"\r\n", 2)
         for i in range(self.args):
             arg = pos + self.offsets[i]
@@ -98,7 +99,10 @@ cdef class Measure:
             memcpy(arg + self.sizes[i], b"\r\n", 2)
 
     cdef int measure(self, const unsigned char *data, Py_ssize_t size) except -1:
-        """Find the size of the command at `data`, continuing where the last call ended."""
+        """Find the size of the command at `data`, continuing where the last call ended.
+
+        Return a `Measured`. INCOMPLETE also stands for a failure, so the caller checks `error`.
+        """
         cdef Py_ssize_t end
         self.needed = 0
         if self.args:
@@ -114,6 +118,7 @@ cdef class Measure:
         return LINE
 
     cdef int _array(self, const unsigned char *data, Py_ssize_t size) except -1:
+        """Read the line with the number of arguments, and go on to the arguments."""
         cdef int64_t count = 0
         cdef const unsigned char *pos = eraft_read_length(data + 1, data + size, &count)
         cdef Py_ssize_t end
@@ -136,6 +141,7 @@ cdef class Measure:
         return self._arguments(data, size)
 
     cdef int _arguments(self, const unsigned char *data, Py_ssize_t size) except -1:
+        """Measure the arguments that have arrived since the last call."""
         cdef const unsigned char *limit = data + size
         cdef const unsigned char *pos
         cdef int64_t length = 0
@@ -203,5 +209,12 @@ cdef class Measure:
         return -1
 
     cdef int _fail(self, bytes what, object exceeded=None) except -1:
-        self.error, self.exceeded = what, exceeded
+        """Record a protocol error, and return INCOMPLETE.
+
+        `exceeded` is the `Limit` that a well-formed command exceeds. The parser may then discard
+        just that command, and keep the connection. It is None for malformed input, and for a
+        command beyond the `DISCARDED_*` limits, which is too large even to be discarded.
+        """
+        self.error = what
+        self.exceeded = exceeded
         return INCOMPLETE

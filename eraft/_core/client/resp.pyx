@@ -164,7 +164,8 @@ cdef class Parser:
         self._measure.limit(value_limit_bytes, command_limit_bytes, args_limit)
 
     def remember(self, list args):
-        self._repeated, self._repeated_bytes = args, b"" if args is None else encode_command(args)
+        self._repeated_bytes = b"" if args is None else encode_command(args)
+        self._repeated = args
 
     # Input
 
@@ -266,9 +267,11 @@ cdef class Parser:
         cdef Py_ssize_t pos = 0
         cdef int measured, outcome
         self._items = items
-        self._reads_first, self.inspections = reads_pending, 0
+        self._reads_first = reads_pending
+        self.inspections = 0
         if self.replies is not None:
-            self._writing, self._riding = self.replies.writing, self.replies.riding
+            self._writing = self.replies.writing
+            self._riding = self.replies.riding
         self._called = NULL
         self.stopped = _NEED_DATA
         while pos < size:
@@ -322,7 +325,9 @@ cdef class Parser:
             self._end_run()
             self._count_calls()
             self._items.append((_OVERSIZED, oversized.name, oversized.limit))
-            self.last_fast_command, self.stopped, self._oversized = b"", _COMMAND, None
+            self.last_fast_command = b""
+            self.stopped = _COMMAND
+            self._oversized = None
         return size
 
     cdef int _array(

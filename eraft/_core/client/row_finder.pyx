@@ -20,6 +20,7 @@ cdef class RowFinder:
     cdef int open(self, rows) except -1:
         """Attach the finder to a replica's rows. It may be used until those change."""
         self.rows = rows
+        # These are the overlay and the row cache.
         self.unwritten, self.cached = rows.in_memory
         self.large_bytes = limits.LARGE_READ_BYTES
         self.command_bytes = limits.COMMAND_WORK_BYTES
@@ -55,5 +56,6 @@ cdef class RowFinder:
             return None
         if self.rows.store.read_times.slow:
             return _unknown
+        # The keys of the large rows are None until the replica knows them.
         large = self.rows.large_rows
         return _unknown if large is None or key in large else self.rows.get(key)

@@ -129,7 +129,9 @@ cdef class Socket:
     def take_back(self, bytes data not None, bytes replies not None, Py_ssize_t sent):
         self.written_bytes -= len(data) - sent
         if self.records is not None:
-            self._batch, self._batch_sent, self._batch_plaintext = data, sent, len(replies)
+            self._batch = data
+            self._batch_sent = sent
+            self._batch_plaintext = len(replies)
             sent = 0
         self.on_short_send(memoryview(replies)[sent:])
 
@@ -154,7 +156,8 @@ cdef class Socket:
                 if done or size > _batch_bytes:
                     piece = memoryview(data)[done:done + _batch_bytes]
                 self._batch = self.records.encrypt(piece)
-                self._batch_sent, self._batch_plaintext = 0, len(piece)
+                self._batch_sent = 0
+                self._batch_plaintext = len(piece)
             left = PyBytes_GET_SIZE(self._batch) - self._batch_sent
             if left:
                 self._batch_sent += self._send(
@@ -269,7 +272,8 @@ cdef class Sockets:
     def use(self, IoThread thread not None):
         cdef epoll_event event
         self.thread = thread
-        event.events, event.data.fd = EPOLLIN | EPOLLET, SHORT_SEND
+        event.events = EPOLLIN | EPOLLET
+        event.data.fd = SHORT_SEND
         if epoll_ctl(self._epoll, EPOLL_CTL_ADD, thread.fileno(), &event) != 0:
             raise _error()
 
@@ -336,10 +340,13 @@ cdef class Sockets:
     cdef int _deliver(self, Socket socket, Py_ssize_t size) except -1:
         """Pass the first `size` bytes of the receive buffer to a connection."""
         cdef ConnectionInput client_input = socket.client_input
+        # The connection's own method takes a full buffer, and any input before it has started.
         if client_input is None or size == self._view.len:
             socket.connection.buffer_updated(size)
         else:
             try:
+                # Afterwards `taken_in` does the flow control, but only if one of these signs calls
+                # for it.
                 client_input.take(<const unsigned char *>self._view.buf, size)
                 if (
                     client_input.closed or _holds_input(client_input, size)
@@ -382,9 +389,11 @@ cdef class Sockets:
         socket = <Socket>transport
         Socket.settle(socket)
         client_input = socket.client_input
+        # A `counted` connection has so many replies that they count towards the clients' memory.
         if client_input is None or socket.unsent_bytes or client_input.replies.counted:
             return False
         if not client_input.replies.output:
+            # These receipts are callbacks that wait until the kernel has the output.
             return not client_input.replies.receipts
         data = client_input.replies.take()
         try:

@@ -126,6 +126,7 @@ cdef class WriteBatch:
 
     cpdef int enqueue(self, waiter) except -1:
         cdef double deadline_s
+        # `_on_waiter` is called only once, until `rearm` allows the next call.
         if self._armed and (self.size_bytes >= self._wake_bytes or self.is_full()):
             self._armed = False
             self._on_waiter()

@@ -44,7 +44,7 @@ cdef Py_ssize_t _large_bytes = limits.LARGE_REPLY_BYTES
 
 cdef const unsigned char *_apply(
     const unsigned char *pos, const unsigned char *end, Key key, list replies,
-    Py_ssize_t work_bytes, weighed,
+    Py_ssize_t work_bytes, bint weighs_all, weighed,
 ) except NULL:
     """Execute commands from `pos` on; return the start of the first one that is not complete."""
     cdef const unsigned char *next_pos
@@ -67,11 +67,13 @@ cdef const unsigned char *_apply(
             if replies is not None:
                 replies.append(reply)
             size_bytes = weight(reply)
-            if weighed is None or (
+            # The twin's `Entry` explains which replies count against the room of an entry.
+            if weighs_all or (
                 size_bytes > _large_bytes and args[0].data[:args[0].size] in weighed
             ):
                 key.room_bytes -= size_bytes
             pos = next_pos
+            # Serve the tickets that wait for a key that the command has written.
             if key.signalled and not serve(key):
                 break
             if key.fetched and key._rows.store.read_times.waited:
@@ -89,20 +91,27 @@ def apply_fast_path(rows, entry, uint64_t clock_ms, list replies, Py_ssize_t wor
     cdef Key key = Key.__new__(Key, rows, entry.served)
     key.begin(entry.index, clock_ms)
     key.answers = replies is not None
-    key.reply_bytes, key.room_bytes = entry.left_bytes, entry.room_bytes
-    key.begun, key.tag, key.tickets = entry.begun, entry.tag, entry.tickets
+    key.reply_bytes = entry.left_bytes
+    key.room_bytes = entry.room_bytes
+    key.begun = entry.begun
+    key.tag = entry.tag
+    key.tickets = entry.tickets
     key.epoch_of = entry.epoch_of
     PyObject_GetBuffer(entry.payload, &view, PyBUF_SIMPLE)
     try:
         if not 0 <= offset <= view.len:
             raise ValueError(f"offset {offset} is outside the payload of {view.len} bytes")
         start = <const unsigned char *>view.buf
-        stop = _apply(start + offset, start + view.len, key, replies, work_bytes, entry.weighed)
+        stop = _apply(
+            start + offset, start + view.len, key, replies, work_bytes,
+            entry.weighs_all, entry.weighed,
+        )
     finally:
         PyBuffer_Release(&view)
     key.save()
     entry.offset = stop - start
-    entry.left_bytes, entry.room_bytes = key.reply_bytes, key.room_bytes
+    entry.left_bytes = key.reply_bytes
+    entry.room_bytes = key.room_bytes
     entry.begun = key.begun
     return key.earliest_ms
 
@@ -122,7 +131,9 @@ def apply_entries(
     cdef Key key = Key.__new__(Key, rows, entry.served)
     cdef uint32_t digest = key._digest
     key.answers = replies is not None
-    key.reply_bytes, key.tag, key.tickets = entry.left_bytes, entry.tag, entry.tickets
+    key.reply_bytes = entry.left_bytes
+    key.tag = entry.tag
+    key.tickets = entry.tickets
     key.epoch_of = entry.epoch_of
     while end - pos >= <Py_ssize_t>sizeof(Header) and work_bytes > 0 and not key.fetched:
         memcpy(&header, pos, sizeof(Header))
@@ -135,20 +146,23 @@ def apply_entries(
         memcpy(&ts_ms, payload, TIMESTAMP_BYTES)
         clock_ms = max(clock_ms, ts_ms)
         key.begin(index, clock_ms)
-        done_bytes, key.room_bytes = key.work_bytes, entry.room_bytes
+        done_bytes = key.work_bytes
+        key.room_bytes = entry.room_bytes
         try:
             stop = _apply(
                 payload + TIMESTAMP_BYTES, payload + header.size, key, replies,
-                done_bytes + work_bytes, entry.weighed,
+                done_bytes + work_bytes, entry.weighs_all, entry.weighed,
             )
         except BaseException:
             entry.index = index  # the operator has to know which entry of the run it is
             raise
+        # Python has to finish this entry, so `entry` gets its progress.
         if stop != payload + header.size or key.signalled:
             entry.index = index
             entry.payload = PyBytes_FromStringAndSize(<const char *>payload, header.size)
             entry.offset = stop - payload
-            entry.left_bytes, entry.room_bytes = key.reply_bytes, key.room_bytes
+            entry.left_bytes = key.reply_bytes
+            entry.room_bytes = key.room_bytes
             entry.begun = key.begun
             break
         work_bytes -= key.work_bytes - done_bytes + <Py_ssize_t>header.size

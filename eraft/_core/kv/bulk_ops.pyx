@@ -15,7 +15,7 @@ cdef extern from * nogil:
 
 cdef enum:
     WORD_BYTES = 8
-    # The format of LibLZF.
+    # The format of LibLZF, which the twin's `decompress` describes.
     LITERAL = 32
     LONG = 7
     SHORTEST = 2

@@ -39,7 +39,7 @@ cdef inline bint _ends_with(const Bulk *text, const Bulk *end) noexcept:
 
 
 cdef const unsigned char *_behind_tag_name(const Bulk *message) noexcept:
-    """Return the position behind the last name of a tag, or NULL if there is none."""
+    """Return the position behind the last `"delivery_tag":`, or NULL if there is none."""
     cdef Py_ssize_t size = min(message.size, <Py_ssize_t>PROPERTIES_BYTES)
     cdef Bulk rest = Bulk(message.data + message.size - size, size)
     cdef const unsigned char *colon

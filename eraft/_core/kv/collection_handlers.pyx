@@ -81,6 +81,7 @@ cdef const Bulk *_named(
 cdef inline const Bulk *_hashed(
     Key key, Name *name, unsigned char section, const Bulk *text
 ) except NULL:
+    """Build the name of a field or a member: the section, the CRC-32 of the text, and the text."""
     return _named(key, name, section, eraft_crc32(0, text.data, <size_t>text.size), 4, text)
 
 
@@ -100,7 +101,7 @@ cdef object _read_declared(Key key, const Bulk *args, int count):
 
 
 cdef uint64_t _length(Key key, int kind) except? 0:
-    """Read the number of items."""
+    """Read the number of items. Without `key.answers` nobody needs the reply, so it is 0."""
     return key.open(kind).count() if key.answers else 0
 
 
@@ -130,7 +131,7 @@ cdef object _change_all(
 
 
 cdef int64_t _ranks_between(const Bulk *ends, int64_t length, int64_t *first) except -1:
-    """See `eraft.shardkv.command_table.arguments.ranks_between`."""
+    """Return how many ranks lie between Redis's `start` and `stop`; set `first` to the lowest."""
     cdef int64_t start = read_integer(&ends[0]), stop = read_integer(&ends[1])
     start = max(start + length, 0) if start < 0 else start
     stop = stop + length if stop < 0 else min(stop, length - 1)
@@ -141,7 +142,7 @@ cdef int64_t _ranks_between(const Bulk *ends, int64_t length, int64_t *first) ex
 # Hashes
 
 cdef int _signal_note(Key key, const Bulk *field) except -1:
-    """See `eraft.shardkv.types.keyspace.Data.signal_note`."""
+    """Signal the tickets that wait for a note with this field, as `Data.signal_note` does."""
     cdef uint64_t bucket = read_big_endian(bulk_of(key._row_key).data + len(key._prefix), 2)
     cdef list tickets = key._rows.unnoted.get(field.data[:field.size])
     if tickets is None:
@@ -162,6 +163,7 @@ cdef object _hset(Key key, const Bulk *args, int count):
     for i in range(2, count, 2):
         added += tree.change(_hashed(key, &name, b"f", &args[i]), &args[i + 1])
     key.store(tree, HASH, b"hset")
+    # Only an HSET whose fields are all new can be a note of Celery.
     if added == count // 2 - 1 and is_note(&args[3]):
         _signal_note(key, &args[2])
     return added
@@ -413,6 +415,7 @@ cdef object _move(Key key, const Bulk *args, bint from_left, bint to_left):
     destination.change_at(0 if to_left else <int64_t>destination.count(), &value, False)
     key.move(&args[1])
     key.find()
+    # The cursor knows only one key, so it has to find each of the two again.
     key.store(source, LIST, None)
     key.move(&args[2])
     key.find()
@@ -573,6 +576,7 @@ register(b"ZSCORE", 3, 3, _zscore)
 
 cdef tuple _scored(Key key, Tree tree, int64_t rank):
     """Return the member at an existing rank, with its score."""
+    # The items of section `m` are the first half of the tree, and those of `s` the second.
     cdef bytes by_score = tree.items(<int64_t>tree.count() // 2 + rank, 1)[0][0]
     if not 1 + SCORE_BYTES <= PyBytes_GET_SIZE(by_score) <= key._pages.name_bytes:
         raise SlowPath
@@ -587,6 +591,7 @@ cdef int _remove_member(Key key, Tree tree, int64_t rank, bytes member) except -
         tree.remove_ranks(0, 2)
     else:
         tree.change(_hashed(key, &name, b"m", &text), NULL)
+        # Section `m` now has one item less, so section `s` begins at `length - 1`.
         tree.remove_ranks(length - 1 + rank, 1)
     return 0
 
@@ -594,6 +599,7 @@ cdef int _remove_member(Key key, Tree tree, int64_t rank, bytes member) except -
 cdef list _pop_lowest(Key key):
     """Remove and return the lowest member with its score, if there is any."""
     cdef Tree tree = key.open(SORTED_SET)
+    # A negative room forbids values in the reply, as within an idempotent request.
     if key.reply_bytes < 0:
         raise SlowPath
     if tree.count() == 0:
@@ -641,6 +647,7 @@ cdef int64_t _rank_below(Key key, Tree tree, uint64_t score) except -1:
 cdef int64_t _scores_between(Key key, Tree tree, const Bulk *bounds, int64_t *first) except -1:
     """Return the number of members between two bounds, and set `first` to their lowest rank."""
     first[0] = _rank_below(key, tree, _bound(&bounds[0]))
+    # Stored scores are ordered as integers, so adding 1 includes the upper bound.
     return max(_rank_below(key, tree, _bound(&bounds[1]) + 1) - first[0], 0)
 
 
@@ -653,6 +660,7 @@ cdef object _zrangebyscore(Key key, const Bulk *args, int count):
     if count > 4:
         if count != 7 or not is_word(&args[4], b"LIMIT"):
             return _read_declared(key, args, count)
+        # These calls only raise SlowPath for a malformed number.
         read_integer(&args[5])
         read_integer(&args[6])
     if _scores_between(key, tree, args + 2, &first):
@@ -742,6 +750,7 @@ cdef object _copy_page(Key key, const Bulk *args, int count):
     key.move_to_row(&args[2])
     if key.owned:
         key._change(
+            # The cursor has made the key of a DATA row. That of a page differs only in its kind.
             key._row_key[:KIND_AT] + b"\4" + key._row_key[KIND_AT + 1:],
             (<const char *>args[3].data)[:args[3].size],
         )

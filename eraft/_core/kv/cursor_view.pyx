@@ -53,8 +53,11 @@ cdef void _bound(Pages pages, Py_ssize_t work_bytes, uint64_t max_count) noexcep
 
     Each element counts as work, because an interpreted function handles it.
     """
-    pages._on_work, pages._told_bytes, pages._element_bytes = _leave, work_bytes, _element_bytes
-    pages._refuse, pages._max_count = _leave, max_count
+    pages._on_work = _leave
+    pages._told_bytes = work_bytes
+    pages._element_bytes = _element_bytes
+    pages._refuse = _leave
+    pages._max_count = max_count
 
 
 cdef void _unbound(Pages pages) noexcept:
@@ -77,6 +80,7 @@ cdef class Root:
 
     @property
     def header(self):
+        """Whether the key exists. It stands in for the header, which is only tested for truth."""
         return self.old_expiry_ms is not None
 
     @property
@@ -165,12 +169,14 @@ cdef class CursorView:
             raise SlowPath
 
     cdef int _go_to(self, bytes row_key) except -1:
+        """Move the cursor to a row key; SlowPath unless this group serves its bucket."""
         cdef Bulk tail = bulk_of(row_key)
         cdef Py_ssize_t skipped = PyBytes_GET_SIZE(self._key._prefix)
         if tail.size < NAME_OFFSET:
             raise SlowPath
         tail = Bulk(tail.data + skipped, tail.size - skipped)
-        self._read_key, self._has_moved = None, True
+        self._read_key = None
+        self._has_moved = True
         self._key.move_to_row(&tail)
         if not self._key.owned:
             raise SlowPath
@@ -187,6 +193,7 @@ cdef class CursorView:
             self._go_to(row_key)
             if not key.find():
                 return False
+            # The key has expired by now, but not yet by the log's clock.
             if 0 < key.expiry_ms <= key.now_ms:
                 raise SlowPath
             key.read_row()
@@ -195,8 +202,10 @@ cdef class CursorView:
 
     cdef bint _look_up(self, bytes row_key) except -1:
         cdef bint exists = self._read(row_key)
-        self._key.hits += exists
-        self._key.misses += not exists
+        if exists:
+            self._key.hits += 1
+        else:
+            self._key.misses += 1
         return exists
 
     cdef int _read_known(self, bytes row_key) except -1:
@@ -259,9 +268,12 @@ cdef class CursorView:
         return _read_pieces(pieces, start, end)
 
     cdef int _change(self, bytes row_key, uint64_t expiry_ms, uint64_t old_expiry_ms) except -1:
+        """Begin the one deferred change of a whole row; SlowPath if anything precedes it."""
         if self._changed_key is not None or self._opened or self._reports or not self._writes:
             raise SlowPath
-        self._changed_key, self._expiry_ms, self._old_expiry_ms = row_key, expiry_ms, old_expiry_ms
+        self._changed_key = row_key
+        self._expiry_ms = expiry_ms
+        self._old_expiry_ms = old_expiry_ms
         return 0
 
     def put(self, bytes row_key not None, bytes value not None, expiry_ms=0, old_expiry_ms=0):
@@ -319,10 +331,15 @@ cdef class CursorView:
             raise SlowPath
         self.work(_element_bytes)
         root = Root.__new__(Root)
-        root.row_key, root.type, root._kind = row_key, value_type, value_type.number
+        root.row_key = row_key
+        root.type = value_type
+        root._kind = value_type.number
         self._go_to(row_key)
-        root.tree = key.open(root._kind, not self._opened, FIELD_EXPIRY * (root._kind == HASH))
+        root.tree = key.open(
+            root._kind, not self._opened, FIELD_EXPIRY if root._kind == HASH else 0
+        )
         root.field_expiry_ms = root._old_field_expiry_ms = key.field_expiry_ms
+        # PIECES is the tree in which a long string is stored.
         if root._kind == PIECES:  # the lookup of the string has counted the hit already
             key.hits -= 1
             self._read_key = row_key if key.value.size else None
@@ -399,8 +416,12 @@ cdef object run_declared(Key key, const Bulk *args, int count):
         )
     if key.answers:
         room_bytes = min(room_bytes, key.reply_bytes)
-    view._key, view._writes, view._opened, view.notifications = key, command.writes, [], []
-    view._left_bytes, view.reply_bytes = work_bytes, room_bytes
+    view._key = key
+    view._writes = command.writes
+    view._opened = []
+    view.notifications = []
+    view._left_bytes = work_bytes
+    view.reply_bytes = room_bytes
     try:
         values, options = command.read(words, key._prefix)
         reply = command.spec.function(view, *values, **options)
@@ -429,12 +450,18 @@ cdef object _run_read(Key key, const Bulk *args, int count):
 def declare(commands, tuple failures not None, type_of, least_budget, notify_changes, read_pieces):
     global _failures, _type_of, _least_budget, _notify_changes, _read_pieces
     cdef _Declared declared
-    _failures, _type_of = failures, type_of
-    _least_budget, _notify_changes, _read_pieces = least_budget, notify_changes, read_pieces
+    _failures = failures
+    _type_of = type_of
+    _least_budget = least_budget
+    _notify_changes = notify_changes
+    _read_pieces = read_pieces
     for spec, writes in commands:
         declared = _commands[spec.name] = _Declared()
-        declared.spec, declared.read, declared.writes = spec, spec.syntax.read, writes
+        declared.spec = spec
+        declared.read = spec.syntax.read
+        declared.writes = writes
         register_fallback(
+            # As in Redis, a negative arity is a minimum.
             spec.name, abs(spec.arity), spec.arity if spec.arity > 0 else MAX_VIEW_ARGS,
             run_declared if writes else _run_read,
         )

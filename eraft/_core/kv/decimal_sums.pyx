@@ -53,6 +53,7 @@ cdef bytes add(const Bulk *first, const Bulk *second):
         a.mantissa += b.mantissa
     else:
         a.mantissa -= b.mantissa
+    # Round the sum to the 64 bits of a long double's mantissa.
     cdef int excess = max(_bit_length(a.mantissa) - PRECISION_BITS, 0)
     a.mantissa = _divide(a.mantissa, <uint128>1 << excess)
     a.shift = shift - excess
@@ -78,6 +79,7 @@ cdef bint _parse(const Bulk *text, Number *number) noexcept:
         digits = digits * 10 + (text.data[i] - ZERO)
         if i > point:
             power *= 10
+    # Choose the shift so that the mantissa has 64 bits. The estimate can be one too low.
     number.shift = PRECISION_BITS - 1 + _bit_length(power) - _bit_length(digits)
     if _bit_length((digits << number.shift) // power) < PRECISION_BITS and digits:
         number.shift += 1

@@ -41,6 +41,7 @@ cdef inline uint64_t _head(const unsigned char *name, Py_ssize_t size) noexcept:
 
 
 cdef inline const Command **_chain(uint64_t head) noexcept:
+    """Return the chain of the hash table for a name's first bytes, by Fibonacci hashing."""
     return &_chains[head * 0x9E3779B97F4A7C15ULL >> 64 - CHAIN_BITS]
 
 
@@ -98,10 +99,14 @@ cdef Command *_new_command(
     cdef Command *command = <Command *>PyMem_Malloc(sizeof(Command))
     if command == NULL:
         raise MemoryError
-    command.name.data, command.name.size = padded, len(padded) - WORD_BYTES
+    command.name.data = padded
+    command.name.size = len(padded) - WORD_BYTES
     command.head = _head(padded, command.name.size)
-    command.min_args, command.max_args = min_args, max_args
-    command.function, command.keyed, command.next = function, keyed, NULL
+    command.min_args = min_args
+    command.max_args = max_args
+    command.function = function
+    command.keyed = keyed
+    command.next = NULL
     return command
 
 

@@ -87,10 +87,12 @@ cdef inline void _pack(unsigned char *sketch, int index, int value) noexcept nog
 
 
 cdef int _open(Sketch *sketch, bytes given) except -1:
+    """Point `sketch` to the given bytes, and decode a sparse one; ValueError if it is damaged."""
     cdef const unsigned char *pos = given
     cdef const unsigned char *end = pos + len(given)
     cdef int index = 0, length
-    sketch.data, sketch.size = pos, len(given)
+    sketch.data = pos
+    sketch.size = len(given)
     if sketch.size == DENSE_BYTES and pos[ENCODING_AT] == 0:
         return 0
     if sketch.size > HEADER and pos[ENCODING_AT] == 1:
@@ -116,7 +118,8 @@ cdef void _make_dense(Sketch *sketch) noexcept nogil:
     memmove(sketch.own, sketch.data, HEADER)
     memset(&sketch.own[HEADER], 0, DENSE_BYTES - HEADER)
     sketch.own[ENCODING_AT] = 0
-    sketch.data, sketch.size = sketch.own, DENSE_BYTES
+    sketch.data = sketch.own
+    sketch.size = DENSE_BYTES
     for index in range(COUNT):
         if sketch.registers[index]:
             _pack(sketch.own, index, sketch.registers[index])
@@ -149,6 +152,7 @@ cdef bint _split_run(Sketch *sketch, int index, int value) noexcept nogil:
 
 
 cdef void _join_runs(Sketch *sketch, unsigned char *pos) noexcept nogil:
+    """Merge neighbouring runs of the same value, among the next few from `pos` on."""
     cdef unsigned char *last = &sketch.own[sketch.size - 1]
     for _ in range(JOINED_RUNS):
         if pos >= last:
@@ -222,6 +226,8 @@ def add(bytes sketch not None, elements):
     _open(&changed, sketch)
     for element in elements:
         hashed = _murmur(element, len(element))
+        # The low bits choose the register. Its value is the position of the lowest 1 in the other
+        # 50.
         has_changed |= _raise(
             &changed, hashed % COUNT, __builtin_ctzll(hashed >> INDEX_BITS | 1ULL << 50) + 1
         )

@@ -210,6 +210,7 @@ cdef class Key:
         self.work_bytes += PyBytes_GET_SIZE(row)
         self.value.data = <const unsigned char *>PyBytes_AS_STRING(row)
         value_at = check_row(self.value.data, PyBytes_GET_SIZE(row))
+        # The flags from FIELD_EXPIRY upwards announce the optional fields.
         if _flags(row) & ~fields >= FIELD_EXPIRY:
             raise SlowPath
         self.value.data += value_at
@@ -295,6 +296,7 @@ cdef class Key:
         return self.reindex_expiry(self.expiry_ms, 0)
 
     cdef int _note_change(self) except -1:
+        # `_changed` collects the keys for client tracking. Rows that a move imports do not count.
         if self._changed is not None and not self._rows.importing:
             self._changed.append(self._row_key)
         return 0
@@ -389,6 +391,7 @@ cdef class Key:
         self._put(row, self.expiry_ms, kind == PIECES or has_large)
         if has_large:
             self._rows.on_large_tree(self._row_key, tree.count())
+        # Tickets wait for this key, and are served after the command.
         if self._awaited and self._row_key in self._awaited:
             self._rows.signalled[self._row_key] = None
             self.signalled = True
@@ -401,6 +404,7 @@ cdef class Key:
         cdef PyObject *counter = PyDict_GetItemWithError(self._arrivals, self._row_key)
         if counter != NULL:
             (<array>counter).data.as_longlongs[0] += (
+                # A sorted set has two items for each member, and a new score replaces one of them.
                 tree.added if kind == LIST else max(tree.added - tree.removed, 0) >> 1
             )
         return 0
@@ -440,7 +444,8 @@ cdef class Key:
             return self._pages.begin(self._row_key)
         self._pages = Pages(self._rows, self._row_key, None)
         self._pages.damaged = SlowPath
-        self._awaited, self._arrivals = self._rows.awaited, self._rows.arrivals
+        self._awaited = self._rows.awaited
+        self._arrivals = self._rows.arrivals
         return 0
 
     cdef int _release_pages(self) except -1:
@@ -467,9 +472,12 @@ cdef class Key:
     cdef int reindex_expiry(self, uint64_t old_ms, uint64_t new_ms) except -1:
         """Move the expiry index entry of the row to `new_ms`, 0 for none: see `Data` in Python."""
         cdef uint64_t old_stored_ms, stored_ms
+        # The digest covers the exact times, but the stored entries have rounded ones. With a lazy
+        # index, an entry that is too early stays, and `unindex_due` replaces it when it is due.
         if old_ms == new_ms:
             return 0
-        old_stored_ms, stored_ms = _stored_ms(old_ms), _stored_ms(new_ms)
+        old_stored_ms = _stored_ms(old_ms)
+        stored_ms = _stored_ms(new_ms)
         if old_ms:
             self._digest = digest_row(self._digest, self._expiry_key(old_ms), None)
         if new_ms:

@@ -58,7 +58,8 @@ if PARTS != 1 + DATABASES:
     raise ImportError(f"{PARTS} parts are not a shared one and those of {DATABASES} databases")
 
 for _part, _own_bucket in enumerate(BUCKET_OF, 1):
-    _part_of[_own_bucket], _bucket_of[_part] = _part, _own_bucket
+    _part_of[_own_bucket] = _part
+    _bucket_of[_part] = _own_bucket
 memset(_all_wanted, 1, sizeof(_all_wanted))
 
 
@@ -94,6 +95,7 @@ cdef void *_allocate(size_t count, size_t size) except NULL:
 
 
 cdef eraft_keytable *_new_pair() except NULL:
+    """Return two empty tables: the first is for all keys, and the second for the paged ones."""
     global _spare_count
     if _spare_count == 0:
         return <eraft_keytable *>_allocate(2, sizeof(eraft_keytable))
@@ -135,6 +137,7 @@ cdef void _drop(eraft_keytable **part, int first, int last) noexcept:
 cdef Py_ssize_t _live(
     eraft_keytable **part, const unsigned char *wanted, uint64_t clock_ms
 ) noexcept:
+    """Count the keys of a part that have not expired, in the buckets that `wanted` marks."""
     cdef int i
     cdef Py_ssize_t keys = 0
     if part != NULL:
@@ -145,6 +148,7 @@ cdef Py_ssize_t _live(
 
 
 cdef (Py_ssize_t, Py_ssize_t) _sizes(eraft_keytable **part) noexcept:
+    """Return how many keys a part has, and how many of them have an expiry time."""
     cdef int i
     cdef Py_ssize_t keys = 0, expiring = 0
     if part != NULL:
@@ -246,7 +250,8 @@ cdef class KeyIndex:
         cdef int first, behind, i
         if not _begins(start, self.prefix):
             return
-        first, behind = self._bucket(start), self._bucket(end)
+        first = self._bucket(start)
+        behind = self._bucket(end)
         if self.absent:
             for key in [key for key in self.absent if start <= key < end]:
                 del self.absent[key]

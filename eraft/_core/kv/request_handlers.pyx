@@ -90,11 +90,14 @@ cdef object _execute_within(Key key, const Bulk *command):
     key.move(&args[1])
     if not key.owned:
         raise SlowPath
-    key.answers, key.reply_bytes = True, -1
+    key.answers = True
+    # With a negative room, a handler raises SlowPath instead of returning a value.
+    key.reply_bytes = -1
     try:
         return found.function(key, args, count)
     finally:
-        key.answers, key.reply_bytes = answers, reply_bytes
+        key.answers = answers
+        key.reply_bytes = reply_bytes
 
 
 cdef bytes _named_key(Key key, char kind, const Bulk *token):
@@ -133,6 +136,8 @@ cdef object _once(Key key, const Bulk *args, int count):
     cdef bytes row_key
     cdef uint32_t hashed
     cdef object reply
+    # Tokens are kept by the period in which they expire, and two periods are alive at a time.
+    # Python handles the first token of a period, and a request that brings its reply.
     if args[4].size or args[2].size > _token_size or rows.token_period != period:
         raise SlowPath
     row_key = _named_key(key, _token_kinds[newest], &args[2])
@@ -140,6 +145,7 @@ cdef object _once(Key key, const Bulk *args, int count):
         0, <const unsigned char *>PyBytes_AS_STRING(row_key) + PREFIX_BYTES,
         <size_t>(BUCKET_BYTES + args[2].size),
     )
+    # A known token is a repetition, which Python answers. The filters save most reads of rows.
     for pos in range(2):
         if _bit(rows.token_filters[pos], hashed, False) and (
             rows.get(_named_key(key, _token_kinds[pos], &args[2])) is not None
@@ -179,6 +185,8 @@ cdef list _execute_all(Key key, const Bulk *commands, Wrapper wrapper):
         while pos < end:
             next_pos = read_args(pos, end, inner, &inner_count)
             found = find_command(inner, inner_count) if next_pos != NULL else NULL
+            # Of the internal commands, only messages may be nested, and transactions within a
+            # batch.
             if found == NULL or not (
                 inner[0].data[0] != b"_" or found.function == _publish
                 or (is_batch and (found.function == _exec or found.function == _exec_value))
@@ -248,16 +256,22 @@ cdef object _batch(Key key, const Bulk *args, int count):
     cdef uint32_t digest
     if args[2].size != NODE_BYTES + SEQUENCE_BYTES:
         raise SlowPath
+    # The id is the front's node and a sequence number. That node's row has the number of its last
+    # batch, followed by the replies to that batch.
     row_key, sequence = _named_key(key, BATCHES, &node), args[2].data[NODE_BYTES:args[2].size]
     row = key._unwritten.get(row_key) or key._rows.get(row_key)
     if row is None or row >= sequence:
         raise SlowPath
-    key.answers, key.reply_bytes = args[3].size == 0, _batch_reply_bytes
+    # If the batch brings its replies, they need not be made again.
+    key.answers = args[3].size == 0
+    key.reply_bytes = _batch_reply_bytes
     key.tag = args[1].data[:args[1].size]
     try:
         replies = _execute_all(key, &args[4], BATCH)
     finally:
-        key.answers, key.reply_bytes, key.tag = answers, reply_bytes, b""
+        key.answers = answers
+        key.reply_bytes = reply_bytes
+        key.tag = b""
     cached = args[3].data[:args[3].size] if args[3].size else encode_cached(replies)
     # The digest covers the sequence number, but not the cached replies.
     digest = digest_row(key._digest, row_key, sequence)

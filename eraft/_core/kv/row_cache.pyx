@@ -66,6 +66,7 @@ cdef inline Py_ssize_t _size(Record *record) noexcept:
 
 
 cdef inline bint _is_head(Record *record) noexcept:
+    """Return whether a record has only the header of a large row."""
     return record.row_bytes > <int32_t>record.kept_bytes
 
 
@@ -100,6 +101,7 @@ cdef class RowCache:
         if not self._find(key, &record) or _is_head(record):
             return default
         self.hits += 1
+        # The store is known to have no such row.
         if record.row_bytes < 0:
             return None
         return PyBytes_FromStringAndSize(_row(record), record.kept_bytes)
@@ -184,6 +186,7 @@ cdef class RowCache:
 
     cdef inline Record *_at(self, uint64_t hash) noexcept:
         """Return the record of some key with this hash, NULL if there is none."""
+        # The tables were made for the key index. Here their expiry times hold addresses.
         return <Record *><uintptr_t>eraft_keytable_expiry(self._table(hash), _number(hash))
 
     cdef inline int _find(self, bytes key, Record **found) except -1:

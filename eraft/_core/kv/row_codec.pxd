@@ -5,7 +5,7 @@ Modules that make keys or digests call `eraft_checksum_init` first.
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.stdint cimport int64_t, uint32_t, uint64_t
-from libc.string cimport memcpy
+from libc.string cimport memcmp, memcpy
 
 from eraft._core.kv.row_codec_h cimport (
     ERAFT_KEY_HEADER_BYTES,
@@ -29,6 +29,10 @@ cdef inline Bulk bulk_of(bytes data) noexcept:
 
 cdef inline bytes text_of(const Bulk *bulk):
     return (<const char *>bulk.data)[:bulk.size]
+
+
+cdef inline bint begins_with(const Bulk *text, bytes start) noexcept:
+    return text.size >= len(start) and not memcmp(text.data, <char *>start, <size_t>len(start))
 
 
 cdef inline Bulk digits_of(int64_t number, unsigned char *line) noexcept:

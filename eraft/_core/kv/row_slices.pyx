@@ -89,12 +89,14 @@ def note_lengths(
 
 
 cdef Py_ssize_t _count_items(bytes row) except -1:
+    """Return the number of items of the tree whose root is in this row."""
     cdef const unsigned char *pos = row
     cdef Py_ssize_t page = eraft_row_value_at(pos) + ROOT_HEAD
     if page <= len(row):
         page += pos[page - 1]
     if page + PAGE_HEAD > len(row):
         raise InvariantViolation(f"a root of {len(row)} bytes is cut off")
+    # A page begins with its height. For a leaf, the next two bytes are the count.
     return count_elements(row[page:]) if pos[page] else pos[page + 1] << 8 | pos[page + 2]
 
 
@@ -105,6 +107,7 @@ def note_matches(
     cdef tuple pattern
     cdef list of_type, by_type = [[] for _ in range(TYPES + 1)]
     cdef Py_ssize_t at = len(prefix)
+    # The twin's `Pattern` names the five fields of a pattern.
     for pattern in patterns:
         by_type[<int?>pattern[0] & TYPES - 1].append(pattern)
         if pattern[3]:

@@ -100,6 +100,7 @@ cdef int64_t _trim(Key key, Tree tree, int64_t wanted, bytes last) except -1:
     added = _number(tree.state, ADDED_AT) if len(tree.state) == STREAM_STATE else 0
     if not <uint64_t>wanted <= added < MAX_READ:
         raise SlowPath
+    # Cut at the border of a block. Blocks count from the first entry that was ever added.
     excess -= (<int64_t>added - wanted) % block
     tree.remove_ranks(first, excess)
     return excess
@@ -277,6 +278,7 @@ cdef int _set_position(
 
 
 cdef int64_t _rank_behind(Tree tree, bytes position) except -1:
+    """Return the rank of the first entry behind a group's last delivered id."""
     cdef Text name
     _begin(&name, b"x")
     _add(&name, _at(position, 0), ID_BYTES)
@@ -340,6 +342,7 @@ cdef bint _was_just_seen(Key key, bytes consumer) noexcept:
 cdef object _xreadgroup(Key key, const Bulk *args, int count):
     """Handle only a read of a few new entries of one stream, with none deleted among them."""
     cdef int64_t wanted = _count_of_new(args, count), rank
+    # From this protocol version on, groups and consumers behave as in Redis 7.4.
     cdef bint is_as_in_7_4 = key._rows.protocol >= _streams_7_4
     cdef uint64_t read
     cdef const Bulk *group = &args[2]
@@ -380,6 +383,7 @@ cdef object _xreadgroup(Key key, const Bulk *args, int count):
         _add_pending(tree, group, consumer, _id_in(name), key.clock_ms)
         entries.append([_id_text(_number(name, 1), _number(name, 9)), _fields(key.returned(value))])
     write_big_endian(now, key.clock_ms, TIME_BYTES)
+    # A new consumer needs a keyspace notification, which Python sends.
     if tree.change(&of_consumer.bulk, &seen) and key._notifier is not None:
         raise SlowPath
     key.store(tree, STREAM, None)

@@ -108,6 +108,7 @@ cdef object _set(Key key, const Bulk *args, int count):
     exists = key.find()
     if exists and options.get:
         old = key.reply()
+    # The condition is not met, so nothing is set.
     if options.condition == (NX if exists else XX):
         return old
     key.set(&args[2], key.expiry_ms if options.time == KEEPTTL else options.expiry_ms)
@@ -151,6 +152,7 @@ register(b"TTL", 2, 2, _ttl)
 
 
 cdef object _set_expiring(Key key, const Bulk *value, uint64_t expiry_ms):
+    """Set a string with an expiry time. `find` gets the old time, for the expiry index."""
     key.find()
     key.set(value, expiry_ms)
     key.notify(b"set")

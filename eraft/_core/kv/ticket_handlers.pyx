@@ -6,6 +6,10 @@ command has *signalled* a key, that is written one for which tickets wait, or a 
 
 `eraft.shardkv.tickets.ticket_table` has the rules. Each step is done whole or not at all, so after
 `SlowPath` Python can continue with the next one.
+
+A *call* is a ticket's command in parsed form, and its *conditions* say what it waits for at each
+key. The tickets with the same key and condition form a *line*, in the order of their `place`. A
+*serial* is the number that a front gives its ticket.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
@@ -66,6 +70,7 @@ cdef object _streams_7_4 = features.STREAMS_7_4
 
 
 cdef int _begin_step(Key key, tuple conditions) except -1:
+    """Count the work of a step; SlowPath if the turn's budget is spent."""
     if key.work_bytes > key.turn_bytes:
         raise SlowPath
     key.work_bytes += STEP_BYTES + KEY_BYTES * len(conditions)
@@ -130,6 +135,7 @@ cdef int _change_row(Key key, Ticket ticket, bytes covered, bytes row) except -1
 
 
 cdef uint64_t _expiry_of_first(Key key, tuple row_keys) except? 0:
+    """Return the expiry time of the first of these keys that exists, or 0."""
     for row_key in row_keys:
         _go_to(key, row_key)
         if key.find():
@@ -146,22 +152,29 @@ cdef object _execute(Key key, TicketIndex index, Call call):
     cdef bint answers = key.answers
     cdef bytes tag = key.tag
     cdef int count = 0
+    # The replies that one entry puts into tickets are limited, so each entry counts from 0.
     if index.entry_index != key._version:
-        index.entry_index, index.entry_bytes = key._version, 0
+        index.entry_index = key._version
+        index.entry_bytes = 0
     if read_args(command.data, command.data + command.size, args, &count) != NULL:
         found = find_command(args, count)
     if found == NULL or index.entry_bytes >= limits.ENTRY_TICKET_BYTES:
         raise SlowPath
     if found.keyed:
         key.move(&args[1])
-    key.answers, key.reply_bytes, key.tag = True, _reply_bytes, call.tag
+    key.answers = True
+    key.reply_bytes = _reply_bytes
+    key.tag = call.tag
     try:
         return found.function(key, args, count)
     finally:
-        key.answers, key.reply_bytes, key.tag = answers, reply_bytes, tag
+        key.answers = answers
+        key.reply_bytes = reply_bytes
+        key.tag = tag
 
 
 cdef int _settle(Key key, TicketIndex index, Ticket ticket, uint64_t expiry_ms, reply) except -1:
+    """Store the reply in a ticket. A message of Celery makes it UNNOTED: it awaits its note."""
     cdef bytes encoded = encode_cached(reply), tag
     cdef object state = _FILLED
     if ticket.call.marks_key and (tag := delivery_tag(reply)) and key._rows.max_returns:
@@ -190,11 +203,13 @@ cdef bytes _get_field(Key key, bytes name, bytes field):
     args[1] = bulk_of(name)
     args[2] = bulk_of(field)
     key.move(&args[1])
-    key.answers, key.reply_bytes = True, _reply_bytes
+    key.answers = True
+    key.reply_bytes = _reply_bytes
     try:
         return find_command(args, 3).function(key, args, 3)
     finally:
-        key.answers, key.reply_bytes = answers, reply_bytes
+        key.answers = answers
+        key.reply_bytes = reply_bytes
 
 
 cdef int _check_receipt(Key key, Ticket ticket) except -1:
@@ -234,14 +249,16 @@ cdef Ticket _oldest_ready(Key key, dict signalled, dict awaited):
     cdef bint is_ready
     cdef dict lines
     for row_key in tuple(signalled):
-        is_ready, lines = False, awaited.get(row_key)
+        is_ready = False
+        lines = awaited.get(row_key)
         looks += 0 if lines is None else len(lines)
         if looks > MAX_LOOKS:
             raise SlowPath
         if lines is not None:
             for condition, line in lines.items():
                 if _holds(key, row_key, condition):
-                    is_ready, first = True, next(iter(line))
+                    is_ready = True
+                    first = next(iter(line))
                     if oldest is None or first.place < oldest.place:
                         oldest = first
         if not is_ready:
@@ -273,6 +290,7 @@ cdef bint serve(Key key) except -1:
 
 cdef bint _has_to_wait(Key key, dict awaited, tuple conditions) except -1:
     for row_key, condition in conditions:
+        # If tickets already wait for this consumer group, it has no new entry to look for.
         is_awaited = isinstance(condition, tuple) and condition in awaited.get(row_key, ())
         if not (is_awaited and condition.group is not None) and _holds(key, row_key, condition):
             return False
@@ -284,6 +302,7 @@ cdef int _issue(Key key, TicketIndex index, tuple front, serial, Call call) exce
     cdef tuple conditions = call.conditions
     cdef uint64_t expiry_ms
     cdef Ticket ticket
+    # XREADGROUP registers its consumer even if it has to wait, so it runs in any case.
     cdef bint runs_first = (
         conditions and not call.sources and call.request.has_consumer
         and key._rows.protocol >= _streams_7_4
@@ -357,6 +376,7 @@ cdef uint64_t _advance_session(Key key, const Bulk *head) except? 0:
         or read_big_endian(head.data + EVICTIONS_AT, 8) > evictions
     ):
         raise SlowPath
+    # The row gets the message's start and number, followed by its count of evictions twice.
     key._change(row_key, head.data[START_AT:EVICTIONS_AT] + row[16:24] * 2)
     return evictions
 
@@ -387,7 +407,8 @@ cdef object _tickets(Key key, const Bulk *args, int count):
             if at >= len(calls):
                 raise SlowPath
             _issue(key, index, front, read_big_endian(new, SERIAL_BYTES), calls[at])
-            issued, new = issued + 1, new + NEW_BYTES
+            issued = issued + 1
+            new = new + NEW_BYTES
             if key.signalled and not serve(key):
                 raise SlowPath
         if args[BACK].size:

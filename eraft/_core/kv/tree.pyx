@@ -87,8 +87,10 @@ cdef class Pages:
         self._rows = rows
         self._unwritten, self._cached = rows.in_memory
         self._on_work = on_work
-        self._page_bytes, self._item_bytes = limits.PAGE_BYTES, limits.ITEM_BYTES
-        self.name_bytes, self._removed_at_once = limits.ITEM_NAME_BYTES, limits.REMOVED_AT_ONCE
+        self._page_bytes = limits.PAGE_BYTES
+        self._item_bytes = limits.ITEM_BYTES
+        self.name_bytes = limits.ITEM_NAME_BYTES
+        self._removed_at_once = limits.REMOVED_AT_ONCE
         if on_work is not None:
             self._element_bytes = limits.ELEMENT_WORK_BYTES
             self._told_bytes = limits.TREE_WORK_BYTES
@@ -98,7 +100,8 @@ cdef class Pages:
         self.clear()
 
     def limit(self, uint64_t max_count, refuse):
-        self._max_count, self._refuse = max_count, refuse
+        self._max_count = max_count
+        self._refuse = refuse
 
     cdef int begin(self, bytes row_key) except -1:
         """Forget all changes, and begin the next command in the bucket of a key."""
@@ -190,7 +193,8 @@ cdef class Pages:
 
     cpdef int write(self, uint64_t number, bytes row) except -1:
         if self._set(number, row) and self._refuse is not None:
-            self.count += not row or data_of(row)[0] != LONG_ROW
+            if not row or data_of(row)[0] != LONG_ROW:
+                self.count += 1
             if self.count > self._max_count:
                 self._refuse()
         return 0
@@ -261,8 +265,10 @@ cdef class Tree:
     cdef int load(self, Pages pages, bytes row, const Bulk *root, bint unordered) except -1:
         """Load the tree from `root`, which points into `row`. An empty root is an empty tree."""
         cdef Py_ssize_t page_at
-        self._pages, self._unordered = pages, unordered
-        self.state, self.page = b"", bulk_of(_empty_page)
+        self._pages = pages
+        self._unordered = unordered
+        self.state = b""
+        self.page = bulk_of(_empty_page)
         if root.size == 0:
             return 0
         page_at = ROOT_HEAD + root.data[ROOT_HEAD - 1] if root.size >= ROOT_HEAD else root.size
@@ -271,7 +277,8 @@ cdef class Tree:
         self.largest_bytes = <uint32_t>read_big_endian(root.data, 4)
         if page_at > ROOT_HEAD:
             self.state = (<const char *>root.data)[ROOT_HEAD:page_at]
-        self._holder, self.page = row, Bulk(root.data + page_at, root.size - page_at)
+        self._holder = row
+        self.page = Bulk(root.data + page_at, root.size - page_at)
         return 0
 
     # The root
@@ -330,7 +337,8 @@ cdef class Tree:
             page = self._child(&at, data_of(page)[0])
             self._pages.write(number, None)
         self._holder = _empty_page if is_empty(bulk_of(page)) else page
-        self.page, self._count = bulk_of(self._holder), 0
+        self.page = bulk_of(self._holder)
+        self._count = 0
         self.changed = True
         return 0
 
@@ -437,6 +445,7 @@ cdef class Tree:
 
     def find(self, bytes value not None, int64_t rank, int64_t count, bint backwards=False):
         cdef Bulk wanted = bulk_of(value)
+        # The reference to a long value ends with its size and CRC-32, so most need not be read.
         cdef uint64_t signature = (
             <uint64_t>wanted.size << 32 | eraft_crc32(0, wanted.data, <size_t>wanted.size)
         )
@@ -516,10 +525,13 @@ cdef class Tree:
             return 0
         if change.value != NULL and self._is_too_large(page):
             if self._unordered and data_of(page)[0] == 0:
-                page, change.edge = encode_page(0, sorted(decode_page(page)[1])), NEITHER
+                page = encode_page(0, sorted(decode_page(page)[1]))
+                change.edge = NEITHER
             page = _split_root(self, page, change.edge)
-        self.added += change.growth > 0
-        self.removed += change.growth < 0
+        if change.growth > 0:
+            self.added += 1
+        elif change.growth < 0:
+            self.removed += 1
         return self._set_root(page)
 
     cdef bytes _changed(self, Bulk page, Change *change, bint is_first, bint is_last):
@@ -555,6 +567,10 @@ cdef class Tree:
         return _recounted(page, &at, count_below(&at) + <uint64_t>change.growth)
 
     cdef bytes _changed_leaf(self, Bulk page, Change *change, bint is_first, bint is_last):
+        """Return a leaf after a change, or None if it stays as it is.
+
+        `is_first` and `is_last` say whether the leaf is at that end of the whole tree.
+        """
         cdef Pages pages = self._pages
         cdef const Bulk *name = change.name
         cdef const unsigned char *end
@@ -627,6 +643,8 @@ cdef class Tree:
             if not advance(&at):
                 raise self._pages.damaged("a page has fewer items than it says")
             if at.index and (
+                # Split behind the first item, before the last one, or in the middle, as `edge`
+                # says.
                 edge == FIRST or at.next == at.end
                 or (edge == NEITHER and 2 * (at.start - page.data) >= page.size)
             ):
@@ -849,7 +867,8 @@ cdef bytes _extended_leaf(Tree tree, bytes leaf, object items):
     for name, value in items:
         if len(name) >= IS_LONG or value is None:
             raise ValueError(f"a name of {len(name)} bytes, or no value")
-        given_name, given_value = bulk_of(name), bulk_of(value)
+        given_name = bulk_of(name)
+        given_value = bulk_of(value)
         tree._pages.add_work(tree._pages._element_bytes)
         leaf = tree._changed_leaf(bulk_of(leaf), &change, False, True)
         if tree._is_too_large(leaf):

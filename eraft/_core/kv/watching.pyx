@@ -7,11 +7,10 @@ its version.
 """
 
 from libc.stdint cimport int64_t
-from libc.string cimport memcmp
 
 from eraft._core.kv.handler_table cimport MAX_ARGS, read_args, read_integer
 from eraft._core.kv.key_cursor cimport FIELD_EXPIRY, Key
-from eraft._core.kv.row_codec cimport Bulk, bulk_of, text_of
+from eraft._core.kv.row_codec cimport Bulk, begins_with, bulk_of, text_of
 from eraft._core.kv.row_codec_h cimport ERAFT_KEY_HEADER_BYTES, eraft_row_version
 from eraft._core.wire.reply cimport encode_command
 
@@ -30,8 +29,9 @@ cdef bytes watch(Key key, const Bulk *names, int count, bytes tag):
     if not 0 < count <= _max_keys or key._rows.partial:
         raise SlowPath
     for i in range(count):
-        if not _has_tag(&names[i], tag):
+        if not begins_with(&names[i], tag):
             raise SlowPath
+        # A missing key gets a negative version: the complement of the applied index.
         version = _version(key, &names[i]) or ~_watch_absence(key)
         pairs.append(text_of(&names[i]))
         pairs.append(b"%d" % version)
@@ -45,7 +45,7 @@ cdef bint are_present(const Bulk *watched, bytes tag) except -1:
     cdef int i
     try:
         for i in range(1, count, 2):
-            if not _has_tag(&array[i], tag) or read_integer(&array[i + 1]) < 0:
+            if not begins_with(&array[i], tag) or read_integer(&array[i + 1]) < 0:
                 return False
         return count > 0 and read_integer(&array[0]) >= 0
     except SlowPath:
@@ -53,7 +53,7 @@ cdef bint are_present(const Bulk *watched, bytes tag) except -1:
 
 
 cdef bint are_unchanged(Key key, const Bulk *watched) except -1:
-    """Return whether the watched keys certainly are; or raise SlowPath.
+    """Return whether the watched keys are certainly unchanged; or raise SlowPath.
 
     The cursor has to be at the key of their transaction, and it is moved.
     """
@@ -98,7 +98,3 @@ cdef object _watch_absence(Key key):
     hashed_key = key._row_key[:len(key._prefix) + ERAFT_KEY_HEADER_BYTES]
     absent_keys.watch(key._rows.key_index.absent, hashed_key, index)
     return index
-
-
-cdef inline bint _has_tag(const Bulk *name, bytes tag) noexcept:
-    return name.size >= len(tag) and not memcmp(name.data, <char *>tag, <size_t>len(tag))

@@ -102,6 +102,7 @@ cdef class MatchTable:
             return NULL
 
     cdef void _update(self) noexcept:
+        """Compute the commit index. A joint configuration needs a majority of each half."""
         cdef Py_ssize_t count = 0
         cdef Py_ssize_t i
         self._committed = INT64_MAX

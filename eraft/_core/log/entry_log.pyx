@@ -190,6 +190,7 @@ cdef class EntryLog:
 
     cdef int _reserve(self, Py_ssize_t count, Py_ssize_t size) except -1:
         """Make room for entries after the last one, without any visible change."""
+        # Compaction leaves `head` unused items at the start of `_storage`.
         cdef size_t head = self._bounds - self._storage
         cdef size_t used = <size_t>self._last + 1
         cdef size_t wanted
@@ -327,6 +328,7 @@ cdef class EntryLog:
         cdef int64_t item
         cdef int64_t i
         cdef Header header
+        # The first `known` entries of the blob are compacted, and so count as present.
         if first <= self._base:
             if first + count <= self._base:
                 return count

@@ -118,6 +118,7 @@ cpdef bytes encode_record(
     header.position = position
     header.durable = durable_position
     header.salt = salt
+    # The checksum covers the header behind its own four bytes.
     header.checksum = _checksum(<char *>&header + 4, _HEADER_BYTES - 4, salt)
     memcpy(start, &header, _HEADER_BYTES)
     return record

@@ -4,7 +4,8 @@
 POSIX thread that holds the GIL only to encrypt an answer. So a sync does not wait for Python, nor
 Python for a sync. The two threads share a ring of requests, and a `Line` for each peer connection.
 
-The twin `eraft._pure.log.wal_writer` documents the interface.
+The twin `eraft._pure.log.wal_writer` documents the interface, and defines requests, answers, and
+quiet requests.
 """
 
 import os
@@ -124,6 +125,7 @@ cdef bint _send_encrypted(Line *line, const char *data, size_t size) noexcept wi
 
 
 cdef bint _answer(Line *line, const char *data, size_t size) noexcept nogil:
+    """Send an answer from the log writer's thread; return False if the event loop has to."""
     cdef ssize_t sent = 0
     cdef pollfd room
     pthread_mutex_lock(&line.mutex)
@@ -269,6 +271,7 @@ cdef int _write(const Request *request) noexcept nogil:
     cdef size_t written = 0
     cdef ssize_t count
     cdef iovec[2] parts
+    # Zeros follow up to the end of the block; the twin's `submit` says why.
     parts[1].iov_base = _zeros
     parts[1].iov_len = -(<size_t>request.offset + request.size) & (_BLOCK_BYTES - 1)
     while written < request.size:
@@ -310,6 +313,7 @@ cdef void *_run(void *data) noexcept nogil:
             sent = True
             for i in range(request.answers):
                 answer = &request.answer[i]
+                # Encryption needs the GIL, so it is done here only while the event loop is idle.
                 answer.sent = (answer.line.records == NULL or eraft_load(&shared.quiet)) and (
                     _answer(answer.line, answer.data, answer.size)
                 )
@@ -359,7 +363,9 @@ cdef class LogWriter:
     cpdef bint heard(self) noexcept:
         cdef uint64_t count
         cdef bint was_quiet = self.quiet
-        self.quiet, self.late_s = False, 0
+        self.quiet = False
+        self.late_s = 0
+        # If the writer has cleared the flag first, it has finished without writing the eventfd.
         if was_quiet and not eraft_clear(&self._shared.quiet):
             self.late_s = _now_s() - self._shared.done_s
             return True

@@ -50,7 +50,8 @@ cdef class FastCalls:
         self._index = rows.key_index
         self._changed = write_set.rows
         self._large = rows.large
-        self._encoded, self._logged = WriteBatch(b"", _max_bytes), WriteBatch(b"", _max_bytes)
+        self._encoded = WriteBatch(b"", _max_bytes)
+        self._logged = WriteBatch(b"", _max_bytes)
         self._measure = Measure(_max_bytes, _max_bytes, FAST_ARGS, _max_bytes)
 
     cpdef Py_ssize_t count_changes(self) except -1:
@@ -118,6 +119,7 @@ cdef class FastCalls:
         command = find_command(bulks, count)
         if command == NULL:
             return _left
+        # DEL and UNLINK are logged with only the keys that existed, and not at all without any.
         if is_write and name in _deletions:
             existing = []
         for at in range(keys, 0, -1):  # backwards, to leave the cursor at the first key

@@ -72,6 +72,7 @@ cdef tuple _all_taken(lua_State *lua, int first):
 
 
 cdef PyObject *_call_python(lua_State *lua, void *callable, int *failed) noexcept:
+    """Call a Python function for Lua; return its result, or set `failed` and return the error."""
     global _result
     try:
         _result = PyObject_CallObject(<object><PyObject *>callable, _all_taken(lua, 1))
@@ -101,6 +102,7 @@ cdef bint _read_word(lua_State *lua, int pos, Bulk *word, unsigned char *line) n
 
 
 cdef PyObject *_call_short(lua_State *lua, void *offered, int *failed) noexcept:
+    """Execute a short command for Lua; return NULL if it has to take the slow path."""
     global _result
     cdef Calls calls = <Calls><PyObject *>offered
     cdef int count = lua_gettop(lua), i
@@ -169,6 +171,7 @@ cdef class Calls:
         if not eraft_lua_find(module.__file__.encode()):
             raise ImportError(f"{module.__file__} does not offer the functions of Lua")
         load = lua.execute(b"return package.loadlib")
+        # This very module is loaded into Lua as a C library, for the functions of its headers.
         self._keep = load(__file__.encode(), b"eraft_lua_keep")
         self._wrap = load(__file__.encode(), b"eraft_lua_wrap")
         self.flatten_short = load(__file__.encode(), b"eraft_lua_flatten_short")
@@ -178,6 +181,7 @@ cdef class Calls:
 
     def enter(self, function):
         cdef _Entry entry = _Entry.__new__(_Entry)
+        # The C function stores `function` in Lua, and sets the C variables `reached` and `kept`.
         self._keep(function)
         entry._lua = reached
         entry._number = kept

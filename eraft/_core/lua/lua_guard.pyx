@@ -36,11 +36,13 @@ cdef class Guard:
         if not eraft_lua_find(path.encode()):
             raise ImportError(f"{path} does not offer the functions of Lua")
         load = lua.execute(b"return package.loadlib")
+        # This very module is loaded into Lua as a C library, for the functions of its headers.
         self.stop = load(__file__.encode(), b"eraft_lua_stop")
         if not callable(self.stop):  # nil, and the reason
             raise ImportError(f"the Lua in {path} cannot load C functions")
         self.shift = load(__file__.encode(), b"eraft_lua_shift")
         self.follow = load(__file__.encode(), b"eraft_lua_follow")
+        # This call leaves the state of Lua in the C variable `watched`.
         load(__file__.encode(), b"eraft_lua_watch")()
         self._lua = watched
         watch_tables(self._lua, end_script)

@@ -291,6 +291,7 @@ cdef class FrameReader:
         cdef FrameHeader header
         cdef Py_ssize_t part
         while True:
+            # `_head` collects the header and the byte of the kind, which may arrive in parts.
             part = min(end - data, _HEAD - self._head_size)
             memcpy(self._head + self._head_size, data, <size_t>part)
             self._head_size += part

@@ -19,9 +19,18 @@ cpdef Message new_message(
     for i in range(FIELDS):  # an assignment releases the old value
         Py_INCREF(None)
         slots_of(message)[i] = <PyObject *>None
-    message.kind, message.gid, message.sender, message.to = kind, gid, sender, to
-    message.term, message.index, message.log_term, message.commit = term, index, log_term, commit
-    message.context, message.hint, message.reject, message.entries = context, hint, reject, entries
+    message.kind = kind
+    message.gid = gid
+    message.sender = sender
+    message.to = to
+    message.term = term
+    message.index = index
+    message.log_term = log_term
+    message.commit = commit
+    message.context = context
+    message.hint = hint
+    message.reject = reject
+    message.entries = entries
     return message
 
 

@@ -141,6 +141,7 @@ cdef int _null(Output *out) except -1:
 cdef int _container(Output *out, object reply) except -1:
     Py_EnterRecursiveCall(b" while encoding a reply")
     try:
+        # The twin's table shows how each kind of pairs is written in RESP2 and in RESP3.
         if isinstance(reply, dict) or type(reply) is (_named_pairs if out.resp3 else _pairs):
             if out.resp3:
                 _number(out, b"%", len(reply))
@@ -165,7 +166,10 @@ cdef int _bool(Output *out, bint value) except -1:
 
 
 cdef uint64_t _grisu2(double value, int *tens) except 0:
-    """Return the digits of a positive double, and set the exponent of the last one."""
+    """Return the digits of a positive double, and set the exponent of the last one.
+
+    This is Loitsch's Grisu2, as Redis 7.4 uses it. `eraft._pure.wire.doubles` explains the steps.
+    """
     cdef int twos = 0, scale, shift
     cdef uint128 middle = <uint64_t>(frexp(value, &twos) * 2.0**64), unit, one = 1
     cdef uint64_t power, first, last, half = 1ULL << max(10, -1011 - twos)
@@ -173,12 +177,20 @@ cdef uint64_t _grisu2(double value, int *tens) except 0:
     scale, power, shift = scaling(twos)
     cdef uint128 low = (((middle - below) * power + (one << 63)) >> 64) + 1
     cdef uint128 high = (((middle + half) * power + (one << 63)) >> 64) - 1
-    middle, unit, tens[0] = (middle * power + (one << 63)) >> 64, one << shift, -scale
+    middle = (middle * power + (one << 63)) >> 64
+    unit = one << shift
+    tens[0] = -scale
     while high - low < unit:
-        low, middle, high, tens[0] = 10 * low, 10 * middle, 10 * high, tens[0] - 1
+        low = 10 * low
+        middle = 10 * middle
+        high = 10 * high
+        tens[0] = tens[0] - 1
     first, last = (low + unit - 1) >> shift, high >> shift
     while (first + 9) // 10 <= last // 10:  # a number with a digit less is between the bounds too
-        first, last, unit, tens[0] = (first + 9) // 10, last // 10, 10 * unit, tens[0] + 1
+        first = (first + 9) // 10
+        last = last // 10
+        unit = 10 * unit
+        tens[0] = tens[0] + 1
     return min(last, max(first, <uint64_t>((middle + (unit >> 1)) // unit)))
 
 
@@ -191,14 +203,16 @@ cpdef bytes double_text(double value):
         return text[1:eraft_write_number(text, b":", <uint64_t>abs(value), value < 0) - text - 2]
     cdef uint64_t digits = _grisu2(abs(value), &tens), power = 10
     while power <= digits:
-        power, count = 10 * power, count + 1
+        power = 10 * power
+        count = count + 1
     cdef bint is_plain = -7 < tens <= 7 or (tens < 0 and abs(tens + count - 1) < 4)
     cdef int place = min(tens, 0) if is_plain else 1 - count
     while digits or place <= 0:  # from the last place to the first one
         start -= 1
         text[start] = 48
         if place >= tens or not is_plain:
-            text[start], digits = 48 + digits % 10, digits // 10
+            text[start] = 48 + digits % 10
+            digits = digits // 10
         place += 1
         if place == 0:
             start -= 1
@@ -268,7 +282,8 @@ cpdef bytes encode(list replies, Py_ssize_t start, Py_ssize_t stop, int protocol
     out.heap = NULL
     out.size = 0
     out.capacity = STACK_BYTES
-    out.resp3, out.is_cached = protocol == 3, cached
+    out.resp3 = protocol == 3
+    out.is_cached = cached
     try:
         for i in range(start, stop):
             if replies[i] is _ok:

@@ -56,9 +56,11 @@ cpdef bytes encode(reply):
     if reply is _no_array:
         return b"*-1\r\n"
     if isinstance(reply, dict):
-        mark, parts = b"%", [encode(item) for pair in reply.items() for item in pair]
+        mark = b"%"
+        parts = [encode(item) for pair in reply.items() for item in pair]
     else:
-        mark, parts = _marks.get(type(reply), b"*"), [encode(item) for item in reply]
+        mark = _marks.get(type(reply), b"*")
+        parts = [encode(item) for item in reply]
     return b"%b%d\r\n%b" % (mark, len(reply), b"".join(parts))
 
 

@@ -21,12 +21,15 @@ cdef object _record_bytes = RECORD_BYTES
 
 cdef class RecordLayer:
     def __init__(self, context, server_name=None):
-        self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.incoming = ssl.MemoryBIO()
+        self.outgoing = ssl.MemoryBIO()
         self.tls = context.wrap_bio(self.incoming, self.outgoing, server_name is None, server_name)
         # The methods of `SSLObject` are interpreted, and only call those of this C object.
         inner = getattr(self.tls, "_sslobj", self.tls)
-        self._read, self._write = inner.read, inner.write
-        self._feed, self._take = self.incoming.write, self.outgoing.read
+        self._read = inner.read
+        self._write = inner.write
+        self._feed = self.incoming.write
+        self._take = self.outgoing.read
 
     cpdef bytes encrypt(self, data):
         cdef Py_ssize_t at = 0, size = len(data)
@@ -35,7 +38,8 @@ cdef class RecordLayer:
             at = self._write(data)
         if at == size:
             return self._take()
-        records, data = [], memoryview(data)
+        records = []
+        data = memoryview(data)
         while at < size:
             at += <Py_ssize_t>self._write(data[at:at + _piece_bytes])
             records.append(self._take())

@@ -1,6 +1,9 @@
 """Connection input: parses a client's bytes, and admits fast-path commands to their groups.
 
 All other commands, and all flow control, take the slow path through `Callbacks`.
+
+Each connection calls `receive` with its input, and `admit` opens the pending replies for the
+parser's items. A replica calls `serve` with the reads whose read index is confirmed.
 """
 
 from __future__ import annotations
@@ -201,7 +204,8 @@ class ConnectionInput:
             return
         if not len(self.replies):
             self.parser.reserved_bytes = 0
-        if self.memory.scarce:  # as in `parse_input`
+        # Use up the room for replies, so that commands that return values take the slow path.
+        if self.memory.scarce:
             self.parser.reserved_bytes += limits.RESERVED_REPLY_BYTES
         items = self.parser.feed_and_parse(data, self.reads > 0)
         budget.left_bytes -= len(data) * (limits.REQUEST_WORK_PER_BYTE if items else 1)
@@ -211,7 +215,10 @@ class ConnectionInput:
             self._callbacks.parse_input(self)
 
     def admit(self: Self, items: list[Item]) -> None:
-        """Give fast-path commands their pending replies; pass all else to the slow path."""
+        """Give fast-path commands their pending replies; pass all else to the slow path.
+
+        `Parser.parse` lists the items, and what their `subject` and `detail` are.
+        """
         prefix = b""
         for kind, subject, detail in items:
             if kind == WRITES and subject < 0:
@@ -253,6 +260,7 @@ class ConnectionInput:
         pending = self._read_type(self, keys, subject >> 8, reads.ownership.version, deadline_s)
         pending.after_writes = self.begin_read()
         self.replies.add(pending)
+        # In standalone mode this read has skipped the relay, so relayed commands wait for it.
         if self.parser.tag:
             self.replies.mark_last(DIRECT_READ, pending)
         if pending.after_writes or reads.retired:
@@ -268,6 +276,7 @@ class ConnectionInput:
         Return whether it waits for earlier writes, itself or through the reads before it.
         """
         reads = self.reads
+        # Any pending reply that is not for a read may be for a write.
         self._after_writes = len(self.replies) > reads or (self._after_writes and reads > 0)
         self.reads += 1
         return self._after_writes
@@ -342,7 +351,9 @@ def _answer(
     budget: Budget,
 ) -> bool:
     """Answer fast-path reads; return False if they are large, or have to wait."""
-    client, queue, keys = pending.client, pending.queue, pending.keys
+    client = pending.client
+    queue = pending.queue
+    keys = pending.keys
     work_bytes = len(keys) * limits.COMMAND_WORK_BYTES
     if (
         pending.shape == ReplyShape.CALL  # only compiled code has handlers for them
@@ -374,6 +385,7 @@ def _answer(
     data = fast_reads.encode(
         rows, 0, len(rows), pending.shape, clock_ms, now_ms, pending.protocol, client.counts
     )
+    # None means that the log's clock is behind, and b"" that the command's function is needed.
     if not data:
         return False
     budget.left_bytes -= work_bytes

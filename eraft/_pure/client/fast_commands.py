@@ -1,4 +1,9 @@
-"""The table of fast-path commands, which the parser admits without further checks."""
+"""The table of fast-path commands, which the parser admits without further checks.
+
+The node fills the table from the declarations of commands. The parser looks each command up here.
+If its arguments have the declared form, it goes straight into a write batch or a read. Any other
+command takes the slow path, which also makes the errors.
+"""
 
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -45,7 +50,7 @@ _FITS: Final[dict[int, Callable[[bytes], object]]] = {
     ord("b"): re.compile(rb"[01]").fullmatch,
     ord("f"): re.compile(rb"(?=.{1,32}\Z)-?\d+(\.\d+)?").fullmatch,
 }
-"""For each kind of argument, the function that checks an argument of that kind."""
+"""The check for each kind of argument. `FastSyntax` explains the letters."""
 
 MISSING_KEY_REPLIES: Final[dict[int, int | None]] = {
     ReplyShape.VALUE: None,
@@ -94,14 +99,18 @@ class Call(NamedTuple):
 
     def is_bounded(self, args: list[bytes]) -> bool:
         """Return whether it may be in a transaction that is logged as it is."""
+        # An option that makes the command copy the old value, such as SET's GET, rules that out.
         rule = self.copies == self.command.copies and self.command.bounded
         return rule if isinstance(rule, bool) else rule(args)
 
     def tagged(self, tag: bytes, args: Sequence[bytes]) -> list[bytes]:
         """Return the command with its canonical name, and with a tag before each of its keys."""
-        name, kinds, repeats = self.command.name, self.command.kinds, self.command.repeats
+        name = self.command.name
+        kinds = self.command.kinds
+        repeats = self.command.repeats
         kinds += (kinds[-repeats:] if repeats else b"v") * len(args)
-        return [name, *(tag * (it == _KEY) + arg for it, arg in zip(kinds, args[1:], strict=False))]
+        pairs = zip(kinds, args[1:], strict=False)
+        return [name, *(tag + arg if kind == _KEY else arg for kind, arg in pairs)]
 
 
 def may_be_large(batch: WriteBatch, call: Call) -> bool:
@@ -118,9 +127,8 @@ class CommandTable:
     """The fast-path commands of one user.
 
     Their keys have to match one of the `prefixes` or `patterns`; if both are empty, all keys do.
-    `wrappers` says which of MULTI, EXEC and ERAFT.ONCE the user may call. An *inspector* is a
-    Python function that works out the syntax of a single call, for a command that the table cannot
-    describe. `inspectors` maps the first word of such a command, in upper case, to that function.
+    `wrappers` says which of MULTI, EXEC and ERAFT.ONCE the user may call.
+    `inspectors` maps the first word of a command, in upper case, to its inspector.
     `one_value` has the commands that may begin an `_EXEC_VALUE`, with their number of arguments.
 
     Raises:
@@ -176,7 +184,9 @@ class CommandTable:
         command = self._commands.get(args[0].upper())
         if command is None or len(args) > FAST_ARGS:
             return None
-        kinds, repeats, copies = command.kinds, command.repeats, command.copies
+        kinds = command.kinds
+        repeats = command.repeats
+        copies = command.copies
         extended = False
         more = len(args) - 1 - len(kinds)
         if more < 0 or (repeats and more % repeats):
@@ -217,6 +227,7 @@ def rights_of(command: FastSyntax) -> int:
     """Return the rights that a command needs on its keys without an option such as SET's GET."""
     if command.form:
         return READ
+    # A write that always returns the old value also needs the right to read.
     is_optional = any(option.copies for option in command.options)
     return WRITE | READ * (command.returns and not is_optional)
 
@@ -225,7 +236,9 @@ def _matches(pattern: KeyPattern, key: bytes) -> bool:
     # Redis has a rule of its own for the empty key, which is left to the slow path.
     if not 0 < len(key) <= pattern.key_bytes or not key.startswith(pattern.prefix):
         return False
-    masks, state = memoryview(pattern.masks).cast("Q"), 1
+    # Run the Shift-And automaton that `KeyPattern` describes.
+    masks = memoryview(pattern.masks).cast("Q")
+    state = 1
     for char in key[len(pattern.prefix) :]:
         state = state << 1 & masks[char] | state & pattern.stars
     return bool(state & pattern.end)
@@ -264,7 +277,8 @@ def checked(fast: Iterable[FastSyntax]) -> tuple[FastSyntax, ...]:
 
 
 def _problem(command: FastSyntax) -> str:
-    kinds, options = command.kinds, command.options
+    kinds = command.kinds
+    options = command.options
     if not _NAME.fullmatch(command.name):
         return "not an upper-case name"
     if kinds[:1] != b"k" or kinds.strip(b"kvitobf") or len(kinds) >= FAST_ARGS:

@@ -1,4 +1,8 @@
-"""Replies to fast-path reads, from the rows that they found."""
+"""Replies to fast-path reads, from the rows that they found.
+
+A fast-path read such as GET needs only the row of its key and the shape of its reply. So no command
+function runs for it: the replica looks up the rows of many reads, and calls `encode` once.
+"""
 
 from collections.abc import Sequence
 
@@ -11,6 +15,7 @@ from eraft.fast_syntax import ReplyShape, range_of
 __all__ = ["count_replies", "encode"]
 
 
+# The lowest byte of a shape is its `ReplyShape`. The higher ones have the ends of a range.
 _KIND = 0xFF
 _OF_STRINGS = (
     ReplyShape.VALUE,
@@ -20,6 +25,8 @@ _OF_STRINGS = (
     ReplyShape.TYPE,
 )
 """The reply shapes that depend on the type of the key."""
+# The first byte of a row has its flags. They are 0 for a string in one row, and above this value if
+# the header has further fields, such as the earliest expiry time of a hash's fields.
 _LAST_TYPE = b"\x0f"
 _STRING = Simple(b"string")
 _NONE = Simple(b"none")
@@ -56,12 +63,14 @@ def encode(
     """
     if not 0 <= start <= stop <= len(rows):
         raise ValueError(f"rows {start} to {stop} of {len(rows)}")
+    # This raises for an unknown protocol, before anything is counted.
     encode_null(protocol)
     now_ms = max(clock_ms, now_ms)
     replies: list[Reply] = []
     misses = 0
     for row in rows[start:stop]:
-        value, expiry_ms = None, 0
+        value = None
+        expiry_ms = 0
         if row is not None:
             if row[:1] > (b"\0" if shape & _KIND in _OF_STRINGS else _LAST_TYPE):
                 return b""
@@ -70,7 +79,8 @@ def encode(
                 if expiry_ms > clock_ms:
                     return None
                 value = None
-        misses += value is None
+        if value is None:
+            misses += 1
         replies.append(_reply(shape, value, expiry_ms, now_ms))
     counts.hits += stop - start - misses
     counts.misses += misses

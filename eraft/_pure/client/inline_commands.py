@@ -1,4 +1,8 @@
-"""Splitting an inline command, a line typed by a person, into arguments as Redis does."""
+"""Splitting an inline command, a line typed by a person, into arguments as Redis does.
+
+The parser calls `split` for input that does not begin with `*`. It then asks `is_http`, so that it
+can turn away a browser.
+"""
 
 import re
 from typing import Final

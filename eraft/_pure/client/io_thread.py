@@ -74,6 +74,7 @@ class IoThread:
         if number not in self._unsettled:
             return
         outcome, fd, data, sender, replies = self._unsettled.pop(number)
+        # The cancellation succeeds if the thread has not begun this send.
         if outcome.cancel():
             sent_bytes = self._send(fd, data)
         else:

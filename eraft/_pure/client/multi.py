@@ -83,7 +83,8 @@ def commands_from(
     """Yield each command with its end, up to one that is incomplete, malformed or too large."""
     while (count := _COUNT.match(data, offset)) and int(count[1]) <= limit.args:
         last_offset = min(len(data), offset + limit.command_bytes)
-        args, offset = [], count.end()
+        args = []
+        offset = count.end()
         for _ in range(int(count[1])):
             length = _LENGTH.match(data, offset)
             if length is None or int(length[1]) > limit.value_bytes:
@@ -119,6 +120,7 @@ def _transaction(
             calls.append(call)
             logged = call.tagged(tag, args)
         elif log_message and len(args) == _PUBLISH_ARGS and args[0].upper() == b"PUBLISH":
+            # The front counts the receivers of only a few messages. With more, the leader does.
             is_counted = names.count(b"PUBLISH") < limits.RELAY_COUNTED_MESSAGES
             logged = log_message(args, tag) if is_counted else None
         if logged is None:
@@ -154,6 +156,8 @@ def _once(table: CommandTable, args: Sequence[bytes], end: int) -> Multi | None:
     if bucket < 0 or not table.covers(key, READ | WRITE):
         return None
     encoded = encode_command([call.command.name, *command[1:]])
+    # The checksum reveals a token that is used for two different requests. The empty argument is
+    # for a reply that is known in advance, as that of a script is.
     logged = [b"_ONCE", key, token, b"%d" % crc32(encoded), b"", encoded]
     return Multi([b"ERAFT.ONCE"], logged, bucket, [call], b"", end)
 

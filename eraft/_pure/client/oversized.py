@@ -1,4 +1,9 @@
-"""Commands beyond a limit of the parser, which both twins discard as they arrive."""
+"""Commands beyond a limit of the parser, which both twins discard as they arrive.
+
+A parser makes an `Oversized` once a command announces too many arguments, or too large ones. It
+then passes the following input to `discard`, which keeps only the command's name. So the client
+gets an error and keeps its connection, and the node needs no memory for the command.
+"""
 
 import re
 from enum import IntEnum
@@ -45,15 +50,20 @@ class Oversized:
                 continue
             found = _LENGTH.match(data, pos)
             if found is None or int(found[1]) > limits.DISCARDED_VALUE_BYTES:
+                # The line with the length may be merely incomplete, unless it has ended or is too
+                # long.
                 line = data[pos : pos + _LENGTH_BYTES]
                 self.is_malformed = b"\n" in line or len(line) == _LENGTH_BYTES
                 break
-            start, size_bytes = found.end(), int(found[1])
+            start = found.end()
+            size_bytes = int(found[1])
             if self.name is None:
+                # The first argument is kept for the error reply. A long one becomes an empty name.
                 name_end = start + size_bytes if size_bytes <= _NAME_BYTES else start
                 if name_end > len(data):
                     break
                 self.name = bytes(data[start:name_end])
-            pos, self._left_bytes = start, size_bytes + 2
+            pos = start
+            self._left_bytes = size_bytes + 2
             self._missing -= 1
         return pos

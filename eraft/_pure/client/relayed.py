@@ -2,6 +2,9 @@
 
 These commands are in canonical form, and their keys have the tag of their database. Each method
 stops at the first command that needs the checks in Python, which includes any malformed one.
+
+The leader makes a `Scanner` for each batch of a front. It uses that to pass over the writes that
+may be logged at once, and to answer the small reads.
 """
 
 import re
@@ -99,10 +102,13 @@ class Scanner:
     def _are_present(self, watched: bytes) -> bool:
         """Return whether a few watched keys are well-formed, of the database, and have versions."""
         try:
+            # The bucket's epoch is followed by each key and its version, which is negative if the
+            # key was absent.
             (epoch, *pairs), end = read_command(watched, 0)
         except InvariantViolation:
             return False
-        keys, versions = pairs[::2], pairs[1::2]
+        keys = pairs[::2]
+        versions = pairs[1::2]
         return (
             end == len(watched)
             and 0 < len(keys) == len(versions) <= limits.FAST_WATCHED_KEYS
@@ -154,6 +160,7 @@ class Scanner:
                 yield call, args, end
 
     def _inspect(self, args: list[bytes]) -> Call | None:
+        # The canonical name of a subcommand is `COMMAND|SUBCOMMAND`.
         inspector = self._table.inspectors.get(args[0].partition(b"|")[0])
         if inspector is None or self._inspections <= 0:
             return None

@@ -72,7 +72,9 @@ class RequestReader:
         """Forget the current command: the next one follows."""
         self._args: list[bytes] = []
         self._is_inline = False
+        # The number of arguments that are still to come.
         self._missing = 0
+        # The announced size of the next argument, or -1 until its line has been read.
         self._bulk = -1
         self._taken_bytes = 0
         self._oversized: Oversized | None = None
@@ -91,6 +93,7 @@ class RequestReader:
         if end < 0 or end + 1 == len(data):
             return -1
         match = _COUNT.fullmatch(data, pos, end)
+        # A malformed count becomes a number out of range, which fails below.
         count = int(match[1]) if match else _INT64_MIN - 1
         if self.discards and self._limits.args < count <= limits.DISCARDED_ARGS:
             self._oversized = Oversized(Limit.ARGS, count, None)
@@ -112,19 +115,22 @@ class RequestReader:
         if inline_commands.is_http(args):
             return self._fail(b"this port speaks no HTTP", inline_commands.HTTP_REFUSAL)
         if args:
-            self._args, self._is_inline = args, True
+            self._args = args
+            self._is_inline = True
             self._taken_bytes = end + 1 - pos
         return end + 1
 
     def _arguments(self, data: bytes | bytearray, pos: int) -> int:
         """Take arguments while they are complete; return where to continue."""
         start = pos
-        args, size = self._args, self._bulk
+        args = self._args
+        size = self._bulk
         while self._missing:
             if size < 0:
                 match = _LENGTH.match(data, pos)
                 if match:
-                    size, end = int(match[1]), match.end()
+                    size = int(match[1])
+                    end = match.end()
                 else:
                     size, end = self._odd_length(data, pos)
                 if size < 0:
@@ -164,7 +170,9 @@ class RequestReader:
             self._fail(b"invalid bulk length")
         elif oversized.is_complete:
             self._items.append((OVERSIZED, oversized.name, oversized.limit))
-            self.last_fast_command, self.stopped, self._oversized = b"", COMMAND, None
+            self.last_fast_command = b""
+            self.stopped = COMMAND
+            self._oversized = None
         return pos
 
     def _odd_length(self, data: bytes | bytearray, pos: int) -> tuple[int, int]:
@@ -194,6 +202,7 @@ class RequestReader:
         return -1
 
     def _fail(self, what: bytes, told: bytes | int = 0) -> int:
+        """Report a protocol error, and return -1. Unless `told` is 0, the client gets that."""
         self._items.append((ERROR, ReplyError(b"ERR Protocol error: " + what), told))
         self.stopped = BROKEN
         return -1

@@ -274,9 +274,11 @@ class Parser(RequestReader):
 
     def _parse(self, data: bytes | bytearray, reads_pending: bool) -> int:
         """Fill `_items`; return how many bytes of `data` are consumed."""
-        self._reads_first, self.inspections = reads_pending, 0
+        self._reads_first = reads_pending
+        self.inspections = 0
         if self.replies is not None:
-            self._writing, self._riding = self.replies.writing, self.replies.riding
+            self._writing = self.replies.writing
+            self._riding = self.replies.riding
         self.stopped = NEED_DATA
         pos = 0
         while True:
@@ -315,7 +317,8 @@ class Parser(RequestReader):
         """
         heads = self.table.heads
         limit_bytes = min(self._limits.value_bytes, self._limits.command_bytes)
-        match_head, match_next = _HEAD.match, _NEXT.match
+        match_head = _HEAD.match
+        match_next = _NEXT.match
         while match := match_head(data, pos):
             head, size = match.groups()
             command = heads.get(head) or heads.get(head := head.upper())
@@ -390,7 +393,8 @@ class Parser(RequestReader):
         if len(encoded) > limits.KEY_SIZE_BYTES or not self.table.allows(call):
             return False
         if self.queue is not None:
-            k, batch = QUEUE, self.queue
+            k = QUEUE
+            batch = self.queue
             if batch.full or batch.count >= limits.TRANSACTION_COMMANDS:
                 return False
         else:
@@ -449,9 +453,11 @@ class Parser(RequestReader):
 
         Return None if it has to wait or take the slow path.
         """
-        found, is_allowed = None, self.admits_tokens or len(self._args) == 1
+        found = None
+        is_allowed = self.admits_tokens or len(self._args) == 1
         if is_allowed and self.fast and self.queue is None and not self._is_inline:
-            args, log_message = self._args, self.log_message if self.tag else None
+            args = self._args
+            log_message = self.log_message if self.tag else None
             found = multi.read(self.table, self.tag, args, data, pos, self._limits, log_message)
         if found is None:
             return None
@@ -468,7 +474,8 @@ class Parser(RequestReader):
         return found.end
 
     def _write_multi(self, found: multi.Multi) -> bool:
-        k, encoded = self._admit[found.bucket], encode_command(found.args)
+        k = self._admit[found.bucket]
+        encoded = encode_command(found.args)
         batch = self._batches[k] if k < len(self._batches) else None
         if batch is None:
             return False
@@ -591,7 +598,8 @@ class Parser(RequestReader):
         """Add the row keys of a fast-path read to the items."""
         subject = k | call.shape << 8
         if call.shape in CALLS:
-            subject, row_keys = k | ReplyShape.CALL << 8, [row_keys[0][:CALL_OFFSET] + encoded]
+            subject = k | ReplyShape.CALL << 8
+            row_keys = [row_keys[0][:CALL_OFFSET] + encoded]
         self._reads_first = True
         items = self._items
         several = subject >> 8 in (ReplyShape.VALUES, ReplyShape.COUNT)
@@ -615,7 +623,8 @@ class Parser(RequestReader):
 
     def _emit(self, following: _Following) -> bool:
         """Admit the command in `_args` or make it an item; return whether to continue."""
-        args, call = self._args, None
+        args = self._args
+        call = None
         if args == self._repeated:
             args = self._repeated
         elif self.fast:

@@ -150,7 +150,8 @@ class Socket:
         """Called after a short send of the I/O thread: go on as if `send` itself had made it."""
         self.written_bytes -= len(data) - sent_bytes
         if self.records is not None:
-            self._ciphertext, self._plaintext_bytes = data[sent_bytes:], len(replies)
+            self._ciphertext = data[sent_bytes:]
+            self._plaintext_bytes = len(replies)
             sent_bytes = 0
         cast(Transport, self).on_short_send(memoryview(replies)[sent_bytes:])
 
@@ -169,7 +170,8 @@ class Socket:
         while self._ciphertext or sent_bytes < len(data) or self.records.outgoing.pending:
             if not self._ciphertext:
                 batch = data[sent_bytes : sent_bytes + limits.TLS_BATCH_BYTES]
-                self._ciphertext, self._plaintext_bytes = self.records.encrypt(batch), len(batch)
+                self._ciphertext = self.records.encrypt(batch)
+                self._plaintext_bytes = len(batch)
             self._ciphertext = self._ciphertext[self._write(self._ciphertext) :]
             if self._ciphertext:
                 break
@@ -190,6 +192,7 @@ class Socket:
     def _write(self, data: bytes | memoryview) -> int:
         if self.splits_next and len(data) > 1:
             self.splits_next = False
+            # The rest follows only if the kernel has taken the first byte.
             return self._write(data[:1]) and 1 + self._write(data[1:])
         try:
             size_bytes = os.write(self.fd, data)
@@ -279,7 +282,8 @@ class Sockets:
                 size_bytes = received_bytes = os.readv(socket.fd, [self._buffer])
             else:
                 data = b"" if records.ended else os.read(socket.fd, share_bytes)
-                size_bytes, received_bytes = records.decrypt(data, self._buffer), len(data)
+                size_bytes = records.decrypt(data, self._buffer)
+                received_bytes = len(data)
         except BlockingIOError:
             return
         except OSError as error:

@@ -1,4 +1,9 @@
-"""The write batch of a group: fast-path writes of all connections, for its next entry."""
+"""The write batch of a group: fast-path writes of all connections, for its next entry.
+
+An entry costs as much as dozens of commands, so the writes of a turn share one. Parsers append the
+commands, and connections enqueue the waiters for their replies. The leader takes both when it
+proposes. Relay queues and transactions collect their commands in the same class.
+"""
 
 import struct
 from collections.abc import Callable, Sequence

@@ -1,4 +1,4 @@
-"""The payload of COMMANDS entries, and how fast-path writes in it change rows.
+"""The payload of a log entry with commands, and the loop that applies its fast-path writes.
 
 A payload is the leader's timestamp in Unix ms (u64, little-endian), then RESP arrays
 of bulk strings in canonical form, with command names in upper case. FLUSHDB is logged
@@ -102,8 +102,10 @@ class Entry(Protocol):
     """Space left for values in replies."""
     room_bytes: int
     """The weight that further replies may have. At 0 or less, all commands take the slow path."""
-    weighed: Container[bytes] | None
-    """The names of the commands whose large replies reduce `room_bytes`; None if all replies do."""
+    weighed: Container[bytes]
+    """The names of the commands whose large replies reduce `room_bytes`."""
+    weighs_all: bool
+    """Whether every reply reduces `room_bytes`, whatever its command and its size."""
     tag: bytes
     """Within a relayed batch, the tag of its database. Replies name keys without the tag."""
     tickets: TicketIndex | None
@@ -134,9 +136,12 @@ def apply_fast_path(
     Returns:
         The earliest time of a new expiry index entry, 0 if there is none.
     """
+    # Keyspace notifications are left to the declared function.
     if rows.notifier is not None:
         return 0
-    payload, offset, served = entry.payload, entry.offset, entry.served
+    payload = entry.payload
+    offset = entry.offset
+    served = entry.served
     header = encode_row(entry.index, 0, b"")
     while work_bytes > 0 and entry.room_bytes > 0 and (match := _SET.match(payload, offset)):
         start = match.end()
@@ -150,6 +155,7 @@ def apply_fast_path(
         bucket = int.from_bytes(row_key[len(rows.data_prefix) :][:2], "big")
         if payload[end : end + 2] != b"\r\n" or served[bucket] != _OWNED:
             break
+        # The declared function has to free the pages of the old value.
         if rows.has_pages and rows.key_index.may_be_paged(row_key):
             break
         rows.put(row_key, header + payload[start:end])
@@ -158,7 +164,7 @@ def apply_fast_path(
             rows.changed.append(row_key)
         if replies is not None:
             replies.append(OK)
-        if entry.weighed is None:
+        if entry.weighs_all:
             entry.room_bytes -= weight(OK)
         work_bytes -= end - start
         offset = end + 2
@@ -201,7 +207,9 @@ def apply_entries(
         if kind != EntryKind.COMMANDS or size < COMMANDS_OFFSET:
             break
         clock_ms = max(clock_ms, timestamp(payload))
-        entry.index, entry.payload, entry.offset = index, payload, COMMANDS_OFFSET
+        entry.index = index
+        entry.payload = payload
+        entry.offset = COMMANDS_OFFSET
         before_bytes = rows.work_bytes
         apply_fast_path(rows, entry, clock_ms, replies, work_bytes)
         if entry.offset < size:

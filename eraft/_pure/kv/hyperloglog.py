@@ -31,12 +31,18 @@ EMPTY: Final = b"HYLL\1" + bytes(11) + b"\x7f\xff"
 _DENSE_BYTES: Final = HEADER_BYTES + REGISTERS * 6 // 8
 _SPARSE_BYTES: Final = 3000
 """A sketch that would grow beyond this becomes dense."""
-_ENCODING_AT, _OUTDATED_AT = 4, 15
-_MAX_SPARSE_VALUE, _MAX_VALUE_RUN, _MAX_SHORT_RUN = 32, 4, 64
+_ENCODING_AT = 4
+_OUTDATED_AT = 15
+_MAX_SPARSE_VALUE = 32
+_MAX_VALUE_RUN = 4
+_MAX_SHORT_RUN = 64
 _JOINED_RUNS: Final = 5
 """After a change, this many runs are checked for whether they can merge with the next run."""
 _RUN: Final = re.compile(rb"[\x40-\x7f].|.", re.DOTALL)
-_SEED, _FACTOR, _SHIFT, _MASK = 0xADC83B19, 0xC6A4A7935BD1E995, 47, 2**64 - 1
+_SEED = 0xADC83B19
+_FACTOR = 0xC6A4A7935BD1E995
+_SHIFT = 47
+_MASK = 2**64 - 1
 
 
 def add(sketch: bytes, elements: Iterable[bytes]) -> bytes | None:
@@ -45,6 +51,7 @@ def add(sketch: bytes, elements: Iterable[bytes]) -> bytes | None:
     before = bytes(changed.registers)
     for element in elements:
         rest, index = divmod(_murmur(element), REGISTERS)
+        # The value is the position of the lowest 1 in the other 50 bits, or 51 if they have none.
         rest |= 1 << 50
         changed.raise_register(index, (rest & -rest).bit_length())
     return None if changed.registers == before else changed.encode()
@@ -83,7 +90,8 @@ def _check(registers: bytes | bytearray) -> None:
 
 class _Sketch:
     def __init__(self, sketch: bytes) -> None:
-        self._header, body = bytearray(sketch[:HEADER_BYTES]), sketch[HEADER_BYTES:]
+        self._header = bytearray(sketch[:HEADER_BYTES])
+        body = sketch[HEADER_BYTES:]
         self.runs: list[bytes] = []
         """Empty for a dense sketch."""
         if sketch[_ENCODING_AT : _ENCODING_AT + 1] == b"\0" and len(sketch) == _DENSE_BYTES:
@@ -106,22 +114,30 @@ class _Sketch:
 
     def _split_run(self, index: int, value: int) -> bool:
         """Give a register a run of its own; return False if the sketch has to become dense."""
-        runs, lengths = self.runs, self._lengths
+        runs = self.runs
+        lengths = self._lengths
         ends = list(accumulate(lengths))
         at = bisect_right(ends, index)
-        behind, old = ends[at] - index - 1, _value(runs[at])
+        behind = ends[at] - index - 1
+        old = _value(runs[at])
         parts = ((old, lengths[at] - behind - 1), (value, 1), (old, behind))
-        new = [_run(*part) for part in parts if part[1]]
-        self._size_bytes += max(growth := sum(map(len, new)) - len(runs[at]), 0)
+        new = [_run(held, length) for held, length in parts if length]
+        growth = sum(map(len, new)) - len(runs[at])
+        # Growth counts before the limit is checked, and shrinkage only afterwards.
+        self._size_bytes += max(growth, 0)
         if self._size_bytes > _SPARSE_BYTES:
             return False
         self._size_bytes += min(growth, 0)
-        runs[at : at + 1], lengths[at : at + 1] = new, map(_length, new)
+        runs[at : at + 1] = new
+        lengths[at : at + 1] = map(_length, new)
+        # Merge neighbouring runs of the same value, beginning before the changed run.
         at = max(at - 1, 0)
         for _ in range(_JOINED_RUNS):
-            values, length = list(map(_value, runs[at : at + 2])), sum(lengths[at : at + 2])
+            values = list(map(_value, runs[at : at + 2]))
+            length = sum(lengths[at : at + 2])
             if len(values) == 2 and values[0] == values[1] > 0 and length <= _MAX_VALUE_RUN:
-                runs[at : at + 2], lengths[at : at + 2] = [_run(values[0], length)], [length]
+                runs[at : at + 2] = [_run(values[0], length)]
+                lengths[at : at + 2] = [length]
                 self._size_bytes -= 1
             else:
                 at += 1
@@ -143,6 +159,7 @@ def _length(run: bytes) -> int:
     """Return the number of registers in a run, 0 if it is cut off."""
     if len(run) == 2:
         return int.from_bytes(run, "big") - 0x3FFF
+    # The top two bits are the kind of the run, as in the table above.
     return (run[0] + 1, 0, (run[0] & 3) + 1, (run[0] & 3) + 1)[run[0] >> 6]
 
 
@@ -154,7 +171,8 @@ def _run(value: int, length: int) -> bytes:
 
 def _murmur(data: bytes) -> int:
     """Return MurmurHash64A."""
-    state, whole = _SEED ^ len(data) * _FACTOR & _MASK, len(data) // 8 * 8
+    state = _SEED ^ len(data) * _FACTOR & _MASK
+    whole = len(data) // 8 * 8
     for (word,) in struct.iter_unpack("<Q", data[:whole]):
         word = word * _FACTOR & _MASK
         state = (state ^ (word ^ word >> _SHIFT) * _FACTOR) * _FACTOR & _MASK

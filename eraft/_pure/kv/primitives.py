@@ -25,8 +25,10 @@ REPLY_OVERHEAD_BYTES: Final = 8
 """The size that each element adds to a reply, beside its bytes. Logged commands depend on it."""
 
 _INTEGER: Final = re.compile(rb"0|-?[1-9]\d{0,18}")
-_DOUBLE, _BITS = struct.Struct(">d"), struct.Struct(">Q")
-_SIGN, _ALL = 1 << 63, (1 << 64) - 1
+_DOUBLE = struct.Struct(">d")
+_BITS = struct.Struct(">Q")
+_SIGN = 1 << 63
+_ALL = (1 << 64) - 1
 _MEMBER_AT: Final = 1 + _BITS.size
 
 
@@ -44,6 +46,7 @@ def hashed_name(section: bytes, field: bytes) -> bytes:
 def encode_score(score: float) -> bytes:
     """Return a score as it is stored."""
     (bits,) = _BITS.unpack(_DOUBLE.pack(score or 0.0))
+    # These flips make the bytes sort as the numbers do. Above, `or` has turned -0.0 into 0.0.
     return _BITS.pack(bits ^ (_ALL if bits & _SIGN else _SIGN))
 
 

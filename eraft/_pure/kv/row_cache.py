@@ -75,7 +75,8 @@ class RowCache:
         """Record what the store has at a key."""
         entry = _Entry(row, 0, self._deletions)
         if row is not None and len(row) > limits.CACHED_ROW_BYTES:
-            entry.row, entry.large_bytes = row[: value_at(row[0])], len(row)
+            entry.row = row[: value_at(row[0])]
+            entry.large_bytes = len(row)
         if key in self._entries:
             self.size_bytes -= _size_bytes(key, self._entries[key])
         self._entries[key] = entry

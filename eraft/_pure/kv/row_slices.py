@@ -1,4 +1,8 @@
-"""The rows of a scan as lists, so that the interpreter has no loop over each of them."""
+"""Functions on many rows at once, so that the compiled twin can take over each loop.
+
+`take` collects a slice of a scan as lists, which `headers`, `tails` and `with_prefix` take apart.
+`note_lengths` and `note_matches` look through changed rows on behalf of monitoring.
+"""
 
 from collections.abc import Iterable
 from itertools import islice
@@ -30,6 +34,7 @@ def take(
     rows: list[bytes] = []
     size_bytes = 0
     for key, row in islice(scan, max_rows):
+        # A scan that has to pause yields the key at which it stands, without a row.
         if row is None:
             return keys, rows, size_bytes, key
         keys.append(key)

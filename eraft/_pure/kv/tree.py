@@ -19,9 +19,10 @@ Digests cover every row that a command writes. So these rules are part of the st
 - Rows get their numbers from the counter of the bucket, in the order in which they are needed: a
   long value first, and then the parts of pages from the leaf upwards. A long value that replaces
   one keeps its number, as does the first part of a page that is split. The root has none to keep.
-- A page with more than limits.PAGE_BYTES is split behind the item with which it has half of its
-  bytes. If the first or last item of the whole tree has changed, all splits are beside that item,
-  so that queues fill their pages.
+- A page with more than limits.PAGE_BYTES is split in two. The first part takes items until it has
+  at least half of the page's bytes, but leaves at least one item for the second. If the first or
+  last item of the whole tree has changed, all splits are beside that item instead, so that queues
+  fill their pages.
 - A new leaf's name in its parent is the shortest prefix of its first name that is above all names
   before.
 - Pages are never merged. An empty page is removed, and a root with one child becomes that child.
@@ -31,7 +32,7 @@ Digests cover every row that a command writes. So these rules are part of the st
 import struct
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from typing import Final, NamedTuple, Protocol
 from zlib import crc32
 
@@ -66,8 +67,10 @@ _PAGE = struct.Struct(">BH")
 _ITEM = struct.Struct(">HH")
 _NUMBER = struct.Struct(">Q")
 _IS_LONG = 0x8000
-_PAGE_KIND, _GARBAGE_KIND = b"\x04", b"\x0c"  # as in `eraft.storage.rows`
-_GENERATION, _BUCKET = slice(4), slice(5, 7)
+_PAGE_KIND = b"\x04"  # `eraft.storage.rows.PAGE`
+_GARBAGE_KIND = b"\x0c"  # `eraft.storage.rows.GARBAGE`
+_GENERATION = slice(4)
+_BUCKET = slice(5, 7)
 _ELEMENTS_PER_MEASURED_PAGE = 4
 """To measure a page takes as long as to read so many elements."""
 _FIRST, _NEITHER, _LAST = -1, 0, 1
@@ -108,7 +111,8 @@ def encode_root(largest_bytes: int, state: bytes, page: bytes) -> bytes:
 def decode_page(page: bytes) -> tuple[int, list[Item]]:
     """Return the height and the items of a page; struct.error if it is cut off."""
     height, count = _PAGE.unpack_from(page)
-    items, pos = [], _PAGE.size
+    items = []
+    pos = _PAGE.size
     for _ in range(count):
         name_bytes, value_bytes = _ITEM.unpack_from(page, pos)
         start = pos + _ITEM.size
@@ -122,7 +126,8 @@ def encode_page(height: int, items: list[Item]) -> bytes:
     """Return the page that `decode_page` takes apart."""
     parts = [_PAGE.pack(height, len(items))]
     for name, value, is_long in items:
-        parts += (_ITEM.pack(len(name), len(value) + is_long * _IS_LONG), name, value)
+        flag = _IS_LONG if is_long else 0
+        parts += (_ITEM.pack(len(name), len(value) + flag), name, value)
     return b"".join(parts)
 
 
@@ -177,7 +182,8 @@ class Pages:
 
     def limit(self, max_count: int, refuse: Callable[[], object]) -> None:
         """Have `refuse` called for each further row once `count` exceeds a number; it may raise."""
-        self._max_count, self._refuse = max_count, refuse
+        self._max_count = max_count
+        self._refuse = refuse
 
     def _key_of(self, number: int) -> bytes:
         """Return the full key of a PAGE row. Row 0 has the next number of the bucket."""
@@ -202,7 +208,8 @@ class Pages:
         """Replace a row, or delete it with None."""
         key = self._key_of(number)
         if self._refuse is not None and key not in self._changed:
-            self.count += not (row and row.startswith(LONG_MARK))
+            if not (row and row.startswith(LONG_MARK)):
+                self.count += 1
             if self.count > self._max_count:
                 self._refuse()
         self._changed[key] = row
@@ -311,7 +318,8 @@ class Tree:
         The result stops early at the end of the leaf, or after limits.ROWS_FETCHED_BYTES of values.
         Without `long_values`, each long value is returned as b"", and its row is not read.
         """
-        found, size_bytes = [], 0
+        found = []
+        size_bytes = 0
         for item in self._rest_of_leaf(rank, backwards)[:count]:
             value = self._value(item) if long_values or not item.is_long else b""
             found.append((item.name, value))
@@ -341,7 +349,8 @@ class Tree:
         """Set the value of a name; return whether the name is new."""
         path, found = self._to_name(name)
         self._put(path, name, value, replaces=found)
-        self.added += not found
+        if not found:
+            self.added += 1
         return not found
 
     def extend(self, items: Iterable[tuple[bytes, bytes]]) -> None:
@@ -394,7 +403,8 @@ class Tree:
         while self.height and len(self._items) == 1:
             number, items = self._child(self._items[0], self.height)
             self._pages.write(number, None)
-            self.height, self._items = self.height - 1, items
+            self.height = self.height - 1
+            self._items = items
         if not self._items:
             self.height = 0
         self.changed = True
@@ -430,7 +440,9 @@ class Tree:
     def _to_name(self, name: bytes) -> tuple[list[_Node], bool]:
         """Return the path to where a name is or would be, and whether it is there."""
         self._pages.add_work(limits.ELEMENT_WORK_BYTES)
-        path, number, items = [], 0, self._items
+        path = []
+        number = 0
+        items = self._items
         for height in range(self.height, 0, -1):
             at = bisect_right(items, name, key=lambda item: item.name) - 1
             path.append(_Node(number, height, items, at))
@@ -447,7 +459,9 @@ class Tree:
         if not 0 <= rank < ranks:
             raise IndexError(f"rank {rank} of {ranks}")
         self._pages.add_work(limits.ELEMENT_WORK_BYTES)
-        path, number, items = [], 0, self._items
+        path = []
+        number = 0
+        items = self._items
         for height in range(self.height, 0, -1):
             starts = [0, *accumulate(CHILD.unpack(item.value)[1] for item in items[:-1])]
             at = bisect_right(starts, rank) - 1
@@ -467,14 +481,18 @@ class Tree:
     def _put(self, path: list[_Node], name: bytes, value: bytes, replaces: bool) -> None:
         """Put an item at the end of a path, and write the pages that change."""
         leaf = path[-1]
-        old = leaf.items[leaf.at : leaf.at + replaces]
+        old_end = leaf.at + 1 if replaces else leaf.at
+        old = leaf.items[leaf.at : old_end]
         new = [self._new_item(name, value, old)]
+        is_last_leaf = all(it.at == len(it.items) - 1 for it in path[:-1])
         edge = _NEITHER
-        if all(it.at == len(it.items) - (replaces if it is leaf else 1) for it in path):
+        if is_last_leaf and old_end == len(leaf.items):
             edge = _LAST
         elif not any(it.at for it in path):
             edge = _FIRST
-        for node, parent in zip(path[:0:-1], path[-2::-1], strict=True):
+        # From the leaf upwards, the `new` items replace the `old` ones in each page. The loop ends
+        # early once a parent stays the same, and otherwise the root changes too.
+        for node, parent in pairwise(reversed(path)):
             node.items[node.at : node.at + len(old)] = new
             old = [parent.items[parent.at]]
             parts = _split(node.height, node.items, edge) or [(b"", node.items)]
@@ -530,7 +548,9 @@ class Tree:
             start = max(start, 0)
             self._pages.free_values(items[start:end])
             return items[:start] + items[end:]
-        kept, dropped, behind = [], [], 0
+        kept = []
+        dropped = []
+        behind = 0
         for item in items:
             first, behind = behind, behind + CHILD.unpack(item.value)[1]
             if behind <= start or end <= first:

@@ -50,10 +50,13 @@ def check_entries(blob: bytes | bytearray | memoryview) -> int:
 
 def _scan(blob: bytes | bytearray | memoryview, position: int) -> tuple[list[int], list[int]]:
     """Return the terms of all entries, and where each entry ends if `blob` is at `position`."""
-    unpack, kinds = _HEADER.unpack_from, _KINDS
+    unpack = _HEADER.unpack_from
+    kinds = _KINDS
     terms: list[int] = []
     ends: list[int] = []
-    offset, total, previous = 0, len(blob), 1
+    offset = 0
+    total = len(blob)
+    previous = 1
     while offset < total:
         if total - offset < ENTRY_HEADER_BYTES:
             raise ProtocolError(f"entry at offset {offset}: {total - offset} bytes of its header")
@@ -199,6 +202,7 @@ class EntryLog:
         """
         terms, _ = _scan(blob, 0)
         item = first_index - self._base
+        # So many entries of the blob are at or below the base.
         known = min(max(1 - item, 0), len(terms))
         theirs = terms[known:] if known else terms
         if not theirs:

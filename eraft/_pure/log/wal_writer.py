@@ -189,7 +189,9 @@ class LogWriter:
 
         A quiet request that is still under way becomes an ordinary one, and will write the eventfd.
         """
-        was_quiet, self.quiet, self.late_s = self.quiet, False, 0.0
+        was_quiet = self.quiet
+        self.quiet = False
+        self.late_s = 0.0
         if was_quiet and not self._unheard.acquire(blocking=False):
             self.late_s = time.monotonic() - self._done_s
             return True
@@ -275,6 +277,7 @@ class LogWriter:
                 self._error = error.errno or errno.EIO
                 os.eventfd_write(self._eventfd, 1)
                 return
+            # With TLS, an answer leaves from here only while the event loop is idle: see `Wire`.
             unsent = [
                 (wire, answer)
                 for wire, answer in answers
@@ -282,7 +285,8 @@ class LogWriter:
             ]
             for item in unsent:
                 self._unsent.put(item)
-            self._durable, self._done_s = position, time.monotonic()
+            self._done_s = time.monotonic()
+            self._durable = position
             self._done += 1
             if unsent or not self._unheard.acquire(blocking=False):
                 os.eventfd_write(self._eventfd, 1)
@@ -290,6 +294,7 @@ class LogWriter:
 
 def _write_all(fd: int, data: bytes, offset: int) -> None:
     with memoryview(data) as rest:
-        written, zeros = 0, bytes(-(offset + rest.nbytes) % _BLOCK_BYTES)
+        written = 0
+        zeros = bytes(-(offset + rest.nbytes) % _BLOCK_BYTES)
         while written < rest.nbytes:
             written += os.pwritev(fd, (rest[written:], zeros), offset + written)

@@ -1,4 +1,9 @@
-"""The text of a double in Redis 7.4, by Loitsch's Grisu2. One in 1,000 is not that of `repr`."""
+"""The text of a double as Redis 7.4 writes it, by Loitsch's algorithm Grisu2.
+
+`repr` would not do: about one double in 1,000 has other digits there. Grisu2 takes the bounds
+between which all numbers read back as the same double, and scales them by a power of ten in
+integers of 64 bits. It then chooses the number with the fewest digits between them.
+"""
 
 from decimal import Decimal
 from functools import cache
@@ -21,14 +26,22 @@ def double_text(number: float) -> bytes:
     if not 0 < abs(number) < inf or (abs(number) <= 2**62 and number % 1 == 0):
         return b"%.0f" % number
     fraction, twos = frexp(abs(number))
-    middle, half = int(ldexp(fraction, 64)), 1 << max(10, -1011 - twos)  # half a step
+    middle = int(ldexp(fraction, 64))
+    half = 1 << max(10, -1011 - twos)  # half of the step to the next double
+    # At a power of two, the step to the next lower double is only half as large.
     bounds = middle - (512 if (fraction, half) == (0.5, 1024) else half), middle, middle + half
     scale, power, shift = scaling(twos)
     low, near, high = (((it * power + 2**63) >> 64) * 10**20 for it in bounds)
-    low, high, unit, tens = low + 10**20, high - 10**20, 10**30 << shift, 10 - scale
+    # Narrow the bounds by one unit of the product, to allow for its rounding.
+    low = low + 10**20
+    high = high - 10**20
+    unit = 10**30 << shift
+    tens = 10 - scale
     while high % unit > high - low:  # no multiple of the unit is between the bounds
-        unit, tens = unit // 10, tens - 1
+        unit = unit // 10
+        tens = tens - 1
     digits = min(high // unit, max(-(-low // unit), (near + unit // 2) // unit))
-    value = Decimal(f"{'-' * (number < 0)}{digits}e{tens}")
+    sign = "-" if number < 0 else ""
+    value = Decimal(f"{sign}{digits}e{tens}")
     is_plain = -7 < tens <= 7 or (tens < 0 and abs(value.adjusted()) < 4)
     return format(value, "f" if is_plain else "e").encode()

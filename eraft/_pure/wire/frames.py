@@ -132,6 +132,7 @@ def _parts(table_version: int, messages: Sequence[Message]) -> list[bytes]:
     """Return the parts of a RAFT frame: its header, the header of its body, the messages."""
     pack = _MESSAGE.pack
     try:
+        # The empty part is replaced by the frame's header below. The byte 2 is the kind RAFT.
         parts: list[bytes] = [b"", b"\x02" + _BATCH.pack(table_version, len(messages))]
     except struct.error:
         raise ValueError(f"table version {table_version} does not fit its field") from None
@@ -183,7 +184,8 @@ def decode_messages(body: bytes | bytearray | memoryview) -> tuple[int, list[Mes
     offset = _BATCH.size
     if count > (total - offset) // MESSAGE_HEADER_BYTES:
         raise ProtocolError(f"RAFT body of {total} bytes announces {count} messages")
-    unpack, kinds = _MESSAGE.unpack_from, _MESSAGE_KINDS
+    unpack = _MESSAGE.unpack_from
+    kinds = _MESSAGE_KINDS
     messages: list[Message] = []
     for _ in range(count):
         if total - offset < MESSAGE_HEADER_BYTES:
@@ -248,6 +250,7 @@ class FrameReader:
         try:
             with view:
                 frames, done = self._cut(view)
+                # `rest` cannot be resized while it has a view, so it is cut behind the `with`.
                 if view.obj is not rest:
                     rest += view[done:]
                     return frames
@@ -261,7 +264,9 @@ class FrameReader:
     def _cut(self, view: memoryview) -> tuple[list[tuple[int, bytes]], int]:
         """Return the complete frames, and where the first incomplete one begins."""
         frames: list[tuple[int, bytes]] = []
-        offset, total, limit = 0, len(view), self.limit_bytes
+        offset = 0
+        total = len(view)
+        limit = self.limit_bytes
         while total - offset >= FRAME_HEADER_BYTES:
             length, crc = _FRAME.unpack_from(view, offset)
             if length > limit:

@@ -1,4 +1,7 @@
-"""The constructor of Raft messages on the fast path; the compiled one needs no interpreter."""
+"""The constructor of Raft messages on the fast path.
+
+Here it is the dataclass itself. The compiled twin makes the same object without the interpreter.
+"""
 
 from eraft.types import Message
 

@@ -97,6 +97,7 @@ def encode(replies: Sequence[Reply], start: int, stop: int, protocol: int) -> by
     """
     if not 0 <= start <= stop <= len(replies):
         raise ValueError(f"replies {start} to {stop} of {len(replies)}")
+    # This raises for an unknown protocol.
     encode_null(protocol)
     if stop - start == 1:
         reply = replies[start]

@@ -14,7 +14,9 @@ from eraft.errors import ProtocolError
 
 __all__ = ["decode", "encode", "weight"]
 
-_HEADER_BYTES, _OTHER_BYTES, _ERROR_BYTES = 8, 32, 256
+_HEADER_BYTES = 8
+_OTHER_BYTES = 32
+_ERROR_BYTES = 256
 _NO_ARRAY: Final = b"*-1\r\n"
 _LINES: Final[Mapping[bytes, Callable[[bytes], resp.Reply]]] = {
     b"+": resp.Simple,
@@ -77,7 +79,8 @@ def decode(kept: bytes) -> resp.Reply:
 def _read(kept: bytes, start: int) -> tuple[resp.Reply, int]:
     """Return the reply at `start`, and where it ends."""
     pos = kept.index(b"\r\n", start) + 2
-    mark, line = kept[start : start + 1], kept[start + 1 : pos - 2]
+    mark = kept[start : start + 1]
+    line = kept[start + 1 : pos - 2]
     if mark in _LINES:
         return _LINES[mark](line), pos
     if kept.startswith(_NO_ARRAY, start):

@@ -1,4 +1,7 @@
-"""`eraft archive`: its operations, and `run` and `forget`, which talk to the nodes."""
+"""`eraft archive`: the parser of all operations, and the two that talk to the nodes.
+
+Those two are `run` and `forget`. The others only read the archive, and have their own modules.
+"""
 
 from __future__ import annotations
 
@@ -88,6 +91,8 @@ def forget(args: argparse.Namespace) -> int:
     problems = []
     for where in {*all_nodes(args).addresses.values()}:
         try:
+            # The numbers are the archiver's id, the archived moment and the end of the last gap. A
+            # moment of 0 makes the node forget the archive.
             admin.ask(where, "ARCHIVED", 0, 0, 0)
         except EraftError as error:
             problems.append(str(error))

@@ -1,4 +1,4 @@
-"""`eraft archive status` and `verify`."""
+"""`eraft archive status` and `eraft archive verify`: reports on the contents of an archive."""
 
 from __future__ import annotations
 
@@ -92,7 +92,10 @@ def verify(args: argparse.Namespace) -> int:
 
 
 def _beside_retention(url: str, name: str, check: Callable[[Archive], _T]) -> _T:
-    """Return the result of a check, which starts again if objects expire under it."""
+    """Return the result of a check.
+
+    Start it again if the archiver deletes old objects meanwhile.
+    """
     while True:
         with suppress(Expired), opening.opened(url, name) as archive:
             return check(archive)
@@ -100,6 +103,7 @@ def _beside_retention(url: str, name: str, check: Callable[[Archive], _T]) -> _T
 
 
 def _verified(archive: Archive, args: argparse.Namespace) -> str:
+    # The result has a list for each history, with one stretch for each of its bases.
     histories = verification.check_objects(archive)
     if archive.earliest_ms() is None:
         raise CommandFailed("no moment is restorable: some group has no complete base")
@@ -107,6 +111,7 @@ def _verified(archive: Archive, args: argparse.Namespace) -> str:
         with opening.scratch_for(archive, args) as scratch:
             for stretches in histories:
                 verification.check_replays(scratch, stretches)
-    logs, bases = archive.newest.sequence + 1 - archive.first, sum(map(len, histories))
-    replayed = ", all replayed" * args.replay
+    logs = archive.newest.sequence + 1 - archive.first
+    bases = sum(map(len, histories))
+    replayed = ", all replayed" if args.replay else ""
     return f"archive OK: {counted(logs, 'log object')}, {counted(bases, 'base')}{replayed}"

@@ -67,6 +67,7 @@ def run(args: argparse.Namespace) -> int:
         raise ConfigError("--history needs --before")
     try:
         _extract(Path(args.directory), args)
+    # These two are kinds of `Damaged`, but the advice to move an object away would be wrong.
     except (TooNew, Expired):
         raise
     except Damaged as error:
@@ -81,12 +82,17 @@ def _extract(directory: Path, args: argparse.Namespace) -> None:
         opening.scratch_for(archive, args, checks_digests=not args.ignore_digests) as scratch,
     ):
         moment = _replayed(scratch, args)
+        # A share is a replayed group, with the buckets that the backup takes from it.
         shares = extraction.shares(scratch, moment)
         warnings = [*backup_parts.unfinished(archive, moment, shares)]
         if warnings and not args.allow_partial:
             raise CommandFailed(f"{warnings[0]}. Give another moment, or --allow-partial")
         warnings += backup_parts.caveats(moment)
-        newest, time_ms, accounts = archive.newest, moment.time_ms, None
+        newest = archive.newest
+        time_ms = moment.time_ms
+        # The accounts are the users, functions and settings. A backup of one database has none, and
+        # is dated by the time up to which its own group is archived.
+        accounts = None
         if (only := args.database) is not None:
             time_ms = backup_parts.complete_ms(moment, shares)
         elif (accounts := archive.accounts(time_ms)) is None:

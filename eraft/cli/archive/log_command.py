@@ -66,7 +66,8 @@ def _command_name(text: str) -> bytes:
 
 
 def run(args: argparse.Namespace) -> int:
-    from_ms, to_ms = args.first or 0, schema.U63 if args.last is None else args.last
+    from_ms = args.first or 0
+    to_ms = schema.U63 if args.last is None else args.last
     if from_ms > min(to_ms, times.now_ms()):
         raise ConfigError(f"--from {times.shown(from_ms)} is later than --to, or in the future")
     if args.pushes is not None and (args.key is not None or args.command or args.json):
@@ -76,12 +77,14 @@ def run(args: argparse.Namespace) -> int:
         first_ms = _check_period(archive, args)
         if args.pushes is not None:
             database = (args.database or 0) if is_standalone else None
+            # The first base may already contain pushes of its own millisecond, so begin after it.
             from_ms = max(from_ms, first_ms + 1)
             to_ms = archive.newest.archived_ms if args.last is None else to_ms
             count = _print_pushes(archive, args, database, from_ms, to_ms)
         else:
             names = frozenset(args.command)
-            if b"FLUSHDB" in names:  # in cluster mode, both are the same
+            # `NAMES` are the commands that flush. A FLUSHALL empties the database too.
+            if b"FLUSHDB" in names:
                 names |= {*NAMES}
             count = _print_writes(
                 archive, args, Filter(from_ms, to_ms, args.database, args.key, names)
@@ -90,7 +93,8 @@ def run(args: argparse.Namespace) -> int:
             for gid, *ends_ms in archive.gaps_within(from_ms, to_ms):
                 gap = f"group {gid} from {' to '.join(map(times.shown, ends_ms))}"
                 print(f"warning: the archive lacks the writes of {gap}", file=sys.stderr)
-            from_ms, to_ms = max(from_ms, first_ms), min(to_ms, archive.newest.archived_ms)
+            from_ms = max(from_ms, first_ms)
+            to_ms = min(to_ms, archive.newest.archived_ms)
     span = f"from {times.shown(from_ms)} to {times.shown(to_ms)}"
     what = quoting.counted(count, *(("write",) if args.pushes is None else ("push", "pushes")))
     if args.pushes is not None and is_standalone:
@@ -100,7 +104,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _check_period(archive: Archive, args: argparse.Namespace) -> int:
-    """Return the archive's first moment. A list may be asked for from earlier, but not pushes."""
+    """Return the archive's first moment, and refuse a period that ends before it.
+
+    If only --from is too early, a list of writes gets a warning, but --pushes is refused.
+    """
     first_ms = archive.earliest_ms()
     if first_ms is None:
         raise CommandFailed("the archive has no complete base yet")
@@ -125,7 +132,11 @@ def _print_writes(archive: Archive, args: argparse.Namespace, wanted: Filter) ->
 def _print_pushes(
     archive: Archive, args: argparse.Namespace, database: int | None, from_ms: int, to_ms: int
 ) -> int:
-    """Print all pushes or none: a reader of the pipe would queue a part of them."""
+    """Print the pushes, and return their number.
+
+    They are collected in a file first, so that an error prints none. Otherwise redis-cli at the end
+    of a pipe would queue only a part of the jobs.
+    """
     count = 0
     with (
         opening.scratch_for(archive, args) as scratch,

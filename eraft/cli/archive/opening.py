@@ -1,4 +1,7 @@
-"""The parts of all operations that read an archive: flags, progress and the scratch store."""
+"""The shared parts of the operations that read an archive: flags, progress and scratch store.
+
+The scratch store is a temporary RocksDB database, into which an operation replays archived entries.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +29,7 @@ from eraft.tools.terminal import progress_line
 from eraft.tools.terminal.progress_bar import ProgressBar
 
 _STALL_S: Final = 0.05
+"""The pause of a replay while its scratch store takes no writes."""
 
 
 def add_url(parser: argparse.ArgumentParser) -> None:
@@ -56,7 +60,8 @@ def moment(text: str) -> int:
 @contextmanager
 def opened(url: str, name: str, database: int | None = None) -> Iterator[Archive]:
     """Yield an archive, and show how far each pass over its objects has come."""
-    archive, bar = Archive(open_store(url)), ProgressBar(name)
+    archive = Archive(open_store(url))
+    bar = ProgressBar(name)
     if database is not None and archive.newest.mode != STANDALONE:
         raise ConfigError("the archive is from cluster mode, which has no databases")
 

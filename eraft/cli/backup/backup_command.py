@@ -80,9 +80,11 @@ def run_create(args: argparse.Namespace) -> int:
         raise ConfigError("--keep needs a directory")
     if to_stream and sys.stdout.isatty():
         raise ConfigError("cannot write a backup to a terminal: pipe it into a program or a file")
-    nodes, bar = all_nodes(args), ProgressBar("backup", bytes_per_s=args.bytes_per_s)
+    nodes = all_nodes(args)
+    bar = ProgressBar("backup", bytes_per_s=args.bytes_per_s)
     began_ms = times.now_ms()
     directory = Path(args.directory, retention.name(began_ms) if args.keep else "")
+    # `copy` takes the function that copies the groups, which differs for a stream and a directory.
     copy = partial(creation.copy_cluster, nodes, began_ms, with_users=not args.without_users)
     with interruptible():
         if to_stream:
@@ -91,10 +93,12 @@ def run_create(args: argparse.Namespace) -> int:
             with backup_format.prepared(directory):
                 copied = copy(lambda: group_copies.copy_all(nodes, directory, bar))
                 manifest = backup_format.write(directory, *copied)
+    # The nodes export the time of the last backup as a metric.
     creation.tell_nodes(nodes, began_ms)
     progress_line.clear()
     name, file = ("standard output", sys.stderr) if to_stream else (directory, sys.stdout)
-    keys, groups = counted(manifest.keys, "key"), counted(len(manifest.parts), "group")
+    keys = counted(manifest.keys, "key")
+    groups = counted(len(manifest.parts), "group")
     print(f"{name}: {keys} from {groups}, {bar.rate()}", file=file)
     for old in retention.prune(directory, args.keep) if args.keep else ():
         print(f"deleted the old backup {old}")
@@ -104,6 +108,7 @@ def run_create(args: argparse.Namespace) -> int:
 def run_verify(args: argparse.Namespace) -> int:
     backup = readers.open_backup(args.directory)
     bar = readers.progress_bar("verify", backup)
+    # Reading the commands checks them, and raises an error if the backup is damaged.
     for _ in backup.commands(bar.add):
         pass
     progress_line.clear()

@@ -75,6 +75,7 @@ def run(args: argparse.Namespace) -> int:
             with open(1, "wb", closefd=False) as file:
                 keys = export(nodes, mode, libraries, file, bar)
         except OSError as error:
+            # `lost` excuses a closed pipe, but an incomplete export must not count as a success.
             return output.lost(error) or 1
     else:
         failing = restated(OSError, ConfigError, args.file)

@@ -1,4 +1,8 @@
-"""`eraft backup restore`: all keys into an empty cluster, or some into a cluster that serves."""
+"""`eraft backup restore`: all keys into an empty cluster, or some into a cluster that serves.
+
+A restore with --database or --match is *partial*. Most restores read the backup twice: first to
+verify and measure it, and then to load it. `eraft.tools.backup` does the loading.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +81,10 @@ def run(args: argparse.Namespace) -> int:
 
 @contextmanager
 def _opened(name: str, *, twice: bool) -> Iterator[Reopen]:
-    """Yield a function that returns the backup. Standard input is kept if it is read `twice`."""
+    """Yield a function that returns the backup, ready to be read from its start.
+
+    Standard input can be read only once. If it is needed `twice`, it is copied to a temporary file.
+    """
     if name != "-" or not twice:
         backup = readers.open_backup(name)
         yield lambda: backup
@@ -102,7 +109,11 @@ def _restore(
     *,
     is_partial: bool,
 ) -> None:
-    backup, needs, now_ms = reopen(), Needs(), times.now_ms()
+    """Verify a backup, load the selected keys or only count them, and print the result."""
+    backup = reopen()
+    # `needs` collects the room, the limits and the permissions that a partial restore takes.
+    needs = Needs()
+    now_ms = times.now_ms()
     _check_backup(nodes, backup, selection)
     # A stream has its settings at its end.
     if isinstance(backup, backup_format.Reader) and backup.accounts and not is_partial:
@@ -120,7 +131,8 @@ def _restore(
         raise CommandFailed("the backup has no such keys: nothing was changed")
     if args.shift_ttls:
         selection = replace(selection, shift_ms=max(now_ms - backup.manifest.began_ms, 0))
-    bar, tally = readers.progress_bar("count" if args.dry_run else "restore", backup), Tally(now_ms)
+    bar = readers.progress_bar("count" if args.dry_run else "restore", backup)
+    tally = Tally(now_ms)
 
     def batches(selected: Selection) -> Iterator[list[Command]]:
         return tally.count(selected.of(reopen().commands(bar.add)))
@@ -131,6 +143,7 @@ def _restore(
 
     part = PartialRestore(nodes, selection, needs, batches, args.replace, args.dry_run)
     if selection.database is not None:
+        # The name identifies this database of this backup, so that a second run can resume.
         name = partial_restore.name_of(backup.manifest, selection.database)
         part.into_database(name, all_commands())
     elif is_partial:
@@ -138,9 +151,12 @@ def _restore(
     elif args.dry_run:
         restoring.check(nodes, restoring.whole(nodes))
     else:
-        scope, hint = restoring.whole(nodes), partial_restore.UNFINISHED.format("the cluster")
+        scope = restoring.whole(nodes)
+        hint = partial_restore.UNFINISHED.format("the cluster")
+        # After an interruption or a damaged backup, add the hint that the restore is unfinished.
         with partial_restore.hinting(hint, lambda: True, Damaged):
             restoring.restore(nodes, scope, batches(selection), lambda: backup.accounts)
+    # A dry run has loaded nothing, so read the backup once more to fill the tally.
     for _ in batches(selection) if args.dry_run else ():
         pass
     progress_line.clear()

@@ -1,4 +1,8 @@
-"""Separation of Redis's flags from those that argparse knows."""
+"""The split of `eraft dev`'s command line into its own flags and Redis's directives.
+
+Like redis-server, the command takes any directive of redis.conf as `--name value ...`. argparse
+cannot parse those, so the parser in `cli/main.py` calls `split` first.
+"""
 
 from __future__ import annotations
 
@@ -10,12 +14,14 @@ from eraft._impl import inline_commands
 from eraft.tools.dev.directives import COMMAND_LINE, Directive, directive_of
 
 _ABBREVIATED: Final = ("port", "dir", "json", "help")
-"""The flags of earlier releases, in which each of their prefixes was unambiguous."""
+"""The flags that may be abbreviated. Earlier releases had only these, and took any prefix of
+them."""
 
 
 def split(words: Sequence[str], own: Collection[str]) -> tuple[list[str], list[Directive]]:
-    """Return the words for argparse, and the directives. `own` has the names of its flags."""
+    """Return the words for argparse, and the directives. `own` names the flags of argparse."""
     kept: list[str] = []
+    # Each group is a directive with its values. `current` is the list that took the last word.
     groups: list[list[str]] = []
     current = kept
     for word in words:

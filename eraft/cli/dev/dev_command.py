@@ -61,16 +61,15 @@ def add_parser(commands: Commands) -> None:
     parser = add_command(commands, "dev", run, "run a single node for development", TEXT, EXAMPLES)
     _add_flags(parser, "0 picks a free port, or opens none with --unixsocket", as_redis=False)
     for name in ("redis-server", "valkey-server"):
-        summary, examples = (
-            "run `eraft dev` with the defaults of Redis",
-            ALIAS_EXAMPLES.format(name=name),
-        )
+        summary = "run `eraft dev` with the defaults of Redis"
+        examples = ALIAS_EXAMPLES.format(name=name)
         parser = add_command(commands, name, run, summary, ALIAS_TEXT, examples)
         _add_flags(parser, "0 opens none", as_redis=True)
 
 
 def _add_flags(parser: argparse.ArgumentParser, port_zero: str, *, as_redis: bool) -> None:
     parser.usage = "%(prog)s [redis.conf | -] [--DIRECTIVE VALUE ...] [options]"
+    # The parser of `cli/main.py` calls `split_words` to take Redis's directives out first.
     parser.set_defaults(as_redis=as_redis, split_words=partial(command_line.split, own=_OWN_FLAGS))
     add = parser.add_argument
     add_path(
@@ -110,6 +109,7 @@ def run(args: argparse.Namespace) -> int:
     dependencies.check()
     for line in planned.remarks:
         process_setup.say(line)
+    # `Daemon` forks. Only the parent has a `child`, and it waits until that child serves.
     daemon = process_setup.Daemon() if planned.is_daemon else None
     if daemon and daemon.child:
         with interruptible():

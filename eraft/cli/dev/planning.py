@@ -1,4 +1,10 @@
-"""The reading of the flags and files of `eraft dev`: Redis's directives, and eraft's settings."""
+"""The start plan of `eraft dev`, made from Redis's directives and eraft's own settings.
+
+`dev_command.py` calls `make`, and `eraft.tools.dev` carries the plan out. In this module,
+`settings` are the directives from redis.conf and the command line, and `own` are eraft's settings.
+`as_redis` is true for the aliases `redis-server` and `valkey-server`, which have Redis's defaults.
+The `report` collects remarks and refusals, so that the user sees all of them at once.
+"""
 
 import argparse
 import os
@@ -26,7 +32,7 @@ WITHOUT: Final = {
     "loopback": "give --bind",
     **dict.fromkeys(("peer", "advertise_peer", "peers_at"), "one node has no peers"),
 }
-"""The node settings that `eraft dev` does not take, each with the way out."""
+"""The node settings that `eraft dev` does not take, each with the advice for its error message."""
 
 _DEFAULTS: Final[dict[str, Any]] = {
     **dict.fromkeys(("client", "peer", "admin"), ANY_PORT),
@@ -54,20 +60,22 @@ def make(args: argparse.Namespace) -> StartPlan:
     )
     if settings.get("supervised") == "upstart":
         report.remark("supervised", "eraft tells only systemd that it is ready")
+    # `image` is eraft's container image. A container ends with its first process, and --parent ends
+    # the node with its parent.
     is_daemon = settings.get("daemonize") == "yes" and not is_supervised
     if is_daemon and (image.is_inside() or args.parent):
         report.remark("daemonize", "staying in the foreground: a daemon would end at once")
         is_daemon = False
     if args.as_redis and not os.path.isdir(settings.get("dir", ".")):
         report.refuse(settings.last["dir"], f"{settings.get('dir')} is not a directory: create it")
-    report.check()
+    report.check()  # raises the refusals, before any directory is chosen
     data_dir = _data_dir(settings, report, as_redis=args.as_redis)
     options = _options(data_dir, settings, own, args)
     return StartPlan(
         settings,
         _with_protected_mode(options, settings, report),
         endpoints,
-        # Beside a Unix socket alone, a TCP port would be a way around its permissions.
+        # If only a Unix socket is open, an admin port would be a way around its permissions.
         has_admin=bool(endpoints.hosts or own.get("client_tls") or own.get("admin")),
         users=users,
         redis_directory=settings.get("dir", ".") if data_dir or args.as_redis else "",
@@ -90,8 +98,11 @@ def _endpoints(
     settings: RedisSettings, own: dict[str, Any], report: Report, *, as_redis: bool
 ) -> Endpoints:
     hosts = settings.get("bind", "* -::*" if as_redis else HOST).split()
-    port, path = int(settings.get("port", str(PORT))), settings.path("unixsocket")
+    port = int(settings.get("port", str(PORT)))
+    path = settings.path("unixsocket")
     has_other = bool(path or own.get("client_tls"))
+    # As in Redis, port 0 means no TCP port. Only `eraft dev --port 0` without another endpoint
+    # picks a free one.
     if port == 0 and (has_other or as_redis or settings.last["port"].where != COMMAND_LINE):
         hosts = []
     if not hosts and not has_other:
@@ -104,6 +115,7 @@ def _endpoints(
 def _data_dir(settings: RedisSettings, report: Report, *, as_redis: bool) -> str:
     """Return the directory of the node, "" for a temporary one."""
     directory = settings.get("dir")
+    # Redis saves by default, so the aliases keep their data unless `save` is empty.
     saves = settings.get("save", "by default" if as_redis else "")
     if saves or settings.get("appendonly") == "yes" or (directory and not as_redis):
         path = data_directory.choose(

@@ -1,4 +1,4 @@
-"""The flags that name a cluster: --node and --dir."""
+"""The flags that name a cluster, --node and --dir, and the lookup of its nodes from them."""
 
 import argparse
 import re
@@ -16,6 +16,7 @@ from eraft.tools.settings import address, environment
 _COMMAND = re.compile(
     r"eraft (meta (?!adopt)[a-z]+( \d+)*|machine balance|recover (all|\d+)|queues$)", re.MULTILINE
 )
+"""Matches the suggested commands to which `runnable` adds --node or --dir."""
 
 
 def add_nodes(
@@ -41,10 +42,14 @@ def _in_environment() -> list[str]:
 
 def runnable(text: str, args: argparse.Namespace) -> str:
     """Return a text whose `eraft` commands name the cluster by the same flags as this command."""
-    if not (args.node or args.dir):
-        return text
-    where = f"--node {args.node[0]}" if args.node else f"--dir {shlex.quote(args.dir)}"
-    return _COMMAND.sub(lambda command: f"{command[0]} {where}", text)
+    return _COMMAND.sub(lambda command: with_cluster(command[0], args), text)
+
+
+def with_cluster(command: str, args: argparse.Namespace) -> str:
+    """Return a command line with the flag by which this command has named the cluster, if any."""
+    if args.node:
+        return f"{command} --node {args.node[0]}"
+    return f"{command} --dir {shlex.quote(args.dir)}" if args.dir else command
 
 
 def named_nodes(args: argparse.Namespace) -> Nodes:
@@ -55,6 +60,7 @@ def named_nodes(args: argparse.Namespace) -> Nodes:
             raise ConfigError("name the cluster with --node or --dir")
         for where in given:
             address.parse(where, "--node" if args.node else environment.variable("node"))
+        # The node ids are not known yet, so numbers from 0 downwards stand in for them.
         return Nodes({-n: where for n, where in enumerate(given)})
     from eraft.tools.supervisor.local_cluster import cluster_file  # only --dir needs a supervisor
 

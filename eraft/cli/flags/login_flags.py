@@ -36,6 +36,7 @@ def add_flags(parser: argparse.ArgumentParser, *, again: bool = False, tls: bool
         default = argparse.SUPPRESS if again else environment.text(name)
         group.add_argument(
             flag(name),
+            # The prefix keeps these apart from a node's own settings, such as `tls_ca`.
             dest=f"my_{name}",
             type=str if name == "user" else text_files.path,
             default=default,
@@ -53,11 +54,13 @@ def word_after_flags(words: Sequence[str]) -> str:
 
 def take(args: argparse.Namespace) -> None:
     """Set this process's credentials from the flags; ConfigError names an invalid one."""
-    user, file = args.my_user, args.my_password_file
+    user = args.my_user
+    file = args.my_password_file
     if user and not file:
         raise ConfigError("--user needs --password-file")
     mine.user = user or (DEFAULT if file else "")
-    mine.password, mine.from_file = b"", None
+    mine.password = b""
+    mine.from_file = None
     if file:
         mine.read(file)
     if args.my_tls_cert and not args.my_tls_ca:

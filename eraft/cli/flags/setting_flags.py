@@ -20,6 +20,7 @@ def add_flags(
         if name in without:
             continue
         add = partial(parser.add_argument, dest=name, default=argparse.SUPPRESS)
+        # argparse takes % for a format. `zero` is the meaning of the value 0, if that is special.
         text = it.text.replace("%", "%%") + (it.zero and f"; 0 for {it.zero}")
         if it.default is True:
             add(flag(f"no_{name}"), action="store_false", help=f"do not {text}")

@@ -25,7 +25,7 @@ from eraft.cli.arguments import (
 from eraft.cli.flags import login_flags, setting_flags
 from eraft.cli.local_cluster import cluster_groups, cluster_members
 from eraft.cli.status import status_command
-from eraft.databases import CLUSTER
+from eraft.databases import CLUSTER, STANDALONE
 from eraft.quoting import counted
 from eraft.tools.settings import node_settings
 from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes, cluster_start
@@ -37,7 +37,7 @@ nodes with their addresses, process ids and command lines. Every operation updat
 """
 EXAMPLES = """
   eraft cluster start --dir ./try                     3 nodes, 2 groups with 3 replicas each
-  eraft cluster start --dir ./one --mode standalone   for clients without cluster support
+  eraft cluster start --dir ./one --mode standalone   for job libraries and any Redis client
   eraft cluster status --dir ./try
   eraft cluster kill n2 --dir ./try                   simulate a crash
   eraft cluster restart n2 --dir ./try
@@ -62,6 +62,11 @@ port for TLS clients:
   eraft cluster start --dir ./try --tls-ca certs/ca.crt \\
     --tls-cert certs/local.crt --tls-key certs/local.key
 """
+MODE_TEXTS = {
+    STANDALONE: "standalone mode: each node looks like one whole Redis, and works with any client",
+    CLUSTER: "cluster mode: clients must support Redis Cluster;"
+    " for job libraries, start a new cluster with --mode standalone",
+}
 
 
 def add_parser(commands: Commands) -> None:
@@ -144,6 +149,7 @@ def run_start(args: argparse.Namespace) -> int:
             client += f", sentinel {sentinel}"
         http = f", {'https' if tls else 'http'}://{node.http}" if node.http else ""
         print(f"{node.name}: pid {node.pid}, client {client}, admin {node.admin}{http}")
+    print(MODE_TEXTS[cluster.mode])
     print(f"the cluster is ready; try: {shlex.join(redis_cli(cluster.nodes[0], cluster.mode))}")
     return 0
 
@@ -154,6 +160,7 @@ def redis_cli(node: cluster_file.NodeEntry, mode: str = CLUSTER) -> list[str]:
     words = ["redis-cli", "-c"] if mode == CLUSTER else ["redis-cli"]
     words += ["-p", (tls or node.client).rpartition(":")[2]]
     if tls:
+        # The CA of a company's own certificate may be unknown here, so the user gets a placeholder.
         ca = "COMPANY_CA" if node.setting("client_tls_cert") else node.setting("tls_ca")
         words += ["--tls", "--cacert", node.setting("client_tls_ca") or ca]
     if node_settings.flag("tls_client_certs") in node.command:
@@ -177,7 +184,8 @@ def run_kill(args: argparse.Namespace) -> int:
 
 
 def run_restart(args: argparse.Namespace) -> int:
-    # If this is refused, the earlier release has to be able to read the file still.
+    # Check before `changing` rewrites cluster.json. After a refusal, the earlier release must still
+    # be able to read that file.
     known = cluster_file.read(directory(args))
     others = [node for node in known.nodes if node is not known.node(args.name)]
     cluster_nodes.check_release(others)

@@ -46,6 +46,7 @@ def add_parsers(inner: Commands) -> None:
         "add a group, and move its share of the buckets to it",
         ADD_TEXT,
     )
+    # `runnable` reads `args.node`, but this command has only --dir.
     add.set_defaults(node=None)
     add.add_argument(
         "--nodes",
@@ -73,6 +74,7 @@ def run_add(args: argparse.Namespace) -> int:
         nodes = named or _least_used(members.placement(), cluster)
         gid = members.join(nodes)
         members.say(runnable("\n".join(joined(gid, nodes)), args))
+        # Note the new group for cluster.json now, in case the wait for its buckets is interrupted.
         cluster.follow(members.table())
         with if_interrupted(
             f"the buckets go on moving to group {gid}; do not repeat add-group; to watch:"

@@ -90,6 +90,7 @@ def run_remove(args: argparse.Namespace) -> int:
         if len(cluster.nodes) == 1:
             raise CommandFailed(f"{node.name} is the only node of the cluster")
         members = LocalMembers(args.dir, cluster, args.timeout_s, node, as_json=args.json)
+        # `successor` keeps replicas on different machines, so each local node counts as a machine.
         machines = {it: str(it) for it in members.usable() if it != node.id}
         members.move(node.id, partial(successor, leaving=node.id, machine_of=machines))
         members.remove_node(node)

@@ -100,9 +100,10 @@ def add_parser(commands: Commands) -> None:
 
 
 def access(args: argparse.Namespace) -> Members:
-    """Return access to a running cluster, first through the nodes that reach most others.
+    """Return a client of the cluster that prefers the nodes with the most connections.
 
-    The named node may be the one that is to be drained because it is cut off, or a removed one.
+    The node that the operator has named may be a bad choice: it may be removed, or be cut off and
+    about to be drained.
     """
     nodes = [it for it in cluster_flags.find_status(args)["nodes"] if not it.get("removed")]
     answering = [it for it in nodes if "error" not in it]
@@ -196,6 +197,7 @@ def run_balance(args: argparse.Namespace) -> int:
 def run_drain(args: argparse.Namespace) -> int:
     with _resumable(f"drain {args.machine}", args):
         members = access(args)
+        # `undone` says which node still keeps its old replicas, and is "" if none does.
         undone = members.wait_deleted(_drain(members, args))
     if undone:
         # This is no failure, as a drain is the cure for a machine that is cut off from the others.
@@ -216,6 +218,7 @@ def run_remove(args: argparse.Namespace) -> int:
 
 def _drain(members: Members, args: argparse.Namespace) -> list[int]:
     """Drain a machine, say which replicas that has cost, and return its nodes."""
+    # Each warning is given once. "" stands for an outcome without a single copy, which needs none.
     warnings = {""}
 
     def approve(table: Table, outcome: copies.Placement) -> None:
@@ -245,6 +248,7 @@ def _confirm_at_terminal(machine: str) -> None:
 
 
 def _tell_shortfalls(before: Table, after: Table) -> None:
+    """Print which groups now have fewer replicas, and whether they will get them back."""
     lines = copies.shortfalls(before, after)
     if config_table.lacking_groups(after):
         lines.append("eraft restores the number once a machine that is not drained has room")
@@ -268,5 +272,5 @@ def run_replace(args: argparse.Namespace) -> int:
 
 
 def _resumable(operation: str, args: argparse.Namespace) -> Any:
-    where = f" --node {args.node[0]}" if args.node else ""
-    return if_interrupted(f"to continue, run: eraft machine {operation}{where}")
+    command = cluster_flags.with_cluster(f"eraft machine {operation}", args)
+    return if_interrupted(f"to continue, run: {command}")

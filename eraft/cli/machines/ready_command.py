@@ -41,6 +41,8 @@ def run(args: argparse.Namespace) -> int:
         print("ready")
         return 0
     settings = up_command.settings_of(values)
+    # `eraft up` records the ids of its nodes in the data directory. Until then, only the port of
+    # the first node is asked.
     known = record.read(settings.data_dir)
     node_ids = known.plan.node_ids[known.name] if known and known.formatted else ()
     names = [f"node {it}" for it in node_ids] or [settings.machine]
@@ -59,7 +61,8 @@ def _ask(settings: Settings, index: int) -> str:
     else:
         # Nothing secret is sent, and a certificate need not name the loopback address.
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
         connection = HTTPSConnection(host, port, timeout=limits.MACHINE_ASK_S, context=context)
     try:
         connection.request("GET", "/ready")

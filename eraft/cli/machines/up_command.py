@@ -1,4 +1,9 @@
-"""`eraft up`: the service that runs all nodes of one machine."""
+"""`eraft up`: the service that runs all nodes of one machine.
+
+This module reads the machine's settings from the TOML file, the environment and the flags, checks
+them, and starts the `Supervisor` of `eraft.tools.supervisor.machines`. `eraft ready` reads the
+settings through the same functions.
+"""
 
 from __future__ import annotations
 
@@ -117,6 +122,7 @@ _DERIVED: Final = {*node_settings.ADDRESSES, *node_settings.TLS_FILES, "tls_only
 """The settings of a node that follow from those of its machine."""
 _SETTINGS: Final = _OWN | {it: SETTINGS[it] for it in SETTINGS if it not in {*_OWN, *_DERIVED}}
 _OTHER_VARIABLES: Final = ("config", "node")
+"""ERAFT_CONFIG and ERAFT_NODE are no settings, but must not be taken for misspelt ones."""
 
 
 def add_parser(commands: Commands) -> None:
@@ -157,11 +163,14 @@ def read(args: argparse.Namespace) -> dict[str, Any]:
     """Return the settings from the file, the environment and the flags."""
     known = SETTINGS | _OWN
     values = node_settings.read_file(args.config, known) if args.config else {}
+    # `named` says where each value comes from, for error messages.
     named = {name: f"{args.config}: {name}" for name in values}
     flags = {name: value for name, value in vars(args).items() if name in known}
     variables = environment.read(_SETTINGS)
     if environment.text("user") not in ("", DEFAULT):
-        variables.pop("password_file", None)  # it is that of an operator
+        # With another user, the variable names an operator's password, and not that of a new
+        # cluster.
+        variables.pop("password_file", None)
     for given, name_of in ((variables, environment.variable), (flags, node_settings.flag)):
         values |= given
         named |= {name: name_of(name) for name in given}
@@ -171,6 +180,7 @@ def read(args: argparse.Namespace) -> dict[str, Any]:
 
 def _check_node_settings(values: dict[str, Any], named: dict[str, str]) -> None:
     """Refuse settings with which no node could run, before there is a cluster."""
+    # The check only asks whether the TLS files are set, so the directory stands in for them.
     tls = dict.fromkeys(node_settings.TLS_FILES, str(values.get("certs", "")))
     options = NodeOptions(**{"data_dir": "", **_node_settings(values), **tls})
     node_settings.check(options, named)
@@ -260,6 +270,7 @@ def _listen(text: str) -> str:
     """Return the host of the setting `listen`, which may be an IPv6 address without brackets."""
     if text.isdigit() or text.rpartition("]")[2].count(":") == 1:
         raise ConfigError(f"--listen {text}: give only a host; the port comes from `machines`")
+    # `parse` checks whole addresses, so give the host any port.
     return text and address.parse(f"[{text.strip('[]')}]:1", "--listen")[0]
 
 
@@ -302,7 +313,10 @@ def _node_settings(values: dict[str, Any]) -> dict[str, Any]:
 
 
 def _absolute(values: dict[str, Any]) -> dict[str, Any]:
-    """Return the settings for nodes, which run in another directory. Links stay, to be swapped."""
+    """Make the paths in the settings absolute, because nodes run in another directory.
+
+    Symbolic links are not resolved, so that an operator can still point them to other files.
+    """
     paths = filter(values.get, node_settings.PATHS)
     return values | {name: str(Path(values[name]).absolute()) for name in paths}
 
@@ -321,6 +335,7 @@ def _check_names(settings: Settings) -> None:
 
 
 def _check_exposed(settings: Settings) -> None:
+    """Refuse an address that the others cannot use, or that is open to them without TLS."""
     own = settings.machines[settings.machine]
     if why := unusable(own, ()):
         raise ConfigError(

@@ -1,4 +1,4 @@
-"""The hints of `eraft queues`: what a library still needs, so that it loses no job."""
+"""The hints of `eraft queues`: settings that a job library still needs so as to lose no job."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ NEED_PATIENCE: Final = frozenset(
 
 
 def find(usage: Status, *, standalone: bool, nodes: int) -> list[str]:
-    """Return the hints for a cluster of so many nodes."""
+    """Return the hints for a cluster. `nodes` is its number of nodes."""
     found = [*_of_sidekiq(usage, standalone)]
     if nodes > 1:  # a single node has no others for which its clients could wait
         found += _of_patience(usage)

@@ -1,4 +1,4 @@
-"""The queues of a cluster, and the one that an operator's words mean."""
+"""The lookup of a queue by its name or key, for the operations of `eraft queues`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from eraft.tools.failures import CommandFailed
 
 
 def ask_usage(nodes: Nodes) -> Status:
-    """Return the reply to STATUS USAGE, with defaults for the fields of later releases."""
+    """Return the reply to STATUS USAGE, with defaults for the fields that an older node lacks."""
     try:
         usage: Status = nodes.ask("STATUS", "USAGE")
     except admin.Refused as error:
@@ -27,7 +27,11 @@ def ask_usage(nodes: Nodes) -> Status:
 
 
 def matching(usage: Status, args: argparse.Namespace) -> list[Status]:
-    """Return the queues with the given name, or else with that key. It may have escapes."""
+    """Return the queues with the given name, or else those with that key.
+
+    The operator may give the name either raw, or with the escapes that `eraft queues` prints.
+    """
+    # The nodes escape backticks too, because those mark commands in the texts of problems.
     names = {quoting.escaped(args.queue).replace("`", "\\x60"), os.fsdecode(args.queue)}
     queues = [it for it in usage["job_queues"] if args.database in (None, it["database"])]
     return [it for it in queues if it["name"] in names] or [

@@ -96,6 +96,7 @@ def add_parser(commands: Commands) -> None:
         add_count(each, "--limit", summary, default=limits.JOBS_SHOWN)
     summary = "such as 90s, 10m (default), 1h30m or 1d; `off` silences the queue's age and workers"
     add_value(watch, "--max-age", "AGE", _age, summary, default=limits.QUEUE_MAX_AGE_S)
+    # The metaserver's WATCH takes an age in seconds, OFF for no alerts, or NONE to remove the name.
     unwatch.set_defaults(max_age="NONE")
     for each in (show, find, requeue, watch, unwatch):
         each.argument_default = argparse.SUPPRESS  # these flags may come before the operation too
@@ -153,12 +154,15 @@ def _watch(args: argparse.Namespace) -> int:
     if database and not standalone:
         raise ConfigError("--database: in cluster mode there is only database 0")
     raw = args.queue
-    if any(os.fsdecode(raw) in (it["name"], it["key"]) for it in queues):  # as it was printed
+    # The operator has given the name as `eraft queues` prints it, so undo its escapes.
+    if any(os.fsdecode(raw) in (it["name"], it["key"]) for it in queues):
         raw = _ESCAPE.sub(lambda it: it[2] or bytes.fromhex(it[1].decode()), raw)
     if dead_jobs.is_own_key(raw) and args.max_age != "NONE":
         raise ConfigError(f"{quoting.shown(raw)} is a key of eraft itself, and no queue")
     status_report.ask_metaserver(nodes, "WATCH", database, raw, args.max_age)
-    name = quoting.shown(raw) + f" in db{database}" * standalone
+    name = quoting.shown(raw)
+    if standalone:
+        name += f" in db{database}"
     if args.max_age == "NONE":
         print(f"{name} is no longer named")
     elif args.max_age == "OFF":

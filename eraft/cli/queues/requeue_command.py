@@ -29,11 +29,12 @@ from eraft.tools.cluster_client.status_report import Status
 from eraft.tools.failures import CommandFailed, if_interrupted
 
 _MIN_HANDLE_CHARS: Final = 7
+"""The min number of hex digits by which an operator can name a job's SHA-1."""
 _ADVICE: Final = {
     "NOPERM": "; docs/reference/queues.md#rights names the rights that a requeue needs",
     "NOAUTH": "; a requeue uses a client port, so give --user and --password-file",
 }
-"""By the code of an error."""
+"""The advice that is added to an error, by the error's code."""
 _SET_ASIDE_MEANWHILE: Final = "set aside meanwhile"
 
 
@@ -47,7 +48,8 @@ def run(args: argparse.Namespace) -> int:
     described = lookup.chosen(nodes, args)
     if args.library and not described:
         raise CommandFailed(lookup.not_known(args))
-    # A dead list may be too new for the samples, or one of too many. Its key is enough.
+    # The samples may not know a dead list that is new, or one of too many. The key of its queue is
+    # enough to find it.
     queue = _queue_id(described) if described else unknown.refilled_by(args.queue, None)
     database = described["database"] if described else args.database or 0
     sources = dead_jobs.sources_of(layout_of(queue), standalone=standalone)

@@ -1,4 +1,8 @@
-"""`eraft queues show` and `eraft queues find`: the jobs of a queue."""
+"""`eraft queues show` and `eraft queues find`: the jobs of a queue.
+
+Both ask a node for one page after another, with the admin command JOBS. `show` is a search without
+a text. `node/monitoring/queues/job_pages.py` answers the requests.
+"""
 
 from __future__ import annotations
 
@@ -71,9 +75,19 @@ class _Search:
     """The pages of a queue, as one sequence of jobs."""
 
     def __init__(self, nodes: Nodes, queue: Status, args: argparse.Namespace) -> None:
-        self.searched = self.total = 0
-        self.is_complete = self.is_outrun = self.is_partial = self._has_moved = False
-        self.omits_active = self.omits_dead = False
+        self.searched = 0
+        self.total = 0
+        self.is_complete = False
+        self.is_outrun = False
+        """Whether the search gave up, because the queue grows faster than it is read."""
+        self.is_partial = False
+        """Whether the user may not read the keys that the queue shares with others."""
+        self.omits_active = False
+        """Whether some jobs in progress are stored nowhere, or in keys that the user may not
+        read."""
+        self.omits_dead = False
+        self._has_moved = False
+        """Whether the number of jobs has changed between two pages."""
         self._text: bytes = args.text
         self._request = queue["database"], queue["library"], queue["name"], args.state or ""
         table = nodes.ask("STATUS", "TABLE")
@@ -83,15 +97,19 @@ class _Search:
 
     def jobs(self) -> Iterator[Status]:
         """Yield each job once, although a push lets a search read some of them again."""
-        cursor, seen, allowed = "", set[bytes](), 0
+        cursor = ""
+        seen = set[bytes]()
+        allowed = 0
         with admin.Connection(self._where) as connection:
             while not (self.is_complete or self.is_outrun):
                 page = connection.json("JOBS", *self._request, self._text, cursor)
                 self._has_moved |= bool(cursor) and page["total"] != self.total
-                self.searched, self.total = self.searched + page["searched"], page["total"]
+                self.searched += page["searched"]
+                self.total = page["total"]
                 self.is_partial = page["is_partial"]
                 self.omits_active = page.get("omits_active", False)  # 0.18.0 does not tell
                 self.omits_dead = page.get("omits_dead", False)
+                # Give up after far more jobs than the queue had at the first page.
                 allowed = allowed or 4 * self.total + 10 * limits.JOBS_SEARCHED
                 if self._text and sys.stderr.isatty():
                     progress_line.show(f"searched {self.searched:,} of {self.total:,} jobs")
@@ -113,8 +131,9 @@ class _Search:
                 jobs if self.is_complete else f"{jobs} of {max(self.total, found):,}; see --limit"
             )
         of = "" if self.is_complete else f" of {max(self.total, self.searched):,}"
-        moved = "; the queue has changed meanwhile" * self._has_moved
-        end = "; see --limit" * (not self.is_complete)
-        end = "; it grows faster than the search proceeds" if self.is_outrun else end
-        omitted = "; jobs in progress cannot be searched" * self.omits_active
+        moved = "; the queue has changed meanwhile" if self._has_moved else ""
+        end = "" if self.is_complete else "; see --limit"
+        if self.is_outrun:
+            end = "; it grows faster than the search proceeds"
+        omitted = "; jobs in progress cannot be searched" if self.omits_active else ""
         return f"found {jobs} in {self.searched:,}{of}{moved}{omitted}{end}"

@@ -1,4 +1,9 @@
-"""`eraft status`: the command, and the report as text, with the problems first."""
+"""`eraft status`: the command, and the report as text, with the health first.
+
+`eraft.tools.cluster_client` gathers the report from all nodes, and `eraft.diagnosis` finds its
+problems. This module prints the problems and the tables of nodes and groups. `usage_status.py`
+prints the other tables.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +19,8 @@ from eraft.cli.status import usage_status
 from eraft.databases import STANDALONE
 from eraft.diagnosis import from_status, problems, size_problems, usage_problems
 from eraft.diagnosis.advice import BALANCE, duration, listed
-from eraft.diagnosis.problems import Level, Shown
+from eraft.diagnosis.problems import ALL_SERVED, Level, Problem, Shown
+from eraft.diagnosis.summary import summary
 from eraft.tools.cluster_client import move_status, redundancy, status_report
 from eraft.tools.cluster_client.nodes import is_hosted
 from eraft.tools.cluster_client.status_report import (
@@ -31,6 +37,7 @@ TEXT = """
 Shows the state of a cluster. The command gets the config table from one node, and then
 queries every node in that table. The report has these parts:
 
+- If the cluster is healthy, the headline and the counts with which the console opens.
 - Problems: nodes that do not answer, quarantined nodes (their log is damaged), quarantined
   replicas (their state differs from the group's), refused pushes, and neglected queues.
 - Each node's role, addresses, uptime and implementation.
@@ -88,7 +95,7 @@ def run(args: argparse.Namespace) -> int:
 
 def describe(report: Status) -> list[str]:
     """Return the report as lines of text."""
-    lines = alarms(report)
+    lines = [*_if_healthy(report), *alarms(report)]
     standalone = report["mode"] == STANDALONE
     hosted = any(map(is_hosted, report["nodes"]))
     opened = "open" if report["opened"] else "not open yet"
@@ -96,6 +103,7 @@ def describe(report: Status) -> list[str]:
     lines.append(f"config table version {report['table_version']}, {state}")
     lines += _mixed_versions(report["nodes"])
     lines += _unused_machines(report)
+    # Each table has one column that only cluster mode shows.
     for titles, rows, of_cluster_mode in (
         (NODE_TITLES, map(node_cells, report["nodes"]), "role"),
         (GROUP_TITLES, map(group_cells, report["groups"]), "buckets"),
@@ -151,24 +159,40 @@ def _mixed_versions(nodes: list[Status]) -> list[str]:
     for node in nodes:
         if "error" not in node:
             found.setdefault(node["version"], []).append(node["node_id"])
+    # Pad the numbers, so that 0.9 sorts before 0.10.
     in_order = sorted(found, key=lambda it: [part.zfill(9) for part in it.split(".")])
     parts = [f"eraft {version} on {listed('node', found[version])}" for version in in_order]
     return [f"the nodes run different versions: {'; '.join(parts)}"] if len(found) > 1 else []
 
 
-def alarms(report: Status) -> list[str]:
-    """Return the problems as lines, the worst first."""
+def _if_healthy(report: Status) -> list[str]:
+    """Return the first lines of the console, unless a problem has to come first."""
+    has_alarms = any(problem.level is not Level.NOTE for problem, _ in _problems(report))
+    if has_alarms or not report["served"]:
+        return []
+    is_up = ["error" not in node for node in report["nodes"]]
+    leaders = {group["gid"]: leader_of(group) for group in report["groups"]}
+    return [ALL_SERVED, summary(is_up, leaders, standalone=report["mode"] == STANDALONE), ""]
+
+
+def _problems(report: Status) -> list[tuple[Problem, int]]:
+    """Return the present problems, the worst first, each with its age in seconds or 0."""
     found = [(it, 0) for it in problems.find(from_status.state(report))]
     found += usage_problems.find(status_report.NO_USAGE | report, report["mode"] == STANDALONE)
     found += ((it, 0) for it in size_problems.of_old_setting(report.get("databases", ())))
+    present = [(problem, age_s) for problem, age_s in found if problem.shown != Shown.AFTERWARDS]
+    return sorted(present, key=lambda it: [*Level].index(it[0].level))
+
+
+def alarms(report: Status) -> list[str]:
+    """Return the problems as lines, the worst first."""
     lines = []
-    for problem, age_s in sorted(found, key=lambda it: [*Level].index(it[0].level)):
-        if problem.shown != Shown.AFTERWARDS:
-            mark = "" if problem.level is Level.NOTE else "!! "
-            age = f", for {duration(age_s)}" if age_s else ""
-            step = f"{problem.todo}: {problem.command}" if problem.command else problem.todo
-            lines.append(f"{mark}{problem.what.rstrip('.')}{age}")
-            lines += [f"   {it}" for it in (problem.why, step) if it]
+    for problem, age_s in _problems(report):
+        mark = "" if problem.level is Level.NOTE else "!! "
+        age = f", for {duration(age_s)}" if age_s else ""
+        step = f"{problem.todo}: {problem.command}" if problem.command else problem.todo
+        lines.append(f"{mark}{problem.what.rstrip('.')}{age}")
+        lines += [f"   {it}" for it in (problem.why, step) if it]
     return lines
 
 
@@ -189,7 +213,11 @@ def node_cells(node: Status) -> tuple[str, ...]:
             node["admin"],
             *["-"] * 5,
         )
-    state = "QUARANTINED" if node["quarantined"] else "INACTIVE" if node.get("inactive") else "up"
+    state = "up"
+    if node["quarantined"]:
+        state = "QUARANTINED"
+    elif node.get("inactive"):
+        state = "INACTIVE"
     return (
         str(node["node_id"]),
         node["machine"] or "-",

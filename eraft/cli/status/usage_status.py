@@ -1,4 +1,7 @@
-"""The part of `eraft status` about queues, databases, disks and the archive."""
+"""The tables of `eraft status` about queues, databases, disks and the archive.
+
+They show the reply to STATUS USAGE. `eraft queues` prints the same table of job queues.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,9 @@ _QUEUE_TITLES: Final = (
 
 def describe(report: Status) -> list[str]:
     """Return the tables, each behind an empty line."""
-    usage, standalone = NO_USAGE | report, report["mode"] == STANDALONE
+    # `NO_USAGE` has the defaults for the fields that earlier releases do not send.
+    usage = NO_USAGE | report
+    standalone = report["mode"] == STANDALONE
     tables = [
         _databases(usage) if standalone else [],
         job_queues(usage, standalone),
@@ -68,10 +73,13 @@ def job_queues(usage: Status, standalone: bool) -> list[str]:
         )
         for it in usage["job_queues"]
     ]
-    first, omitted = int(not standalone), usage["omitted_queues"]
+    first = 0 if standalone else 1  # Cluster mode has no column for the database.
+    omitted = usage["omitted_queues"]
     table = columns(_QUEUE_TITLES[first:], [row[first:] for row in rows]) if rows else []
-    more = f"at least {counted(omitted, 'more queue', grouped=True)} with jobs"
-    return table + [f"{more} cannot be watched: name one with `eraft queues watch`"] * bool(omitted)
+    if omitted:
+        more = f"at least {counted(omitted, 'more queue', grouped=True)} with jobs"
+        table.append(f"{more} cannot be watched: name one with `eraft queues watch`")
+    return table
 
 
 def dead_jobs(usage: Status, standalone: bool) -> list[str]:
@@ -113,9 +121,12 @@ def _condition(queue: Status) -> str:
     if queue["stuck_s"] is not None:
         abandoned = f", {count:,} abandoned" if (count := queue.get("abandoned")) else ""
         return f"STUCK for {duration(queue['stuck_s'])}{abandoned}"
-    return (
-        "OLD JOBS" if queue["old"] else "paused" if queue["paused"] else "shared" * queue["shared"]
-    )
+    if queue["old"]:
+        return "OLD JOBS"
+    if queue["paused"]:
+        return "paused"
+    # A shared row has the keys that all queues of a library have in common.
+    return "shared" if queue["shared"] else ""
 
 
 def _collections(usage: Status, standalone: bool) -> list[str]:
@@ -128,15 +139,16 @@ def _collections(usage: Status, standalone: bool) -> list[str]:
         if not it.get("has_jobs")
     ]
     titles = ("database", "largest collections", "type", "length", "per minute")
-    first = int(not standalone)
+    first = 0 if standalone else 1  # Cluster mode has no column for the database.
     return columns(titles[first:], [row[first:] for row in rows]) if rows else []
 
 
 def _name(it: Status) -> str:
     name: str | None = it["name"]
-    return (
-        _HIDDEN if name is None else f'"{name[:_NAME_CHARS]}"' + "..." * (len(name) > _NAME_CHARS)
-    )
+    if name is None:
+        return _HIDDEN
+    cut = "..." if len(name) > _NAME_CHARS else ""
+    return f'"{name[:_NAME_CHARS]}"{cut}'
 
 
 def _disks(usage: Status) -> list[str]:

@@ -164,7 +164,10 @@ def _wait_registered(args: argparse.Namespace, nodes: list[int]) -> None:
 
 
 def _check_ports(known: Nodes) -> None:
-    """Warn of nodes whose peer address is another port. A node that is down is no mistake."""
+    """Warn of unregistered nodes whose peer address leads to another kind of port.
+
+    A node that is down gets no warning.
+    """
     try:
         nodes = known.ask("STATUS", "TABLE")["nodes"]
     except admin.WrongPort:
@@ -172,6 +175,7 @@ def _check_ports(known: Nodes) -> None:
     except admin.Unreachable:
         return
     for node_id, node in nodes.items():
+        # A node has a store id in the table once it has registered.
         found = "" if node["store_id"] else admin.whose_port(node["peer"])
         if found not in ("", admin.PEERS):
             print(
@@ -213,7 +217,8 @@ def run_replicas(args: argparse.Namespace) -> int:
 
 
 def run_adopt(args: argparse.Namespace) -> int:
-    # Not META QUERY: the metaserver may need this very node for its majority.
+    # Read the source's own copy of the table. META QUERY needs a majority of the metaserver, which
+    # may depend on the very node that is outdated.
     table = admin.ask(args.source, "STATUS", "TABLE")
     update = orjson.dumps({"table": table, "diffs": []})
     answer = admin.ask(args.node, "ADOPT", update)
@@ -284,7 +289,8 @@ def describe(table: dict[str, Any]) -> list[str]:
             joining = " ".join(map(str, group["joining"]))
             lines.append(f"group {gid}: joining: replica {joining}")
         for replica in group["leaving"]:
-            old, node = replica["replica_id"], replica["node_id"]
+            old = replica["replica_id"]
+            node = replica["node_id"]
             lines.append(f"group {gid}: leaving: replica {old} on node {node}")
     lines += [f"machine {name} is drained" for name in config_table.drained(table)]
     for epoch, start, end, src, dst, cancelling in table["moves"]:

@@ -27,7 +27,8 @@ from eraft.tools.supervisor.lifecycle import move_progress
 from eraft.types import BUCKETS
 
 LOAD_S = 30.0
-"""How long a leader has to measure the load before it counts."""
+"""How long a leader must have measured its load before `rebalance --by load` accepts the
+figures."""
 
 MOVE_TEXT = """
 Moves buckets (hash slots) to a group. The command returns once the config table records the
@@ -149,6 +150,8 @@ def _dry_run(args: argparse.Namespace, words: list[str | int]) -> int:
     """Print the effect that `rebalance` would have on the present table."""
     asked = operations.parse([str(word).encode() for word in ("REBALANCE", *words)])
     assert isinstance(asked, Rebalance)
+    # This is the metaserver's own rule, run on a copy of the table. A text as the reply is an
+    # error.
     changed, reply = outcome(move_progress.read_table(named_nodes(args)), asked)
     if isinstance(reply, str):
         raise CommandFailed(reply)
@@ -160,7 +163,7 @@ def _dry_run(args: argparse.Namespace, words: list[str | int]) -> int:
 
 
 def run_cancel(args: argparse.Namespace) -> int:
-    _named_buckets(args)
+    _named_buckets(args)  # only for its checks
     return _move(args, "CANCEL", args.buckets, lambda *_: move_progress.cancellation)
 
 
@@ -170,7 +173,11 @@ def _move(
     words: list[str | int],
     left_since: Callable[[Nodes, int], move_progress.Left],
 ) -> int:
-    """Send a command that moves buckets; with --wait, return when they have moved."""
+    """Send a command that moves buckets. With --wait, return once they have moved.
+
+    `left_since` gets the nodes and the new version of the config table. It returns the function by
+    which `move_progress.wait` learns what is left to do.
+    """
     nodes = named_nodes(args)
     answer = ask_metaserver(nodes, name, *words)
     show(args, name.lower(), answer)

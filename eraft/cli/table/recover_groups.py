@@ -17,7 +17,7 @@ from eraft.tools.failures import if_interrupted
 from eraft.types import METASERVER_GID
 
 ELECTION_S = 5.0
-"""A group must be leaderless this long, as it may only be in an election."""
+"""How long the command waits for an election before it takes a group for leaderless."""
 
 TEXT = """
 Recovers groups that have PERMANENTLY lost a majority of their nodes, including the disks.
@@ -116,6 +116,7 @@ def run(args: argparse.Namespace) -> int:
 def _recover(
     args: argparse.Namespace, report: status_report.Status, sources: dict[int, int]
 ) -> None:
+    """Recover each group of `sources`, which maps its gid to the node that it restarts from."""
     asked = {node["node_id"]: node.get("asked", "") for node in report["nodes"]}
     for gid, source in sources.items():
         accepted = "ACCEPT-TOTAL-LOSS" if args.anew else "ACCEPT-DATA-LOSS"
@@ -148,12 +149,15 @@ def _describe(report: status_report.Status, gid: int, left: recovery.Survivors) 
     for node_id in group["down"]:
         runs = " here, but is running" if node_id in group["unreached"] else ""
         lines.append(f"  node {node_id} does not answer{runs}")
+    # `far` says how recent a node's state is. For the metaserver it begins with the table's
+    # version.
     for node_id, far in sorted(left.items()):
         if gid == METASERVER_GID:
             lines.append(f"  node {node_id} has version {far[0]} of the config table")
         else:
-            suspect = "" if far[0] else ", but IS QUARANTINED"
+            is_sound, term, index = far
+            suspect = "" if is_sound else ", but IS QUARANTINED"
             lines.append(
-                f"  node {node_id} has its log up to entry {far[2]} of term {far[1]}{suspect}"
+                f"  node {node_id} has its log up to entry {index} of term {term}{suspect}"
             )
     return lines

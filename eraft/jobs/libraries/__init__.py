@@ -1,10 +1,16 @@
-"""The declarations of the job libraries, and the questions that all of them are asked."""
+"""The registry of the job libraries, and functions that put a question to all of them.
+
+Each other module of this package declares one library, as a subclass of
+`eraft.jobs.declaration.Library`. The node calls the functions here to find queues (`queues_of`), to
+recognize a repeated push (`enqueues`, `canonical`), and to rank writes for a filling disk or
+database (`urgency_of`).
+"""
 
 from __future__ import annotations
 
 from typing import Final
 
-from eraft.jobs import dead_jobs
+from eraft.jobs import benchmark, dead_jobs
 from eraft.jobs.declaration import KeyPattern, Layout, Library, QueueId
 from eraft.jobs.libraries.arq import Arq
 from eraft.jobs.libraries.asynq import Asynq
@@ -23,7 +29,7 @@ from eraft.shardkv.urgency import Urgency
 _DECLARED: Final = (Celery, RQ, Asynq, Sidekiq, BullMQ, Bull, Laravel, Dramatiq, Huey, Arq)
 _KINDS: Final = (*_DECLARED, Streams, Unknown)
 LIBRARIES: Final[dict[str, Library]] = {it.name: it() for it in _KINDS}
-"""By name. The first one that knows a key or a request decides."""
+"""The declarations by name. The first one that recognizes a key or a request decides."""
 PATTERNS: Final[tuple[KeyPattern, ...]] = (
     *(it for kind in _KINDS for it in kind.patterns),
     dead_jobs.PATTERN,
@@ -38,6 +44,8 @@ def queues_of(read: Reader, key: bytes) -> list[QueueId]:
     """Return the queues that a key reveals, with the shared keys of their prefix first."""
     if dead_jobs.is_own_key(key):
         return []  # a dead list looks like its queue, behind another prefix
+    if key.startswith(benchmark.QUEUE_START):
+        return []
     for library in LIBRARIES.values():
         if found := or_unknown(_find, library, read, key):
             return [*filter(None, [shared_by(found[0])]), *found]
@@ -45,11 +53,12 @@ def queues_of(read: Reader, key: bytes) -> list[QueueId]:
 
 
 def _find(library: Library, read: Reader, key: bytes) -> list[QueueId]:
+    """Consume the result of `find`, so that `or_unknown` also catches a generator's errors."""
     return list(library.find(read, key))
 
 
 def shared_by(queue: QueueId) -> QueueId | None:
-    """Return the keys that a queue shares with others, None if it has none."""
+    """Return the id of the keys that a queue shares with others, or None if it shares none."""
     has_shared = queue.name is not None and LIBRARIES[queue.library].shares_keys
     return QueueId(queue.library, queue.prefix, None) if has_shared else None
 
@@ -70,8 +79,8 @@ def string_starts(queues: list[QueueId]) -> set[bytes]:
 
 
 def is_internal(key: bytes) -> bool:
-    """Return whether a library blocks on a key that is no job queue."""
-    return any(it in key for it in _INTERNAL)
+    """Return whether a library or the benchmark blocks on a key that is no job queue."""
+    return benchmark.QUEUE_START in key or any(it in key for it in _INTERNAL)
 
 
 def are_scheduled(key: bytes, elements: list[bytes]) -> bool:
@@ -89,7 +98,11 @@ def enqueues(writes: list[Command]) -> bool:
 
 
 def canonical(request: bytes) -> bytes:
-    """Return the form of a request in RESP that all attempts at one push have in common."""
+    """Return the form of a request in RESP that all attempts at one push have in common.
+
+    A library may change a part of a job when it sends that job again, such as Celery's delivery
+    tag.
+    """
     for library in LIBRARIES.values():
         request = library.canonical(request)
     return request

@@ -1,16 +1,23 @@
-"""arq, whose sorted set has the id of each job by its due time, until the job is finished."""
+"""The declaration of the job library arq.
+
+A queue is a sorted set of job ids, scored by their due times. An id stays there until its job is
+finished, so the one key holds scheduled, waiting and active jobs. The job itself is a pickled
+string, `arq:job:ID`.
+"""
 
 from __future__ import annotations
 
 from typing import Any, Final
 
 from eraft import limits
-from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs
+from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, Stored
+from eraft.jobs.details import Details, count, time_ms
 from eraft.jobs.reader import Command, Reader
 from eraft.jobs.sources import InSortedSet, State
 from eraft.shardkv.urgency import Urgency
 
 _JOB: Final = b"arq:job:"
+_ATTEMPTS: Final = b"arq:retry:"
 
 
 class Arq(Library):
@@ -32,7 +39,8 @@ class Arq(Library):
         return Layout(key, (InSortedSet(State.WAITING, key, lambda it: [b"MGET", _JOB + it]),))
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
-        key, now = queue.name or b"", b"%d" % read.now_ms
+        key = queue.name or b""
+        now = b"%d" % read.now_ms
         due = read.call(b"ZCOUNT", key, b"-inf", now)
         counts = {State.SCHEDULED: read.call(b"ZCARD", key) - due}
         # Workers take the jobs in order, so those in progress are among the first ones.
@@ -40,6 +48,7 @@ class Arq(Library):
         first = read.call(b"ZRANGEBYSCORE", key, b"-inf", now, *limit)
         waiting = [it for it in first if not read.call(b"EXISTS", b"arq:in-progress:" + it)]
         active = len(first) - len(waiting)
+        # If all jobs that were read are in progress and more are due, the number stays unknown.
         if waiting or due == active:
             counts[State.ACTIVE] = active
         due_ms = int(read.call(b"ZSCORE", key, waiting[0])) if waiting else read.now_ms
@@ -49,7 +58,15 @@ class Arq(Library):
     def summary(self, element: bytes, body: Any) -> Job:
         return Job(element, b"", body[0] or b"")
 
+    def detail_reads(self, job: Stored) -> list[Command]:
+        return [[b"ZSCORE", job.source.key, job.element], [b"GET", _ATTEMPTS + job.element]]
+
+    def details(self, job: Stored, replies: list[Any]) -> Details:
+        """The enqueue time and the error stay unknown, because arq stores them only pickled."""
+        score, attempts = replies
+        return Details(due_ms=time_ms(score), attempts=count(attempts))
+
     def urgency(self, writes: list[Command]) -> Urgency | None:
-        """A producer's transaction has no push."""
+        """Rank a producer's transaction as a push, although it has no push command."""
         is_enqueued = [it[0] for it in writes] == [b"PSETEX", b"ZADD"]
         return Urgency.PUSH if is_enqueued and writes[0][1].startswith(_JOB) else None

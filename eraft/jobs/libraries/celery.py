@@ -1,4 +1,12 @@
-"""Celery, whose transport kombu binds lists to exchanges. Its messages carry no time."""
+"""The declaration of the job library Celery.
+
+Celery's transport, kombu, keeps a queue as one list for each priority. The lists can have any name,
+so eraft finds them through the *bindings* of kombu's exchanges, which are the members of the sets
+`_kombu.binding.EXCHANGE`. A message does not say when it was enqueued.
+
+A worker records each task that it has popped in the hash `unacked`. That record is a *note*. All
+queues with one prefix share this hash.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +19,18 @@ from functools import cache
 from typing import Any, Final
 
 from eraft import limits
-from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, parsed, text
+from eraft.jobs.declaration import (
+    Job,
+    KeyPattern,
+    Layout,
+    Library,
+    QueueId,
+    Signs,
+    Stored,
+    parsed,
+    text,
+)
+from eraft.jobs.details import Details, count, iso_time_ms
 from eraft.jobs.reader import Command, Held, Reader, first_element, members, or_unknown
 from eraft.jobs.sources import InHash, InList, State
 from eraft.shardkv.urgency import Urgency
@@ -26,8 +45,9 @@ _BINDING_FORMS: Final = (
         for it in (_SEPARATOR, rb"[^\w.-]{1,16}", rb"[\W_].{0,15}", rb".{1,16}")
     ),
 )
-"""A routing key, a pattern and the queue, with any separator; the most certain form comes first.
-Only a topic exchange has the pattern, and the routing key is often the queue's name."""
+"""The patterns that parse a binding, the most certain one first. A binding consists of a routing
+key, a pattern and the queue, joined by a separator that users can choose. Only a topic exchange
+fills in the pattern. The routing key is often the queue's name."""
 _ROUTING_KEY: Final = re.compile(rb'"routing_key": ?("(?:[^"\\]|\\.)+")')
 _CONTROL: Final = (b"celery.pidbox", b"celeryev")
 """The exchanges of remote control, of its replies and of events."""
@@ -38,7 +58,7 @@ TAG_BYTES: Final = 36  # of a UUID
 
 
 class Celery(Library):
-    """The variant of a queue is its separator."""
+    """The variant of a queue is the separator between its name and a priority in its keys."""
 
     name = "celery"
     patterns = (KeyPattern("set", _BINDINGS, anywhere=True),)
@@ -64,20 +84,32 @@ class Celery(Library):
     def probe(self, read: Reader, queue: QueueId) -> Signs:
         signs = read.once(_workers, queue.prefix)
         by_queue = read.once(_unacked, queue.prefix)
-        # The shared row answers for the tasks only if their queues are not known.
-        held = by_queue.get(queue.name, {}) if (None in by_queue) == (queue.name is None) else None
+        # The tasks in progress count for their own queues if all of these are known. Otherwise
+        # they all count for the shared keys, whose name is None.
+        counts_here = (None in by_queue) == (queue.name is None)
+        held = by_queue.get(queue.name, {}) if counts_here else None
+        # Without remote control the workers are unknown, so no task can be called abandoned.
         signs = replace(signs, held=None if signs.workers is None else held)
         if queue.name is None:
             return replace(signs, are_all_idle=False)
         counts = {} if held is None else {State.ACTIVE: sum(held.values())}
+        # The number of workers holds for the whole prefix, so only the shared keys report it.
         return replace(signs, workers=None, counts=counts)
 
     def summary(self, element: bytes, body: Any) -> Job:
         headers, encoded = _split(element)
         arguments = b64decode(encoded)
         values = or_unknown(parsed, arguments)
-        shown = text(values[:2]) if isinstance(values, list) else arguments  # without the canvas
+        # The list has args, kwargs and the callbacks of Celery's workflows, which are not shown.
+        shown = text(values[:2]) if isinstance(values, list) else arguments
         return Job(text(headers.get("id")), text(headers.get("task")), shown, arguments)
+
+    def details(self, job: Stored, replies: list[Any]) -> Details:
+        """A message has no error: Celery stores that in its result backend."""
+        headers, _ = _split(job.element)
+        return Details(
+            due_ms=iso_time_ms(text(headers.get("eta"))), attempts=count(headers.get("retries"))
+        )
 
     def is_job(self, element: bytes) -> bool:
         return element.startswith(MESSAGE_START) and bool(_split(element)[0]["id"])
@@ -96,6 +128,7 @@ class Celery(Library):
             return Urgency.EXCHANGE  # a worker that does not answer a ping may be restarted
         if name != b"LPUSH" or not message.startswith(MESSAGE_START):
             return None
+        # Workers push too. Rank a retry, and a task that another task starts, above a new task.
         headers = _split(message)[0]
         if headers.get("retries"):
             return Urgency.EXCHANGE
@@ -109,6 +142,7 @@ def _is_of_lease(key: bytes) -> bool:
 
 def _split(message: bytes) -> tuple[Any, bytes]:
     """Return the headers of a message and its body, which may be too large to parse."""
+    # Cut the body out, and parse only the rest.
     start = end = 0  # clients in other languages write their JSON differently
     if message.startswith((MESSAGE_START, b"[" + MESSAGE_START)):  # `unacked` has it in a list
         start = message.index(MESSAGE_START) + len(MESSAGE_START)
@@ -131,33 +165,45 @@ def _bindings(read: Reader, key: bytes) -> list[tuple[bytes, bytes, bytes]]:
 
 
 def _unbound(read: Reader, key: bytes) -> Iterator[QueueId]:
-    """Yield the queue of a list whose message is addressed to it. No binding may be known."""
+    """Yield the queue of a list whose first message is addressed to it. This needs no binding."""
     message = read.once(first_element, key)
     if b'"body_encoding"' in message and not any(it in key for it in _CONTROL):
+        # The key must end with the routing key, or with that, a separator and a priority.
         prefix, name, priority = key.rpartition(text(parsed(_ROUTING_KEY.findall(message)[-1])))
         if name and re.fullmatch(rb"|[\W_]{1,16}\d", priority):
             yield QueueId(Celery.name, prefix, name, priority[:-1] or _SEPARATOR)
 
 
 def _unacked(read: Reader, prefix: bytes) -> Mapping[bytes | None, Held]:
-    """Return each queue's unacknowledged tasks by the time of their fetch, or all under None."""
-    key, last = prefix + b"unacked", b"%d" % (limits.QUEUE_UNACKED - 1)
+    """Return the unacknowledged tasks of each queue, counted by the time of their fetch.
+
+    If the queue of any task cannot be told, return all tasks under the name None.
+    """
+    key = prefix + b"unacked"
+    last = b"%d" % (limits.QUEUE_UNACKED - 1)
     times = dict(read.call(b"ZRANGE", key + b"_index", b"0", last, b"WITHSCORES"))
     is_small = read.call(b"HLEN", key) <= limits.QUEUE_UNACKED
     notes = or_unknown(read.call, b"HGETALL", key) if is_small else None
     found = defaultdict[bytes | None, Counter[Any]](Counter)
     queue_of = cache(lambda route: or_unknown(_routed, read, prefix, route))
-    for tag, note in (notes or {}).items():  # the message, its exchange and its routing key
-        found[queue_of(note[note.rfind(b'}, "') + 2 :])][times.get(tag)] += 1
+    # A note is a JSON list of the message, its exchange and its routing key.
+    for tag, note in (notes or {}).items():
+        route = note[note.rfind(b'}, "') + 2 :]
+        found[queue_of(route)][times.get(tag)] += 1
     return {None: Counter(times.values())} if notes is None or None in found else found
 
 
 def _routed(read: Reader, prefix: bytes, route: bytes) -> bytes:
-    """Return the queue for the end of a note; ValueError unless exactly one can have got it."""
+    """Return the queue to which a message went; ValueError if several are possible.
+
+    `route` is the end of the message's note, with its exchange and its routing key.
+    """
     exchange, routing_key = map(text, parsed(b"[" + route))
+    # Prefer the bindings with this routing key, then any binding of the exchange. Without a
+    # binding, the routing key is the name of the queue.
     bound = read.once(_bindings, prefix + _BINDINGS + exchange) if exchange else []
     exact = {name for key, _, name in bound if key == routing_key}
-    (name,) = exact or {it[2] for it in bound} or {routing_key}
+    (name,) = exact or {name for _, _, name in bound} or {routing_key}
     return name
 
 
@@ -167,6 +213,7 @@ def _workers(read: Reader, prefix: bytes) -> Signs:
     A busy worker does not block, and `unacked` outlives a dead one. But each worker listens for
     remote control, unless that is switched off.
     """
+    # Each worker subscribes to one pattern for remote control, which names its database.
     databases = (b"%d" % read.database, b"{db}")  # with Sentinel, kombu leaves the template in
     count = sum(read.subscribers(b"%b/%b.%b" % (prefix, it, _CONTROL[0])) for it in databases)
     has_control = count or read.call(b"EXISTS", prefix + _BINDINGS + _CONTROL[0])

@@ -1,8 +1,10 @@
-"""huey, whose jobs are pickled. So its retries cannot be told from new jobs.
+"""The declaration of the job library huey.
 
-With `acks=True`, a consumer moves each job into a hash, under a new receipt. The receipt is in the
-sorted set of leases while the job runs. Once the lease has ended, huey moves the receipt to its
-dead-letter queue, where it stays until an operator requeues the job.
+huey pickles its jobs by default, so eraft cannot tell a retry from a new job.
+
+With `acks=True`, a consumer moves each job into a hash, under a new id that huey calls a receipt.
+The receipt is in the sorted set of leases while the job runs. Once the lease has ended, huey moves
+the receipt to its dead-letter queue, where it stays until an operator requeues the job.
 """
 
 from __future__ import annotations
@@ -11,7 +13,8 @@ import zlib
 from dataclasses import dataclass
 from typing import Any, Final
 
-from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs
+from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, Stored, parsed
+from eraft.jobs.details import Details, count, time_ms
 from eraft.jobs.reader import Command, Held, Reader, Unreadable, first_element, or_unknown
 from eraft.jobs.sources import InList, InSortedSet, State
 from eraft.shardkv.urgency import Urgency
@@ -26,9 +29,10 @@ _WAKE: Final = b"huey.wake."
 """With `acks=True`, each push adds a member to this sorted set, and idle consumers block on it."""
 _TYPES: Final = ("list", "zset")
 _MARKS: Final = (b"huey.registry", b'{"__huey__": "message"')
-"""Near the start of a job, as pickle and as JSON."""
+"""A job has one of these near its start: the first if it is pickled, the second as JSON."""
 _START_BYTES: Final = 64
 _COMPRESSED: Final = (b"\x1f\x8b", b"x")
+"""The first bytes of a job that is compressed with gzip or with zlib."""
 _GZIP_OR_ZLIB: Final = 32 + zlib.MAX_WBITS
 
 
@@ -76,7 +80,7 @@ class Huey(Library):
         return Layout(name, sources, _WAKE + name)
 
     def probe(self, read: Reader, queue: QueueId) -> Signs:
-        """Only a consumer moves an ended lease, so it stays if all consumers are dead."""
+        """Count ended leases as abandoned jobs: a live consumer would have moved them."""
         name = queue.name or b""
         if not or_unknown(read.once, _has_acks, name):
             return Signs()
@@ -84,11 +88,24 @@ class Huey(Library):
         ended = read.call(b"ZCOUNT", leases, b"-inf", b"%d" % (read.now_ms * 1000))
         abandoned: Held = {first_element(read, leases): ended} if ended else {}
         is_alive = read.call(b"ZCARD", leases) > ended
+        # With acknowledgements, no consumer keeps its jobs only in memory.
         return Signs(is_alive=is_alive, abandoned=abandoned, unprotected_workers=0)
 
     def summary(self, element: bytes, body: Any) -> Job:
         """The id of a leased or dead job is its receipt, by which huey can requeue it."""
         return Job(element, b"", body[0] or b"") if body else Job(b"", b"", element)
+
+    def detail_reads(self, job: Stored) -> list[Command]:
+        is_failed = job.source.state is State.FAILED
+        return [[b"ZSCORE", job.source.key, job.element]] if is_failed else []
+
+    def details(self, job: Stored, replies: list[Any]) -> Details:
+        """A dead letter's score is the end of its lease. Only a job in JSON shows its retries."""
+        message = job.body[0] if job.body else job.element
+        return Details(
+            ended_ms=time_ms(replies[0], per_s=1e6) if replies else None,
+            retries_left=count(or_unknown(lambda: parsed(message)["value"]["retries"])),
+        )
 
     def is_job(self, element: bytes) -> bool:
         if element.startswith(_COMPRESSED):
@@ -99,9 +116,10 @@ class Huey(Library):
         return super().enqueues([it for it in writes if not _is_wake_up(it)])
 
     def urgency(self, writes: list[Command]) -> Urgency | None:
-        """Only a worker schedules a job, which it has popped before its time, or renews a lease.
+        """Rank the writes to the schedule and the leases as a worker's, and a push as a push.
 
-        With priorities, a push is a transaction of two ZADDs, which would outrank the results of
+        A worker writes to the schedule when it has popped a job before its time. With priorities, a
+        push is a transaction of two ZADDs. Without this rule it would outrank the results of
         running jobs.
         """
         if all(it[1].startswith((_SCHEDULE, _LEASES)) for it in writes):
@@ -116,5 +134,5 @@ def _has_acks(read: Reader, name: bytes) -> bool:
 
 
 def _is_wake_up(write: Command) -> bool:
-    """The key may have a tag."""
+    """Return whether a write wakes idle consumers. Its key may start with a database's tag."""
     return write[0] == b"ZADD" and _WAKE in write[1] and write[2:] == [b"0", b"1"]

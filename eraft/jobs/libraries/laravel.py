@@ -1,11 +1,27 @@
-"""Laravel, whose keys have whole jobs as JSON. Its failed jobs are in an SQL database."""
+"""The declaration of Laravel's job queues.
+
+A queue is the list `queues:NAME`, with the sorted sets `:reserved` for running jobs and `:delayed`
+for scheduled ones. All three hold whole jobs as JSON. Laravel keeps its failed jobs in an SQL
+database, so eraft does not see them.
+"""
 
 from __future__ import annotations
 
 import re
 from typing import Any, Final
 
-from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, parsed, text
+from eraft.jobs.declaration import (
+    Job,
+    KeyPattern,
+    Layout,
+    Library,
+    QueueId,
+    Signs,
+    Stored,
+    parsed,
+    text,
+)
+from eraft.jobs.details import Details, count, time_ms
 from eraft.jobs.reader import Command, Reader, expired, first_element
 from eraft.jobs.sources import InList, InSortedSet, State
 from eraft.shardkv.urgency import Urgency
@@ -26,6 +42,7 @@ class Laravel(Library):
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
         if (match := _KEY.fullmatch(key)) is None:
             return []
+        # Other programs have keys with `queues:` too. Require a suffix or a job of Laravel.
         is_known = match[3] in (b":reserved", b":notify")
         is_known = is_known or b'"attempts":' in read.once(first_element, key)
         return [QueueId(self.name, match[1], match[2])] if is_known else []
@@ -50,9 +67,20 @@ class Laravel(Library):
         job = parsed(element)
         return Job(text(job.get("uuid") or job["id"]), text(job["displayName"]), text(job["data"]))
 
+    def details(self, job: Stored, replies: list[Any]) -> Details:
+        """Older versions, such as Laravel 8, store no time of creation."""
+        fields = parsed(job.element)
+        return Details(
+            created_ms=time_ms(fields.get("createdAt"), per_s=1),
+            attempts=count(fields.get("attempts")),
+        )
+
     def is_job(self, element: bytes) -> bool:
         return element.startswith(b'{"uuid":"') and b'"displayName":' in element
 
     def urgency(self, writes: list[Command]) -> Urgency | None:
-        """A producer delays a job without a push. A worker's retry also removes its reservation."""
+        """Rank a producer's delayed job as a push, although its command is a ZADD.
+
+        A worker's retry does not match, because it also removes the job's reservation.
+        """
         return Urgency.PUSH if writes[0][0] == b"ZADD" and self.enqueues(writes) else None

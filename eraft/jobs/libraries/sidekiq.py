@@ -1,4 +1,12 @@
-"""Sidekiq, whose keys have whole jobs as JSON."""
+"""The declaration of the job library Sidekiq.
+
+A queue is the list `queue:NAME`, which holds whole jobs as JSON. All queues share the sorted sets
+`schedule`, `retry` and `dead`.
+
+Sidekiq itself keeps a running job only in memory. eraft's *fetch class* (`eraft sidekiq-fetch`)
+keeps it in a *working list* instead. Each process has one such list for each of its queues, and
+registers its lists in the sorted set `eraft:working`.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +22,13 @@ from eraft.jobs.declaration import (
     Library,
     QueueId,
     Signs,
+    Stored,
     counter,
     number_in,
     parsed,
     text,
 )
+from eraft.jobs.details import Details, count, time_ms
 from eraft.jobs.reader import (
     Command,
     Held,
@@ -39,7 +49,7 @@ _DELAYED_MS: Final = 1000
 _WORKING: Final = b"eraft:working"
 """The registry of the lists in which eraft's fetch class keeps the jobs in progress."""
 _LISTS_FETCHED: Final = 16
-"""So many working lists are read at once. Each has about one job for a thread."""
+"""The max number of working lists in one fetch. Each holds about one job for each thread."""
 _REGISTERS_S: Final = 5
 """The fetch class registers its lists within this time from the start of its process."""
 
@@ -54,7 +64,7 @@ class _Process(NamedTuple):
     is_registered: bool
     """Whether it has working lists, and so runs eraft's fetch class."""
     is_new: bool
-    """Whether it may have yet to register them."""
+    """Whether the process is so new that it may not have registered its lists yet."""
 
 
 class _Processes(NamedTuple):
@@ -63,7 +73,7 @@ class _Processes(NamedTuple):
     all: list[_Process]
     by_queue: dict[bytes, list[_Process]]
     is_whole: bool
-    """False if there are more than a sample reads."""
+    """Whether these are all live processes. A sample reads only a bounded number of them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +99,7 @@ class _InWorkingLists(Source):
     def fetch(self, position: bytes, count: int, *, newest_first: bool) -> Reads[Elements]:
         """Read whole lists, since each job that ends shifts the ranks of others."""
         (keys,) = yield [[b"ZRANGE", self.key, b"0", b"%d" % (limits.QUEUE_UNACKED - 1)]]
-        # Each heartbeat changes the order of the registry.
+        # Sort the lists by name, because each heartbeat changes their order in the registry.
         own = sorted(it for it in keys if (of := _split(it)) and self.queue in (None, of[1]))
         start = int(position.partition(b"-")[0] or 0)
         end = start + _LISTS_FETCHED
@@ -111,8 +121,10 @@ class Sidekiq(Library):
     schedule_ends = (b"schedule", b"retry")
 
     def find(self, read: Reader, key: bytes) -> list[QueueId]:
+        # The key is either the list of one queue, or the set `queues` with the names of all.
         for prefix, name in splits(key, b"queue:"):
-            queue, job = QueueId(self.name, prefix, name), read.once(first_element, key)
+            queue = QueueId(self.name, prefix, name)
+            job = read.once(first_element, key)
             if b'"jid"' in job and b'"queue":"%b"' % name in job:
                 return [queue]
             is_known = name and read.call(b"SISMEMBER", prefix + b"queues", name)
@@ -142,6 +154,7 @@ class Sidekiq(Library):
         own = processes.all if queue.name is None else processes.by_queue.get(queue.name, [])
         held = or_unknown(_held(queue).count, read)
         unprotected = sum(not (it.is_registered or it.is_new) for it in own)
+        # A quiet process has been told to take no more jobs, so it does not attend a queue.
         if processes.is_whole:
             signs = Signs(len(own), any(it.queues and not it.is_quiet for it in own))
         else:
@@ -167,6 +180,22 @@ class Sidekiq(Library):
         shown = b" ".join(text(job[it]) for it in ("args", "error_message") if it in job)
         return Job(text(job["jid"]), text(job.get("wrapped") or job["class"]), shown)
 
+    def details(self, job: Stored, replies: list[Any]) -> Details:
+        """Sidekiq's first failure sets `failed_at`, and `retry_count` to 0.
+
+        Later failures set `retried_at`.
+        """
+        fields = parsed(job.element)
+        retries = count(fields.get("retry_count"))
+        error = (text(fields.get(it)) for it in ("error_class", "error_message"))
+        return Details(
+            created_ms=_time_ms(fields.get("created_at")),
+            enqueued_ms=_time_ms(fields.get("enqueued_at")),
+            ended_ms=_time_ms(fields.get("retried_at") or fields.get("failed_at")),
+            attempts=0 if retries is None else retries + 1,
+            error=b": ".join(filter(None, error)),
+        )
+
     def is_job(self, element: bytes) -> bool:
         if len(element) > limits.JOB_PARSED_BYTES:
             return element.startswith(b"{") and b'"jid":"' in element and b'"class":"' in element
@@ -191,6 +220,8 @@ class Sidekiq(Library):
             return Urgency.EXCHANGE
         if name == b"ZADD":
             return Urgency.PUSH if key.endswith(b"schedule") else None
+        # Sidekiq's scheduler has already removed a due job from the schedule when it pushes that
+        # job. So such a push ranks above that of a new job.
         created_ms, pushed_ms = (
             _ms(number_in(payload, it)) for it in ("created_at", "enqueued_at")
         )
@@ -202,6 +233,7 @@ def _registers_queue(write: Command) -> bool:
 
 
 def _held(queue: QueueId) -> Source:
+    """Return the source with a queue's jobs in progress, which are in the working lists."""
     return _InWorkingLists(State.ACTIVE, queue.prefix + _WORKING, queue=queue.name)
 
 
@@ -213,8 +245,12 @@ def _ms(time: float) -> float:
     return time if time > _IN_MS else 1000 * time
 
 
+def _time_ms(value: Any) -> int | None:
+    return time_ms(or_unknown(_ms, value))
+
+
 def _is_sidekiq(read: Reader, queue: QueueId) -> bool:
-    """Return whether more than the names of keys points to Sidekiq: Resque has the same ones."""
+    """Return whether there is evidence of Sidekiq beyond the key names, which Resque shares."""
     if queue.prefix.endswith(b"resque:"):
         return False
     if any(read.call(b"EXISTS", queue.prefix + it) for it in (b"processes", b"stat:processed")):

@@ -1,11 +1,15 @@
-"""The consumer groups of streams, of any library. A stream without a group is only a log."""
+"""The declaration that treats each consumer group of a stream as a job queue.
+
+It applies whichever library uses the stream. A stream without a group is only a log.
+"""
 
 from __future__ import annotations
 
 from typing import Any
 
-from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs
-from eraft.jobs.reader import Reader
+from eraft.jobs.declaration import Job, KeyPattern, Layout, Library, QueueId, Signs, Stored
+from eraft.jobs.details import Details, count, time_ms
+from eraft.jobs.reader import Command, Reader
 from eraft.jobs.sources import InGroup, State
 
 
@@ -19,7 +23,8 @@ class Streams(Library):
         return [QueueId(self.name, key, it) for it in read.groups(key)]
 
     def layout(self, queue: QueueId) -> Layout:
-        key, group = queue.prefix, queue.name or b""
+        key = queue.prefix
+        group = queue.name or b""
         sources = (InGroup(it, key, group=group) for it in (State.WAITING, State.ACTIVE))
         return Layout(key + b"/" + group, tuple(sources))
 
@@ -30,3 +35,19 @@ class Streams(Library):
     def summary(self, element: bytes, body: Any) -> Job:
         entry_id, _, fields = element.partition(b" ")
         return Job(entry_id, b"", fields)
+
+    def detail_reads(self, job: Stored) -> list[Command]:
+        source = job.source
+        if not isinstance(source, InGroup) or source.state is not State.ACTIVE:
+            return []
+        entry_id = job.element.partition(b" ")[0]
+        return [[b"XPENDING", source.key, source.group, entry_id, entry_id, b"1"]]
+
+    def details(self, job: Stored, replies: list[Any]) -> Details:
+        """An id begins with the time of its entry, unless the producer has chosen the id."""
+        deliveries = 0
+        if replies:
+            ((_id, _consumer, _idle_ms, deliveries),) = replies[0]
+        return Details(
+            created_ms=time_ms(job.element.partition(b"-")[0]), attempts=count(deliveries)
+        )

@@ -1,4 +1,4 @@
-"""A first write, and why there is a leader, a log and a majority."""
+"""Lessons on the basics: a first write, and why there is a leader, a log and a majority."""
 
 from eraft.learn.registry import lesson
 from eraft.learn.world import World

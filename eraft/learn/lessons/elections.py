@@ -1,4 +1,4 @@
-"""How a leader is found."""
+"""Lessons on elections: votes, terms, split votes and the election timeout."""
 
 from eraft.learn.registry import lesson
 from eraft.learn.world import World

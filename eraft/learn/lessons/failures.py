@@ -30,7 +30,8 @@ def old_leader(world: World) -> None:
     world.write(1)
     world.wait(120)
     world.read(1)
-    world.wait(64)  # it has just heard from the others, so it does not give up soon
+    # Node 1 has then just heard from the others, so it does not step down soon after the cut.
+    world.wait(64)
     world.cut_off(1)
     world.wait(80)
     world.time_out(2)
@@ -206,7 +207,8 @@ def crash(world: World) -> None:
     world.wait(10)
     world.write(1)
     world.wait(170)
-    world.write(1)  # nobody else gets it, and no client an answer
+    # The crash comes before this write reaches a follower, so its client gets no answer.
+    world.write(1)
     world.wait(20)
     world.stop(1, 2, 3)
     world.wait(40)

@@ -1,4 +1,4 @@
-"""How a group lasts: it avoids needless elections, compacts its log, and changes its members."""
+"""Lessons on the pre-vote, on snapshots, and on changes of a group's members."""
 
 from eraft.learn.registry import lesson
 from eraft.learn.world import World

@@ -1,4 +1,4 @@
-"""Why there are several groups, and how they share the data."""
+"""The lesson on sharding: why there are several groups, and how a bucket moves between them."""
 
 from eraft.learn.registry import lesson
 from eraft.learn.shard_world import ShardWorld
@@ -37,7 +37,8 @@ def buckets(world: ShardWorld) -> None:
     world.wait(20)
     world.write(1)
     world.until(1, "frozen")
-    world.write(1)  # has to wait
+    # This write has to wait, because the bucket is frozen.
+    world.write(1)
     world.begin_exercise()
     world.until(1, "gone")
     world.wait(120)

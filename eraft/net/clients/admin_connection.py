@@ -1,4 +1,9 @@
-"""Connections of operators to the admin port."""
+"""Connections of operators to the admin port.
+
+An `AdminConnection` is the socket's side of one such connection, and an `AdminClient` of the node
+executes its commands. `NodePorts` makes one for each accepted socket. Their number is limited by
+`Traffic.operators`.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +18,7 @@ class AdminConnection(RespConnection):
     """The connection of an operator."""
 
     conversation: AdminClient
+    """The node's side of this connection, which parses and executes the commands."""
 
     def __init__(self, shell: Shell, traffic: Traffic, watch: Watch) -> None:
         super().__init__(shell, traffic)
@@ -25,11 +31,16 @@ class AdminConnection(RespConnection):
 
     @property
     def _takes_more(self) -> bool:
-        """Whether to continue reading: operators first read each reply, which can be large."""
+        """Whether to continue reading.
+
+        A reply can be large, so the next commands are read only once all earlier ones are answered.
+        A closing connection reads on, and discards its input.
+        """
         return self.closing or self.conversation.answered
 
     def open_conversation(self, addr: str, laddr: str) -> AdminClient:
         node = self.shell.node
+        # A certificate of this cluster takes the place of a password.
         certified = is_member(self.transport, node.identity.cluster_id)
         operator = AdminClient(
             node,
@@ -48,5 +59,6 @@ class AdminConnection(RespConnection):
         self.conversation.on_lost()
 
     def buffer_updated(self, size_bytes: int) -> None:
+        # At the limit of connections, the one that has been silent longest is closed.
         self.traffic.operators.touch(self)
         super().buffer_updated(size_bytes)

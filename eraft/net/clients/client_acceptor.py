@@ -1,4 +1,11 @@
-"""Accepts clients, with and without TLS, and receives what they send."""
+"""The acceptor of Redis clients, with and without TLS.
+
+`Listeners` passes it each new socket of a client port. It enforces the limit of connections, and
+makes a `ClientConnection` and a transport for the socket. It also registers the epoll set of all
+clients with the event loop, which then calls `Shell.take_requests`.
+
+A *stranger* is a client that came to the sentinel port while that port needed no login.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +27,11 @@ if TYPE_CHECKING:
 
 
 class ClientAcceptor:
-    """Accepts clients up to a limit. Those that connect at once take turns with the others."""
+    """Accepts clients up to a limit.
+
+    If many connect at once, only a few are started in each round of the event loop, so that the
+    connected clients are still served.
+    """
 
     def __init__(
         self, shell: Shell, traffic: Traffic, certificates: Certificates | None, limit: int
@@ -47,7 +58,9 @@ class ClientAcceptor:
         if self._admits(sock):
             assert self._certificates is not None, "there is no such port without them"
             connection = ClientConnection(self._shell, self._traffic, encrypted=True, port=port)
-            context, tools = self._certificates.clients, self._certificates.tools
+            context = self._certificates.clients
+            # eraft's own commands get another context, because they know only the cluster's CA.
+            tools = self._certificates.tools
             sockets = self._traffic.sockets
             transport = TlsTransport(sockets, sock, connection, context, tools, self._handshakes)
             self._add(connection, transport, port)
@@ -63,6 +76,7 @@ class ClientAcceptor:
         self._shell.node.counters["connections_refused"] += 1
         with suppress(OSError):
             sock.send(b"-ERR max number of clients reached\r\n")
+        # Closing the socket at once could reset the connection before the client reads the error.
         self._traffic.lingering.add(sock)
         return False
 
@@ -71,13 +85,15 @@ class ClientAcceptor:
         if port is Port.SENTINEL and self._shell.node.authenticator.waives_login:
             self._add_stranger(connection)
         self._accepted.append(transport)
+        # If other connections wait already, `_start_some` is scheduled already.
         if len(self._accepted) == 1:
             self._loop.call_soon(self._start_some)
 
     def _add_stranger(self, connection: ClientConnection) -> None:
         """Keep strangers to their share of the connections.
 
-        The oldest one goes, because a refusal would also keep out clients that want to log in.
+        The oldest one is closed, unless it has logged in by now. To refuse the new connection
+        instead would also keep out clients that want to log in.
         """
         strangers = self._traffic.strangers
         while strangers and len(strangers) >= self.limit * limits.STRANGER_SHARE:
@@ -92,7 +108,8 @@ class ClientAcceptor:
         try:
             for _ in range(min(len(self._accepted), limits.CLIENTS_BEGUN_AT_ONCE)):
                 self._accepted.popleft().start()
-        finally:  # an error is that of one client: the others, and all later ones, are served
+        finally:
+            # An error concerns one client. The others, and all later ones, must still be started.
             if self._accepted:
                 self._loop.call_soon(self._start_some)
 

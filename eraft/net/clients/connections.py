@@ -1,6 +1,17 @@
 """The connections of clients and operators: flow control, flushing and closing.
 
-A connection is a socket around a `Connection` or an `AdminClient` of the node.
+A `RespConnection` joins a socket to its *conversation*: the `Connection` or `AdminClient` of the
+node, which parses and executes the commands. It passes input to the conversation, writes the
+replies, and stops reading while the node cannot take more. `ClientConnection` adds what Redis
+clients need; `admin_connection.py` has the subclass for operators.
+
+`Traffic` holds all connections of a node. It shares reading fairly among them, and ends those that
+hold too much memory. The shell calls it in each turn, and the ticker in each tick.
+
+A conversation is *stopped* while its input has to wait, as behind a held command. It is *answered*
+once all work for its input is done. The node *counts* the memory of those connections that hold
+much. That memory is *scarce* when connections have to wait for it, and *full* when some have to be
+evicted.
 """
 
 from __future__ import annotations
@@ -27,7 +38,9 @@ from eraft.node.session.session import Port
 
 logger = logging.getLogger("eraft.net")
 
-FULL_BUFFERS = 4  # received between two turns, and one more from a few connections
+FULL_BUFFERS = 4
+"""Once the receive buffer has been filled this often between two turns, each connection that fills
+it has to wait. After each turn, this many waiting connections resume."""
 _DROPPED = "client %s has disconnected, and its last commands are dropped %s"
 
 
@@ -71,7 +84,8 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
     def _ended(self) -> None:
         self.traffic.forget(self)
         if self._reply_check is not None:
-            # It would keep all objects of the connection, and garbage collections would take long.
+            # A pending timer would keep all objects of the connection alive, which slows down
+            # garbage collections.
             self._reply_check.cancel()
         if self.open:
             self.open = False
@@ -119,9 +133,11 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         if self.closing:
             self.discard(size_bytes)
             return
-        traffic, conversation = self.traffic, self.conversation
+        traffic = self.traffic
+        conversation = self.conversation
         waits_bytes = conversation.input_bytes
-        large = size_bytes > limits.UNCOUNTED_BYTES  # a command that is held may be
+        # A held command may be as large as this input.
+        large = size_bytes > limits.UNCOUNTED_BYTES
         if waits_bytes > limits.UNCOUNTED_BYTES or (
             conversation.stopped and (waits_bytes or large)
         ):
@@ -147,12 +163,14 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         A client that does not read its replies may first want to write the rest of its commands. If
         the node did not take them, both would wait for ever.
         """
-        conversation, memory = self.conversation, self._memory
+        conversation = self.conversation
+        memory = self._memory
         if self.closing:
             return True
         if conversation.stopped and not conversation.output_full:
             # The node resumes by itself. Most clients send nothing before that.
             return not conversation.input_bytes
+        # While memory is scarce, the node decides which connections may take more input.
         return not memory.scarce or memory.admits(conversation.replies)
 
     @property
@@ -168,11 +186,11 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         return not self.transport.is_closing()  # with TLS, uvloop warns of what cannot be kept open
 
     def _expect_replies(self) -> None:
-        """End the connection if no more replies leave: its client may be gone.
+        """Set a timer that ends a half-closed connection if no more replies leave.
 
-        That shows only when something is sent to it. Meanwhile the node would keep working for
-        it, and others would wait. Replies on their way to a slow client are
-        no reason to end it: if it is gone, they will show that.
+        The client may be gone, which shows only when something is sent to it. Until then the node
+        would keep working for it, while others wait. Replies that are on their way to a slow client
+        are no reason to end the connection: if the client is gone, sending them fails.
         """
         replies = self.conversation.replies
         patience_s = 0.0 if replies.session is None else replies.session.patience_s
@@ -182,11 +200,12 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
 
     @closes_on_error
     def _check_replies(self, taken: int) -> None:
+        """End a half-closed connection if no reply has left since `replies.taken` was `taken`."""
         if (
             self.open
             and self.conversation.replies.taken == taken
             and not self.transport.get_write_buffer_size()
-            and not self._memory.scarce  # for which it may wait
+            and not self._memory.scarce  # its next reply may be waiting for memory
         ):
             self.shell.set_time()
             self.abort()
@@ -215,7 +234,8 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
     def on_close(self, why: str, at_once: bool) -> None:
         """Called when the node ends this connection: at once, or when everything is answered.
 
-        Nothing is done to the socket here, where the node is at work for others.
+        The socket is left alone until the next flush, because the node may be in the middle of work
+        for other clients.
         """
         logger.debug("closing %s: %s", self._addr, why)
         self.closing = True
@@ -235,6 +255,7 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
                 data = replies.take()
                 if data and not transport.is_closing():
                     transport.write(data)
+            # These receipts are callbacks that wait until the kernel has taken the replies.
             if replies.receipts and not (
                 transport.is_closing() or transport.get_write_buffer_size()
             ):
@@ -248,7 +269,7 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
             self.close_on_error(error)
 
     def on_sent(self) -> None:
-        """Called when the kernel has all that was written."""
+        """Called when the kernel has taken all replies that were written."""
         if self.open and self.conversation.replies.receipts:
             self.conversation.replies.confirm()
             self.shell.schedule()
@@ -300,12 +321,17 @@ class ClientConnection(RespConnection):
         """Set while the connection executes its last commands without a socket."""
         self._port = port
         self.is_stale = False
-        """For its session, if a freeze comes before that begins."""
+        """Whether the node has been frozen since this connection was accepted. A session that
+        begins later inherits the flag: see `eraft.node.thawing`."""
 
     @property
     def progress(self) -> tuple[int, ...]:
-        """Values that change when the client sends or reads; () if it may wait for the node."""
-        client, unsent_bytes = self.conversation, self.transport.get_write_buffer_size()
+        """Values that change when the client sends or reads.
+
+        The result is () if the client may be waiting for the node, and so is not to blame.
+        """
+        client = self.conversation
+        unsent_bytes = self.transport.get_write_buffer_size()
         waits = not unsent_bytes and not client.answered and client.session.blocked is None
         if waits or self.has_input():
             return ()
@@ -332,15 +358,17 @@ class ClientConnection(RespConnection):
     def on_reset(self, rest: Iterable[bytes]) -> None:
         """Called before a reset socket is closed, with the input that the kernel still has.
 
-        A client that closes behind its pipeline answers the first reply with a reset. Its commands
-        are still executed, as after the end of its input, and their replies are dropped. The
-        transport is closing from now on, so no reply counts as sent.
+        If a client closes its socket right after sending a pipeline, its kernel answers the first
+        reply with a reset. The node still executes the commands, as after an ordinary end of input,
+        and drops their replies. The transport is closing from now on, so no reply counts as sent.
         """
-        client, blocked = self.conversation, self.conversation.session.blocked
+        client = self.conversation
+        blocked = self.conversation.session.blocked
         if blocked is not None and blocked.keys:  # nothing behind a blocking command is executed
             return
         client.session.input_ended = True
-        client.hung_up = always_false  # or its reads would be dropped, and its writes wait for them
+        # Otherwise the node would drop the client's reads, and its writes would wait for those.
+        client.hung_up = always_false
         wait_s = limits.RESET_INPUT_S + client.session.patience_s
         loop = asyncio.get_running_loop()
         self._reset_deadline = loop.call_later(wait_s, self._drop_input, wait_s)
@@ -356,6 +384,8 @@ class ClientConnection(RespConnection):
         if self._reset_deadline is None or not self.open:
             super().connection_lost(error)
             return
+        # The socket was reset, but its last commands still have to be executed. Treat that as the
+        # end of the input, and resume a conversation that waited for the client to read.
         if not self.closing:
             self.eof_received()
         self.resume_writing()
@@ -368,6 +398,7 @@ class ClientConnection(RespConnection):
         self.abort()
 
     def _close(self) -> None:
+        # After a reset no socket is left that could report its close, so end the connection here.
         if self._reset_deadline is not None and self.conversation.answered:
             self.abort()
         else:
@@ -385,7 +416,8 @@ class ClientConnection(RespConnection):
             addr, laddr, self.on_output, self.on_close, encrypted=self._encrypted, port=self._port
         )
         client.hung_up = self.transport.is_closing
-        client.has_eof, client.session.is_stale = self.has_eof, self.is_stale
+        client.has_eof = self.has_eof
+        client.session.is_stale = self.is_stale
         client.session.socket = cast(ClientSocket, self.transport)
         return client
 
@@ -407,7 +439,7 @@ class Traffic:
         self.clients: dict[ClientConnection, None] = {}
         """All accepted connections: a TLS handshake may still be under way."""
         self.strangers: dict[ClientConnection, None] = {}
-        """Those that came to the sentinel port while it needed no login, oldest first."""
+        """The clients that came to the sentinel port while it needed no login, oldest first."""
         self.operators = LimitedConnections[RespConnection](limits.ADMIN_CONNECTIONS)
         self.lingering = Lingering()
         self.paused: set[RespConnection] = set()
@@ -425,16 +457,19 @@ class Traffic:
     def start_io_thread(self, setting: str) -> None:
         """Start the I/O thread if the setting `io_thread` asks for it.
 
-        `auto` does not: the command that starts the nodes of a machine replaces that value.
+        The value `auto` starts none. The command that starts the nodes of a machine replaces `auto`
+        with its own choice.
         """
         if setting in ("on", "always"):
+            # The thread sends replies. With `always` it takes even a single one.
             thread = io_thread.IoThread(limits.IO_THREAD_BATCH if setting == "on" else 1)
             self.sockets.use(thread)
             thread.start()
 
     def count_unsent(self) -> int:
-        """Return the size of the replies that an end of the process could keep from clients."""
+        """Return the size of the replies that clients could lose if the process ended now."""
         if self.sockets.thread is not None:
+            # Finish the sends that the I/O thread has, so that their unsent rests are counted.
             self.sockets.thread.settle_all()
         kept_bytes = sum(it.transport.get_write_buffer_size() for it in self.clients if it.open)
         return kept_bytes + self.lingering.count_unsent()
@@ -461,7 +496,8 @@ class Traffic:
     def must_wait(self, connection: RespConnection) -> bool:
         """Note that a connection has filled the receive buffer; return whether others come first.
 
-        A large value is taken in whole before the next one's turn comes.
+        A connection that has to wait goes to the front of the queue, until it has sent as much as
+        the largest value. So one large value is received completely before the next one begins.
         """
         connection.full_buffers += 1
         self.full_buffers += 1
@@ -496,6 +532,7 @@ class Traffic:
 
     def end_stalled(self, memory: ClientMemory, now_s: float) -> None:
         """End clients that neither send nor read, if they hold memory for which others wait."""
+        # `refused` is set whenever a connection has to wait for memory.
         others_wait, memory.refused = memory.refused, False
         before, self._stalled = self._stalled, {}
         if not others_wait:
@@ -513,6 +550,6 @@ class Traffic:
 def shown_address(name: object) -> str:
     """Return one end of a connection as host:port."""
     if isinstance(name, tuple):
-        host = f"[{name[0]}]" if ":" in name[0] else name[0]
-        return f"{host}:{name[1]}"
+        host, port = name[:2]
+        return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     return "?:0"  # it is gone already

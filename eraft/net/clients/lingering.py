@@ -1,7 +1,8 @@
-"""Sockets whose last reply has been sent, and whose clients may still be sending.
+"""Lingering close of clients' sockets, so that the clients can read their last replies.
 
-A socket that is closed while data come resets its connection. The client then never reads the
-error that says why the connection ended, and sends everything again.
+If a socket is closed while data is still arriving, the kernel resets the connection. The client
+then never reads the error that says why the connection ended, and sends everything again. So the
+transports and `ClientAcceptor` hand such sockets to `Lingering` instead of closing them.
 """
 
 from __future__ import annotations
@@ -38,7 +39,8 @@ class Lingering:
     def count_unsent(self) -> int:
         """Return how many bytes the kernel still has to deliver. A reset would discard them."""
         counts = (sockets.count_unacknowledged(it.fileno()) for it in self._sockets)
-        return sum(max(it - 1, 0) for it in counts)  # less the FIN
+        # The kernel counts the FIN of the shutdown as one byte.
+        return sum(max(it - 1, 0) for it in counts)
 
     def close(self) -> None:
         """Close all sockets."""
@@ -56,6 +58,7 @@ class Lingering:
             self._end(sock)
 
     def _end(self, sock: socket.socket) -> None:
-        self._sockets.pop(sock)[0].cancel()
+        deadline, _ = self._sockets.pop(sock)
+        deadline.cancel()
         asyncio.get_running_loop().remove_reader(sock.fileno())
         sock.close()

@@ -1,7 +1,16 @@
-"""The transport of clients: their sockets are in an epoll set of compiled code.
+"""The transport of Redis clients without TLS, whose sockets are in an epoll set of compiled code.
 
-uvloop's transports, which all other connections have, call Python for everything that is received,
-and have to be called for each reply. Here, fast-path writes and small replies need no Python.
+All other connections use uvloop's transports. Those call Python for everything that they receive,
+and Python has to call them for each reply. Here, the compiled base class `sockets.Socket` handles
+fast-path writes and small replies without Python.
+
+This file has the slow cases: replies that the kernel does not take at once, flow control, and the
+end of a connection. `ClientAcceptor` makes one transport for each client. `TlsTransport` extends
+it.
+
+An optional I/O thread may be sending a reply on the socket. `settle` completes that send, so it
+precedes every other send and the close. With TLS, the socket is `blocked` while encrypted data
+waits to be sent.
 """
 
 from __future__ import annotations
@@ -20,7 +29,8 @@ from eraft._impl import sockets
 from eraft.net.clients.connections import ClientConnection
 
 JOINED_BYTES = 16 * limits.KIB
-"""Up to this size, unsent replies share a buffer: each takes 350 bytes besides its content."""
+"""Unsent replies are joined into one buffer up to this size, because each separate buffer takes 350
+bytes besides its content."""
 _RESETS_AT_CLOSE = struct.pack("ii", 1, 0)
 """The value of SO_LINGER with which the kernel drops unsent bytes."""
 
@@ -29,7 +39,7 @@ class PlainTransport(sockets.Socket):
     """The methods of asyncio.Transport that `RespConnection` needs, on one client's socket."""
 
     connection: ClientConnection
-    """Deleted once it knows that the socket is closed."""
+    """This attribute is deleted when the connection is told that the socket is closed."""
 
     def __init__(
         self, all_sockets: sockets.Sockets, sock: socket.socket, connection: ClientConnection
@@ -37,8 +47,10 @@ class PlainTransport(sockets.Socket):
         super().__init__(sock.fileno(), connection)
         self._sockets = all_sockets
         connection.transport = cast(asyncio.Transport, self)  # it may be aborted from now on
-        connection.has_input, connection.has_eof = self.has_input, self.has_eof
-        self._sock, self.is_local = sock, sock.family == socket.AF_UNIX
+        connection.has_input = self.has_input
+        connection.has_eof = self.has_eof
+        self._sock = sock
+        self.is_local = sock.family == socket.AF_UNIX
         self._loop = asyncio.get_running_loop()
         self._unsent: deque[memoryview] = deque()
         """Replies that the kernel has not taken yet."""
@@ -54,6 +66,8 @@ class PlainTransport(sockets.Socket):
         if not self._closing:
             self.connection.connection_made(self.connection.transport)
         if not self._closing:
+            # From now on, compiled code passes the input directly to the node's side of the
+            # connection.
             self.client_input = self.connection.conversation
             try:
                 self._watch()
@@ -61,6 +75,7 @@ class PlainTransport(sockets.Socket):
                 self.on_broken(error)
 
     def _watch(self) -> None:
+        """Tell the epoll set whether to wait for input, and for room to send."""
         if self._lost:
             return  # another socket may have its number by now
         reads = self._reads and not self._ended
@@ -73,10 +88,14 @@ class PlainTransport(sockets.Socket):
         except OSError:
             return False
 
-    # As a `ClientSocket`
+    # The methods of `ClientSocket`
 
     def prompt_acknowledgement(self) -> None:
-        """Linux delays the ACK of one small segment, but sends that of two once they are read."""
+        """Send the next reply in two segments, so that the client acknowledges it promptly.
+
+        Linux delays the ACK of one small segment, but sends the ACK of two as soon as they are
+        read.
+        """
         self.splits_next = True
 
     def reset(self) -> None:
@@ -85,7 +104,7 @@ class PlainTransport(sockets.Socket):
             self._sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESETS_AT_CLOSE)
             self._lose(None)
 
-    # As of asyncio.Transport
+    # The methods of asyncio.Transport
 
     def get_extra_info(self, name: str) -> object:
         """Return the address of either end. As in Redis, both ends of a Unix socket are path:0."""
@@ -161,7 +180,11 @@ class PlainTransport(sockets.Socket):
             self.connection.pause_writing()
 
     def on_short_send(self, rest: memoryview) -> None:
-        """Keep the rest. The node may be at work for others, so all else waits for a flush."""
+        """Keep the part of a reply that the kernel has not taken.
+
+        Everything else waits for the next flush, because the node may be in the middle of work for
+        other clients.
+        """
         try:
             self.keep(rest)
         except OSError as error:
@@ -169,6 +192,7 @@ class PlainTransport(sockets.Socket):
         self.connection.on_output()
 
     def on_writable(self) -> None:
+        """Called when the kernel has room again: send what waits."""
         self.settle()
         while self._unsent:
             data = self._unsent[0]
@@ -193,11 +217,13 @@ class PlainTransport(sockets.Socket):
             self.connection.resume_writing()
 
     def on_end(self) -> None:
+        """Called when the client sends no more."""
         self._ended = True
         self._watch()
         self.connection.eof_received()
 
     def on_broken(self, error: OSError) -> None:
+        """Called after an error of the socket. After a reset, the last input is still executed."""
         if isinstance(error, ConnectionError) and self.client_input is not None:
             self.connection.on_reset(self._receive_rest())
         self._lose(error)
@@ -211,9 +237,10 @@ class PlainTransport(sockets.Socket):
                 yield data
 
     def _finish_when_acknowledged(self) -> None:
-        """Keep the socket while a job is on its way: only the socket can tell that it arrives.
+        """Finish closing, but not while a popped job awaits the client's TCP acknowledgement.
 
-        The job's verdict limits the wait. No event reports an acknowledgement, so this polls.
+        Only the open socket can tell whether the job has arrived. The job's verdict limits the
+        wait. No event reports an acknowledgement, so this polls.
         """
         if self._lost:
             return
@@ -227,10 +254,11 @@ class PlainTransport(sockets.Socket):
         self._lose(None, lingers=True)
 
     def _lose(self, error: Exception | None, *, lingers: bool = False) -> None:
-        """Close the socket, with `lingers` only after the client has read its last replies."""
+        """Close the socket. With `lingers`, let the client read its last replies first."""
         if self._lost:
             return
-        self.count_acknowledged()  # which also takes the descriptor from the I/O thread
+        # This call also takes the descriptor back from the I/O thread.
+        self.count_acknowledged()
         self._lost = self._closing = True
         self._unsent.clear()
         self._release()
@@ -247,6 +275,7 @@ class PlainTransport(sockets.Socket):
         self.client_input = None
 
     def _report_loss(self, error: Exception | None) -> None:
+        """Tell the connection that the socket is closed, and break the reference cycle with it."""
         connection = self.connection
         del self.connection
         connection.connection_lost(error)

@@ -1,8 +1,14 @@
-"""The transport of clients that speak TLS: the handshake and the end.
+"""The transport of Redis clients with TLS: the handshake, and the end of a connection.
 
-Between the two, their sockets encrypt and decrypt by themselves, on the fast path of all clients.
-uvloop's own transport takes 350 KiB for each connection, also for those that never finish their
-handshake, and does not tell all that waits to be sent.
+Between these two, the compiled socket encrypts and decrypts by itself, so TLS clients take the same
+fast path as all others. `ClientAcceptor` makes one transport for each client.
+
+uvloop's own TLS transport would take 350 KiB for each connection, even for one that never finishes
+its handshake. It also does not report all bytes that wait to be sent.
+
+`records` is the connection's TLS state, with buffers for its encrypted input and output. The
+transport is `blocked` while encrypted output waits for the socket. `send(b"")` sends only that
+output, such as the messages of the handshake.
 """
 
 from __future__ import annotations
@@ -23,7 +29,10 @@ from eraft.net.tls import TOOL_ALPN
 
 
 class Handshakes:
-    """An epoll set of the clients in their handshake, which is slow: a few go on in each round."""
+    """The epoll set of the clients that are in their TLS handshake.
+
+    A handshake takes much CPU time, so only a few advance in each round of the event loop.
+    """
 
     def __init__(self) -> None:
         self._epoll = select.epoll()
@@ -32,7 +41,7 @@ class Handshakes:
         asyncio.get_running_loop().add_reader(self._epoll.fileno(), self._look)
 
     def watch(self, transport: TlsTransport) -> None:
-        """Let a transport go on when it can send what waits, or else when it has input."""
+        """Wait until a transport is writable if it has unsent output, and otherwise for input."""
         events = select.EPOLLOUT if transport.blocked else select.EPOLLIN
         if transport.fd in self._transports:
             self._epoll.modify(transport.fd, events)
@@ -84,7 +93,8 @@ class TlsTransport(PlainTransport):
             self._handshakes.watch(self)
 
     def get_write_buffer_size(self) -> int:
-        """Return how many bytes wait to be sent; the first of them are there as records, too."""
+        """Return the size of the unsent replies. The first ones are also encrypted, and count
+        twice."""
         return self.unsent_bytes + min(self.unsent_bytes, limits.TLS_BATCH_BYTES)
 
     def shake_hands(self) -> None:
@@ -109,8 +119,9 @@ class TlsTransport(PlainTransport):
         data = self._sock.recv(limits.TLS_READ_BYTES)
         if not data:
             raise ConnectionResetError
-        # Python tells the offers of ALPN only after a certificate is chosen, so this searches the
-        # start of the ClientHello. Anybody may make the offer, as the context grants nothing.
+        # eraft's own commands identify themselves by ALPN. Python reports the ALPN offers only
+        # after a certificate is chosen, so this searches the start of the ClientHello. Any client
+        # may make that offer, because the context for tools grants no rights.
         if not self._first and TOOL_ALPN.encode() in data:
             self.records = tls_records.RecordLayer(self._tools)
         self._first = self._first or data[:SHOWN_BYTES]
@@ -122,6 +133,7 @@ class TlsTransport(PlainTransport):
         return True
 
     def _refuse(self, error: ssl.SSLError) -> None:
+        """End a failed handshake with a TLS alert, or with a plain error if there was no TLS."""
         with suppress(OSError):
             if self._first[:1] == TLS:
                 self.send(b"")  # the alert that says why
@@ -146,18 +158,22 @@ class TlsTransport(PlainTransport):
         self.on_tls_message()
 
     def on_tls_message(self) -> None:
+        """Called when the client has ended TLS, or has sent something that TLS itself answers."""
         if self._lost:
             return
         if self.records.ended:
-            # The socket reports the end as it does without TLS: when the node reads on.
+            # The client has ended TLS. After this shutdown the socket reports the end of input as
+            # it does without TLS, once the node reads on.
             with suppress(OSError):
                 self._sock.shutdown(socket.SHUT_RD)
         self._answer()
         if self.records.outgoing.pending > limits.TLS_READ_BYTES:
-            self.abort()  # the client asks again and again, and does not read
+            # The client keeps sending TLS messages that need an answer, and does not read the
+            # answers.
+            self.abort()
 
     def _answer(self) -> None:
-        """Send what TLS itself has to say, unless replies wait: it leaves with those."""
+        """Send the messages of TLS itself. If replies wait, the messages leave with those."""
         self.settle()
         if self._unsent or self._lost:
             return
@@ -178,6 +194,7 @@ class TlsTransport(PlainTransport):
                 yield bytes(buffer[: self.records.decrypt(data, buffer)])
 
     def _finish(self) -> None:
+        """Send TLS's close_notify if that is possible, and end the connection."""
         with suppress(OSError):
             self.records.tls.unwrap()
         with suppress(OSError):

@@ -1,4 +1,9 @@
-"""The HTTP port: the console, `/metrics` for Prometheus, and checks for load balancers."""
+"""The HTTP port: the console, `/metrics` for Prometheus, and checks for load balancers.
+
+`net/node_ports.py` creates one `Web` for the port, which creates a `WebConnection` for each client.
+This module parses requests, checks logins and sends the answers. The contents come from
+`node/monitoring/`. Only `/health` and `/ready` are open to everyone.
+"""
 
 from __future__ import annotations
 
@@ -59,10 +64,10 @@ def _header(request: h11.Request, name: bytes) -> bytes:
 
 
 def _is_own_host(request: h11.Request, node: Node) -> bool:
-    """Return whether a request names a host that no stranger's web page can have.
+    """Return whether a request's Host header cannot be the name of a stranger's web site.
 
-    Such a page can point its own name to this node (DNS rebinding), and so read it from a browser
-    that needs no password here.
+    Such a site can point its name to this node (DNS rebinding). Its scripts could then read the
+    console through a browser that needs no password here.
     """
     text = _header(request, b"host").decode("latin-1").lower()
     host = re.sub(r":\d*$", "", text).strip("[]").rstrip(".")
@@ -87,7 +92,8 @@ def _logged_in(authenticator: Authenticator, request: h11.Request, ends: Ends) -
 
 def _page() -> bytes:
     folder = Path(__file__).with_name("console")
-    parts = (folder / name for name in ("style.css", "charts.js", "usage.js", "jobs.js", "page.js"))
+    names = ("style.css", "charts.js", "usage.js", "backlog.js", "jobs.js", "page.js")
+    parts = (folder / name for name in names)
     return document.assemble(folder / "page.html", document.ELEMENTS, *parts)
 
 
@@ -113,7 +119,11 @@ class Web:
 
 
 class WebConnection(NodeConnection, asyncio.Protocol):
-    """One connection. It reads on once the last answer has left and others had their turn."""
+    """One HTTP connection, which handles one request at a time.
+
+    It reads the next request only after the last answer has been sent, and after the event loop has
+    served other connections.
+    """
 
     _transport: asyncio.Transport
 
@@ -123,12 +133,13 @@ class WebConnection(NodeConnection, asyncio.Protocol):
         self._http = h11.Connection(h11.SERVER, max_incomplete_event_size=limits.WEB_HEAD_BYTES)
         self._answering = False
         self._leaving = False
-        """Whether an answer is in the write buffer, which a TLS handshake uses too."""
+        """Whether an answer is being sent. The write buffer cannot tell: TLS handshakes use it
+        too."""
         self._request: h11.Request | None = None
         self._reader: Permissions | None = None
         """The permissions of the request's user, None for a member of the cluster."""
         self._deadline: asyncio.TimerHandle | None = None
-        """Ends a request that does not become complete, None if none is expected."""
+        """The timer that ends an incomplete request. None while no request is expected."""
         self._pages: dict[bytes, Callable[[], None]] = {
             b"/": lambda: self._send(200, self._web.page, _HTML),
             b"/cluster.json": lambda: self._send(200, web.overview.body(self._reader), _JSON),
@@ -158,6 +169,7 @@ class WebConnection(NodeConnection, asyncio.Protocol):
     @closes_on_error
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
+        # With a limit of 0, the event loop calls `resume_writing` once the buffer is empty.
         self._transport.set_write_buffer_limits(high=0)
         self._web.connections.add(self)
         self._expect_request()
@@ -169,6 +181,7 @@ class WebConnection(NodeConnection, asyncio.Protocol):
 
     @closes_on_error
     def data_received(self, data: bytes) -> None:
+        # If there are too many connections, the one that was silent for longest is ended.
         self._web.connections.touch(self)
         self._http.receive_data(data)
         self._resume()
@@ -177,7 +190,8 @@ class WebConnection(NodeConnection, asyncio.Protocol):
     def eof_received(self) -> bool:
         self._http.receive_data(b"")
         self._resume()
-        return self._answering  # if not, there is nothing left to say
+        # Keep the transport open only for an answer that is still to be sent.
+        return self._answering
 
     def resume_writing(self) -> None:
         self._on_sent()
@@ -205,7 +219,7 @@ class WebConnection(NodeConnection, asyncio.Protocol):
                 return
 
     def _wait(self, begun: bytes) -> None:
-        """Wait for the rest of a request; refuse what is not HTTP."""
+        """Wait for the rest of a request, of which `begun` has arrived. Refuse other protocols."""
         is_new = self._http.their_state is h11.IDLE
         line, ended, _ = begun.partition(b"\n")
         is_other = not begun[:1].isalpha() or (ended and b" HTTP/" not in line)
@@ -245,22 +259,30 @@ class WebConnection(NodeConnection, asyncio.Protocol):
         elif path not in _FOR_ALL and (refusal := self._log_in(request)):
             self._send(*refusal)
         else:
+            # The page calls into the node, which needs the present time before, and may need a turn
+            # afterwards.
             self.shell.set_time()
             page()
             self.shell.schedule_if_needed()
 
     def _log_in(self, request: h11.Request) -> tuple[int, bytes] | None:
-        """Find the user of a request; return the refusal if it may not see what INFO tells."""
-        node, transport = self.shell.node, self._transport
+        """Authenticate a request. Return the status and body of a refusal, or None to admit it.
+
+        A user needs the right to call INFO. A member of the cluster needs only its certificate.
+        """
+        node = self.shell.node
+        transport = self._transport
         if is_member(transport, node.identity.cluster_id):
             self._reader = None
             return None
         ends = self._ends
         named = _logged_in(node.authenticator, request, ends)
+        # Without a login, `enter` returns the default user, if that one needs no password.
         account = named or node.authenticator.enter(*ends)
         if account is None or b"INFO" not in account.permissions.commands:
             return 401, _LOG_IN
         self._reader = account.permissions
+        # A stranger's site knows no password and fails TLS, so only other requests need the check.
         is_trusted = named or transport.get_extra_info("ssl_object") or _is_own_host(request, node)
         return None if is_trusted else (403, _OTHER_HOST)
 
@@ -283,15 +305,20 @@ class WebConnection(NodeConnection, asyncio.Protocol):
 
     def _send_jobs(self) -> None:
         """Answer with a page of jobs. Even a member of the cluster reads them as a user."""
-        node, request, ends = self.shell.node, self._request, self._ends
+        node = self.shell.node
+        request = self._request
+        ends = self._ends
         assert request is not None, "it is being answered"
         account = _logged_in(node.authenticator, request, ends) or node.authenticator.enter(*ends)
-        pairs = (it.partition(b"=") for it in request.target.partition(b"?")[2].split(b"&"))
+        query = request.target.partition(b"?")[2]
+        pairs = (it.partition(b"=") for it in query.split(b"&"))
         fields = {k.decode(): unquote_to_bytes(it.replace(b"+", b" ")) for k, _, it in pairs}
 
         def answer(found: dict[str, Any]) -> None:
             error = found.get("error", "")
-            status = 403 if error.startswith(("NOPERM", "NOAUTH")) else 400 if error else 200
+            status = 400 if error else 200
+            if error.startswith(("NOPERM", "NOAUTH")):
+                status = 403
             self._send(status, orjson.dumps(found.get("ok", found)), _JSON)
 
         job_pages.ask(node, self._web.watch.jobs(), fields, account, ends, answer)
@@ -326,7 +353,7 @@ class WebConnection(NodeConnection, asyncio.Protocol):
 
     @closes_on_error
     def _on_sent(self) -> None:
-        """Called when nothing waits to leave: after an answer, read on."""
+        """Called when the write buffer is empty. If an answer was sent, read the next request."""
         if not self._leaving:
             return
         self._leaving = False

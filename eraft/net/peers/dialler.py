@@ -1,4 +1,8 @@
-"""Connections to a node whose address may be a host name."""
+"""Dialling of another node, whose address may be a host name.
+
+`PeerLink` keeps one `Dialler` for each address at which its node may be. The dialler resolves the
+name, tries each IP address, and makes the TLS handshake if there is a context.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +16,13 @@ from eraft.net.tls.records import Factory, shake_hands
 from eraft.types import split_address
 
 DIAL_TIMEOUT_S = 2.0
+"""The longest wait for the lookup of a name, and for the connection to each of its addresses."""
 
 
 class Dialler:
     """Connects to one node. Its name is resolved each time, as the node may have moved.
 
-    If the name service does not answer, it is dialled at its last known addresses.
+    If the name service does not answer, the node is dialled at its last known addresses.
     """
 
     def __init__(self, address: str) -> None:
@@ -37,6 +42,7 @@ class Dialler:
                 async with asyncio.timeout(DIAL_TIMEOUT_S):
                     await _connect(factory, target, port, records)
             except ssl.SSLError:
+                # The node was reached, so its other addresses are not tried.
                 raise
             except OSError as error:
                 problem = error
@@ -51,6 +57,7 @@ class Dialler:
             self._lookup = None
 
     async def _resolve(self, host: str) -> None:
+        """Update `_targets`. They stay as they are if the lookup fails or is too slow."""
         if self._lookup is None:
             self._lookup = look_up(host)
         done, _ = await asyncio.wait((self._lookup,), timeout=DIAL_TIMEOUT_S)
@@ -67,8 +74,8 @@ class Dialler:
 async def _connect(
     factory: Factory, target: str, port: int, records: tls_records.RecordLayer | None
 ) -> None:
-    # The event loop makes the socket. One that uvloop is given is closed twice if its connection
-    # ends at once, and by then the descriptor may be that of a file.
+    # Let the event loop make the socket. If uvloop is given a socket whose connection ends at once,
+    # that socket is closed twice. By the second time, its descriptor may belong to a file.
     loop = asyncio.get_running_loop()
     connect = partial(loop.create_connection, host=target, port=port)
     if records is None:

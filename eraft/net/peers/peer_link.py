@@ -1,7 +1,16 @@
-"""Connections to the other nodes.
+"""Outgoing connections to the other nodes.
 
-Every node dials every other one twice, for the main and the bulk channel,
-and only sends on what it dialled; it only receives on what it accepted.
+Every node dials every other one twice: for the main channel, and for the bulk channel of large
+transfers. A node sends frames only on the connections that it has dialled, and receives them only
+on those that it has accepted (`peer_receiver.py`). The exception is the handshake, in which both
+sides send a HELLO frame.
+
+`PeerLinks` keeps a `PeerLink` for each channel to each node of the config table. The shell sends
+the node's frames through it. Frames are dropped while a link is down.
+
+A link has two ways to send. Its *wire* writes directly to the socket, and the thread that writes
+the log may use it too, for acknowledgements. What the wire cannot send at once goes through the
+buffer of the asyncio transport.
 """
 
 from __future__ import annotations
@@ -26,12 +35,15 @@ from eraft.net.tls.remote_certificate import check_certificate
 from eraft.node.peers import addresses, handshake
 from eraft.types import NodeAddress, split_address
 
-DIAL_HANDSHAKE_S = 10.0  # for the dialled node's handshake: it may be busy
-PEER_UNACKED_S = 3.0
 if TYPE_CHECKING:
     from eraft.net.tls.certificates import Certificates
 
 logger = logging.getLogger("eraft.peers")
+
+DIAL_HANDSHAKE_S = 10.0
+"""The dialled node has this long to send its HELLO. It may be busy."""
+PEER_UNACKED_S = 3.0
+"""The kernel ends a connection whose data has not been acknowledged for this long."""
 
 
 class PeerLink(NodeConnection, asyncio.Protocol):
@@ -45,14 +57,15 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         self._node_id = node_id
         self._channel = channel
         self._diallers: dict[str, Dialler] = {}
-        """By address: where the node may be."""
+        """A dialler for each address at which the node may be."""
         self._failures = 0
-        """Failed dials since the last connection; they try one address after the other."""
+        """The number of failed dials since the last connection. It selects the next address."""
         self._transport: asyncio.Transport | None = None
         self._wire: wal_writer.Wire | None = None
-        """Sends what can leave at once."""
+        """Sends frames directly on the socket while the transport has nothing buffered."""
         self._records: tls_records.RecordLayer | None = None
-        """Set with TLS. The transport knows nothing of that, so that the wire can bypass it."""
+        """The TLS record layer, None without TLS. The link encrypts by itself above a plain
+        transport, so that the wire can bypass that transport."""
         self._reader = frames.FrameReader(limits.PEER_HANDSHAKE_BYTES)
         self._lost = asyncio.Event()
         self._reasons: deque[str] = deque(maxlen=addresses.CANDIDATES)
@@ -60,14 +73,16 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         self._quiet_until_s = asyncio.get_running_loop().time() + limits.START_QUIET_S
         """Nodes start one after the other, so a closed port is no fault at first."""
         self._forget: handshake.Forget | None = None
-        """Set from the handshake until the node knows that the connection is lost."""
+        """Makes the node forget this connection's handshake. It is set from the handshake until the
+        node knows that the connection is lost, so it also says whether the link is up."""
         self._dial_now = asyncio.Event()
         self._tls_reversed = False
-        """Whether to dial without TLS if the config table says that the node has it, or with TLS if
-        it says that the node has none: the table may be old."""
+        """Whether to do the opposite of what the config table says about the node's TLS. The table
+        may be outdated, so this flips each time that all addresses have failed."""
         self.opened_ms = 0
         self._unanswered = False
-        """Whether a TLS connection is up, and the peer has not sent HELLO nor this node hung up."""
+        """Whether a TLS connection awaits the peer's HELLO. If it ends in that state, and this node
+        has not hung up, the peer has probably refused this node's certificate."""
         self._task = asyncio.get_running_loop().create_task(self._keep_connected())
 
     @property
@@ -77,9 +92,12 @@ class PeerLink(NodeConnection, asyncio.Protocol):
 
     def send(self, data: list[bytes]) -> None:
         """Send frames, or drop them if the link is down or the peer does not keep up."""
-        # As `closes_on_error`, in one call.
+        # This does what `closes_on_error` does, without the cost of its wrapper.
         try:
-            transport, wire = self._transport, self._wire
+            transport = self._transport
+            wire = self._wire
+            # `_forget` is set while the link is up. `post` returns False if it has left the frames
+            # to the transport.
             if transport and wire and self._forget and not wire.post(data):
                 self._queue(transport, wire, data)
         except Exception as error:
@@ -88,6 +106,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
     def _queue(
         self, transport: asyncio.Transport, wire: wal_writer.Wire, data: list[bytes]
     ) -> None:
+        """Send frames through the transport. `hold` keeps the log writer from overtaking them."""
         if transport.get_write_buffer_size() > limits.PEER_OUTPUT_BYTES:
             logger.warning("node %d reads too slowly: reconnecting", self._node_id)
             transport.abort()
@@ -123,12 +142,15 @@ class PeerLink(NodeConnection, asyncio.Protocol):
                 await self._connect(node)
             except Exception as error:  # whatever it is, this node has to go on dialling
                 self.close_on_error(error)
+            # If the link was up, it is lost now. Otherwise this dial has failed.
             if self._forget is not None:
-                delay_s, self._failures = limits.DIAL_FIRST_DELAY_S, 0
+                delay_s = limits.DIAL_FIRST_DELAY_S
+                self._failures = 0
                 self._down()
             else:
                 self._failures += 1
-                self._tls_reversed ^= self._failures % max(len(self._diallers), 1) == 0
+                if self._failures % max(len(self._diallers), 1) == 0:
+                    self._tls_reversed = not self._tls_reversed
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self._dial_now.wait(), delay_s)
             delay_s = min(2 * delay_s, limits.DIAL_LAST_DELAY_S)
@@ -145,8 +167,15 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         return certificates.dialling if wanted else None
 
     def _next_address(self) -> str:
-        node, node_id = self.shell.node, self._node_id
-        told, listed = node.peers[node_id].address, node.options.peers_at
+        """Return the address to dial. Each failure leads to the next one.
+
+        The candidates are the address in the config table, the one that the node itself has named,
+        and the one in the setting `peers_at`.
+        """
+        node = self.shell.node
+        node_id = self._node_id
+        told = node.peers[node_id].address
+        listed = node.options.peers_at
         found = addresses.candidates(node_id, node.table, told, listed)
         for address in self._diallers.keys() - found:
             self._diallers.pop(address).close()
@@ -175,7 +204,8 @@ class PeerLink(NodeConnection, asyncio.Protocol):
                 await self._lost.wait()
             finally:
                 deadline.cancel()
-            if self._unanswered:  # a certificate is refused after the handshake
+            # A peer refuses a certificate only after this side has finished the TLS handshake.
+            if self._unanswered:
                 why = f"hung up at {address}: it may not accept this node's certificate"
                 self._report(Fault(why, Code.CERTIFICATE))
 
@@ -189,7 +219,11 @@ class PeerLink(NodeConnection, asyncio.Protocol):
             self._hang_up(f"did not complete the handshake at {address}")
 
     def _report(self, why: str, *, is_refusal: bool = True) -> None:
-        """Note why there is no connection, and log it once for each reason."""
+        """Note why there is no connection, and log it once for each reason.
+
+        With `is_refusal`, the reason is also kept as the one for which the handshake fails. A node
+        that merely cannot be reached has none.
+        """
         if self._channel == handshake.MAIN:
             self.shell.node.peers[self._node_id].refusal = why if is_refusal else ""
         if why not in self._reasons:
@@ -213,7 +247,8 @@ class PeerLink(NodeConnection, asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
         self._unanswered = self._records is not None
-        # After a cut the kernel sends again in ever longer intervals, up to minutes: dial instead.
+        # After a network cut, the kernel retransmits at ever longer intervals, up to minutes. This
+        # timeout ends the connection instead, so that the link dials again.
         connected = self._transport.get_extra_info("socket")
         connected.setsockopt(
             socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(PEER_UNACKED_S * 1000)
@@ -227,7 +262,8 @@ class PeerLink(NodeConnection, asyncio.Protocol):
     @closes_on_error
     def data_received(self, data: bytes) -> None:
         """Called with the peer's HELLO; nothing else comes on this connection."""
-        node, records = self.shell.node, self._records
+        node = self.shell.node
+        records = self._records
         try:
             if records is not None and self._wire is not None:
                 self._wire.hold()  # one thread at a time may use the record layer
@@ -257,6 +293,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         self.abort()
 
     def _up(self, found: handshake.Hello) -> None:
+        # The node calls `_hang_up` if a later config table no longer admits this peer.
         self._forget = self.shell.node.handshakes.keep(found, self._hang_up)
         self._unanswered = False
         self._reasons.clear()

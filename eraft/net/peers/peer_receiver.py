@@ -1,4 +1,14 @@
-"""Connections that other nodes have made."""
+"""Incoming connections of other nodes, on which this node receives their frames.
+
+A `PeerReceiver` checks the peer's HELLO, and answers with its own. It then passes each frame to the
+node: common Raft messages to the fast path, and all others to `Inbound`. This node's own frames
+leave on other connections (`peer_link.py`). `NodePorts` makes the one `PeerReceivers`, which holds
+all these connections.
+
+Each pair of nodes has two *channels*, the main one and one for large transfers. A *link* is the
+pair of a node id and a channel. `records` is the TLS state of a connection, which encrypts and
+decrypts by itself.
+"""
 
 from __future__ import annotations
 
@@ -25,9 +35,13 @@ from eraft.node.replica.fast_path import FastPath
 
 logger = logging.getLogger("eraft.peers")
 
-PEER_REQUESTS = 8  # frames of one connection in a round of the event loop, without Raft's
-PEER_LASTS_S = 2.0  # before a connection replaces an earlier one of the same node
-UNKNOWN_PEER_BYTES = 1 * limits.MIB  # of an incomplete frame before the handshake
+PEER_REQUESTS = 8
+"""One connection gets at most this many frames handled in a round of the event loop. Raft messages
+do not count."""
+PEER_LASTS_S = 2.0
+"""A new connection has to last this long before it replaces an open one of the same node."""
+UNKNOWN_PEER_BYTES = 1 * limits.MIB
+"""An unknown peer may make the node hold about this much of an incomplete frame."""
 UNKNOWN_PEER_FRAMES = 256
 """How many frames of a node that is not in the config table may wait for a later round.
 
@@ -61,7 +75,11 @@ class PeerReceivers:
             receiver.abort()
 
     def abort_silent(self) -> None:
-        """End the connections of frozen nodes: one may send a batch before it sees the clock."""
+        """End the connections of nodes that have been silent for limits.FREEZE_S.
+
+        Such a node may be frozen. When it wakes, it could send an old batch before it notices how
+        much time has passed.
+        """
         since_s = self._shell.node.turn.now_s - limits.FREEZE_S
         heard = {node_id for (node_id, _), it in self.known.items() if it.heard_s > since_s}
         for (node_id, _), receiver in list(self.known.items()):
@@ -72,12 +90,12 @@ class PeerReceivers:
 class PeerReceiver(NodeConnection, asyncio.Protocol):
     """An accepted connection: frames of one other node.
 
-    Its peer is unknown until it has made the handshake as a node of the config table. There
-    are few such connections, they may send little, and end soon if they are silent.
-    If that node has a connection already, the new peer stays unknown until the old
-    connection has ended, or the new one has lasted PEER_LASTS_S: others can
-    replay a handshake. Until then long frames wait, so that unknown peers hold little
-    memory.
+    Its peer is *unknown* until it has made the handshake as a node of the config table. Unknown
+    peers are limited in number, may send little, and are closed soon if they stay silent.
+
+    Anybody could replay a handshake. So if the node already has a connection, the new peer stays
+    unknown until the old connection has ended, or the new one has lasted PEER_LASTS_S. Long frames
+    wait until then, so that unknown peers hold little memory.
     """
 
     def __init__(
@@ -93,13 +111,15 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         self._forget: handshake.Forget | None = None
         self._unknown = True
         self._lasts_at = 0.0
+        """The time from which this connection may replace an earlier one."""
         self._first = b""
         """The first bytes, if they are not a frame."""
         self._unfinished_bytes = 0
-        """How much has come of an incomplete frame, or more."""
+        """An upper bound for the bytes that have arrived of an incomplete frame."""
         self._host = "?"
         self._turn = shell.node.turn
-        self.opened_ms, self.heard_s = 0, 0.0
+        self.opened_ms = 0
+        self.heard_s = 0.0
         self._transport: asyncio.Transport
         self._deadline: asyncio.TimerHandle
 
@@ -144,10 +164,13 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
             super().close_on_error(error)
 
     def data_received(self, data: bytes) -> None:
-        records, self.heard_s = self._records, self._turn.now_s
+        records = self._records
+        self.heard_s = self._turn.now_s
         try:
             if records is not None:
                 data = records.plaintext(data)
+            # Once the peer is known, the fast path handles the first frames, and returns those that
+            # are left. If none is left, the resulting output is sent without a turn.
             if self._fast_path is None:
                 self._take_handshake(data)
             elif arrived := self._fast_path.take(self._reader.feed(data)):
@@ -166,11 +189,11 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
             self.abort()
 
     def _take_relayed(self, fast_path: FastPath, arrived: list[tuple[int, bytes]]) -> None:
-        """Take the frames of the relay and of events without a turn, as the requests of clients."""
+        """Handle frames of the relay and of events without a turn, like the requests of clients."""
         if self._hello is not None and len(arrived) <= PEER_REQUESTS:
             while arrived and arrived[0][0] in FOR_CLIENTS:
                 self.shell.set_time()
-                if self._transport.is_closing():  # the time has shown a freeze
+                if self._transport.is_closing():  # `set_time` has detected a freeze
                     return
                 self._receivers.inbound.take(self._hello.node_id, *arrived[0])
                 arrived = fast_path.take(arrived[1:])
@@ -192,13 +215,16 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
             self._wait_until_known()
 
     def _wait_until_known(self) -> None:
+        """Read no more of a long frame until this connection may replace an earlier one."""
         self._transport.pause_reading()
         self._deadline = asyncio.get_running_loop().call_at(self._lasts_at, self._resume, iter(()))
 
     def take(self, arrived: Iterable[tuple[int, bytes]]) -> None:
-        """Take frames; of those that ask for work only a few in a round of the event loop."""
-        arrived, inbound = iter(arrived), self._receivers.inbound
+        """Pass frames to the node. Those beyond the limit PEER_REQUESTS wait for the next round."""
+        arrived = iter(arrived)
+        inbound = self._receivers.inbound
         self.shell.set_time()
+        # The peer may have entered the config table, or the old connection may have ended.
         if self._unknown and self._hello is not None:
             self._confirm(self._hello)
         requests = 0
@@ -210,13 +236,16 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
                     break  # the frame before has ended the connection
                 else:
                     inbound.take(self._hello.node_id, kind, body)
-                    requests += kind != frames.RAFT
+                    if kind != frames.RAFT:
+                        requests += 1
                     if requests == PEER_REQUESTS:
                         self._take_later(arrived, self._hello)
                         break
         except ProtocolError as error:
             self._refuse(str(error))
-        self.shell.schedule_if_needed()  # first, so that a turn drains the replicas, within limits
+        # Schedule first. `flush` then leaves the replicas to that turn, which drains them within
+        # its limits.
+        self.shell.schedule_if_needed()
         self.shell.flush()
 
     def _take_later(self, arrived: Iterator[tuple[int, bytes]], found: handshake.Hello) -> None:
@@ -241,6 +270,7 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         self._hello = found
         self.opened_ms = node.turn.wall_ms
         self._deadline.cancel()
+        # The node calls `_hang_up` if a later config table no longer admits this peer.
         self._forget = node.handshakes.keep(found, self._hang_up)
         self._lasts_at = asyncio.get_running_loop().time() + PEER_LASTS_S
         self._confirm(found)
@@ -267,8 +297,11 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
 
     @closes_on_error
     def _refuse(self, why: str) -> None:
+        """Log why the connection ends, and close it. Before the handshake, tell the peer too."""
         who = "a peer" if self._hello is None else f"node {self._hello.node_id}"
-        where = f"{who} at {self._host}"  # every connection comes from another port
+        # The port is left out: it differs for each connection, so no refusal would count as
+        # repeated.
+        where = f"{who} at {self._host}"
         if self._receivers.refusals.should_log(where, why, asyncio.get_running_loop().time()):
             logger.warning("%s: %s", where, why)
         if self._hello is None:

@@ -1,6 +1,8 @@
 """Acceptor of the peer, admin, HTTP and machine ports: plain, TLS, or both.
 
-The many connections of clients have transports of their own, see `eraft.net.clients`.
+An `Acceptor` gets each new socket of one port, finds out whether the other end speaks TLS, and
+hands the connection to an asyncio protocol. `NodePorts` and the supervisor of a machine use it. The
+many connections of Redis clients have transports of their own: see `eraft.net.clients`.
 """
 
 from __future__ import annotations
@@ -44,9 +46,10 @@ class Acceptor:
         refuse: Refuse | None = None,
         encrypting: records.Factory | None = None,
     ) -> None:
-        """With `refuse`, a plain connection is sent its result and closed.
+        """`context` is None for a port without TLS.
 
-        `encrypting` replaces `factory` for TLS, with a protocol that uses the record layer itself.
+        With `refuse`, a connection without TLS is sent the result of that function, and is closed.
+        `encrypting` replaces `factory` for TLS connections. Its protocols encrypt by themselves.
         """
         self._encrypting = encrypting
         self._name = name
@@ -63,7 +66,8 @@ class Acceptor:
         self._handshakes[task] = None
         task.add_done_callback(lambda task: self._handshakes.pop(task, None))
         if len(self._handshakes) > limits.HANDSHAKES_AT_ONCE:
-            loop.call_soon(self._end_oldest)  # which has begun by then, and closes its socket
+            # Not at once: a task closes its socket when it is cancelled, but only if it has begun.
+            loop.call_soon(self._end_oldest)
 
     def _end_oldest(self) -> None:
         if len(self._handshakes) > limits.HANDSHAKES_AT_ONCE:
@@ -86,12 +90,14 @@ class Acceptor:
                 if self._context is not None:
                     first = await _first_bytes(sock)
                     context = self._context() if first[:1] == TLS else None
+                    # The port takes only TLS, or the other end is gone without sending anything.
                     if context is None and (self._refuse or not first):
                         await _answer_and_close(sock, self._refuse(first) if self._refuse else b"")
                         return
                 if context is None:
-                    # If uvloop is cancelled from here on, it closes the transport of a protocol
-                    # that may have a request already, and never tells that protocol.
+                    # From here on, the task must not be cancelled. uvloop would close the transport
+                    # of a protocol that may have a request already, and would never tell that
+                    # protocol.
                     deadline.reschedule(None)
                     self._handshakes.pop(asyncio.current_task(), None)  # type: ignore[arg-type]
                 loop = asyncio.get_running_loop()
@@ -101,7 +107,7 @@ class Acceptor:
                 else:
                     layer = tls_records.RecordLayer(context)
                     await records.shake_hands(connect, self._encrypting, layer)
-        except (OSError, TimeoutError) as error:  # those of TLS are among them
+        except (OSError, TimeoutError) as error:  # TLS errors are OSErrors too
             self._log(host, error)
             sock.close()
         except asyncio.CancelledError:

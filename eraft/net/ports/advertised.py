@@ -1,4 +1,9 @@
-"""The addresses that a node advertises, and whether others can connect to them."""
+"""The addresses that a node advertises, and whether others can connect to them.
+
+A node *advertises* an address for each port: the one that other nodes and clients are told to dial.
+`Listeners` and the commands that set up a cluster use these helpers to reject addresses that cannot
+work, and to explain why a connection or a bind has failed.
+"""
 
 from __future__ import annotations
 

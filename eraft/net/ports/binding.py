@@ -1,4 +1,9 @@
-"""Binding of a port at all addresses that this machine's host name may resolve to."""
+"""Binding of a port at all addresses that this machine's host name may resolve to.
+
+`Listeners` and the supervisor of a machine bind their ports with these functions. Binding and
+listening are separate steps: a bound port is reserved for this process, but refuses connections
+until `listen` is called.
+"""
 
 from __future__ import annotations
 
@@ -28,9 +33,10 @@ def bind(
     """Return bound sockets, all with the same port; OSError if there is none.
 
     Many systems give a machine's own name a loopback address in /etc/hosts (Debian 127.0.1.1),
-    while other machines find the real one. So the port is also bound at the address from which this
-    machine reaches the `others`, the addresses of the cluster's machines. A port at which
-    everything is `encrypted` is then bound at all addresses: the others may come later.
+    while other machines find the real one. For such a name, the port is also bound at the address
+    from which this machine reaches the `others`, the addresses of the cluster's machines. If the
+    port takes only `encrypted` connections, it is bound at all addresses instead, because other
+    machines may join later.
     """
     targets = _resolve(host, socket.SOCK_STREAM)
     if is_name(host) and host != "localhost" and all(map(_is_local, targets)):
@@ -49,7 +55,7 @@ def bind_everywhere(port: int) -> list[socket.socket]:
 
 
 def bind_loopback(host: str, port: int, bound: list[socket.socket]) -> list[socket.socket]:
-    """Return a socket at 127.0.0.1 for the port of a host, unless that is loopback itself."""
+    """Return a further socket at 127.0.0.1, unless the port is reachable at loopback already."""
     hosts = [sock.getsockname()[0] for sock in bound]
     if is_loopback(host) or _LOOPBACK in hosts or any(map(is_unspecified, hosts)):
         return []
@@ -59,8 +65,10 @@ def bind_loopback(host: str, port: int, bound: list[socket.socket]) -> list[sock
 def _bind_all(targets: list[Target], port: int, *, is_exact: bool = False) -> list[socket.socket]:
     found: list[socket.socket] = []
     problem: OSError | None = None
-    for family, target in targets:
-        address = (target[0], port or (found[0].getsockname()[1] if found else 0), *target[2:])
+    for family, (host, _, *rest) in targets:
+        if found and not port:  # all sockets share the port that the kernel chose for the first
+            port = found[0].getsockname()[1]
+        address = (host, port, *rest)
         try:
             found.append(_claim(family, address, alone=len(targets) == 1 and not is_exact))
         except OSError as error:
@@ -84,7 +92,8 @@ def is_here(host: str) -> bool:
 
 def listen(sock: socket.socket, backlog: int) -> None:
     """Listen at a socket that `bind` has returned."""
-    # Connections inherit this. When they have ended, they do not keep the port from the next start.
+    # Accepted connections inherit this option. So after they have ended, they do not keep the next
+    # start from binding the port.
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     sock.listen(backlog)
 
@@ -93,7 +102,9 @@ def stop_listening(sock: socket.socket) -> None:
     """Let the kernel refuse connections until `listen` is called again. The port stays claimed."""
     address = sock.getsockname()
     sock.shutdown(socket.SHUT_RD)
-    with suppress(OSError):  # only a port that the kernel has chosen is given up by the shutdown
+    # The shutdown gives up a port that the kernel has chosen, so bind it again. Any other port is
+    # still bound, and the call fails.
+    with suppress(OSError):
         sock.bind(address)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)
 
@@ -107,11 +118,12 @@ def close(sockets: Iterable[socket.socket]) -> None:
 def _claim(family: int, target: tuple[Any, ...], *, alone: bool) -> socket.socket:
     """Bind a socket so that no other process can have the port, even before this one listens.
 
-    Two sockets can be bound to one port if both have SO_REUSEADDR. So this one has it only while it
-    passes over the old connections of a process that has ended.
+    Two sockets can be bound to one port if both have SO_REUSEADDR. So this socket has the option
+    only for a second attempt, in case old connections of an ended process still hold the port.
     """
     sock = socket.socket(family, socket.SOCK_STREAM)
     try:
+        # An IPv6 socket would take IPv4 too. That is wanted only if it is the port's one socket.
         if family == socket.AF_INET6 and not alone:
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         try:
@@ -134,7 +146,8 @@ def _resolve(host: str, kind: int) -> list[Target]:
 
 
 def _is_local(target: Target) -> bool:
-    return is_loopback(str(target[1][0]))
+    _, address = target
+    return is_loopback(str(address[0]))
 
 
 def _towards(others: Iterable[str]) -> list[Target]:

@@ -1,4 +1,12 @@
-"""Checks of which ports have TLS, above all those that are exposed to other machines."""
+"""Checks of which ports have TLS, above all those that are exposed to other machines.
+
+A port is *exposed* if it is bound at an address other than loopback. `check_exposed` refuses an
+exposed peer, admin or HTTP port without TLS, unless the setting `insecure` allows that. `eraft
+serve`, `eraft dev` and `Host.member` call it before any port is bound.
+
+A *company's certificate* (`client_tls_cert`) may come from any CA, and is shown only to Redis
+clients. The *machine's* own one (`tls_cert`) comes from the cluster's CA.
+"""
 
 import logging
 from dataclasses import replace
@@ -15,8 +23,8 @@ logger = logging.getLogger("eraft")
 def with_directory(options: NodeOptions, identity: Identity) -> NodeOptions:
     """Return the settings of the node that a directory belongs to.
 
-    Directories of commit b6acc8a count as `insecure`: its settings for several machines go on
-    working, and it had no passwords and no TLS that they could name.
+    A directory of the first release turns `insecure` on. That release had neither passwords
+    nor TLS, and its settings for several machines have to keep working.
     """
     if not identity.insecure or options.insecure:
         return options
@@ -38,6 +46,7 @@ def check_exposed(options: NodeOptions) -> None:
         if not options.tls_cert:
             why = f"the {name} address {text} is not loopback, and nothing there is encrypted"
             if not options.insecure:
+                # If the host name does not even resolve, that is the more useful error.
                 check_name(split_address(text)[0], f"{name} address {text}")
                 raise ConfigError(
                     f"{why}: give tls_cert, tls_key and tls_ca, which `eraft certs` makes, or"
@@ -68,7 +77,9 @@ def check_client_files(options: NodeOptions) -> None:
 
 def is_encrypted(options: NodeOptions, name: str) -> bool:
     """Return whether a port takes only TLS."""
-    if name in SENTINEL_PORTS:  # their clients go on to a client port, in the same way
+    # A client of Sentinel goes on to a client port, and uses TLS for both or for neither. So the
+    # Sentinel ports take TLS only if the node has no plain client port.
+    if name in SENTINEL_PORTS:
         return not options.client
     return name == "client_tls" or (options.tls_only and name != "client")
 

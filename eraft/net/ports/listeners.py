@@ -1,4 +1,10 @@
-"""The listening sockets of a node."""
+"""The listening sockets of a node.
+
+`Server` first binds all ports, so that a wrong address fails the start before any data is read.
+Binding also determines the address that the node *advertises* to others for each port. Once the
+node runs, `start` listens, and passes each accepted socket to the callback of its port (see
+`NodePorts`). The client ports refuse connections again whenever the ticker asks for that.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +27,10 @@ Accept = Callable[[socket.socket], None]
 
 logger = logging.getLogger("eraft.net")
 
-_BACKLOG = 16 * 1024  # the kernel may allow less
+_BACKLOG = 16 * 1024
+"""The length of a port's queue of unaccepted connections. The kernel may allow less."""
 _RETRY_S = 1.0
+"""After `accept` has failed, as for lack of descriptors, the port rests for this long."""
 
 
 class Listeners:
@@ -42,7 +50,7 @@ class Listeners:
         """The sockets of each port, one for each address."""
         self._accepts: Mapping[str, Accept] = {}
         self._resumed: dict[str, Accept] = {}
-        """By port that has ever listened."""
+        """The callback of each port that has ever listened."""
         self._refusing = False
         self.advertised: dict[str, str] = dict.fromkeys(PORTS, "")
         """The address to advertise for each port, "" for a port that the node does not have."""
@@ -70,12 +78,14 @@ class Listeners:
             else:
                 self.advertised[name] = given or address
                 _parse(name, self.advertised[name])
-        for name in SENTINEL_PORTS:  # other nodes read them, and would close their connections
+        # Other nodes validate these addresses, and would close the connection over a malformed one.
+        for name in SENTINEL_PORTS:
             try:
                 schema.address(self.advertised[name], f"{name} address", optional=True)
             except ProtocolError as error:
                 raise ConfigError(str(error)) from None
         for name, address in self.advertised.items():
+            # Without members, `unusable` does not object to a loopback address.
             members = () if self._is_published(name) else (*self._members, self.advertised["peer"])
             why = address and unusable(address, members)
             if not why:
@@ -86,14 +96,17 @@ class Listeners:
             logger.warning("%s", what)
 
     def _is_published(self, name: str) -> bool:
-        """Return whether a port may be published at the loopback of a container's host."""
+        """Return whether a port may advertise a loopback address although the cluster is remote.
+
+        The host of a container can publish a client or HTTP port at its own loopback address.
+        """
         is_given = bool(getattr(self._options, f"advertise_{name}"))
         is_outward = name in (*CLIENT_PORTS, "http")
         return is_outward and is_given and is_exposed(getattr(self._options, name))
 
     def _bind(self, name: str, address: str) -> list[socket.socket]:
         host, port = _parse(name, address)
-        # Others look for this node at its own name only if they are told that.
+        # Other machines dial the bound host name only if no other address is advertised.
         is_told = self._strict and not getattr(self._options, f"advertise_{name}")
         try:
             sockets = binding.bind(
@@ -116,7 +129,11 @@ class Listeners:
         return sockets
 
     def _address(self, name: str, address: str, sockets: list[socket.socket]) -> str:
-        """Return the address of a port for others, with the host as the operator wrote it."""
+        """Return the address of a port for others, with the host as the operator wrote it.
+
+        The result has the bound IP address instead of a host name if the name would mislead other
+        machines, or if the port's certificate is valid only for the IP address.
+        """
         host = _parse(name, address)[0]
         addresses = [sock.getsockname()[:2] for sock in sockets]
         bound, port = next((it for it in addresses if not is_loopback(it[0])), addresses[0])
@@ -208,6 +225,7 @@ class Listeners:
                     accept_some(listener, accept, _BACKLOG)
 
     def _watch(self, listener: socket.socket, accept: Accept, max_count: int) -> None:
+        # The port may have been closed or paused while it rested after a failed `accept`.
         if listener.fileno() >= 0 and listener.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
             loop = asyncio.get_running_loop()
             loop.add_reader(listener.fileno(), self._accept, listener, accept, max_count)
@@ -233,7 +251,7 @@ class Listeners:
 def accept_some(
     listener: socket.socket, accept: Accept, max_count: int = limits.ACCEPTED_AT_ONCE
 ) -> None:
-    """Accept a few connections: a thousand at once would hold up everything else."""
+    """Accept up to `max_count` connections. A thousand at once would delay all other work."""
     is_tcp = listener.family != socket.AF_UNIX
     for _ in range(max_count):
         try:
@@ -249,7 +267,8 @@ def accept_some(
 def _prepare(listener: socket.socket) -> None:
     listener.setblocking(False)
     if listener.family != socket.AF_UNIX:
-        # Accepted connections inherit these: one whose other end has vanished ends.
+        # Accepted connections inherit these options. So a connection ends if its other end has
+        # vanished.
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, limits.KEEPALIVE_S)
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, limits.KEEPALIVE_S // 3)

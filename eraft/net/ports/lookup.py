@@ -1,6 +1,8 @@
-"""Look-ups of host names that cannot hold each other up.
+"""Lookups of host names that cannot hold each other up.
 
-Event loops resolve names in a pool of few threads, which one name without an answer can fill.
+An event loop resolves names in a pool of few threads. Repeated lookups of one name that gets no
+answer could fill that pool. So here each lookup has a thread of its own. `Dialler` and the
+supervisor of a machine call `look_up`.
 """
 
 from __future__ import annotations
@@ -14,8 +16,9 @@ from eraft.types import is_name
 
 
 def look_up(host: str) -> asyncio.Future[list[str]]:
-    """Return the future IP addresses of a host. A name takes a thread until it is resolved."""
+    """Return a future for the IP addresses of a host."""
     found: Future[list[str]] = Future()
+    # A running future cannot be cancelled, so the thread can always set its result.
     found.set_running_or_notify_cancel()
 
     def resolve() -> None:
@@ -30,5 +33,6 @@ def look_up(host: str) -> asyncio.Future[list[str]]:
     else:
         found.set_result([host])
     future = asyncio.wrap_future(found)
-    future.add_done_callback(lambda it: it.cancelled() or it.exception())  # nobody may wait for it
+    # The caller may have stopped waiting. Fetch the exception, so that asyncio does not log it.
+    future.add_done_callback(lambda it: it.cancelled() or it.exception())
     return future

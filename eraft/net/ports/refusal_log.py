@@ -11,7 +11,11 @@ class RefusalLog:
         self._until_s = 0.0
 
     def should_log(self, who: str, why: str, now_s: float) -> bool:
-        """Return whether to log a refusal: not yet logged in this hour, and not too many others."""
+        """Return whether to log a refusal.
+
+        Each refusal is logged once in a period of limits.REFUSALS_AGAIN_S, and at most
+        limits.REFUSALS_LOGGED different ones are.
+        """
         if now_s >= self._until_s:
             self._logged.clear()
             self._until_s = now_s + limits.REFUSALS_AGAIN_S

@@ -1,4 +1,9 @@
-"""Answers to connections that speak another protocol than the port."""
+"""Answers to connections that speak another protocol than the port.
+
+Such a connection may be a browser at the peer port, or a client without TLS at a port that needs
+it. Its first bytes show which format of error it can display. The acceptors and `PeerReceiver` send
+that error before they close the connection.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,7 @@ def needs_tls(first: bytes) -> bytes:
 def answer(first: bytes, why: str) -> bytes:
     """Return why a connection is refused: in HTTP if it begins like HTTP, otherwise as in Redis.
 
-    A TLS client reports the latter as something that is not TLS.
+    A TLS client cannot read either answer, and reports that the server does not speak TLS.
     """
     return in_http(first, why) or f"-ERR {why}\r\n".encode()
 

@@ -1,1 +1,1 @@
-"""Resources of a node's process: memory, CPU time, file descriptors."""
+"""Resources of a node's process: memory, CPU time, file descriptors, signals and packages."""

@@ -19,7 +19,7 @@ _MINIMUM: Final = re.compile(r">=\s*([\d.]+)")
 _RELEASE: Final = re.compile(r"[\d.]*")
 _MODULES: Final = {"lupa": "lupa.lua51"}
 """The module that eraft needs of a package, where a build of the package may lack it."""
-_NOT_FOR_NODES: Final = ("redis",)
+_NOT_FOR_NODES: Final = ("msgpack", "redis")
 
 
 def check() -> None:

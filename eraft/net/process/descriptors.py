@@ -1,4 +1,9 @@
-"""The file descriptor limit of this process (RLIMIT_NOFILE)."""
+"""The file descriptor limit of this process (RLIMIT_NOFILE).
+
+Clients must never use up the descriptors that the log and the store need. `Server` calls
+`client_connections` to learn how many clients fit. `eraft up` raises the limit for the nodes that
+it starts. A node inside a program (`eraft.host`) leaves the limit alone, and only warns.
+"""
 
 import logging
 import resource
@@ -21,7 +26,7 @@ def _segments(options: NodeOptions) -> int:
 
 
 def warn_if_few(options: NodeOptions) -> None:
-    """Warn if the limit, which stays the program's, is too low for the node's files alone."""
+    """Warn if the limit is too low even for the node's own files. The limit is not changed."""
     soft = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     needed = limits.DATABASE_FILES + limits.OWN_FILES + _segments(options)
     if soft != resource.RLIM_INFINITY and soft < needed:
@@ -64,7 +69,8 @@ def client_connections(options: NodeOptions) -> int:
         ConfigError: not even one connection fits.
     """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    own, wanted = reserved(options), options.connections
+    own = reserved(options)
+    wanted = options.connections
     needed = wanted + own
     allowed = needed if hard == resource.RLIM_INFINITY else min(hard, needed)
     if soft != resource.RLIM_INFINITY and soft < allowed:

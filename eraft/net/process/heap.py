@@ -1,4 +1,7 @@
-"""Tuning of glibc's malloc: reusing freed blocks, and returning memory to the kernel."""
+"""Tuning of glibc's malloc: reusing freed blocks, and returning memory to the kernel.
+
+Both functions affect the whole process, so only a node that owns its process calls them.
+"""
 
 import asyncio
 import ctypes
@@ -6,7 +9,8 @@ import time
 
 from eraft import limits
 
-HEAP_SPARE_BYTES = 16 * limits.MIB  # of small freed blocks, kept at the end of a heap for reuse
+HEAP_SPARE_BYTES = 16 * limits.MIB
+"""malloc keeps up to this much free memory at the end of a heap, for reuse."""
 _M_TRIM_THRESHOLD = -1
 _M_MMAP_THRESHOLD = -3
 
@@ -14,9 +18,9 @@ _M_MMAP_THRESHOLD = -3
 def reuse_blocks() -> None:
     """Let the heap keep freed blocks below limits.OWN_PAGES_BYTES, and return larger ones at once.
 
-    Each entry passes several buffers of its size, and page faults for a new buffer cost more than
-    the copy into it. By itself glibc would raise the size to that of the largest block ever freed.
-    With another C library this does nothing.
+    Each entry passes through several buffers of its size, and the page faults for a new buffer cost
+    more than the copy into it. By default, glibc would raise the threshold to the size of the
+    largest block ever freed. With another C library this does nothing.
     """
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
     if mallopt is not None:
@@ -27,8 +31,10 @@ def reuse_blocks() -> None:
 def trim_when_idle(busy_before_s: float = 0.0) -> None:
     """Return the heap's free pages to the machine, for as long as the event loop runs.
 
-    By itself glibc only shortens the heap, so one small block keeps all free ones before it. A trim
-    of a large heap takes tens of milliseconds. So a busy node does without, and reuses the blocks.
+    By itself, glibc only shortens the heap at its end, so one small block keeps all free blocks
+    before it. Trimming a large heap takes tens of milliseconds. So a busy node skips the trim, and
+    reuses the blocks. The function schedules its own next call, with the thread's CPU time so far
+    as `busy_before_s`.
     """
     malloc_trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
     if malloc_trim is None:

@@ -1,4 +1,4 @@
-"""Memory usage and CPU time of this process."""
+"""Memory usage and CPU time of this process, which the ticker passes to the node once a second."""
 
 import os
 import re
@@ -32,7 +32,7 @@ def measure() -> Usage:
 
 
 def _busy_s() -> float:
-    """Return the time of this thread on a core and in its run queue, if the kernel counts that."""
+    """Return this thread's CPU time, plus its time in the run queue if the kernel counts that."""
     waited_ns = 0
     with suppress(FileNotFoundError):
         waited_ns = int(Path("/proc/thread-self/schedstat").read_text().split()[1])

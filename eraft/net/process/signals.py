@@ -1,4 +1,10 @@
-"""SIGTERM and SIGINT, borrowed from a program while it waits for its node to stop."""
+"""SIGTERM and SIGINT, borrowed from a program while it waits for its node to stop.
+
+A node that is embedded in a program (`eraft.host`) should stop cleanly at these signals, but their
+handlers belong to the program. So `borrowed` installs a handler only for the duration of the wait.
+That handler stops every waiting node, and also calls the program's own handler. Afterwards the
+earlier handler is put back.
+"""
 
 import asyncio
 import signal
@@ -33,7 +39,9 @@ class _Handler:
         if not _is_default(self.before):
             if callable(self.before):
                 self.before(number, frame)
-        elif not borrowers:  # the program had saved this handler, and has put it back
+        # The program had saved this handler, and has put it back after the wait ended. Let the
+        # signal have its default effect.
+        elif not borrowers:
             signal.signal(number, self.before)
             signal.raise_signal(number)
 
@@ -48,9 +56,10 @@ def handlers() -> dict[signal.Signals, Any]:
 def borrowed(stop: Callable[[str], None], at_start: Mapping[signal.Signals, Any]) -> Iterator[None]:
     """Call `stop` in the running loop with the name of each signal; a program's handler runs too.
 
-    `at_start` are the `handlers` at the start of the node. A signal whose handler the program has
-    installed later is the program's alone. Released programs rely on both, as their node replaced
-    the handlers at its start. Only the main thread can handle signals: in others this does nothing.
+    `at_start` is the result of `handlers` when the node started. If the program has installed a
+    handler of its own since then, that signal is not borrowed. Existing programs rely on this,
+    because earlier releases replaced the handlers at the node's start. Only the main thread can
+    handle signals, so in other threads this does nothing.
     """
     if threading.current_thread() is not threading.main_thread():
         yield
@@ -83,6 +92,7 @@ def _borrowers_of(number: int) -> list[_Borrower]:
 
 def _is_default(handler: object) -> bool:
     """Return whether a handler is the system's, Python's, or that of `asyncio.run` for Ctrl-C."""
+    # The handler of `asyncio.run` is a `partial` of a method of its `Runner`.
     owner = getattr(getattr(handler, "func", None), "__self__", None)
     is_of_run = isinstance(owner, asyncio.Runner)
     return is_of_run or handler in (signal.SIG_DFL, signal.default_int_handler)

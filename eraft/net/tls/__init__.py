@@ -3,6 +3,6 @@
 from typing import Final
 
 TOOL_ALPN: Final = "eraft-tool/1"
-"""The protocol that eraft's commands offer in a TLS handshake. A client port then shows the
-machine's certificate, so they need not trust a company's CA, nor find their address in its
-certificate."""
+"""The ALPN protocol that eraft's own commands offer in a TLS handshake. A client port then shows
+the machine's certificate instead of a company's. So the commands need not trust the company's CA,
+and the address that they dial need not be in the company's certificate."""

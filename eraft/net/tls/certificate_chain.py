@@ -1,4 +1,9 @@
-"""The chains from a certificate up to a CA, and their dates."""
+"""The chains from a certificate up to a CA, and their dates.
+
+A certificate is valid only while all issuers in one of its chains are valid too. It can have
+several chains, as while a CA is being replaced. `Certificates` uses these functions to check that a
+CA has signed a certificate, and to find out when the certificate really expires.
+"""
 
 from __future__ import annotations
 
@@ -66,9 +71,9 @@ def dates_of(found: list[Chain]) -> Dates:
 def without_outdated_root(chain: Chain) -> Chain:
     """Return a chain without a root at its end that expired before the certificate was issued.
 
-    Issuers append a cross-signed copy of their root for old clients, even after it has expired.
-    Other clients have the root itself. Such a copy is not self-signed, and does not limit the
-    length of its chains.
+    Issuers append a cross-signed copy of their root for old clients, even after that copy has
+    expired. Other clients have the root itself, and ignore the copy. Such a copy is recognized by
+    two signs: it is not self-signed, and it does not limit the length of its chains.
     """
     last = chain[-1]
     is_outdated = last.not_valid_after_utc < chain[0].not_valid_before_utc

@@ -1,4 +1,10 @@
-"""A node's certificate, and the TLS contexts for its ports and its own connections."""
+"""A node's certificate, and the TLS contexts for its ports and its own connections.
+
+A node can have two certificates. The *machine's* certificate (`tls_cert`) is signed by the
+cluster's own CA, and identifies the node to its peers and to eraft's commands. An optional
+*company's* certificate (`client_tls_cert`) comes from any CA, and is shown only to Redis clients.
+`Server` loads both at a start, and the ticker calls `refresh` once a second.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +34,8 @@ from eraft.types import cluster_name
 
 logger = logging.getLogger("eraft.net")
 
-EXPIRY_AGAIN_S = 86400.0  # until the same warning is logged again
+EXPIRY_AGAIN_S = 86400.0
+"""The warnings about expiry are logged again after this time."""
 
 
 class Certificates:
@@ -50,7 +57,7 @@ class Certificates:
         self._cas: list[x509.Certificate] = []
         """The trusted CAs."""
         self._dates: Dates
-        """Those of the certificate in use."""
+        """The dates of the certificate in use."""
         self.expiry = Expiry()
         """When the certificates expire, with warnings; `refresh` updates it."""
         self._warn_at_s = 0.0
@@ -74,6 +81,7 @@ class Certificates:
     def refresh(self) -> None:
         """Reload changed files; keep the old contexts if the new files are invalid."""
         self._check_expiry()
+        # The warnings about a new certificate are logged at the next call, not a day later.
         if self._files.reload(self._load):
             self._warn_at_s = 0.0
         if self._company and self._company.files.reload(self._company.load):
@@ -102,8 +110,10 @@ class Certificates:
         tools = files.context(ssl.PROTOCOL_TLS_SERVER, self._verify_clients)
         dialling = files.context(ssl.PROTOCOL_TLS_CLIENT, ssl.CERT_REQUIRED)
         files.check_start(dates.start_s)
-        self.peers, self.operators = peers, operators
-        self.tools, self.dialling = tools, dialling
+        self.peers = peers
+        self.operators = operators
+        self.tools = tools
+        self.dialling = dialling
         self._owner = _named(certificate, NameOID.COMMON_NAME)
         self._cas = cas
         self._dates = dates
@@ -120,6 +130,7 @@ class Certificates:
         machine = _named(found, NameOID.COMMON_NAME)
         if self._machine and machine not in (self._machine, self._owner):
             why = f"tls_cert: {path}: it is for machine {machine!r}, not {self._machine!r}"
+            # A running node keeps its certificate. One that starts has no other, and only warns.
             if self._owner:
                 raise ConfigError(why)
             logger.warning("%s: other nodes refuse it", why)  # a single node works with any
@@ -149,7 +160,8 @@ class Certificates:
 
 
 class _Company:
-    """The certificate of any subject that the client and Sentinel ports show."""
+    """A company's certificate, which the client and Sentinel ports show. It may have any
+    subject."""
 
     def __init__(self, options: NodeOptions, verify: ssl.VerifyMode) -> None:
         ca = "client_tls_ca" if options.client_tls_ca else "tls_ca"
@@ -157,13 +169,14 @@ class _Company:
         self._verify = verify
         self.context: ssl.SSLContext
         self.dates: Dates
-        """Those of the certificate and its known issuers."""
+        """The dates of the certificate and of its known issuers."""
         self._names: set[str] = set()
         self.load()
 
     def load(self) -> None:
-        """Take the files. The node need not know the CA that has signed the certificate."""
+        """Load the files. The node need not know the CA that has signed the certificate."""
         known = [*self.files.chain(), *self.files.cas()]
+        # Every known certificate counts as a CA here, so a chain ends where its issuers do.
         found = chains(known[0], known, known)
         needed = [without_outdated_root(it) for it in found]
         dates = dates_of(needed)

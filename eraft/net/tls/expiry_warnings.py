@@ -1,4 +1,10 @@
-"""The warnings about the dates of a node's certificates. Each is judged by its own lifetime."""
+"""The warnings about certificates of a node that expire soon, or are not valid yet.
+
+`Certificates` calls `judge`, logs the warnings, and gives the result to the node. A certificate is
+*due* for renewal some time before its end. That time is shorter for a certificate with a short
+lifetime, which would otherwise always be due. `machine` means the certificate from the cluster's CA
+(`tls_cert`), and `company` the one for Redis clients (`client_tls_cert`).
+"""
 
 from __future__ import annotations
 
@@ -15,9 +21,11 @@ def judge(
 ) -> Expiry:
     """Return the expiry of `tls_cert` and `client_tls_cert`.
 
-    `postponed_s` has the settings whose new files are not in use yet, with their starts.
+    `postponed_s` maps the name of a setting to the time at which its new file becomes valid. The
+    node uses the previous certificate until then.
     """
     ca = machine.chain[-1]
+    # The cluster's CA is reported by itself, so it is left out of the certificate's chain.
     in_use = {"tls_cert": machine._replace(chain=machine.chain[:-1] or machine.chain)}
     warnings = [*_of_machine(machine, now_s)]
     end_s = machine.end_s
@@ -47,7 +55,7 @@ def _of_machine(dates: Dates, now_s: float) -> Iterator[str]:
             f"the cluster's CA {_when([ca], now_s)}, and TLS fails without it:"
             " see `eraft certs --renew-authority`"
         )
-    # A new certificate would not outlast its CA.
+    # Renewing helps only a certificate that ends before its CA: a new one would not outlast the CA.
     renewable = [it for it in dates.chain if it.end_s < ca.end_s]
     if due := _due(renewable, now_s):
         yield (

@@ -1,6 +1,11 @@
-"""TLS between nodes, whose protocols encrypt by themselves above a plain transport.
+"""The TLS handshake of connections between nodes.
 
-uvloop's own TLS transport costs more for each frame, and only the event loop could send on it.
+These connections use a plain asyncio transport. Their protocols encrypt and decrypt by themselves,
+with a *record layer* (`tls_records.RecordLayer`). uvloop's own TLS transport would cost more for
+each frame, and only the event loop could send on it, not the log writer's thread.
+
+`Dialler` and `Acceptor` call `shake_hands`, which runs the handshake and then hands the transport
+and the record layer to the real protocol.
 """
 
 from __future__ import annotations
@@ -35,7 +40,8 @@ async def shake_hands(connect: Connect, factory: Factory, records: tls_records.R
 class _Handshake(asyncio.Protocol):
     """Makes the TLS handshake, and passes the connection on to its protocol.
 
-    The dialler's last message leaves with its first frame.
+    The dialling side does not send its last handshake message here. That message stays in the
+    record layer, and leaves with the first frame.
     """
 
     _transport: asyncio.Transport
@@ -48,12 +54,14 @@ class _Handshake(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
+        # This begins the handshake: the dialling side sends its first message.
         self.data_received(b"")
 
     def data_received(self, data: bytes) -> None:
         if self.outcome.done():
             return
-        records, transport = self._records, self._transport
+        records = self._records
+        transport = self._transport
         records.incoming.write(data)
         try:
             records.tls.do_handshake()
@@ -68,6 +76,7 @@ class _Handshake(asyncio.Protocol):
             transport.set_protocol(protocol)
             protocol.connection_made(transport)
             self.outcome.set_result(None)
+            # Frames may have arrived with the end of the handshake. Let the protocol read them.
             if records.incoming.pending:
                 protocol.data_received(b"")
 

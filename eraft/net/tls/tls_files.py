@@ -1,4 +1,10 @@
-"""A certificate, its key and the trusted CAs, in files that may be replaced at any time."""
+"""A certificate, its key and the trusted CAs, in files that may be replaced at any time.
+
+`Certificates` has one `TlsFiles` for the machine's certificate, and one for a company's. It calls
+`reload` once a second. The three files are not replaced atomically, so a change counts only once
+two calls in a row have seen the same state. If the new files are invalid, the previous certificate
+stays in use.
+"""
 
 from __future__ import annotations
 
@@ -36,12 +42,14 @@ class TlsFiles:
 
     def __init__(self, options: NodeOptions, cert: str, key: str, ca: str) -> None:
         """`cert`, `key` and `ca` are the names of the settings."""
-        self._cert, self._key, self._ca = cert, key, ca
+        self._cert = cert
+        self._key = key
+        self._ca = ca
         self.paths = {name: Path(getattr(options, name)) for name in (cert, key, ca)}
         self._seen = self._state()
         """The state of the files when they were read last."""
         self._changing: tuple[object, ...] = ()
-        """A newer state, which may be one of several files that are being replaced."""
+        """The state at the last call of `reload`. Other files may still be about to change."""
         self._is_in_use = False
         """Whether files have been loaded before."""
         self.postponed_s: float | None = None
@@ -52,6 +60,8 @@ class TlsFiles:
         self._is_in_use = True
         seen = self._state()
         has_begun = self.postponed_s is not None and self.postponed_s <= time.time()
+        # Load only if the files are new, or postponed ones have become valid, and if they have not
+        # changed since the last call.
         if (seen == self._seen and not has_begun) or seen != self._changing:
             self._changing = seen
             return False
@@ -66,7 +76,10 @@ class TlsFiles:
         return True
 
     def check_start(self, start_s: float) -> None:
-        """Postpone new files that are not valid yet. A node that starts has no better ones."""
+        """Raise ConfigError for new files that are not valid yet, and note when they will be.
+
+        A node that starts accepts such files, because it has no earlier ones.
+        """
         if self._is_in_use and (why := _too_early(self._cert, self.paths[self._cert], start_s)):
             self.postponed_s = start_s
             raise ConfigError(why)
@@ -116,7 +129,10 @@ class TlsFiles:
 
 
 def check_dates(cert: Path, ca: Path) -> None:
-    """Raise ConfigError if a tool's new certificate has dates at which a node keeps the old one."""
+    """Raise ConfigError if a tool's new certificate has expired, or is not valid yet.
+
+    A node would keep its previous certificate in these cases too.
+    """
     known = [*_unexpired("--tls-cert", cert), *read("--tls-ca", ca)]
     if why := _too_early("--tls-cert", cert, dates_of(chains(known[0], known, known)).start_s):
         raise ConfigError(why)

@@ -1,1 +1,6 @@
-"""The admin port: `admin_client.py` executes its commands, `monitoring` answers STATUS."""
+"""The admin port, through which operators and eraft's tools control a node.
+
+`admin_client.py` parses, authorizes and dispatches the commands. `copy_command.py` serves backups,
+`archive_commands.py` serves the archiver, and `recover_command.py` recovers a group that has lost
+its majority. The answer to STATUS comes from `node/monitoring/`.
+"""

@@ -1,4 +1,10 @@
-"""The admin port: RESP commands for operators and tools, JSON in the replies."""
+"""One connection to the admin port, which serves operators and eraft's tools.
+
+Commands arrive in RESP, and most replies are one bulk string of JSON. The shell
+(`net/clients/admin_connection.py`) makes an `AdminClient` for each connection and passes it the
+received bytes. The client executes one command at a time, and at most one in a turn, so that it
+cannot crowd out the node's other work.
+"""
 
 from __future__ import annotations
 
@@ -34,9 +40,11 @@ COMMANDS = (
     " or PING"
 )
 ACCEPTED = (b"ACCEPT-DATA-LOSS", b"ACCEPT-TOTAL-LOSS")
-"""The arguments by which an operator accepts the loss of RECOVER; the second begins anew."""
+"""The last argument of RECOVER, by which the operator accepts the loss. With the second one, the
+group begins anew, without any data.
+"""
 
-_NO_LANES = bytes(BUCKETS)
+_NO_LANES = bytes(BUCKETS)  # for the parser: no bucket has a write batch on this port
 _NO_OPERATOR = resp.ReplyError(
     b"NOPERM this user is no operator: that takes all commands of the category @admin"
 )
@@ -45,7 +53,7 @@ _DELETIONS: dict[tuple[bytes, ...], int | None] = {
     (b"DELETIONS",): None,
     **{(b"DELETIONS", b"%d" % it): it for it in range(DATABASES)},
 }
-"""The database that the last arguments of COPY name."""
+"""Maps the last arguments of `COPY gid DELETIONS [database]` to the database; None means all."""
 
 
 def _is_gid(text: bytes) -> bool:
@@ -73,9 +81,10 @@ class AdminClient:
         certified: bool = False,
         watch: Watch | None = None,
     ) -> None:
-        """`addr` and `laddr` are the two ends. A certificate of the cluster is enough.
+        """Make the client of a connection from `addr` to the local address `laddr`.
 
-        Without a `watch`, the commands about queues and usage are unknown.
+        A `certified` client has presented a certificate of the cluster, and needs no login. Without
+        a `watch`, the commands about queues and usage are unknown.
         """
         self._certified = certified
         self._watch = watch
@@ -86,8 +95,10 @@ class AdminClient:
         self.replies = ReplyQueue(on_output, lambda why: on_close(why, True), node.service.memory)
         self.output_full = False
         self._waits = False
+        """Whether the next command waits for the next turn."""
         self._copying = Copying(node, self._gone)
         self._archiving = Archiving(node, self._gone)
+        # With an empty command table and no write batches, no command takes the fast path.
         self.parser = resp.Parser(
             resp.CommandTable(()),
             bytearray(_NO_LANES),
@@ -122,7 +133,7 @@ class AdminClient:
         self._on_close = do_nothing
 
     def count_memory(self, unsent_bytes: int) -> None:
-        """Update how much memory this connection takes; the shell has `unsent_bytes` of it."""
+        """Update the memory that this connection takes, including the shell's `unsent_bytes`."""
         self.replies.count_memory(self.parser.buffered_bytes + unsent_bytes)
 
     def close_on_error(self, error: Exception) -> None:
@@ -130,7 +141,7 @@ class AdminClient:
         self.replies.close_on_error(error)
 
     def resume(self) -> None:
-        """Resume: this connection has its turn, or its replies have left."""
+        """Execute the next command, as this connection has its turn or its replies have left."""
         self._waits = False
         if not (self.stopped or self.output_full or self.replies.closed):
             self._handle(self.parser.parse(False))
@@ -148,13 +159,18 @@ class AdminClient:
             self._handle(self.parser.feed_and_parse(data, False))
 
     def _wait_for_turn(self) -> None:
-        """Resume in the next turn: other connections come first, and replies leave before that."""
+        """Resume in the next turn, so that other connections are served and replies leave first."""
         self._waits = True
         self._node.service.waiting.for_next_turn(self)
 
     def _handle(self, items: list[Any]) -> None:
-        """Execute the command in `items`: the parser returns one at a time."""
+        """Execute the command in `items`: the parser returns one at a time.
+
+        An item is a command with its arguments as `subject`, or a protocol error. For an error,
+        `told` may have the encoded reply.
+        """
         for kind, subject, told in items:
+            # This is the place of one reply in RESP2, without a deadline.
             pending = self.replies.open(1, 2, NEVER)
             if kind == resp.ERROR:
                 pending.fill(told or resp.encode_one(subject, 2))
@@ -163,7 +179,13 @@ class AdminClient:
                 self._execute(subject, pending)
 
     def _execute(self, args: list[bytes], pending: PendingReply) -> None:
-        node, name = self._node, args[0].upper()
+        """Execute one command, and answer it now or later.
+
+        `answer` takes {"ok": value} or {"error": text}, and sends the value as JSON. `succeed`
+        takes only the value. `reply` sends a RESP value as it is, which suits binary data.
+        """
+        node = self._node
+        name = args[0].upper()
         part = args[1].upper() if name == b"STATUS" and len(args) == 2 else b""
 
         def answer(found: dict[str, Any]) -> None:
@@ -233,6 +255,7 @@ class AdminClient:
             answer({"error": f"unknown command '{shown}': try {COMMANDS}"})
 
     def _ask_metaserver(self, words: list[bytes], pending: PendingReply) -> None:
+        """Execute META, whose arguments name an operation of the metaserver."""
         try:
             operation = operations.parse(words)
             if isinstance(operation, SetUser):
@@ -240,6 +263,7 @@ class AdminClient:
         except ProtocolError as error:
             self._answer(pending, {"error": str(error)})
             return
+        # An upgrade has to wait while the archiver could not read the new formats.
         archive = self._node.catalog.archive
         if isinstance(operation, Upgrade) and (why := archive.obstacle(operation.protocol)):
             self._resolve(pending, resp.ReplyError(b"TRYAGAIN " + why.encode()))
@@ -257,7 +281,7 @@ class AdminClient:
         return resp.OK
 
     def _refusal(self) -> resp.ReplyError | None:
-        """Return why the connection may not do what operators do, None if it may."""
+        """Return the error for a connection that is no operator, or None if it is one."""
         if self._certified:
             return None
         account = self._account()
@@ -266,7 +290,7 @@ class AdminClient:
         return None if account.permissions.operates else _NO_OPERATOR
 
     def _account(self) -> Account | None:
-        """Return the connection's user, None without one or with a certificate of the cluster."""
+        """Return the connection's user; None if it has none, or has a cluster certificate."""
         return None if self._certified else self._as_client()
 
     def _as_client(self) -> Account | None:

@@ -1,7 +1,9 @@
-"""The commands of `eraft archive run`.
+"""The admin commands that the archiver (`eraft archive run`) sends to a node.
 
-LOG and BASE read the applied entries and a snapshot of any replica. ARCHIVER tells the archiver's
-release, and ARCHIVED its progress.
+LOG reads the applied entries of a group. BASE reads a *base*, which is a snapshot of the group that
+later entries build on. Any replica can serve both, not only the leader. With ARCHIVER, the archiver
+tells which release of eraft it runs. With ARCHIVED, it reports how far it has come (see
+`table/archive_note.py`). `AdminClient` parses these commands, and calls `Archiving`.
 
 A node retains no entry for the archiver, and never waits for it.
 """
@@ -41,10 +43,11 @@ class Archiving:
         self._gone = gone
         self._source: SnapshotSource | None = None
         self._is_released = False
+        """Whether a filling disk has ended the base before it was read in full."""
         self._introduced: Release | None = None
 
     def introduce(self, protocol: int, version: bytes) -> dict[str, Any]:
-        """Answer ARCHIVER, which holds for the later notes of this connection."""
+        """Answer ARCHIVER. The release applies to each later ARCHIVED of this connection."""
         try:
             self._introduced = Release(protocol, schema.name(version.decode("latin-1"), "version"))
         except ProtocolError as error:
@@ -52,7 +55,10 @@ class Archiving:
         return {"ok": None}
 
     def note_progress(self, *numbers: int) -> dict[str, Any]:
-        """Take ARCHIVED; return what tells the archiver whether it lacks anything."""
+        """Answer ARCHIVED. The archiver compares the result with the state that it has stored.
+
+        `numbers` are the arguments of `ArchiveNote.take`, in their order.
+        """
         node = self._node
         node.catalog.archive.take(*numbers, release=self._introduced)
         return {
@@ -66,21 +72,24 @@ class Archiving:
     ) -> None:
         """Call `reply` with a head and the entries from `first` on, or `answer` with an error.
 
-        The read index tells an idle group from a replica that is cut off.
+        The replica first obtains a read index. Without that, the archiver could not tell an idle
+        group from a replica that is cut off.
         """
 
         def read(shard: ShardReplica, asked_ms: int) -> dict[str, Any]:
-            head, entries = self._head(shard, asked_ms), b""
+            head = self._head(shard, asked_ms)
+            entries = b""
             try:
                 entries = _entries(shard, first)
             except LogCompacted:
                 head["compacted"] = True
             return {"reply": [orjson.dumps(head), entries]}
 
+        # `read` wraps its result in "reply", to tell it from the errors of `_confirm`.
         self._confirm(gid, read, lambda it: reply(it["reply"]) if "reply" in it else answer(it))
 
     def begin_base(self, gid: int, answer: OnAnswer) -> None:
-        """Take a snapshot of a replica, with all that was acknowledged before."""
+        """Take a snapshot of a replica, which contains every write acknowledged before."""
 
         def take(shard: ShardReplica, asked_ms: int) -> dict[str, Any]:
             self.close()
@@ -90,13 +99,14 @@ class Archiving:
             except StoreStalled as stall:
                 return {"error": f"try again: {stall}"}
             self._is_released = False
+            # An open snapshot keeps deleted rows on disk. If space runs out, `pins` calls this.
             self._node.pins.add(self._release)
             return {"ok": self._head(shard, asked_ms) | {"id": snapshot_id}}
 
         self._confirm(gid, take, answer)
 
     def read_base(self, on_chunk: Callable[[bytes | None], None]) -> None:
-        """Call back with the next chunk, None behind the last; ProtocolError without a base."""
+        """Call back with the next chunk, or None after the last; ProtocolError without a base."""
         if self._source is None:
             raise ProtocolError("there is no base: BASE gid begins one")
         self._node.turn.start(Job(self._next_chunk(self._source), on_chunk, self._gone))
@@ -109,12 +119,18 @@ class Archiving:
             self._source = None
 
     def _release(self) -> None:
+        """Close the snapshot early, because a filling disk needs the space that it pins."""
         assert self._source is not None, "only a base is pinned"
         self._is_released = True
         self._source.close()
 
     def _next_chunk(self, source: SnapshotSource) -> Generator[None, None, bytes | None]:
+        """Read a slice in each turn until a chunk is complete, and return that chunk.
+
+        After the last chunk the result is None, or an error if the base was released early.
+        """
         while not source.finished:
+            # The callback lets the source read SNAPSHOT_SLICE_ROWS rows, and then stops it.
             looks = iter(range(1, SNAPSHOT_SLICE_ROWS // ROWS_PER_CHECK))
             if chunk := source.advance(lambda: next(looks, 0) > 0):  # noqa: B023
                 return chunk
@@ -125,8 +141,12 @@ class Archiving:
     def _confirm(
         self, gid: int, read: Callable[[ShardReplica, int], dict[str, Any]], answer: OnAnswer
     ) -> None:
-        """Answer by `read`, which gets the group's time before the read index was asked for."""
-        node, shard = self._node, self._node.replicas.get(gid)
+        """Wait for a read index of the group, and then pass the result of `read` to `answer`.
+
+        `read` gets the replica, and the group's time from before the read index was requested.
+        """
+        node = self._node
+        shard = self._node.replicas.get(gid)
         if node.state_machine is not None:
             answer(HOSTED)
         elif not isinstance(shard, ShardReplica):
@@ -144,6 +164,7 @@ class Archiving:
             )
 
     def _head(self, shard: ShardReplica, asked_ms: int) -> dict[str, Any]:
+        """Return the state of the replica, which precedes its entries or its base."""
         rows = shard.rows
         index, _, clock_ms, digest = layout.decode_applied(
             rows.get(layout.applied_key(rows.generation))
@@ -152,6 +173,7 @@ class Archiving:
             "store_id": self._node.identity.store_id,
             "replica_id": shard.replica_id,
             "leads": shard.leading,
+            # `served` has a byte for each bucket, which is 1 if the group serves it.
             "serves": 1 in shard.state_machine.ownership.served,
             "applied": index,
             "digest": digest,
@@ -164,7 +186,8 @@ class Archiving:
 
 def _entries(shard: ShardReplica, first: int) -> bytes:
     """Return the next applied entries, from memory or else from the disk; raises LogCompacted."""
-    entries, last = shard.entries, shard.applied
+    entries = shard.entries
+    last = shard.applied
     if first > last:
         return b""
     if first >= entries.first_index:

@@ -1,4 +1,11 @@
-"""RECOVER: recovery of a group that has lost its majority for good, from this node's replica."""
+"""The admin command RECOVER, which restarts a group that has lost its majority for good.
+
+The group continues from this node's replica alone, so it may lose acknowledged writes. This module
+checks that the group needs a recovery, and that this node can provide it. For a data group it then
+asks the metaserver to change the config table. The metaserver itself is recovered on this node at
+once. `placement/group_recovery.py` does the work in both cases. `eraft recover` sends the command,
+and `AdminClient` calls `recover`.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +22,9 @@ from eraft.types import METASERVER_GID
 def recover(
     node: Node, gid: int, on_answer: OnAnswer, gone: Callable[[], bool], *, anew: bool
 ) -> None:
-    """Let a group go on from this node alone, if that is possible and it has no leader.
+    """Restart a group from this node alone, if that is possible and the group has no leader.
 
-    `anew`: without any data, as no node has a replica.
+    With `anew`, the group restarts without any data, because no node has a replica of it.
     """
     why = _refusal(node, gid, anew=anew)
     if why:
@@ -42,11 +49,14 @@ def _refusal(node: Node, gid: int, *, anew: bool) -> str:
     leader = node.leader_of(gid)
     if leader:
         return f"node {leader} leads it, so it needs no recovery"
+    # `knows` is the part of this node that remembers when the group last had a known leader.
     knows = node.meta if gid == METASERVER_GID else node.replicas.get(gid)
-    electing_s = max(limits.LEADERLESS_S, 4 * node.options.election_s)  # two rounds of it
+    electing_s = max(limits.LEADERLESS_S, 4 * node.options.election_s)  # two rounds of an election
     if knows is not None and node.turn.now_s - knows.leader_known_s < electing_s:
         return "it may be electing a leader: try again in a few seconds"
     if gid == METASERVER_GID:
+        # The metaserver restarts from this node's copies of the config table and of the users. So
+        # the node must be registered in that table, and must have the users.
         known = node.table.nodes.get(node.node_id)
         belongs = known is not None and known.store_id == node.identity.store_id
         return "" if belongs and node.authenticator.accounts else "it does not know the cluster yet"

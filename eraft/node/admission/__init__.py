@@ -10,7 +10,7 @@ full_disks.py        how early do filling disks refuse it?
 expensive_writes.py  a group's queue of expensive writes, and the refusal for lack of disk space
 batch_admission.py   all of this for a relayed batch, and the refusal by the fence of a restore
 
-In cluster mode, `clients/cluster/key_commands.py` asks the same for each single write.
+In cluster mode, `clients/cluster/key_commands.py` makes the same decisions for each single write.
 
 The parser and the relay's scanner (`_core/client/`) are the fast path. They admit only writes that
 `classify` would find cheap, and leave all others to this package. Both read the same declarations:

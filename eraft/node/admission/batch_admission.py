@@ -1,11 +1,16 @@
 """Admission of a relayed batch of writes: how much of it the next entry takes, and by which path.
 
 `BatchServer` makes an `Admission` for each such batch. The compiled scanner passes over the cheap
-commands. Each other one is checked, and goes to `classify`.
+commands. Each other command is validated, and goes to `classify`. An `_AS` wraps a script or
+transaction with the name of its user, and always needs a write set.
 
-The front knows no sizes of values, so the leader estimates costs and replies, as it does for the
-clients of a cluster. That only paces the batch: replicas stop it by the replies that it really has.
-Before features.WEIGHED_REPLIES they do not, so a batch that returns values runs on a write set.
+The front does not know the sizes of values. So the leader estimates costs and replies, as it does
+for clients in cluster mode. These estimates only pace the batch. The hard limit is with the
+replicas, which stop executing a batch when its actual replies get too large. Before
+features.WEIGHED_REPLIES they do not, so there a batch that returns values runs on a write set.
+
+A transaction arrives as `_EXEC key watched commands`. A database may have a *size*, which is a
+limit on its data. A *fence* shuts clients out of a database while a backup is restored into it.
 """
 
 from __future__ import annotations
@@ -25,10 +30,13 @@ from eraft.shardkv.entry_executor import returns_values
 from eraft.shardkv.handlers import WRITES
 
 _KINDS: Final = (Kind.READ, Kind.WRITE)
-_AS, _EXEC, _FLUSHDB = relay_frames.AS, transactions.EXEC, flushes.FLUSHDB
+_AS = relay_frames.AS
+_EXEC = transactions.EXEC
+_FLUSHDB = flushes.FLUSHDB
 _AS_ARGS: Final = 4
 _AS_START: Final = b"*%d\r\n$%d\r\n%b\r\n" % (_AS_ARGS, len(_AS), _AS)
 _EXEC_ARGS: Final = 4
+# The room that is reserved in the reply for each small value.
 _VALUE_BYTES: Final = limits.CACHED_ROW_BYTES
 
 
@@ -41,7 +49,7 @@ class Admission:
     def __init__(
         self, shard: ShardReplica, tag: bytes, commands: bytes, credit_bytes: int = 0
     ) -> None:
-        """A database with a size has `credit_bytes`, which then limit the cost too."""
+        """For a database with a size, `credit_bytes` limits the cost of the admitted commands."""
         self.cost_bytes = 0
         self._max_cost_bytes = credit_bytes or limits.EXPENSIVE_WRITE_BYTES
         self.needs_write_set = False
@@ -49,6 +57,7 @@ class Admission:
         self._shard = shard
         self._tag = tag
         self._left_bytes = limits.RELAY_RESERVED_BYTES
+        """The room that is left for the costs and replies of further commands."""
         self._reply_bytes = 0
         """The estimated size of the large values that the commands so far return."""
         self._is_weighed = self._shard.rows.protocol >= features.WEIGHED_REPLIES
@@ -70,6 +79,7 @@ class Admission:
         """Replace each admitted command that a fence or a lack of room refuses with its error."""
         commands = self._read = self.split()
         for index, args in enumerate(commands):
+            # A published message changes no key, so the fence lets it pass.
             is_loading = is_fenced and args[0] not in pubsub.LOGGED
             if refusal := fence.LOADING if is_loading else self._shard.refusal_of(args):
                 commands[index] = [transactions.ERROR, bytes(refusal)]
@@ -84,7 +94,8 @@ class Admission:
 
     def _admit(self, commands: bytes) -> int:
         """Go on from a command that is not cheap; return where the admitted ones end."""
-        scanner, checker = self._scanner, batch_checks.Checker(self._tag, _KINDS)
+        scanner = self._scanner
+        checker = batch_checks.Checker(self._tag, _KINDS)
         while (end := scanner.offset) < len(commands):
             is_full = self._left_bytes <= 0 or checker.arguments >= limits.RELAY_CHECKED_ARGS
             if is_full:
@@ -98,18 +109,23 @@ class Admission:
         return end
 
     def _add(self, args: list[bytes], checker: batch_checks.Checker, offset: int) -> bool:
-        """Admit the command at an offset of the batch; False if it has to wait for the next one."""
+        """Admit the command at an offset of the batch; False if it has to wait for another."""
+        # An `_AS` has one more argument if its script may take a ticket: the ticket's number.
         if args[0] == _AS and len(args) != _AS_ARGS:
             relay_frames.check_serial(args)
         if args[0] == _AS or (len(args) == 1 and args[0] == _FLUSHDB):
-            return self._use_write_set()  # checking may take long, so the write set does it
+            # Validation may take long, so it is left to the run on the write set.
+            return self._use_write_set()
         if args[0] == _FLUSHDB and flushes.sender_of(args):
-            # A write set would lose the flush's sender, so it counts as expensive. It must begin
-            # its batch: if replicas stopped before a logged flush, an archive would still be cut.
+            # A write set would lose the flush's sender, so the flush counts as expensive. It must
+            # also be the first command of its batch. Otherwise the replicas might stop before it,
+            # and an archive would be cut at a flush that is logged but never executed.
             self._is_expensive = not offset
             return self._is_expensive
         if args[0] == _EXEC and len(args) == _EXEC_ARGS and args[1].startswith(self._tag):
             args = [_EXEC, args[1], args[2], self._without_bounded(args[3])]
+            # Nothing is watched, and all commands were cheap and bounded, so nothing is left to
+            # check.
             if not (args[2] or args[3]):
                 return True
             if not args[2] and self._is_cheap_but_unbounded(args[3]):
@@ -121,8 +137,10 @@ class Admission:
         if path is WritePath.WRITE_SET or is_unsafe:
             return self._use_write_set()
         is_expensive = path is WritePath.EXPENSIVE
+        # The command at offset 0 is admitted whatever it costs, because a batch has to advance.
         is_too_much = self.cost_bytes + cost_bytes > self._max_cost_bytes
-        # Replicas will probably stop before it, and a large write would be logged in vain.
+        # The replies so far are large, so the replicas will probably stop before this command. A
+        # large write would then be logged in vain.
         is_in_vain = not values and self._reply_bytes >= limits.BATCH_REPLY_BYTES
         if (is_too_much and offset) or is_in_vain or (is_expensive and self.needs_write_set):
             return False
@@ -148,8 +166,8 @@ class Admission:
     def _is_cheap_but_unbounded(self, commands: bytes) -> bool:
         """Return whether a transaction's commands are known to need a write set, and no check.
 
-        This is the fast path of `classify`, from the same table: no command is bounded whose name
-        `BOUNDED` lacks. The scanner has validated the commands that it finds cheap.
+        This is a fast path of `classify`. If `BOUNDED` lacks the name of the first command, the
+        transaction is not bounded. If the scanner finds all commands cheap, it has validated them.
         """
         scanner = relayed.Scanner(self._table, self._tag, commands)
         scanner.skip_cheap(self._shard.batch, len(commands))
@@ -157,6 +175,9 @@ class Admission:
         return scanner.offset == len(commands) and name not in BOUNDED
 
     def _use_write_set(self) -> bool:
-        """Let the batch run on a write set, unless an expensive write would run twice for that."""
+        """Let the batch run on a write set; return False if it already has an expensive write.
+
+        On a write set, the leader would have to execute that write twice.
+        """
         self.needs_write_set = not self._is_expensive
         return self.needs_write_set

@@ -1,8 +1,12 @@
 """Validation of relayed commands: nothing that is malformed or of another database is executed.
 
 A front has admitted these commands, but a malformed one in the log could stop every replica. So the
-leader checks each command that its scanner does not take: in `Admission`, `ReadBatch` and
-`WriteSetBatch`.
+leader checks each command that the compiled scanner does not take. `Admission`, `ReadBatch` and
+`WriteSetBatch` make a `Checker` for that.
+
+Names that begin with `_` are eraft's internal commands. For example, `_EXEC` wraps a transaction,
+and `_ONCE` a request with an idempotency token. Every key has to begin with the tag of the batch's
+database.
 """
 
 from __future__ import annotations
@@ -25,6 +29,8 @@ from eraft.shardkv.errors import CommandError, parse_int
 from eraft.shardkv.transactions import KEYLESS
 
 _SCRIPT = Kind.SCRIPT
+# An empty batch for the scanner, which knows of no large values. With it, the scanner passes over
+# all well-formed fast-path commands.
 _SMALL_VALUES = resp.WriteBatch(b"", 0)
 _SMALL_VALUES.large_rows = set()
 
@@ -44,11 +50,15 @@ def read_next(scanner: relayed.Scanner, commands: bytes) -> list[bytes]:
 
 
 class Checker:
-    """Checks commands of these kinds. `on_work` is called with the work for each of them."""
+    """Validates the commands of one batch, which may only be of the given `kinds`.
+
+    `on_work` is called with the work that each command has taken.
+    """
 
     def __init__(
         self, tag: bytes, kinds: tuple[Kind, ...], on_work: Callable[[int], object] = int
     ) -> None:
+        """The default of `on_work`, `int`, is a callback that does nothing."""
         self.arguments = 0
         """How many arguments were checked in Python, which is a measure of the work."""
         self._tag = tag
@@ -67,6 +77,7 @@ class Checker:
     def _is_request(self, args: list[bytes]) -> bool:
         writes = Kind.WRITE in self._kinds
         if args[0] == idempotency.ONCE and writes:
+            # `given` is a reply to cache. Only the leader adds one, after it has run the request.
             _, key, token, digest, given, command = args
             idempotency.check_length(token)
             if given or not (digest.isdigit() and self._are_tagged([key])):
@@ -103,10 +114,13 @@ class Checker:
             reply_codec.decode(args[1])
             return True
         spec = validation.lookup([args[0].partition(b"|")[0], *args[1:]])  # also a subcommand
+        # A few server commands, such as PING, may be in a transaction whatever the `kinds` are.
         if spec.name != args[0] or spec.kind not in self._kinds:
             return args[0] in KEYLESS
+        # The commands of a script are checked one by one when it calls them.
         if spec.kind is _SCRIPT:
             return True
+        # The front appends the client's identity to a flush, which the command's syntax lacks.
         validation.admit(spec, args[:1] if flushes.sender_of(args) else args)
         if spec.kind is Kind.KEYSPACE:
             return scan.is_in_bucket(spec, self._tag if Kind.WRITE in self._kinds else b"")

@@ -1,8 +1,15 @@
 """The cost of a write for each replica: its bytes, and the old values that it copies.
 
 A short command can copy a value of limits.VALUE_SIZE_BYTES, or add numbers of thousands of digits.
-So the leader estimates the cost of a write before it goes into an entry, which every replica has to
-apply. An estimate only paces the work: no effect and no reply depends on it.
+So the leader estimates the cost of a write before the write goes into an entry, which every replica
+has to apply. An estimate only paces the work: no effect and no reply depends on it.
+
+`ExpensiveWrites` calls these functions, and passes in callbacks that look at the rows. A command in
+`INTERNAL` wraps others, as a logged transaction does. "RO" and "OW" are Redis's flags for a key
+that a command only reads, or overwrites.
+
+A *paged* string is a large one that is stored in pages. The optional facts of a `CommandSpec`, such
+as `elements` and `work`, are functions that a command declares for these estimates.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -15,8 +22,8 @@ from eraft.shardkv.command_table.validation import keys_of, keys_with_use
 from eraft.shardkv.transactions import WITHOUT_ROWS, parts
 
 SizeOf: TypeAlias = Callable[[bytes], int]
-"""Returns the size of a key's value, or the most that an element of it can have. It is called only
-if that matters."""
+"""Returns the size of a key's value. For a collection, that is the largest size that an element can
+have. It is called only if the size matters."""
 CountOf: TypeAlias = Callable[[bytes], int]
 """Returns the number of a key's elements."""
 
@@ -38,16 +45,21 @@ def estimate(
 ) -> int:
     """Return what an admitted write costs each replica, in bytes.
 
-    Work on many elements is spread over turns. So of them only the size in the reply counts.
+    Work on many elements is spread over several turns anyway. So elements count only with the room
+    that they take in the reply.
     """
     if args[0] in INTERNAL:
-        return max(_estimate_transaction(args, size_of, count_of, is_paged)[0], sum(map(len, args)))
+        cost_bytes, _ = _estimate_transaction(args, size_of, count_of, is_paged)
+        return max(cost_bytes, sum(map(len, args)))
     spec = ALL_COMMANDS[args[0]]
     own_bytes = sum(map(len, args))
-    if spec.in_place and is_paged(args[1]):  # growth counts, so that later replies get room
+    # A write into a paged string changes only a page. The string's growth counts too, so that later
+    # replies get room.
+    if spec.in_place and is_paged(args[1]):
         return own_bytes + limits.PAGE_BYTES + max(_reach(spec, args) - size_of(args[1]), 0)
     if spec.elements is not None:
-        count, keys = spec.elements(args), keys_of(spec, args)
+        count = spec.elements(args)
+        keys = keys_of(spec, args)
         elements_bytes = sum(min(count, max(count_of(key), 1)) * size_of(key) for key in keys)
         return own_bytes + min(elements_bytes, limits.ELEMENTS_REPLY_BYTES)
     if spec.kind is Kind.READ:  # its reply may have the values
@@ -74,7 +86,8 @@ def count_values(args: list[bytes]) -> int:
 def sizes_of_all(args: list[bytes], size_of: SizeOf) -> Iterable[tuple[bytes, int]]:
     """Return each key that a write or a transaction sets, and how large its value can become."""
     if args[0] in INTERNAL:
-        return _estimate_transaction(args, size_of)[1].items()
+        _, sizes = _estimate_transaction(args, size_of)
+        return sizes.items()
     return sizes_after(args, size_of)
 
 
@@ -86,7 +99,10 @@ def replaced_keys(args: list[bytes]) -> Iterator[bytes]:
 
 
 def filled_keys(args: list[bytes]) -> Iterator[tuple[bytes, list[bytes]]]:
-    """Yield each key that a write or a transaction fills from others, as RENAME does, and those."""
+    """Yield each key that a write or transaction fills from others, and those source keys.
+
+    RENAME is such a write.
+    """
     for part in parts(args) if args[0] in INTERNAL else [args]:
         if part[0] not in WITHOUT_ROWS and ALL_COMMANDS[part[0]].fills_key:
             uses = list(keys_with_use(ALL_COMMANDS[part[0]], part))
@@ -99,7 +115,7 @@ def _estimate_transaction(
 ) -> tuple[int, dict[bytes, int]]:
     """Return what a transaction costs, and the largest sizes of its values afterwards.
 
-    Its commands copy what those before them have made.
+    A command may copy a value that an earlier command of the transaction has made.
     """
     sizes: dict[bytes, int] = {}
 
@@ -117,13 +133,15 @@ def _estimate_transaction(
 def sizes_after(args: list[bytes], size_of: SizeOf) -> Iterator[tuple[bytes, int]]:
     """Yield each key that a write sets, and the largest size that its value can have afterwards.
 
-    A collection may keep elements that are larger than all of the command.
+    A collection may already have elements that are larger than the whole command.
     """
     spec = ALL_COMMANDS[args[0]]
+    # The arguments are pairs of key and value, as in MSET.
     if spec.key_step > 1:
         yield from zip(args[1::2], map(len, args[2::2]), strict=True)
         return
-    if spec.on_collections:  # their elements stay, or come from its other keys
+    # The collection keeps its elements, or gets them from the command's other keys.
+    if spec.on_collections:
         size_bytes = max(sum(map(len, args)), *map(size_of, keys_of(spec, args)))
     else:
         size_bytes = _new_bytes(spec, args, size_of)
@@ -138,7 +156,7 @@ def _old_bytes(spec: CommandSpec, args: list[bytes], size_of: SizeOf) -> int:
 
 
 def _page_bytes(spec: CommandSpec, args: list[bytes], size_of: SizeOf, count_of: CountOf) -> int:
-    """Return the size of the further elements of the keys that a write duplicates, as COPY does."""
+    """Return the size of the elements, beyond the first, that a write such as COPY duplicates."""
     sources = [key for key, use in keys_with_use(spec, args) if "RO" in use]
     size_bytes = sum(max(count_of(key) - 1, 0) * size_of(key) for key in sources)
     return min(size_bytes, limits.EXPENSIVE_WRITE_BYTES)
@@ -153,7 +171,8 @@ def _new_bytes(spec: CommandSpec, args: list[bytes], size_of: SizeOf) -> int:
 
 
 def _reach(spec: CommandSpec, args: list[bytes]) -> int:
-    """Return how large a value becomes at least, as far as a reply could have it."""
+    """Return the size to which a write such as SETRANGE extends a value, up to a reply's limit."""
     if spec.reaches is None:
         return 0
-    return min(spec.reaches(*spec.syntax.read(args)[0]), limits.REPLY_SIZE_BYTES)
+    values, _ = spec.syntax.read(args)
+    return min(spec.reaches(*values), limits.REPLY_SIZE_BYTES)

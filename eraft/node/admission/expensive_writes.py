@@ -1,8 +1,16 @@
-"""The state of a group's admission: its queue of expensive writes, and the sizes to come.
+"""A group's queue of expensive writes, and the sizes of values that its estimates need.
 
 An expensive write is much work for every replica, so `Proposing` takes only a ration of them into
-an entry. Estimates also need the sizes that admitted writes will give to values, which the rows do
-not show yet. Both transports ask `refusal_of` whether the disks have room for a write.
+an entry.
+
+The cost of a write depends on the sizes of its values. But the rows do not yet show what admitted
+writes will do to these sizes. So this file keeps the expected sizes until the writes are applied.
+
+Both transports also ask `refusal_of` whether the disks have room for a write.
+
+The `Extent` of a key is an upper bound of the size of its value or elements, and of their number.
+Both transports are the routes of a command to its leader: direct in cluster mode, and relayed in
+standalone mode.
 """
 
 from __future__ import annotations
@@ -49,13 +57,14 @@ class ExpensiveWrites:
         self._shard = shard
         self.waiting: deque[tuple[list[bytes], Waiter, Writer]] = deque()
         self.sizes: dict[bytes, int] = {}
-        """By row key: how large unapplied expensive writes and scripts may make values."""
+        """By row key: how large a value may become by unapplied expensive writes and scripts."""
         self._replaced: set[bytes] = set()
-        """Those of these keys whose strings may no longer be paged."""
+        """The keys in `sizes` at which such a write may replace a paged string."""
         self._sizes_index = 0
-        """The index of the last entry that has such writes."""
+        """The index of the last entry that has writes in `sizes`."""
         self._filled: OrderedDict[bytes, tuple[Extent, int]] = OrderedDict()
-        """By row key: what a write gives it from other keys, and the index of that write."""
+        """By row key: the extent that a write such as RENAME gives the key from other keys, and the
+        index of that write."""
         self._index = 0
         """The index of the last entry with expensive writes."""
 
@@ -67,7 +76,8 @@ class ExpensiveWrites:
     def estimate_cost(self, args: list[bytes]) -> int:
         """Estimate the cost of an admitted write for each replica, in bytes.
 
-        An estimate only decides when a write is executed. So one that fails is taken as high.
+        An estimate only decides when a write is executed. So if a bug makes it fail, the write
+        simply counts as expensive.
         """
         try:
             return cost.estimate(args, self._size_of, self._count_of, self._is_paged)
@@ -77,14 +87,17 @@ class ExpensiveWrites:
 
     def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
         """Return the error if the disks are too full for a command for the log, otherwise None."""
-        shard, refusal = self._shard, self._shard.refusal
+        shard = self._shard
+        refusal = self._shard.refusal
         if refusal is None:
             return None
         urgency, role = urgency_and_role(args)
         space = shard.host.disk_space
+        # The disks still take writes of this urgency, but this one may be too large for them.
         if urgency > refusal.urgency:
             refusal = space.refusal_of_size(shard, footprint(args, self.estimate_cost))
-        space.refused[role] += refusal is not None
+        if refusal is not None:
+            space.refused[role] += 1
         return refusal.reply if refusal else None
 
     def add(self, args: list[bytes], pending: Waiter, client: Writer) -> None:
@@ -99,18 +112,22 @@ class ExpensiveWrites:
         left_bytes = limits.EXPENSIVE_WRITE_BYTES
         while self.waiting:
             args, pending, client = self.waiting[0]
-            if client.closed:  # it may still wait for its last replies
+            # Fail the write explicitly, because a closed client may still wait for its last
+            # replies.
+            if client.closed:
                 self.waiting.popleft()
                 pending.fail(CLUSTER_DOWN)
                 continue
             size_bytes = self.estimate_cost(args)
+            # The first write is taken whatever its cost.
             if size_bytes > left_bytes < limits.EXPENSIVE_WRITE_BYTES:
                 break
             left_bytes -= size_bytes
             self.waiting.popleft()
             if refusal := self.refusal_of(args):  # the writes before it may have filled the disks
                 pending.fail(refusal)
-                self._shard.turn.touch(self._shard)  # there may be no entry to do that
+                # Schedule a turn for this reply, because no entry may follow that would cause one.
+                self._shard.turn.touch(self._shard)
             else:
                 self.note_sizes(args)
                 self.note_filled_keys(args)
@@ -119,16 +136,19 @@ class ExpensiveWrites:
         return True
 
     def put_outdated_first(self) -> None:
-        """Put writes on buckets that have moved away first.
+        """Move the writes whose buckets have moved away to the head of the queue.
 
-        They have to reach the new owner before it serves others.
+        These writes have to reach the new owner before it serves other commands.
         """
         self.waiting = deque(sorted(self.waiting, key=lambda it: self._is_served(it[0])))
 
     @property
     def outdated(self) -> bool:
-        """Whether a write on a bucket that has moved away waits."""
-        return bool(self.waiting) and not self._is_served(self.waiting[0][0])
+        """Whether a write waits whose bucket has moved away."""
+        if not self.waiting:
+            return False
+        args, _, _ = self.waiting[0]
+        return not self._is_served(args)
 
     def _is_served(self, args: list[bytes]) -> bool:
         return self._shard.serves(validation.bucket_of_command(spec_of(args), args))
@@ -140,7 +160,8 @@ class ExpensiveWrites:
     def on_applied(self) -> None:
         """Called when entries are applied while there are `sizes`."""
         if self._shard.applied >= self._sizes_index:
-            self.sizes.clear()  # the rows have them, and cheap writes may have changed them
+            # The rows show these sizes now, and cheap writes may have changed them since.
+            self.sizes.clear()
             self._replaced.clear()
         for row_key, size_bytes in self.sizes.items():
             self._mark_large(row_key, size_bytes)  # an earlier write may have removed the mark
@@ -160,6 +181,8 @@ class ExpensiveWrites:
         """Refuse the writes that have waited for as long as a write may be held."""
         while self.waiting:
             _, pending, client = self.waiting[0]
+            # The client's patience postpones the deadline. A write needs PROPOSED_S to be
+            # committed.
             if postponed(pending, pending.deadline_s) - now_s >= PROPOSED_S:
                 break
             self.waiting.popleft()
@@ -175,8 +198,11 @@ class ExpensiveWrites:
     def may_be_paged(self, row_key: bytes) -> bool:
         """Return whether a value may have pages for a write that is admitted now."""
         shard = self._shard
-        is_filled = row_key in self._filled and self._filled[row_key][1] > shard.applied
-        return is_filled or shard.rows.key_index.may_be_paged(row_key)
+        if row_key in self._filled:
+            _, index = self._filled[row_key]
+            if index > shard.applied:
+                return True
+        return shard.rows.key_index.may_be_paged(row_key)
 
     def _count_of(self, key: bytes) -> int:
         return self._extent_of(codec.data_key(self._shard.batch.prefix, key)).length
@@ -186,6 +212,7 @@ class ExpensiveWrites:
         return row_key not in self._replaced and self._extent_of(row_key).is_paged_string
 
     def _extent_of(self, row_key: bytes) -> Extent:
+        """Return the extent of a key, at least that which an unapplied write fills it with."""
         rows = self._shard.rows
         before_bytes = rows.work_bytes
         head = rows.head(row_key)
@@ -197,12 +224,17 @@ class ExpensiveWrites:
         return Extent(max(own.size_bytes, filled.size_bytes), max(own.length, filled.length))
 
     def note_filled_keys(self, args: list[bytes]) -> None:
-        """Note the large values that a write of the next entry passes on, as RENAME does.
+        """Note the large values that a write of the next entry moves to other keys, as RENAME does.
 
-        Otherwise commands on their new keys would pass for cheap until that entry is applied.
+        Otherwise commands on the new keys would count as cheap until that entry is applied.
         """
-        shard, filled = self._shard, self._filled
-        while filled and next(iter(filled.values()))[1] <= shard.applied:
+        shard = self._shard
+        filled = self._filled
+        # Forget the writes that are applied by now, as the rows show their effect.
+        while filled:
+            _, index = next(iter(filled.values()))
+            if index > shard.applied:
+                break
             filled.popitem(last=False)
         for key, sources in _unless_bug(cost.filled_keys, args):
             extents = [self._extent_of(codec.data_key(shard.batch.prefix, it)) for it in sources]
@@ -215,7 +247,8 @@ class ExpensiveWrites:
 
     def note_sizes(self, args: list[bytes]) -> None:
         """Note the large values of a write. Admission leaves room for small ones anyway."""
-        prefix, index = self._shard.batch.prefix, self._shard.entries.last_index + 1
+        prefix = self._shard.batch.prefix
+        index = self._shard.entries.last_index + 1
         for key, size_bytes in _unless_bug(cost.sizes_of_all, args, self._size_of):
             if size_bytes > limits.CACHED_ROW_BYTES:
                 self.expect(codec.data_key(prefix, key), size_bytes, index)
@@ -230,7 +263,10 @@ class ExpensiveWrites:
         self._mark_large(row_key, size_bytes)
 
     def _mark_large(self, row_key: bytes, size_bytes: int) -> None:
-        """Tell the parser, which admits no copies of large values. Applying corrects the mark."""
+        """Mark a row as large, so that the parser admits no command that copies it.
+
+        Applying the write corrects the mark.
+        """
         if size_bytes > limits.CACHED_ROW_BYTES:
             self._shard.rows.large.add(row_key)
 

@@ -1,7 +1,12 @@
 """The urgency and the footprint of a write, by which filling disks refuse it.
 
+The urgency says how long a filling disk still takes a write. A push of a new job is refused first,
+and a write that only removes data last, so that workers can drain their queues. The footprint is
+the space that the write takes.
+
 `ExpensiveWrites.refusal_of` compares both with the room that `replica/disk_space.py` has found. It
-does so only while a disk is short. A database that is at its size goes by urgencies too (`sizes/`).
+does so only while a disk is short. A database that has reached its size refuses writes by their
+urgency too (`sizes/`).
 """
 
 from collections.abc import Callable, Iterator
@@ -16,18 +21,22 @@ from eraft.shardkv.urgency import Urgency
 
 _PUSHES: Final = frozenset((b"LPUSH", b"RPUSH", b"LPUSHX", b"RPUSHX", b"LINSERT", b"XADD"))
 _MOVES: Final = frozenset((b"LMOVE", b"BLMOVE", b"RPOPLPUSH", b"BRPOPLPUSH"))
-"""They take jobs, though Redis flags them as `denyoom`."""
+"""Workers take jobs with these commands. So they do not count as growth, although Redis flags them
+as `denyoom`."""
 _NEUTRAL: Final = frozenset(
     {b"EXPIRE", b"PEXPIRE", b"EXPIREAT", b"PEXPIREAT", b"PERSIST", b"GETEX", b"LTRIM", b"XTRIM"}
     | {b"RENAME", b"RENAMENX", b"XGROUP|SETID"}
     | {b"HEXPIRE", b"HPEXPIRE", b"HEXPIREAT", b"HPEXPIREAT", b"HPERSIST", b"HGETEX"}
 )
-"""They do not grow. But producers send them too, so they do not count as removals."""
+"""These commands add no data. But producers send them too, so they do not count as removals."""
 
 
 def urgency_and_role(args: list[bytes]) -> tuple[Urgency, Role]:
     """Return the urgency and the sender of a write: by its job library, or else by its commands."""
-    urgency, declared = urgency_of(args), None
+    # From the least to the most urgent: PUSH, COMMAND, TRANSACTION, EXCHANGE (a request that both
+    # adds and removes data) and DRAIN (one that adds none).
+    urgency = urgency_of(args)
+    declared = None
     if urgency < Urgency.EXCHANGE:  # a request that removes something is never a producer's
         declared = libraries.urgency_of(library_writes(args))
     if declared is not None and declared is not Urgency.PUSH:
@@ -42,7 +51,11 @@ def library_writes(args: list[bytes]) -> list[list[bytes]]:
 
 
 def _untagged(key: bytes) -> bytes:
-    return (databases.split_key(key) or (0, key))[1]
+    split_key = databases.split_key(key)
+    if not split_key:
+        return key
+    _, untagged = split_key
+    return untagged
 
 
 def urgency_of(args: list[bytes]) -> Urgency:
@@ -80,8 +93,9 @@ def growing_keys(args: list[bytes]) -> list[bytes]:
 def footprint(args: list[bytes], cost_of: Callable[[list[bytes]], int]) -> int:
     """Return about how much of the disk a command for the log takes until the next compaction.
 
-    That is its entry, and twice the cost of its writes, as large rows are staged. Costs go by the
-    largest element of a key, so the sum of many has the same bound as a pop with a count.
+    That is the size of its entry, plus twice the cost of its writes, because large rows are staged
+    first. A cost assumes the largest element of its key, so the sum of many costs can be far too
+    high. The sum therefore has the same cap as a pop with a count.
     """
     cost_bytes = sum(cost_of(part) for _, part in writes_in(args))
     return sum(map(len, args)) + 2 * min(cost_bytes, limits.ELEMENTS_REPLY_BYTES)

@@ -1,10 +1,15 @@
 """The path by which a write enters the log, and the estimate that paces it.
 
-The arguments alone decide whether a request is safe without a write set. Estimates come from rows
-that unapplied writes may still change, so they decide only how many writes share an entry.
+`classify` chooses a `WritePath`. Whether a request is safe without a write set depends on its
+arguments alone. Estimates come from rows that unapplied writes may still change, so they must not
+affect any result. They only decide how many writes share an entry.
 
 `clients/cluster/key_commands.py` and `batch_admission.py` call `classify`. The parser and the
-relay's scanner skip it for the most frequent writes, which it would all find cheap.
+relay's scanner skip it for the most frequent writes, all of which it would find cheap.
+
+Names that begin with `_` are eraft's internal commands. A transaction is logged as `_EXEC key
+watched commands`, or as `_EXEC_VALUE` if its first command returns one value that may be large. An
+`_ONCE` wraps a request that has an idempotency token. `INTERNAL` has all such wrappers.
 """
 
 from __future__ import annotations
@@ -26,11 +31,11 @@ class WritePath(Enum):
     """The path by which a write enters an entry."""
 
     CHEAP = auto()
-    """Into the next entry, as it is."""
+    """The write goes into the next entry, as it is."""
     EXPENSIVE = auto()
-    """As it is, but rationed: it is much work for each replica."""
+    """The write is logged as it is, but rationed, because it is much work for each replica."""
     WRITE_SET = auto()
-    """The leader executes it first, and logs only its writes."""
+    """The leader executes the request first, and logs only the writes that it has made."""
 
 
 class Estimate(NamedTuple):
@@ -59,18 +64,22 @@ def classify(shard: ShardReplica, args: list[bytes], is_small: bool = False) -> 
     """
     name = args[0]
     if name in transactions.LOGGED and has_absent_key(args[2]):
-        return Estimate(_WRITE_SET)  # only the leader knows if that key has been deleted
-    if is_small or name == replay.REPLAY:  # an import sends one at a time, and its reply is short
+        # The transaction watches a key that did not exist. Only the leader knows whether that key
+        # has been created and deleted since.
+        return Estimate(_WRITE_SET)
+    # An import sends one REPLAY at a time, and its reply is short.
+    if is_small or name == replay.REPLAY:
         return _NO_COST
     is_compound = name in INTERNAL
     if name in WITHOUT_ROWS or not (is_compound or name in ALL_COMMANDS):
         return _NO_COST
     if is_compound and _may_meet_limit(args):
         return Estimate(_WRITE_SET)
-    cost_bytes, values = shard.expensive.estimate_cost(args), count_values(args)
+    cost_bytes = shard.expensive.estimate_cost(args)
+    values = count_values(args)
     path = _EXPENSIVE if cost_bytes > limits.CHEAP_WRITE_BYTES else _CHEAP
     if path is _EXPENSIVE and is_compound and not _is_lone_command(args):
-        path = _WRITE_SET  # which limits the memory for its copies
+        path = _WRITE_SET  # a write set limits the memory for the transaction's copies
     return Estimate(path, cost_bytes, values)
 
 
@@ -83,7 +92,7 @@ def add_to_batch(
 
 
 def book(shard: ShardReplica, args: list[bytes], estimate: Estimate) -> None:
-    """Let later estimates know the values that a write makes, before the rows have them."""
+    """Record the values that a write will make, for estimates before the rows show them."""
     if estimate.cost_bytes:
         shard.expensive.note_filled_keys(args)
     if estimate.path is not _CHEAP:
@@ -91,7 +100,7 @@ def book(shard: ShardReplica, args: list[bytes], estimate: Estimate) -> None:
 
 
 def _is_lone_command(request: list[bytes]) -> bool:
-    """Return whether a request is a token with one command, which a limit refuses as a whole."""
+    """Return whether a request is an `_ONCE` with one command. A limit refuses that as a whole."""
     return request[0] == idempotency.ONCE and next(split(request[-1]))[0] != EXEC
 
 

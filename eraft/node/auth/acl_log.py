@@ -1,4 +1,8 @@
-"""The entries of ACL LOG: refusals for lack of permission or of the right password."""
+"""The entries of ACL LOG: refusals for lack of a permission or of the right password.
+
+Each node keeps its own log in memory, as `Authenticator.denials`. As in Redis, equal refusals that
+follow each other closely share one entry, which counts them.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +18,11 @@ class Denial:
     """Equal refusals within limits.DENIAL_S of each other."""
 
     reason: bytes
-    """`auth`, `command` or `key`."""
+    """`auth`, `command`, `key` or `channel`."""
     context: bytes
     """`lua` in a script, `multi` while a transaction is queued, otherwise `toplevel`."""
     subject: bytes
-    """The command or key, `AUTH` for a wrong password."""
+    """The command, key or channel; `AUTH` for a wrong password."""
     user: bytes
     client: bytes
     """The last connection that was refused, as CLIENT LIST shows it."""
@@ -32,7 +36,7 @@ class AclLog:
     def __init__(self, turn: Turn) -> None:
         self._turn = turn
         self._found: dict[tuple[bytes, ...], Denial] = {}
-        """The one that happened last is at the end."""
+        """The entries by reason, context, subject and user. The newest one is at the end."""
 
     def __iter__(self) -> Iterator[Denial]:
         """Return the refusals, the last one first."""
@@ -48,7 +52,8 @@ class AclLog:
     ) -> None:
         """Note a refusal; `client` describes the connection."""
         now_s = self._turn.now_s
-        subject, user = subject[: limits.DENIAL_BYTES], user[: limits.DENIAL_BYTES]
+        subject = subject[: limits.DENIAL_BYTES]
+        user = user[: limits.DENIAL_BYTES]
         key = reason, context, subject, user
         found = self._found.pop(key, None)
         if found is None or now_s - found.last_s > limits.DENIAL_S:

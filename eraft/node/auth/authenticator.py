@@ -1,4 +1,10 @@
-"""This node's copy of the users, by which it authenticates clients, and of the libraries."""
+"""Authentication of clients, by this node's copy of the cluster's users.
+
+The metaserver stores the users, together with the libraries of functions and the cluster's settings
+(`Accounts`). Their *revision* counts the changes. Each node keeps a copy, so that a login needs no
+request to the metaserver. The client and admin ports ask `Authenticator` for the user of a
+connection. Commands such as ACL SETUSER change the metaserver's state through `change`.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +29,9 @@ from eraft.types import is_loopback, split_address
 
 logger = logging.getLogger("eraft.access")
 
-USERS_UNHEARD_TICKS = 20  # after a start, logins wait so long for another node to tell of changes
+# After a start, logins wait at most this long for another node's announcement, which tells whether
+# the stored copy of the users is outdated.
+USERS_UNHEARD_TICKS = 20
 OnAnswer = Callable[[dict[str, Any]], None]
 """Gets {"ok": ...} or {"error": text}."""
 Ask = Callable[[Operation, OnAnswer], None]
@@ -59,14 +67,17 @@ class Account:
 
 
 class Propagation:
-    """The revisions that other nodes have announced. A node that is silent does not count."""
+    """Tracks the revision of each other node, so that a change can wait until all have it.
+
+    A node that has been silent for limits.PROPAGATION_S is not waited for.
+    """
 
     def __init__(self, turn: Turn) -> None:
         self._turn = turn
         self._announced: dict[int, tuple[int, float]] = {}
         """By node: its revision, and when it has told that."""
         self._waiting: list[tuple[int, float, Callable[[], None]]] = []
-        """Revision, deadline and callback."""
+        """The callers of `wait`, each as its revision, its deadline and its callback."""
 
     def is_complete(self, revision: int) -> bool:
         """Return whether all reachable nodes have a revision."""
@@ -75,7 +86,10 @@ class Propagation:
 
     @property
     def is_in_touch(self) -> bool:
-        """Whether this node would have heard of a change, for which others wait only so long."""
+        """Whether this node has heard from another one within limits.PROPAGATION_S, or never has.
+
+        If not, it may have missed a change, because the other nodes wait for it only that long.
+        """
         since_s = self._turn.now_s - limits.PROPAGATION_S
         return not self._announced or any(at_s > since_s for _, at_s in self._announced.values())
 
@@ -102,10 +116,12 @@ class Propagation:
 class Authenticator:
     """This node's copy of the users, and of the libraries of functions, which are kept with them.
 
-    The metaserver keeps the users. Nodes tell each other how often these have been changed, and a
-    node that is behind asks the metaserver, and the node that told it: the metaserver may have no
-    quorum. It stores its copy for the next start. Without a copy a node admits no client, unless it
-    bootstraps the metaserver: before that there are no users.
+    Nodes announce their revisions to each other. A node that is behind asks the metaserver for the
+    newer copy. It also asks the node that announced the revision, because the metaserver may have
+    no quorum. The node stores its copy for its next start.
+
+    A node without a copy admits no client. The exception is a node that bootstraps the metaserver
+    (`founds`): it begins with the initial users.
     """
 
     def __init__(
@@ -116,6 +132,8 @@ class Authenticator:
         ask: Ask,
         ask_node: Callable[[int], None],
         *,
+        on_change: Callable[[], None],
+        protocol: int,
         founds: bool,
         has_peers: bool,
         insecure: bool,
@@ -123,14 +141,16 @@ class Authenticator:
         """Make the authenticator of a node.
 
         `flush` makes `rows` durable soon. `ask_node` asks another node for its copy, which comes to
-        `on_copy`. With `insecure`, clients on other machines need no password either.
+        `on_copy`. `on_change` is called when the users have changed. `protocol` is the version
+        that the cluster uses. With `insecure`, clients on other machines need no password either.
         """
         self.accounts: dict[bytes, Account] = {}
         self.revision = -1
         """How often the users had been changed when this copy was made, -1 without a copy."""
         self.behind = False
-        """Whether this node has a copy, and has heard of a newer one, or of none since its start.
-        Logins and functions wait."""
+        """Whether this node's copy may be outdated: the node has heard of a newer one, or has just
+        started and heard from no other node yet. Logins and functions wait meanwhile.
+        """
         self._behind_s = 0.0
         """Since when this node is behind."""
         self._unheard_ticks = USERS_UNHEARD_TICKS if has_peers else 0
@@ -139,8 +159,7 @@ class Authenticator:
         """The one user whose clients are admitted while a backup is restored, b"" for all."""
         self.denials = AclLog(turn)
         self.propagation = Propagation(turn)
-        self.on_change: Callable[[], None] = lambda: None
-        """Called when users have changed."""
+        self._on_change = on_change
         self._rows = rows
         self._flush = flush
         self._ask = ask
@@ -149,7 +168,7 @@ class Authenticator:
         self._ask_node_s = 0.0
         """When another node may be asked next."""
         self._insecure = insecure
-        self._protocol = 1
+        self._protocol = protocol
         self._newest = 0
         """The newest revision that this node has heard of."""
         self.copy = Accounts(users={})
@@ -202,7 +221,7 @@ class Authenticator:
         return account if self._insecure or _is_local(addr, laddr) else None
 
     def refusal(self) -> resp.ReplyError:
-        """Return the error for a connection that may do nothing yet."""
+        """Return the error for a command of a connection that is not admitted."""
         account = self.accounts.get(_DEFAULT)
         if account is None:
             return NOT_READY
@@ -230,7 +249,7 @@ class Authenticator:
     # Changes
 
     def change(self, operation: AccountsChange, on_answer: OnAnswer) -> None:
-        """Have the metaserver change something; `on_answer` is called once this node has that."""
+        """Ask the metaserver for a change; call `on_answer` once this node's copy has it."""
 
         def answered(answer: dict[str, Any]) -> None:
             if "error" in answer:
@@ -253,6 +272,8 @@ class Authenticator:
             self._ask_node(node_id)
 
     def _hear_of(self, revision: int) -> None:
+        """Note that a revision exists, and fetch it if this node's copy is older."""
+        # The copy was current up to now, so any time of being behind begins here.
         if self._newest <= self.revision:
             self._behind_s = self._turn.now_s
         self._newest = max(self._newest, revision)
@@ -260,9 +281,11 @@ class Authenticator:
         self._ask_metaserver()
 
     def _update_behind(self) -> None:
-        was_behind, self.behind = self.behind, self._is_behind()
+        was_behind = self.behind
+        self.behind = self._is_behind()
+        # This resumes the logins that have waited, even if the users are the same as before.
         if was_behind and not self.behind:
-            self.on_change()
+            self._on_change()
 
     def _is_behind(self) -> bool:
         return self.revision >= 0 and (self.revision < self._newest or self._unheard_ticks > 0)
@@ -281,14 +304,16 @@ class Authenticator:
             self._ask(ReadUsers(), partial(self._answered, self._newest))
 
     def _answered(self, heard: int, answer: dict[str, Any]) -> None:
-        """Take the metaserver's answer to a question for the revision `heard`."""
+        """Take the metaserver's answer. `heard` was the newest known revision when it was asked."""
         self._asking = False
         if "error" in answer:
-            # The changes that wait for a new copy are made. Their clients need not wait any longer.
+            # The metaserver has already made the changes that wait for a new copy. So their clients
+            # get their answers, although this node's copy lacks the changes.
             self._release(everything=True)
             return
         self.on_copy(answer)
-        if self.behind and self._newest == heard:  # the metaserver knows best: there is no such one
+        # If even the metaserver lacks the announced revision, that revision does not exist.
+        if self.behind and self._newest == heard:
             self._newest = self.revision
             self._update_behind()
 
@@ -307,16 +332,16 @@ class Authenticator:
         self._take(accounts)
         self._rows.set_meta(_ROW, accounts.to_json())
         self._flush()
-        self.on_change()
+        self._on_change()
         self._release()
 
     def use_protocol(self, protocol: int) -> None:
-        """Called with the version that the cluster uses: its writes may take the fast path."""
+        """Called with the cluster's protocol version, which decides on fast-path writes."""
         if protocol != self._protocol:
             self._protocol = protocol
             for name, account in self.accounts.items():
                 self.accounts[name] = Account(name, account.user, protocol)
-            self.on_change()
+            self._on_change()
 
     def _take(self, accounts: Accounts) -> None:
         self.copy = accounts
@@ -325,6 +350,8 @@ class Authenticator:
         for text, user in accounts.users.items():
             name = text.encode("latin-1")
             known = before.get(name)
+            # An unchanged user keeps its `Account` object. So connections can tell by identity
+            # whether they have to be authorized again.
             if known is None or known.user != user:
                 known = Account(name, user, self._protocol)
             self.accounts[name] = known
@@ -334,6 +361,7 @@ class Authenticator:
         self.behind = self._is_behind()
 
     def _release(self, everything: bool = False) -> None:
+        """Answer the changes that this node's copy has by now, or with `everything` all of them."""
         waiting, self._waiting = self._waiting, []
         for revision, call in waiting:
             if everything or revision <= self.revision:

@@ -1,4 +1,8 @@
-"""Expiry of a node's TLS certificates."""
+"""Expiry of a node's TLS certificates.
+
+The shell reads the certificates (`net/tls/expiry_warnings.py`), and the node keeps the result in
+`Node.expiry`, from where it is reported to operators.
+"""
 
 from __future__ import annotations
 
@@ -17,3 +21,4 @@ class Expiry(NamedTuple):
     due_s: tuple[tuple[str, float], ...] = ()
     """The setting of each certificate in use, and the time from which its renewal is overdue."""
     ca_lifetime_s: float = 0.0
+    """The length of the period in which the CA is valid."""

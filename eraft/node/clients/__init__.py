@@ -1,9 +1,15 @@
 """Client connections without their sockets, from bytes to replies.
 
-`connection.py` has the state of a connection, and `service.py` the state that all of them share.
-`input_parsing.py` decides when input is parsed, and `parser_setup.py` what the parser admits.
-`command_handlers.py` dispatches each command by its kind, unless `shortcuts.py` takes it first.
-`transaction_commands.py` queues the commands of a MULTI, and refuses a faulty one at EXEC.
-Both modes use the files here; `cluster/` and `standalone/` take a command to its leader. Only the
-two tables of handlers and shortcuts import `cluster/`.
+Both modes use the files of this folder. These are the main ones:
+
+connection.py            the state of one connection
+service.py               the state that all connections share
+input_parsing.py         decides when input is parsed
+parser_setup.py          decides which commands the parser admits by itself
+shortcuts.py             takes a few frequent commands before they are dispatched
+command_handlers.py      dispatches every other command by its kind
+transaction_commands.py  queues the commands of a MULTI, and refuses a faulty one at EXEC
+
+A transport then takes the command to its leader: `cluster/` in cluster mode, and `standalone/` in
+standalone mode. Of the files here, only `command_handlers.py` and `shortcuts.py` import `cluster/`.
 """

@@ -1,4 +1,9 @@
-"""ACL checks of a connection's commands."""
+"""ACL checks of a connection's commands.
+
+Dispatch calls `authorize` when it has looked a command up. A command that has had to wait is
+checked again if its user has changed meanwhile. The commands inside a transaction, ERAFT.ONCE or
+ERAFT.REPLAY are checked one by one.
+"""
 
 from __future__ import annotations
 
@@ -13,16 +18,21 @@ def authorize(connection: Connection, spec: CommandSpec, args: list[bytes]) -> N
     """Raise CommandError if the connection's user may not call a command."""
     if spec.name in INTERNAL:
         for part in parts(args):
+            # The commands without keys, such as PING, were authorized when they were queued.
             if part[0] not in KEYLESS:
                 authorize(connection, spec_of(part), part)
         return
-    authenticator, session = connection.service.authenticator, connection.session
+    authenticator = connection.service.authenticator
+    session = connection.session
+    # The sentinel port can be set to tell the master's address to clients without a login.
     if spec.name in sentinel_port.DISCOVERY and connection.service.context.waives_login(session):
         return
+    # The client has not logged in, or a restore admits only the clients of one other user.
     if not authenticator.admits(session.account):
         if "no_auth" in spec.flags:
             return
         raise validation.CommandError(authenticator.refusal())
+    # ACL LOG shows this context with a denial.
     context = b"toplevel" if session.transaction is None else b"multi"
     denied = connection.caller.authorize(spec, args, context)
     if denied is not None:

@@ -1,18 +1,21 @@
 """The states of a client connection: the events that it awaits before more input is parsed.
 
-The rules that the table follows from:
+`Connection.awaits` holds the state. Each `Event` below is a table of transitions, which is used as
+in `awaits = PAUSED[awaits]`. The tables follow from these rules:
 
-- Commands take effect in the order in which they were sent. One of them may be held, until the
+- Commands take effect in the order in which they were sent. One command may be held until the
   connection is resumed. Nothing behind it is parsed.
-- A write, and a command that asks the metaserver, waits until the reads before it are answered.
-  Riding reads have their own rules, in the parser.
-- A read that has to wait once more can get a later read index than the reads behind it. These wait
-  for it, too, and nothing is parsed until all reads are answered.
+- A write waits until the reads before it are answered, and so does a command that asks the
+  metaserver. Reads that ride through the log with writes have their own rules, in the parser.
+- A read that has to wait once more can get a later read index than the reads behind it. So those
+  reads wait for it, and nothing is parsed until all reads are answered.
 - A blocking command waits until all commands before it are answered.
 
-Two flags of the connection stop it in any state. `output_full`: nothing is done for a client that
-does not read its replies, but a subscriber still changes its subscriptions, up to a limit.
-`closed`: nothing more is parsed, but the reads before the end are still answered, in order.
+Two flags of the connection stop it in any state:
+
+- With `output_full`, the client does not read its replies, and the node does nothing for it. Only a
+  subscriber can still change its subscriptions, up to a limit.
+- With `closed`, nothing more is parsed. The earlier reads are still answered, in order.
 """
 
 from __future__ import annotations
@@ -33,11 +36,11 @@ class Awaited(StrEnum):
 
 
 State: TypeAlias = Awaited | None
-"""None while everything is parsed as it comes."""
+"""The state is None while input is parsed as it comes."""
 
 
 class Event(dict[State, State]):
-    """The next state by the present one; in any other state the event cannot happen."""
+    """An event, as a map from the present state to the next. It cannot happen in other states."""
 
     def __init__(self, name: str, next_states: Mapping[State, State]) -> None:
         super().__init__(next_states)
@@ -63,4 +66,4 @@ RESUMED: Final = Event(
     "resumed",
     {None: None, TURN: None, READS: None, **{it: it for it in (WRITE, METASERVER, UNBLOCKED)}},
 )
-"""Happens in READS only when no reads are left."""
+"""In the state READS, this happens only when no reads are left."""

@@ -1,11 +1,13 @@
 """Command dispatch on the slow path: lookup, authorization, and the handler of each kind.
 
-The parser admits fast-path commands to their groups by itself, and `shortcuts.py` some others. All
-the rest come here.
+The parser admits fast-path commands to their groups by itself, and `shortcuts.py` admits some
+others. All the rest come to `_on_command`. The tables at the end of this file name the handlers for
+each mode. `Node` calls `connect` for each new client.
 
-A handler is a function of the connection, the command, and the time when its turn came. It answers
-(`Connection.reply`), passes on a pending reply (`open_reply`), or holds the command (`hold`). A
-held command comes to its handler again when the connection is resumed.
+A handler gets the connection, the command's declaration, its arguments, and `since_s`. That is the
+time when the command was first due, from which its deadlines count. The handler does one of three
+things: it answers (`Connection.reply`), passes on a pending reply (`open_reply`), or holds the
+command (`hold`). A held command comes to its handler again when the connection is resumed.
 """
 
 from __future__ import annotations
@@ -59,15 +61,18 @@ from eraft.shardkv.waits import BLOCKING_COMMANDS
 Handler: TypeAlias = Callable[[Connection, CommandSpec, list[bytes], float], None]
 
 # A global is found faster than an enum's member.
-_LOCAL, _ONCE, _SCRIPT = Kind.LOCAL, Kind.ONCE, Kind.SCRIPT
+_LOCAL = Kind.LOCAL
+_ONCE = Kind.ONCE
+_SCRIPT = Kind.SCRIPT
 _SENTINEL = Port.SENTINEL
 _VALIDATED_BY_HANDLER: Final = (Kind.LOCAL, Kind.SCRIPT, Kind.ONCE, Kind.PUBLISH, Kind.SUBSCRIBE)
 _ON_KEYS: Final = (Kind.READ, Kind.WRITE, Kind.KEYSPACE, Kind.SCRIPT, Kind.ONCE)
 _NEED_NEWEST_USERS = frozenset(
     (b"ACL", b"AUTH", b"FCALL", b"FCALL_RO", b"FUNCTION", b"HELLO", b"RESET")
 )
-"""The commands, with their subcommands, that wait while this node's copy of the users is old."""
+"""These commands and their subcommands wait while this node's copy of the users is out of date."""
 _HANDSHAKE: Final = (b"AUTH", b"CLIENT", b"HELLO", b"INFO", b"PING", b"SELECT")
+# These commands wait until the earlier relayed commands of their connection are answered.
 _AFTER_RELAYED: Final = (b"CLIENT|PAUSE", b"ERAFT.STORED", b"RESET", b"SELECT")
 _ABORTED_BY = b"EXECABORT Transaction discarded because of: "
 
@@ -94,7 +99,9 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
             return
         if connection.service.monitors.active:
             connection.service.monitors.on_command(session, spec, args)
-        if session.tracker is not None:  # it may become an EXEC, whose refusal ends its transaction
+        # Tracking may turn the command into the EXEC of an implicit transaction. `args` has to show
+        # that, because only the refusal of an EXEC ends the transaction.
+        if session.tracker is not None:
             spec, args = tracked_commands.admit(connection, session.tracker, spec, args)
         _admit(connection, spec, args)
     except validation.CommandError as refusal:
@@ -104,8 +111,16 @@ def _on_command(connection: Connection, args: list[bytes], since_s: float = NEVE
 
 
 def _hold_before_lookup(connection: Connection, args: list[bytes], since_s: float) -> bool:
-    """Hold a command whose meaning is not certain yet; return False if it may be looked up."""
-    if connection.watch_pending and connection.reads:  # it may end or use the watch
+    """Hold a command whose meaning is not certain yet; return False if it may be looked up.
+
+    Besides an unanswered WATCH, there are three reasons. The server commands of the last EXEC may
+    still have to run (`finishes_exec`). The command may have to compile a script, but scripts have
+    used up this turn (`scripts_wait`). Or the connection was let in by an outdated copy of the
+    users (`provisional`).
+    """
+    # The command may end or use a WATCH that is not answered yet. In cluster mode, that WATCH is
+    # among `reads`. In standalone mode, `writing` shows that it is in a relay queue of reads.
+    if connection.watch_pending and connection.reads:
         connection.hold(None, args)
     elif (
         (connection.watch_pending and connection.replies.writing >= resp.RELAYED_READS)
@@ -128,12 +143,15 @@ def _hold_for_users(
 ) -> bool:
     """Hold a command until this node has the newest users; return False if it is too late.
 
-    A node that starts listens for some ticks, which are slow on a busy machine. So a handshake
-    waits as long as it can. Other commands, also those pipelined behind it, need the rest of their
-    client's timeout for a leader.
+    A node that has just started listens to its peers for some ticks first, and ticks are slow on a
+    busy machine. So a command of the client's handshake waits as long as any command may. Other
+    commands get only the usual time, because they need the rest of their client's timeout to wait
+    for a leader. That also goes for a handshake with commands pipelined behind it.
     """
-    service, now_s = connection.service, connection.turn.now_s
+    service = connection.service
+    now_s = connection.turn.now_s
     is_lone_handshake = args[0].upper() in _HANDSHAKE and not connection.input_bytes
+    # The node is `stale` once it has been without the newest users for too long to let anybody in.
     may_wait_longer = is_lone_handshake and not service.authenticator.stale
     if connection.is_late(since_s) and (
         not may_wait_longer or connection.session.has_held_longest(since_s, now_s)
@@ -157,14 +175,18 @@ def _has_new_script(connection: Connection, args: list[bytes]) -> bool:
 
 def _look_up(connection: Connection, args: list[bytes], since_s: float) -> CommandSpec | None:
     """Return the declaration of a command that the client may call now, or None if it is held."""
-    session, routes = connection.session, connection.service.router
+    session = connection.session
+    routes = connection.service.router
     if session.port is _SENTINEL:
         sentinel_port.check_known(args)
     if session.standalone and session.account and args[0].upper() in NOT_STANDALONE:
         raise validation.CommandError(NOT_STANDALONE[args[0].upper()])
     spec = validation.lookup(args, routes.protocol)
-    # Until then the mode is unknown, and so is what a key is called. Replicas may serve before.
+    # Until the config table shows the cluster as opened, the mode is unknown, and so are the stored
+    # names of keys. The node's replicas may already serve by then.
     is_early = not routes.table.opened and spec.kind in _ON_KEYS
+    # A subscriber's command waits at a barrier, or the client does not read its replies. In both
+    # cases, only further commands on subscriptions may go on.
     if session.barriers and not subscribe_commands.may_follow_barrier(session, spec):
         connection.hold_for_replies(None, args)
     elif connection.output_full and not subscribe_commands.may_follow_barrier(session, spec):
@@ -185,12 +207,16 @@ def _look_up(connection: Connection, args: list[bytes], since_s: float) -> Comma
 
 def _admit(connection: Connection, spec: CommandSpec, args: list[bytes]) -> None:
     """Queue an authorized command in the transaction, or execute it."""
-    session, turn, before_bytes = connection.session, connection.turn, connection.replies.size_bytes
+    session = connection.session
+    turn = connection.turn
+    before_bytes = connection.replies.size_bytes
+    # A repeated request must not wait until its token has expired, so the patience is capped.
     if spec.kind is _ONCE and not session.sends_tokens:
         session.sends_tokens = True
         session.patience_s = min(session.patience_s, limits.TOKEN_PATIENCE_S)
         connection.sync_session()
     if session.transaction is not None:
+        # Commands such as EXEC and DISCARD are executed at once. All others are queued.
         if spec.name not in transactions.EXECUTED:
             transaction_commands.queue(connection, session.transaction, spec, args)
             return
@@ -213,7 +239,9 @@ def _retry(connection: Connection, held: Held) -> None:
         return
     try:
         protocol = connection.service.router.protocol
-        if spec.protocol > protocol:  # it was not known yet: refuse the command as a new one
+        # The cluster's protocol was not known at the first lookup. If it is too old for this
+        # command, a second lookup refuses the command.
+        if spec.protocol > protocol:
             validation.lookup(args, protocol)
         if account is not connection.session.account or not connection.service.authenticator.admits(
             account
@@ -225,21 +253,27 @@ def _retry(connection: Connection, held: Held) -> None:
 
 
 def _reroute(connection: Connection, pending: PendingReply, commands: list[list[bytes]]) -> None:
-    """Route reads again that a replica could not serve. A direct one goes into the relay."""
+    """Route reads again that a replica could not serve.
+
+    In standalone mode, a direct read is one that the node tried to serve from its own replica. It
+    now goes into the relay.
+    """
     mode = relayed_commands if connection.replies.writing == resp.DIRECT_READ else rerouted_reads
     mode.reroute(connection, pending, commands)
 
 
 def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Call the handler of an authorized command, unless it has to wait for users or for Lua."""
+    # A connection is stale if it is older than a freeze of this process: see `node/thawing.py`.
     if connection.session.is_stale and _has_token(connection.session, spec):
         connection.close("its token may have expired while this node stood still")
     elif connection.service.authenticator.behind and _needs_newest_users(
         connection.session, spec, args
     ):
         if not _hold_for_users(connection, spec, args, since_s):
-            # As an error of admission, it also ends a transaction.
+            # Raise the error instead of replying with it, so that it also ends a transaction.
             raise validation.CommandError(connection.service.authenticator.why_behind)
+    # Scripts have used up their CPU time for this turn.
     elif connection.turn.scripts_wait and _runs_scripts_at_once(connection, spec, args):
         connection.hold(spec, args, since_s if since_s < connection.turn.now_s else NEVER)
         connection.resume_next_turn()
@@ -263,13 +297,15 @@ def _needs_newest_users(session: Session, spec: CommandSpec, args: list[bytes]) 
         names = [it[0] for it in session.transaction.scripts]
         names += (it[0].upper() for _, _, it in session.transaction.deferred)
         return not _NEED_NEWEST_USERS.isdisjoint(names)
+    # The command within `ERAFT.ONCE key token` begins at index 3.
     name = args[3] if spec.kind is Kind.ONCE and len(args) > 3 else args[0]
     return name.upper() in _NEED_NEWEST_USERS
 
 
 def _runs_scripts_at_once(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
     """Return whether a command may compile or run a script before a group has its turn."""
-    if spec.kind is _SCRIPT:  # without keys, it runs to find the group
+    # A script without keys runs at once, to find its group.
+    if spec.kind is _SCRIPT:
         return _has_new_script(connection, args) or args[2] == b"0"
     if spec.kind is _ONCE:
         return _has_new_script(connection, args[3:])
@@ -283,7 +319,7 @@ def _count_call(connection: Connection, name: bytes) -> None:
 
 
 def _refuse(connection: Connection, args: list[bytes], reply: resp.ReplyError) -> None:
-    """Answer a command that is not executed; nor is the transaction that it belongs to."""
+    """Answer a command that is not executed, and make its transaction fail too."""
     if args[0].upper() == b"EXEC":
         connection.end_transaction()
         reply = resp.ReplyError(_ABORTED_BY + reply.removeprefix(b"ERR "))
@@ -317,21 +353,28 @@ def _on_protocol_error(connection: Connection, reply: bytes, encoded: bytes | Li
 
 def _on_redirected(connection: Connection, replies: list[bytes]) -> None:
     connection.service.statistics.plain_redirects += len(replies)
-    protocol, now_s = connection.session.protocol, connection.turn.now_s
+    protocol = connection.session.protocol
+    now_s = connection.turn.now_s
     connection.replies.open(len(replies), protocol, now_s).fill(b"".join(replies))
 
 
 def _server_command(
     connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float
 ) -> None:
-    """Execute a command that the node answers by itself. EXEC is one only without MULTI."""
+    """Execute a command that the node answers by itself.
+
+    EXEC is declared as such a command. After MULTI, it goes on to the transport of the mode.
+    """
     session = connection.session
     if (transaction := session.transaction) is not None and spec.name == b"EXEC":
+        # The group's reply lacks the results of server commands (`deferred`), or has two extra
+        # items for CLIENT TRACKING NOLOOP (`origin`). An editor corrects it before it is sent.
         if transaction.deferred or transaction.origin:
             connection.editor = ExecReply(connection, transaction)
         mode = relayed_transactions if session.standalone else routed_transactions
         mode.execute(connection, transaction, spec, args, since_s)
         return
+    # From this value on, `writing` names a relay queue with unanswered commands of the connection.
     is_relaying = connection.replies.writing >= resp.RELAYED_WRITES
     if is_relaying and spec.name in _AFTER_RELAYED:
         connection.hold_for_replies(spec, args)
@@ -353,6 +396,7 @@ def _server_command(
 
 
 def _answer_later(connection: Connection, value: Later) -> None:
+    """Begin a server command that has to wait, as for the metaserver. Later commands wait too."""
     pending = connection.open_reply(NEVER)
     connection.awaits = METASERVER_ASKED[connection.awaits]
 
@@ -380,7 +424,7 @@ _BOTH_MODES: Final[dict[Kind | bytes, Handler]] = {
     b"ERAFT.REPLAY": key_commands.replay,
     **dict.fromkeys((*PLAIN_POPS, *BLOCKING_COMMANDS), _may_block),
 }
-"""The handlers by kind, and by name for the commands that need more than that of their kind."""
+"""The handlers by kind of command. A handler under a command's name takes precedence."""
 _CLUSTER: Final[dict[Kind | bytes, Handler]] = {
     **_BOTH_MODES,
     Kind.READ: key_commands.execute,

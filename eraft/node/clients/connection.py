@@ -2,7 +2,15 @@
 
 A client may pipeline many commands. They take effect in the order in which they were sent;
 `client_states.py` has the rules. `input_parsing.py` takes them from the input, and
-`command_handlers.py` executes them.
+`command_handlers.py` executes them. The shell (`net/clients/`) owns the socket.
+
+A command that cannot go on yet is held: the connection keeps it, and parses nothing behind it. Each
+`hold_for_` method names what the command waits for. `WaitingClients` later calls `resume`, which
+tries the command again.
+
+`Connection.awaits` names the event that has to come before more is parsed. Tables such as PAUSED
+and DONE map that state to the next one. The compiled base class has further fields: `reads` counts
+the unanswered reads, and `output_full` is set while the client does not read its replies.
 """
 
 from __future__ import annotations
@@ -43,31 +51,33 @@ from eraft.shardkv.watching import Watched
 
 logger = logging.getLogger("eraft.node")
 
-LIGHT_INPUT_BYTES = 4 * limits.KIB  # a waiting connection with no more is resumed first
+# A waiting connection with at most this much unparsed input is resumed before the others.
+LIGHT_INPUT_BYTES = 4 * limits.KIB
 ARGUMENT_BYTES = 48
 """The memory of an argument besides its bytes."""
 _WATCHED_KEY_BYTES = 112
 """The memory of a watched key and its version, besides the bytes of its name."""
-_ON, _SKIP = ReplyMode.ON, ReplyMode.SKIP
+_ON = ReplyMode.ON
+_SKIP = ReplyMode.SKIP
 _RELAYED = resp.RELAYED_WRITES
 _READ_ERRORS = {
     OUTCOME_UNKNOWN: CLUSTER_DOWN,
     NOT_APPLIED: resp.ReplyError(b"TRYAGAIN The read was not executed, the leader has changed"),
 }
-"""The errors of riding reads, by that of their entry. A read can always be sent again."""
+"""The error for a riding read, by the error of its entry. A read can always be sent again."""
 
 Held: TypeAlias = "tuple[CommandSpec | None, list[bytes], float, Account | None]"
-"""A held command: its declaration (None before the lookup), its arguments, when its turn came, and
-the user that was authorized to call it."""
+"""A held command: (spec, args, since_s, account). The spec is None before the lookup. `since_s` is
+when the command was first due, and the account is the user that was authorized to call it."""
 
 
 def always_false() -> bool:
-    """Stand in for a question to the socket, while the connection has none to ask."""
+    """Stand in for `hung_up` or `has_eof` while the connection has no socket to ask."""
     return False
 
 
 class PendingScript(PendingReply):
-    """The pending reply of a script that has run, as had all earlier writes of its connection."""
+    """The pending reply of a script that has run. All earlier writes of its client have run too."""
 
     __slots__ = ()
 
@@ -96,7 +106,9 @@ class Connection(connection_input.ConnectionInput):
         on_output: Callable[[], None],
         on_close: Callable[[str, bool], None],
     ) -> None:
-        turn, batches, memory = service.turn, service.batches, service.memory
+        turn = service.turn
+        batches = service.batches
+        memory = service.memory
         parser = parser_setup.new_parser(service)
         replies = ReplyQueue(on_output, self._abort, memory, partial(service.on_error, session))
         replies.session = session
@@ -108,7 +120,9 @@ class Connection(connection_input.ConnectionInput):
             parser, replies, batches, session, turn, memory, turn.counts, FastPathReads, callbacks
         )
         self.service = service
-        self.turn, self.router, self.relays = turn, service.router, service.relays
+        self.turn = turn
+        self.router = service.router
+        self.relays = service.relays
         self.scripts = service.context.scripts
         self.caller = Caller(service.context, service.monitors, session)
         self.held: Held | None = None
@@ -120,17 +134,18 @@ class Connection(connection_input.ConnectionInput):
         self.watch_pending = False
         """Whether a WATCH may be among the unanswered reads."""
         self.has_subscribed = False
-        """Whether it has ever done that: then `output_full` alone does not stop its parser."""
+        """Whether the client has ever subscribed. If so, `output_full` alone does not stop the
+        parser: see `awaits_reader`."""
         self.allowed: frozenset[bytes] = frozenset()
         """The commands that the connection's user may call with any keys."""
         self.provisional = False
         """Whether an old copy of the users has authenticated the connection; its commands wait."""
         self.editor: Editor | None = None
-        """The `Editor` for the reply to the present command, if that is not final."""
+        """The `Editor` that will rework the reply to the present command, as for some EXECs."""
         self.repeated: BlockedCommand | None = None
-        """Its last blocking command, which a worker repeats for each job."""
+        """The last blocking command, which a worker repeats for each job."""
         self.unblocked_s = -NEVER
-        """When its last blocking command ended."""
+        """When the last blocking command ended."""
         self._retry = retry
         self._reroute = reroute
         self._on_close = on_close
@@ -158,11 +173,11 @@ class Connection(connection_input.ConnectionInput):
 
     @property
     def awaits_reader(self) -> bool:
-        """Whether nothing is done until the client reads.
+        """Whether the connection does nothing until the client has read some of its replies.
 
         Messages can fill the output of a subscriber at any time. If its next SUBSCRIBE waited for
-        that reason, it would miss the result of a job that it sends on another connection. So a
-        subscriber waits only with more to read than messages could leave it.
+        that reason, the client would miss the result of a job that it sends on another connection.
+        So a subscriber waits only if it has more unread output than messages alone could cause.
         """
         return self.output_full and (
             not self.has_subscribed or self.replies.unread_bytes > self.memory.subscriber_bytes
@@ -192,9 +207,9 @@ class Connection(connection_input.ConnectionInput):
         return watched.size_bytes + _WATCHED_KEY_BYTES * len(watched.versions)
 
     def count_memory(self, unsent_bytes: int) -> None:
-        """Update the memory of this connection; the shell has `unsent_bytes` of it."""
-        held = self.held[1] if self.held else ()
-        held_bytes = sum(map(len, held)) + ARGUMENT_BYTES * len(held)
+        """Update the count of this connection's memory. The shell still has `unsent_bytes`."""
+        held_args = self.held[1] if self.held else ()
+        held_bytes = sum(map(len, held_args)) + ARGUMENT_BYTES * len(held_args)
         held_bytes += self.input_bytes + self.unanswered_bytes
         if self.session.transaction is not None:
             held_bytes += self.session.transaction.size_bytes
@@ -203,9 +218,11 @@ class Connection(connection_input.ConnectionInput):
         self.replies.count_memory(held_bytes + unsent_bytes)
 
     def count_kept(self, size_bytes: int) -> None:
-        """Called when small commands have grown a transaction, or the watched keys, to a size.
+        """Called when a transaction, or the set of watched keys, has grown to `size_bytes`.
 
-        The shell sees no large input or output then. Once counted, it keeps the count up to date.
+        The shell begins to count a connection's memory when it sees large input or output. Many
+        small commands show neither, so this call begins the count. The shell then keeps it up to
+        date.
         """
         if size_bytes > limits.UNCOUNTED_BYTES and not self.replies.counted:
             self.count_memory(self.replies.unsent_bytes)
@@ -230,19 +247,22 @@ class Connection(connection_input.ConnectionInput):
         self.sync_session()
 
     def wait_for_batch(self) -> None:
-        """Go on when a full write batch has room again."""
+        """Have the connection resumed when a full write batch has room again."""
+        # A client that has no other command under way gets the next free space first.
         is_starved = self.replies.last_unanswered is None
         self.service.waiting.wait_for_batch(self, self.has_little_input, is_starved)
 
     def remember(self, repeated: BlockedCommand | None, args: list[bytes] | None) -> None:
-        """Let the same arguments begin a blocking command again, until permissions may change."""
+        """Let the same arguments begin a blocking command again. A change of the user ends that."""
         self.repeated = repeated
         self.parser.remember(args)
 
     def _log_in_as_default(self) -> None:
         """Let the connection act for the default user, if that needs no password."""
-        authenticator, session = self.service.authenticator, self.session
+        authenticator = self.service.authenticator
+        session = self.session
         session.account = authenticator.enter(session.addr, session.laddr)
+        # The node is `behind` while its copy of the users may be outdated.
         self.provisional = authenticator.behind and session.account is not None
         self.sync_account()
 
@@ -271,6 +291,8 @@ class Connection(connection_input.ConnectionInput):
     def on_watch_failed(self) -> None:
         """Called before a WATCH is answered with an error that Redis would not give."""
         self.watch_pending = False
+        # The client has sent on without waiting for this reply, and may count on the WATCH. So its
+        # next EXEC has to fail.
         if self.held is not None or self.input_bytes or len(self.replies) > 1:
             self.session.watch_failed = True
             self.sync_session()
@@ -283,8 +305,10 @@ class Connection(connection_input.ConnectionInput):
 
     def route(self, bucket: int, write: bool, needs_leader: bool = False) -> router.Decision:
         """Return where this client's commands on a bucket are served, or that they are paused."""
-        session, service = self.session, self.service
-        readonly, now_s = session.readonly and not needs_leader, self.turn.now_s
+        session = self.session
+        service = self.service
+        readonly = session.readonly and not needs_leader
+        now_s = self.turn.now_s
         decision = service.router.route(
             bucket, now_s, write=write, readonly=readonly, encrypted=session.encrypted
         )
@@ -320,13 +344,15 @@ class Connection(connection_input.ConnectionInput):
         """Continue where the connection stopped: the awaited event has happened."""
         if self.awaits_reader:
             return
-        if self.replies.writing >= _RELAYED:  # its commands may have waited for room
+        # The connection's relayed commands may have waited for room for their replies.
+        if self.replies.writing >= _RELAYED:
             self.relays.wake(self.session.database)
-        # Only the reads that are answered next: any others would be postponed again.
+        # Retry only the postponed reads whose reply is next. Any others would be postponed again.
         for shard, read in self.postponed.pop(self.replies.head, ()):
             read.deadline_s = self.turn.now_s + self.turn.answer_s
             shard.read(read)
-        if self.postponed:  # behind a write, whose reply resumes nobody
+        # The other reads may be behind a write, whose reply does not resume the connection.
+        if self.postponed:
             self.service.waiting.hold(self)
         if self.closed or (self.awaits is READS and self.reads):
             return
@@ -344,12 +370,15 @@ class Connection(connection_input.ConnectionInput):
     # The held command
 
     def hold(self, spec: CommandSpec | None, args: list[bytes], since_s: float = NEVER) -> None:
-        """Hold a command until the connection is resumed, as it is after its last read."""
+        """Hold a command until the connection is resumed.
+
+        That happens by itself when the last read is answered. Otherwise the caller arranges it.
+        """
         self.held = (spec, args, since_s, self.session.account)
         self.pause()
 
     def is_late(self, since_s: float) -> bool:
-        """Return whether a command whose turn came at `since_s` may not be held any longer."""
+        """Return whether a command that was first due at `since_s` has been held for too long."""
         return self.turn.now_s - self.session.postponed(since_s) >= self.turn.hold_s
 
     def hold_for_route(
@@ -366,7 +395,7 @@ class Connection(connection_input.ConnectionInput):
         self.service.waiting.hold(self)
 
     def hold_for_replies(self, spec: CommandSpec | None, args: list[bytes]) -> None:
-        """Hold a command until all earlier ones are answered, and their replies could be sent."""
+        """Hold a command until all earlier ones are answered, and their replies can have left."""
         self.hold(spec, args)
         if len(self.replies):
             self.replies.on_answered = self.resume_next_turn
@@ -376,10 +405,12 @@ class Connection(connection_input.ConnectionInput):
     def hold_for_room(self, spec: CommandSpec, args: list[bytes]) -> bool:
         """Hold a write whose reply can be large, unless there is room; return whether it is held.
 
-        A read can wait until there is room for its reply. A write cannot once it is in the log, so
-        room is reserved before.
+        A read can wait until there is room for its reply. A write cannot wait once it is in the
+        log, so the room is reserved before.
         """
-        parser, replies = self.parser, self.replies
+        parser = self.parser
+        replies = self.replies
+        # All commands are answered, and little output waits. So the earlier reservations are over.
         if not len(replies) and replies.size_bytes <= limits.REPLY_PIECE_BYTES:
             parser.reserved_bytes = 0
         if parser.reserved_bytes >= limits.RESERVED_REPLY_BYTES:
@@ -399,6 +430,7 @@ class Connection(connection_input.ConnectionInput):
         assert self.held is not None, "its input waits until then"
         if self.session.transaction is not None:  # the held command is its EXEC
             self.end_transaction()
+        # The deadline counts from the `since_s` of the held command.
         return self.open_reply(self.held[2], PendingScript)
 
     def route_held(self) -> None:
@@ -413,7 +445,10 @@ class Connection(connection_input.ConnectionInput):
         self.service.waiting.resume_later(self)
 
     def on_script_run(self) -> None:
-        """Resume at once, so that the scripts of a pipeline share an entry."""
+        """Called when the held script has run.
+
+        The connection resumes at once, so that the scripts of a pipeline share an entry.
+        """
         if self._end_hold():
             return
         try:
@@ -422,21 +457,24 @@ class Connection(connection_input.ConnectionInput):
             self.close_on_error(error)
 
     def block(self, command: BlockedCommand, spec: CommandSpec, args: list[bytes]) -> None:
-        """Hold a blocking command. Input is buffered meanwhile, so that its end is seen."""
+        """Hold a blocking command. Input is still read and buffered, so that a hang-up is seen."""
         self.held = (spec, args, NEVER, self.session.account)
         self.awaits = BLOCKED[self.awaits]
-        self.session.blocked, self.blocked = command, True
+        self.session.blocked = command
+        self.blocked = True
 
     def unblock(self) -> None:
         """Called when the blocking command has ended."""
-        self.session.blocked, self.blocked = None, False
+        self.session.blocked = None
+        self.blocked = False
         self.session.active_s = self.unblocked_s = self.turn.now_s  # its idle time begins now
         if not self._end_hold():
             self.service.waiting.resume_later(self)
 
     def _end_hold(self) -> bool:
-        """End the wait of the held command; return False if the connection has to be resumed."""
-        self.held, self.awaits = None, DONE[self.awaits]
+        """End the wait of the held command; return False if buffered input needs a `resume`."""
+        self.held = None
+        self.awaits = DONE[self.awaits]
         if self.query_buffer is not None or (not self.closed and self.parser.buffered_bytes):
             return False
         self.awaits = RESUMED[self.awaits]
@@ -445,7 +483,7 @@ class Connection(connection_input.ConnectionInput):
     # Replies
 
     def open_reply(self, since_s: float, kind: type[PendingReply] = PendingReply) -> PendingReply:
-        """Return a pending reply for the current command, whose turn came at `since_s`."""
+        """Return a pending reply for the current command, which was first due at `since_s`."""
         session = self.session
         muted = session.reply_mode is not _ON
         if muted and session.reply_mode is _SKIP:
@@ -456,8 +494,12 @@ class Connection(connection_input.ConnectionInput):
         pending = self.replies.open(1, session.protocol, deadline_s, muted, name, kind)
         if self.editor is not None:
             pending.editor, self.editor = self.editor, None
+        # Track the keys of the command only now that its reply has a place in the output. Otherwise
+        # an invalidation could reach the client before the value.
         if (tracker := session.tracker) is not None:
-            keys, tracker.reading, tracker.has_read = tracker.reading, [], bool(tracker.reading)
+            keys = tracker.reading
+            tracker.reading = []
+            tracker.has_read = bool(keys)
             if keys:
                 self.service.tracking.remember(session.id, keys)
         return pending
@@ -479,7 +521,7 @@ class Connection(connection_input.ConnectionInput):
     def read_later(self, shard: ShardBase, read: KeyRead, pending: PendingReply) -> None:
         """Postpone a read, which asks for a new read index when the connection is resumed.
 
-        That index can be later than those of the reads behind it, so they wait, too.
+        That index can be later than the indexes of the reads behind it. So those reads wait too.
         """
         self.wait_for_reads()
         self.postponed.setdefault(pending, []).append((shard, read))
@@ -504,7 +546,7 @@ class Connection(connection_input.ConnectionInput):
             self._on_close(why, at_once)
 
     def _discard(self, *, replies: bool) -> None:
-        """Take no more commands, and drop those that wait; with `replies`, answer none either."""
+        """Take no more commands, and drop those that wait. With `replies`, drop all replies too."""
         self.closed = True
         self.held = self.query_buffer = self.repeated = None
         if replies:
@@ -518,6 +560,8 @@ class Connection(connection_input.ConnectionInput):
 
     def close_on_error(self, error: Exception) -> None:
         """Close this connection, and no other, because of an error in `receive` or `resume`."""
+        # The error may have left commands in a batch without a waiter. Replies go to the waiters by
+        # position, so other clients would get the replies to these commands.
         for shard in self.service.batches.shards:
             if shard is not None:
                 shard.await_abandoned()
@@ -528,7 +572,8 @@ class Connection(connection_input.ConnectionInput):
     def evict(self, why: str, at_once: bool = False) -> None:
         """Close the connection because of its memory, by default with an error as last reply."""
         memory = self.memory
-        addr, held_mib = self.session.addr, memory.held_by(self.replies) / limits.MIB
+        addr = self.session.addr
+        held_mib = memory.held_by(self.replies) / limits.MIB
         logger.warning("disconnected client %s, which used %.1f MiB: %s", addr, held_mib, why)
         memory.on_evicted()
         if not at_once:

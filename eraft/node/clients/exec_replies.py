@@ -1,7 +1,15 @@
-"""The reply to an EXEC that a group's reply is only a part of.
+"""The reply to an EXEC whose transaction has server commands, or an origin.
 
-A group knows nothing of server commands, so the transaction has placeholders for them. Once it has
-taken effect, this node executes them in their order. No later command of the client runs before.
+A group knows nothing of server commands such as INFO, so the logged transaction has placeholders
+for them. Once the transaction has taken effect, this node executes these commands in their order,
+and puts their replies in the place of the placeholders. No later command of the client runs before
+that.
+
+With CLIENT TRACKING NOLOOP, two `_ORIGIN` commands enclose the transaction and name its client.
+This file removes their replies. `command_handlers.py` makes an `ExecReply` in either case.
+
+A single write of a NOLOOP client is wrapped in an *implicit* transaction, so that it can have an
+origin too. That client has sent no EXEC, and expects the reply to its write alone.
 """
 
 from __future__ import annotations
@@ -22,12 +30,13 @@ from eraft.node.turn import Job
 from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import REPLY_TOO_LARGE, CommandError
 
-SPLIT_LINES = 10_000  # of a reply that are read in a turn
+# `_split` reads this many lines of a reply in one turn.
+SPLIT_LINES = 10_000
 _ORIGIN_BYTES: Final = len(b"+OK\r\n")
-"""Of the reply to each of the two `_ORIGIN`."""
+"""The size of the reply to each of the two `_ORIGIN` commands."""
 _BEGIN_CACHING: Final = (b"CLIENT|TRACKING", b"CLIENT|CACHING")
 _ITEMS_PER_COUNT: Final = {**dict.fromkeys(b"*~>", 1), ord("%"): 2}
-"""By the first byte of an aggregate."""
+"""How many items an aggregate has per unit of its count, by its first byte. A map has pairs."""
 
 
 class ExecReply:
@@ -40,29 +49,41 @@ class ExecReply:
         self._pending: PendingReply | None = None
         self._head = b""
         self._replies: list[bytes] = []
-        """One for each command up to the last server command, and then all the others."""
+        """The encoded reply to each command up to the last server command. One further item has all
+        remaining replies together."""
         self._left = list(reversed(transaction.deferred))
+        """The server commands that are still to be executed, the next one last."""
         self._left_bytes = limits.REPLY_SIZE_BYTES
         connection.session.finishes_exec = bool(self._left)
 
     def add_piece(self, piece: bytes) -> None:
+        """Called with each piece of a large reply, before `on_reply`."""
         self._pieces.append(piece)
 
     def on_reply(self, pending: PendingReply, data: bytes) -> None:
+        """Take the group's reply, in place of the pending reply.
+
+        Only the first call counts. For example, the result of an entry may still come after the
+        client's deadline has brought an error.
+        """
         if self._pending is not None:
             return
-        self._pending, data = pending, b"".join([*self._pieces, data])
+        data = b"".join([*self._pieces, data])
+        self._pending = pending
         self._pieces.clear()
-        if not data.startswith(b"*") or data.startswith(b"*-"):  # an error, or a watched key
+        # The transaction has failed, or a watched key has changed.
+        if not data.startswith(b"*") or data.startswith(b"*-"):
             self._finish(data)
             return
         head, _, items = data.partition(b"\r\n")
         count = int(head[1:])
         if self._transaction.origin:
-            count, items = count - 2, items[_ORIGIN_BYTES:-_ORIGIN_BYTES]
+            count = count - 2
+            items = items[_ORIGIN_BYTES:-_ORIGIN_BYTES]
         self._head = b"" if self._transaction.is_implicit else b"*%d\r\n" % count
         if self._left:
-            self._connection.turn.start(Job(_split(items, self._left[0][0] + 1), self._on_split))
+            last_position, _, _ = self._left[0]
+            self._connection.turn.start(Job(_split(items, last_position + 1), self._on_split))
         else:
             self._finish(self._head + items)
 
@@ -72,12 +93,15 @@ class ExecReply:
 
     def resume(self) -> None:
         """Execute the next server command, or answer the client."""
-        connection, turn = self._connection, self._connection.turn
+        connection = self._connection
+        turn = self._connection.turn
         if connection.replies.closed:
             return
         if not self._left:
             self._invalidate_reads()
             self._finish(b"".join([self._head, *self._replies]))
+        # Scripts have used up their CPU time for this turn, and a server command such as SCRIPT
+        # LOAD may need more of it.
         elif turn.scripts_wait:
             connection.service.waiting.for_next_turn(self)
         elif isinstance(value := self._execute(*self._left[-1]), Later):
@@ -90,6 +114,7 @@ class ExecReply:
         self._connection.close_on_error(error)
 
     def _execute(self, position: int, spec: CommandSpec, args: list[bytes]) -> Any:
+        """Return the reply to a server command, or a `Later` if that reply comes by a callback."""
         connection = self._connection
         if spec.name == b"FLUSHALL":  # the transaction has flushed its own database
             if self._replies[position].startswith(b"-"):
@@ -109,20 +134,27 @@ class ExecReply:
         if len(data) > self._left_bytes:
             data = resp.encode_one(REPLY_TOO_LARGE, 2)
         self._left_bytes -= len(data)
-        self._replies[self._left.pop()[0]] = data
+        position, _, _ = self._left.pop()
+        self._replies[position] = data
         connection.service.waiting.resume_later(self)
 
     def _invalidate_reads(self) -> None:
-        """A client that has begun to cache within the transaction must not keep what that read."""
-        connection, transaction = self._connection, self._transaction
+        """Invalidate the keys that the transaction has read, if it has also turned caching on.
+
+        The node did not track these reads, so the client must not keep their values.
+        """
+        connection = self._connection
+        transaction = self._transaction
         tracker = connection.session.tracker
         if tracker and any(spec.name in _BEGIN_CACHING for _, spec, _ in transaction.deferred):
+            # End the effect of CLIENT CACHING, which applies to only one command or transaction.
             tracked_commands.end_opting(connection, tracker)
             if keys := tracked_commands.keys_read_by(transaction, connection.parser.tag):
                 connection.service.tracking.send(connection.session.id, [keys])
 
     def _finish(self, data: bytes) -> None:
-        connection, pending = self._connection, self._pending
+        connection = self._connection
+        pending = self._pending
         assert pending is not None, "the group has answered"
         pending.editor = None
         pending.fill(data)
@@ -135,15 +167,24 @@ class ExecReply:
 
 
 def _split(data: bytes, count: int) -> Generator[None, None, list[bytes]]:
-    """Return the first of some values that this program has encoded, and then the rest."""
-    items, end, lines = [], 0, 0
+    """Return the first `count` RESP values in `data`, and then the rest as one item.
+
+    This node has encoded the data, so it needs no validation.
+    """
+    items = []
+    end = 0
+    lines = 0
     for _ in range(count):
-        start, left = end, 1
+        start = end
+        left = 1
         while left:
             if (lines := lines + 1) % SPLIT_LINES == 0:
                 yield
-            kind, line_end = data[end], data.index(b"\r\n", end)
-            number, end, left = data[end + 1 : line_end], line_end + 2, left - 1
+            kind = data[end]
+            line_end = data.index(b"\r\n", end)
+            number = data[end + 1 : line_end]
+            end = line_end + 2
+            left = left - 1
             if kind in b"$=" and number != b"-1":
                 end += int(number) + 2
             elif kind in _ITEMS_PER_COUNT:

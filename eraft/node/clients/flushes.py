@@ -1,4 +1,10 @@
-"""Flushes: their command for the log, and the reply if they go to several groups or databases."""
+"""FLUSHDB and FLUSHALL: their command for the log, and their reply from several groups.
+
+The logged flush names its sender, so that an operator can later find out who has deleted the data.
+FLUSHALL becomes one command for each group in cluster mode (`cluster/keyspace_scans.py`), and one
+for each database in standalone mode (`standalone/relayed_commands.py`). `Flushes` waits for all of
+them.
+"""
 
 from typing import Any
 
@@ -12,7 +18,7 @@ from eraft.shardkv.flushes import NAMES, Sender
 
 
 def logged(connection: Connection, name: bytes, sent: bytes) -> list[bytes]:
-    """Return the flush of this name that the log gets for the command that a client has sent."""
+    """Return the flush `name` for the log. `sent` names the command that the client sent."""
     return [name, *sender(connection, sent)]
 
 
@@ -26,9 +32,9 @@ def sender(connection: Connection, sent: bytes) -> list[bytes]:
 
 
 class Flushes:
-    """Answers FLUSHALL once all groups have executed it.
+    """The waiter that answers FLUSHALL once all groups or databases have executed it.
 
-    If one of several groups has not, another one may have: the outcome is unknown.
+    If one of several fails, another may have succeeded. So the outcome is then unknown.
     """
 
     count = 1
@@ -49,6 +55,7 @@ class Flushes:
             self._pending.resolve(replies, start)
 
     def fail(self, error: resp.ReplyError) -> None:
+        """Answer with an error. With `masters.CHANGED`, a cluster client reads the slots again."""
         if not self._alone:
             error = OUTCOME_UNKNOWN
         elif error is NOT_APPLIED:  # after TRYAGAIN a client would ask only this node again

@@ -1,4 +1,10 @@
-"""Admission of ERAFT.REPLAY, with which `eraft import` and a restore load one database."""
+"""Admission of ERAFT.REPLAY, with which `eraft import` and a restore load one database.
+
+The request carries a batch of writes. Each write is preceded by the number of its words. `admit`
+validates and authorizes every write, and packs them all into one command for the log, which
+`shardkv/replay.py` executes. The key of the request is a fixed one that names the database.
+`cluster/key_commands.py` calls `admit`.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +20,7 @@ from eraft.shardkv.command_table import validation
 from eraft.shardkv.command_table.specs import Kind
 from eraft.shardkv.errors import SYNTAX_ERROR, CommandError, error, to_int
 
+# The writes begin at this index of the request's arguments.
 _COMMANDS_AT: Final = 4
 _NO_CHECKPOINT: Final = error(
     b"ERAFT.REPLAY follows ERAFT.STORED, and takes the key %b of a database" % replay.CHECKPOINT
@@ -25,6 +32,8 @@ _TOO_LARGE: Final = error(b"ERAFT.REPLAY takes at most %d bytes" % limits.TRANSA
 
 def admit(connection: Connection, args: list[bytes]) -> list[bytes]:
     """Admit the commands of a request; return the one command that the log gets for them."""
+    # Each database has one such key for imports, and one for restores, which also fence the
+    # database against clients. The key's index in its list is the number of the database.
     is_restore = args[1] in fence.KEYS and connection.service.router.protocol >= features.FENCES
     keys = fence.KEYS if is_restore else replay.CHECKPOINTS
     if not connection.session.stored or args[1] not in keys:
@@ -39,7 +48,7 @@ def admit(connection: Connection, args: list[bytes]) -> list[bytes]:
 
 
 def _split(args: list[bytes]) -> Iterator[list[bytes]]:
-    """Yield the commands, each of which follows the number of its words."""
+    """Yield the commands of a request. Each one is preceded by the number of its words."""
     start = _COMMANDS_AT
     for _ in range(limits.REPLAY_COMMANDS + 1):
         if start == len(args):
@@ -53,6 +62,7 @@ def _split(args: list[bytes]) -> Iterator[list[bytes]]:
 
 
 def _admit_write(connection: Connection, args: list[bytes], tag: bytes) -> list[bytes]:
+    # `CLOCK ms` sets the time for the following writes, because some commands store the time.
     if args[0] == replay.CLOCK:
         if len(args) != 2 or to_int(args[1]) < replay.EARLIEST_MS:
             raise CommandError(SYNTAX_ERROR)

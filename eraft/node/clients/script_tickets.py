@@ -1,9 +1,16 @@
-"""The tickets of scripts that pop: from the schedules of job libraries, or with `redeliver all`.
+"""The tickets of scripts that pop an element.
 
-Only its run shows whether a script pops. So the front just reserves a serial number, and sends no
-message. If the script has popped, the leader logs that with a ticket of this number. The front
-always learns of it, from the answer to the batch or from its own entry. Its session then adopts the
-ticket, and the reply waits for the session's rules as that of any pop does.
+A ticket keeps a popped job until its worker has it, so that a failure cannot lose the job. A script
+takes a ticket if it pops from the schedule of a job library, or if `redeliver` is `all`.
+
+Only the run of a script shows whether it pops. So the front, which is the client's node, just
+reserves a serial number, and sends no message for it. If the script has popped, the leader logs the
+pop with a ticket of that number. The front always learns of this, either from the answer to its
+batch or from its own entry. It then adopts the ticket into its session with the bucket
+(`tickets/bucket_session.py`). From there on, the reply follows the same rules as that of any pop.
+
+`standalone/relayed_commands.py` uses `RelayedScript`, and `cluster/script_commands.py` uses
+`LoggedPop`.
 """
 
 from __future__ import annotations
@@ -32,7 +39,9 @@ _UNDONE: Final = resp.ReplyError(
 
 def reserve(connection: Connection, keys: list[bytes]) -> int:
     """Return the serial number for the ticket of a script with these keys; 0 if it takes none."""
-    service, key = connection.service, keys[0] if keys else b""
+    service = connection.service
+    key = keys[0] if keys else b""
+    # The authenticator keeps this node's copy of the cluster's settings, along with the users.
     if service.authenticator.copy.redeliver is _ALL:
         has_tickets = service.router.table.protocol >= features.SCRIPT_TICKETS
     elif key.endswith(SCHEDULE_ENDS) or key.startswith(SCHEDULE_STARTS):
@@ -44,18 +53,20 @@ def reserve(connection: Connection, keys: list[bytes]) -> int:
 
 
 class RelayedScript(PendingScripts):
-    """The pending reply to a relayed script that may take a ticket, with its `_AS`."""
+    """The pending reply to a relayed script that may take a ticket."""
 
     __slots__ = ("connection", "database", "is_first", "wrapper")
     connection: Connection
     database: int
     is_first: bool
-    """Whether its connection awaited no other reply when it came."""
+    """Whether the connection awaited no other reply when the script came."""
     wrapper: list[bytes]
+    """The `_AS` command that carries the script, its user and its serial number to the leader."""
 
     def resolve(self, replies: list[Any], start: int) -> None:
-        """Take the reply. The relay also brings it after a timeout or a hang-up."""
+        """Take the reply. The relay brings it even after a timeout or a hang-up."""
         reply = replies[start]
+        # The leader has wrapped the script's own reply in a pair, to show that there is a ticket.
         if relay_frames.has_ticket(reply):
             data = resp.encode_one(reply[1], self.protocol)
             claimant = _Claimant(self.connection, self, self.is_first, data, self._run_again)
@@ -89,12 +100,12 @@ class ScriptReply:
         self.pending.fill(self._reply)
 
     def fail(self, error: resp.ReplyError) -> None:
-        """Take an error in place of them."""
+        """Answer with the error of the script's entry, in place of the script's reply."""
         self.pending.fail(error)
 
 
 class LoggedPop(ScriptReply):
-    """The waiter for the `_TAKE` of a script that has run on this node, with the encoded reply."""
+    """The waiter for the `_TAKE` command that logs the pop of a script which ran on this node."""
 
     def __init__(
         self,
@@ -122,10 +133,13 @@ class LoggedPop(ScriptReply):
 class _Claimant:
     """The `Claimant` of a script's ticket. It sends the script's reply, not that of the ticket.
 
-    `on_undone` is called if an eviction has returned the element before the reply could be sent.
+    `on_undone` is called if the element has returned to its key before the reply could be sent.
+    That happens when the leader evicts a front that is out of reach.
     """
 
-    keys, stored = 0, ()
+    # The ticket is filled from the start, so this claimant waits for no keys.
+    keys = 0
+    stored = ()
     takes_elements = follows_leader = True
     is_move = is_prompt = False
 
@@ -150,15 +164,19 @@ class _Claimant:
         return self._connection.session.patience_s
 
     def adopt(self, bucket: int, serial: int) -> None:
-        """Give the ticket to its session, unless that is done."""
+        """Give the ticket to the front's session with its bucket. A second call does nothing."""
         if self._claim is None:
             tickets = self._connection.service.tickets
             self._claim = tickets.adopt(self, bucket, serial)
             if self.takes_reply():
+                # A client that pops again has got its previous job, so the grace of that job can
+                # end.
                 tickets.graces.end(self.client_id)
 
     def takes_reply(self) -> bool:
-        connection, pending = self._connection, self._pending
+        """Return whether the client may get the reply now. If not, give the element back."""
+        connection = self._connection
+        pending = self._pending
         if pending.data is None:
             if connection.gone:
                 connection.close("the client has hung up")
@@ -171,9 +189,10 @@ class _Claimant:
         return False
 
     def _prolongs_stop(self) -> bool:
-        """A node that stops waits for the end of all graces, so it gives out no further pop.
+        """Return whether the reply has to be withheld because this node stops.
 
-        But it finishes a pipeline, whose client might otherwise repeat or discard all of it.
+        A node that stops waits for the end of all graces, so it gives out no further pop. But it
+        finishes a pipeline, whose client might otherwise repeat or discard all of it.
         """
         connection = self._connection
         if not (connection.service.context.availability.stopping and self._is_first):
@@ -182,13 +201,14 @@ class _Claimant:
         return len(connection.replies) == 1 and not has_input
 
     def on_filled(self, reply: Any, receipt: Receipt) -> None:
+        """Send the script's reply. `receipt` is later told whether the kernel has taken it."""
         replies = self._connection.replies
         is_next = replies.head is self._pending
         self._pending.fill(self._data)
         replies.add_receipt(receipt if is_next else partial(self._on_output_sent, receipt))
 
     def _on_output_sent(self, receipt: Receipt, is_sent: bool) -> None:
-        """The reply may still wait behind that to an earlier command of the pipeline."""
+        """Call the receipt, unless the script's reply still waits behind an earlier reply."""
         replies = self._connection.replies
         if is_sent and replies.holds(self._pending):
             replies.add_receipt(partial(self._on_output_sent, receipt))

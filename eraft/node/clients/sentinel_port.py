@@ -1,4 +1,10 @@
-"""The commands of the sentinel port, at which a node poses as a Redis Sentinel."""
+"""The commands of the sentinel port, at which a node poses as a Redis Sentinel.
+
+The port knows only the commands in `_COMMANDS`, which `command_handlers.py` enforces with
+`check_known`. Most of them are ordinary server commands. Only subscriptions have a handler here,
+because a sentinel's events come from this node and not from a group's log. A stranger is a client
+that has not logged in. Strangers get tighter limits.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +33,8 @@ DISCOVERY: Final = frozenset(
         *(b"SUBSCRIBE", b"UNSUBSCRIBE", b"PSUBSCRIBE", b"PUNSUBSCRIBE"),
     )
 )
-"""The commands that anybody may call here with `sentinel-login no`, besides those of a login."""
+"""The commands that need no login at this port if `sentinel-login` is `no`. Commands such as AUTH
+never need one."""
 _TOO_MANY: Final = b"a client of a sentinel has at most %d subscriptions"
 _TOO_LONG: Final = b"without a login, a channel or pattern has at most %d bytes"
 _NO_PATTERNS: Final = error(b"clients without a login have too many different patterns")
@@ -43,11 +50,14 @@ def subscribe(
     connection: Connection, spec: CommandSpec, args: list[bytes], _since_s: float
 ) -> None:
     """Change the subscriptions to the events of this node. They need no group and no leader."""
+    # The confirmations are pushed, and have to follow the replies to all earlier commands.
     if len(connection.replies):
         connection.hold_for_replies(spec, args)
         return
-    context, own = connection.service.context, connection.session.subscriptions
+    context = connection.service.context
+    own = connection.session.subscriptions
     subscriptions = connection.service.events.sentinel_subscriptions
+    # The scope says whether the names are channels or patterns.
     scope, names = spec.function(args)
     is_leaving = spec.name in pubsub.UNSUBSCRIBING
     is_stranger = connection.session.account is None
@@ -63,7 +73,9 @@ def subscribe(
     if is_stranger:
         _check_share(subscriptions, scope, names)
     subscriptions.subscribe(subscriptions.subscriber_of(connection), scope, names, None)
-    if not context.master.names:  # clients listen at all sentinels, but may ask only one
+    # Clients subscribe at all sentinels, but may ask only one for the master. So this node may not
+    # have heard the master's name yet, and assumes the usual one.
+    if not context.master.names:
         context.master.note_name(USUAL_NAME)
         context.master.find()
 

@@ -1,4 +1,17 @@
-"""The reads of a cluster client at a replica of this node: their order and their encoding."""
+"""The reads of a client at a replica of this node: their order and their encoding.
+
+Each class here is a `Read` for the replica's read queue, which calls `serve` once the read index is
+applied. If the client has no room for the reply then, the read is postponed. If the replica no
+longer serves the bucket, the read is routed again.
+
+- `FastPathReads` are consecutive simple reads that the parser has merged.
+- `CommandRead` is one read of the slow path, from `cluster/key_commands.py`.
+- `SettledRead` is the finished reply of a script that has logged nothing.
+
+`serve` returns False only if a key's expiry time has passed, but not yet by the time of the group's
+last entry, which is the *log's clock*. The replica then logs an entry, and serves the read again.
+True means that the read is dealt with: it is answered, postponed or routed again.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +39,10 @@ from eraft.shardkv.watching import Watched
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.rows import NAME_OFFSET
 
-SETTLED_REPLY_BYTES = 1 * limits.KIB  # of a read-only script; later commands wait for more
-ROWS_PER_FETCH = 128  # more than the keys of a fast-path read
+# If the reply of a `SettledRead` is larger than this, the client's later commands wait for it.
+SETTLED_REPLY_BYTES = 1 * limits.KIB
+# The number of rows that are looked up together. It exceeds the keys of any one fast-path command.
+ROWS_PER_FETCH = 128
 
 
 class ShardClient(ReadClient, Protocol):
@@ -66,9 +81,11 @@ class ShardClient(ReadClient, Protocol):
 
 def _has_to_wait(client: ShardClient, pending: PendingReply) -> bool:
     """Return whether a read has to wait: for memory, or until earlier replies are sent."""
-    memory, replies = client.memory, client.replies
+    memory = client.memory
+    replies = client.replies
     if client.output_full or (memory.scarce and not memory.admits(replies, reply=True)):
         return True
+    # Little output waits. But once a read was postponed (READS), the reads are served in order.
     if replies.size_bytes <= limits.REPLY_PIECE_BYTES:
         return client.awaits is READS and replies.head is not pending
     return bool(replies.output) or replies.head is not pending  # all wait for the head
@@ -117,6 +134,7 @@ class FastPathReads(connection_input.PendingRead):
 
     def serve(self, shard: ShardBase) -> bool:
         state_machine = shard.state_machine
+        # The group's buckets have changed since the parser admitted these reads.
         if state_machine.ownership.version != self.ownership:
             self._reroute_from(shard)
             return True
@@ -124,20 +142,27 @@ class FastPathReads(connection_input.PendingRead):
             self.client.read_later(shard, self, self)
             return True
         times = shard.read_times
+        # Reads are `slow` while they have to wait for the disk. Threads then prefetch the rows. If
+        # that state begins during the loop below, the loop stops, and the remaining keys are
+        # prefetched.
         was_slow = times.slow
         if reading.park_for_rows(shard, self):
             return True
-        # If others wait, each gets less at a time: the last one has to have its turn in time.
+        # If other reads wait, each read gets a smaller piece, so that the last one is served in
+        # time.
         piece_bytes = limits.REPLY_PIECE_BYTES // (8 if shard.reads.deferred else 1)
-        keys, rows = self.keys, shard.rows
-        min_rows = 1 if self.count == len(keys) else len(keys)  # with one reply for all of them
+        keys = self.keys
+        rows = shard.rows
+        # A command such as MGET has one reply for all keys, so it needs all of their rows at once.
+        min_rows = 1 if self.count == len(keys) else len(keys)
         before_bytes = rows.work_bytes
         parts: list[bytes] = []
         size_bytes = served = 0
         data: bytes | None = b""
         while served < len(keys) and size_bytes <= piece_bytes and times.slow == was_slow:
             if self.shape == ReplyShape.CALL:
-                count, data = 1, self._call(shard, keys[served])
+                count = 1
+                data = self._call(shard, keys[served])
             else:
                 found = _find(rows, keys[served : served + ROWS_PER_FETCH], self.shape)
                 count = len(found)
@@ -147,25 +172,31 @@ class FastPathReads(connection_input.PendingRead):
             parts.append(data)
             served += count
             size_bytes = max(size_bytes + len(data), rows.work_bytes - before_bytes)
+        # With b"", the reads need the slow path. With None, the log's clock has to advance first.
         if not served:
             if data is not None:
                 self._reroute_from(shard)
             return data is not None
         if served < len(keys):
-            # The first keys are counted, so they are not read again.
+            # The statistics have counted the first keys, so these must not be read again.
             self._split(shard, served, prefetched=was_slow)
         shard.turn.read_budget.left_bytes -= size_bytes + served * limits.COMMAND_WORK_BYTES
         self.answer(b"".join(parts))
         return True
 
     def _encode(self, shard: ShardBase, rows: list[bytes | None]) -> bytes | None:
-        clock_ms, counts = shard.state_machine.clock_ms, shard.turn.counts
+        clock_ms = shard.state_machine.clock_ms
+        counts = shard.turn.counts
         return fast_reads.encode(
             rows, 0, len(rows), self.shape, clock_ms, self.now_ms, self.protocol, counts
         )
 
     def _call(self, shard: ShardBase, call: bytes) -> bytes | None:
-        """Return the reply of a command's function; without one, as `fast_reads.encode`."""
+        """Execute one read by its command's function, and return the encoded reply.
+
+        As with `fast_reads.encode`, None means that the log's clock has to advance first, and b""
+        that the read needs the slow path.
+        """
         args = apply.read_command(call, CALL_OFFSET)[0]
         reply = reading.execute(shard, args, self.now_ms)
         if type(reply) is Deferred:
@@ -179,7 +210,11 @@ class FastPathReads(connection_input.PendingRead):
         return data
 
     def _reroute_from(self, shard: ShardBase) -> None:
-        """Route the reads again. Of calls only the first: it may be long, and the others wait."""
+        """Route the reads again.
+
+        Of reads with `ReplyShape.CALL`, only the first one is routed again. It may be a long read,
+        and the others wait behind it.
+        """
         if self.shape == ReplyShape.CALL and len(self.keys) > 1:
             self._split(shard, 1, prefetched=False)
             del self.keys[1:]
@@ -206,7 +241,8 @@ class FastPathReads(connection_input.PendingRead):
 
     def expire(self) -> None:
         """Answer that nothing was executed, as the deadline of the reads has passed."""
-        if self.queue.writing == resp.DIRECT_READ:  # the relay knows how long its clients wait
+        # In standalone mode, the read goes into the relay, which knows how long its clients wait.
+        if self.queue.writing == resp.DIRECT_READ:
             self.reroute()
             return
         self.names = [args[0] for args in self.commands()]
@@ -229,9 +265,10 @@ class FastPathReads(connection_input.PendingRead):
         return self.commands()[0], self.client.session
 
     def commands(self) -> list[list[bytes]]:
-        """Return commands that have these replies."""
+        """Rebuild commands that have the same replies as these reads."""
         if self.shape == ReplyShape.CALL:
             return [apply.read_command(call, CALL_OFFSET)[0] for call in self.keys]
+        # The low byte is the shape itself. For GETRANGE, the higher bits hold the range.
         name = _COMMANDS[ReplyShape(self.shape & 0xFF)]
         keys = [row_key[NAME_OFFSET:] for row_key in self.keys]
         if self.count < len(keys):
@@ -256,9 +293,10 @@ _COMMANDS = {
 
 
 def _find(rows: ReplicaRows, keys: list[bytes], shape: int) -> list[bytes | None]:
-    """Return the first rows, and of large ones only the header where the reply needs no more.
+    """Return the rows of the first keys, as many as one fetch allows.
 
-    Of a large row that has to show its size there is nothing.
+    Unless the reply has the value, only the header of a large row is read. STRLEN needs more than
+    that header, so its result ends before such a row.
     """
     if shape & 0xFF in (ReplyShape.VALUE, ReplyShape.VALUES, ReplyShape.RANGE):
         return rows.get_many(keys)
@@ -266,9 +304,13 @@ def _find(rows: ReplicaRows, keys: list[bytes], shape: int) -> list[bytes | None
     stop_bytes = rows.work_bytes + limits.ROWS_FETCHED_BYTES
     for key in keys:
         head = rows.head(key)
-        if shape == ReplyShape.LENGTH and head is not None and len(head[0]) < head[1]:
-            break
-        found.append(None if head is None else head[0])
+        if head is None:
+            found.append(None)
+        else:
+            start, size_bytes = head
+            if shape == ReplyShape.LENGTH and len(start) < size_bytes:
+                break
+            found.append(start)
         if rows.work_bytes > stop_bytes:
             break
     return found
@@ -292,7 +334,7 @@ class CommandRead(ReadBase):
         self.bucket = bucket
         self.now_ms = 0
         self.is_long = False
-        """Whether it has proved too much work for a turn."""
+        """Whether the read has proved to be too much work for one turn."""
 
     def serve(self, shard: ShardBase) -> bool:
         if shard.is_fenced(self.bucket):
@@ -315,6 +357,7 @@ class CommandRead(ReadBase):
         reading.charge(shard, before_bytes)
         if type(reply) is not Deferred:
             self.on_reply(shard, reply)
+        # An entry is applied only in part, so the read is repeated in the next turn.
         elif reply is Deferred.LATER:
             shard.reads.deferred.add(self, again=True)
         elif reply is Deferred.LONG:
@@ -324,8 +367,12 @@ class CommandRead(ReadBase):
         return True
 
     def _serve_long(self, shard: ShardBase) -> None:
-        """Read over several turns, from any later state: the connection's next reads wait."""
-        self.is_long, replies = True, self.client.replies
+        """Read over several turns.
+
+        The read may see any later state, so the connection's next reads wait for it.
+        """
+        self.is_long = True
+        replies = self.client.replies
         self.client.wait_for_reads()
         shard.long_reads.add(
             partial(reading.in_slices, shard, self, replies, self.pending.protocol)
@@ -349,6 +396,7 @@ class CommandRead(ReadBase):
         if type(reply) is LargeReply:
             reply.send(shard.turn, self._send_piece, self.answer)
             return
+        # WATCH reads the versions of its keys. The connection keeps them, and the client gets OK.
         if type(reply) is Watched:
             self.client.on_watched(reply)
             reply = resp.OK
@@ -365,8 +413,8 @@ class CommandRead(ReadBase):
 class SettledRead(ReadBase):
     """A reply that was made from applied state, and is right if this node still leads the group.
 
-    As nothing can change it any longer, later commands need not wait. But they do if the
-    reply is large: those of a pipeline would take too much memory.
+    Nothing can change the reply any longer, so later commands need not wait for it. They do wait
+    behind a large reply, because a pipeline of such replies would take too much memory.
     """
 
     __slots__ = ("_data", "_is_large", "_redirect")
@@ -374,7 +422,7 @@ class SettledRead(ReadBase):
     def __init__(
         self, client: ShardClient, pending: PendingReply, data: bytes, redirect: Callable[[], None]
     ) -> None:
-        """`redirect` has the pending reply filled if the node no longer leads."""
+        """`redirect` is called if the node no longer leads. It has to fill the pending reply."""
         super().__init__(client, pending, after_writes=False)
         self._redirect = redirect
         self._data = data
@@ -389,7 +437,7 @@ class SettledRead(ReadBase):
             self.pending.fill(data)
 
     def serve(self, _: ShardBase) -> bool:
-        """Answer, as the node does lead it."""
+        """Answer, because the read index has confirmed that this node leads the group."""
         self.answer(self._data)
         return True
 

@@ -1,7 +1,12 @@
 """Shortcuts past dispatch, for frequent commands that the parser cannot admit by itself.
 
-A shortcut takes a command only if dispatch would pass that straight to its handler. Otherwise it
-changes nothing, and returns False.
+There are three: the call of a cached script, PUBLISH, and the blocking command that a worker
+repeats for each job. Each command that leaves the parser for Python comes to `admit` first.
+
+A shortcut takes a command only if `command_handlers.py` would pass that command straight to its
+handler. Otherwise the shortcut changes nothing, and returns False.
+
+The parser has a `tag` only in standalone mode.
 """
 
 from __future__ import annotations
@@ -36,19 +41,21 @@ def admit(
 
 def _take_shortcut(connection: Connection, args: list[bytes]) -> bool:
     blocked = connection.repeated
+    # The parser returns the very same list when the client repeats the remembered command.
     if isinstance(blocked, Blocked) and args is blocked.sent:
         return _repeat(connection, blocked)
     name = args[0]
     if (shortcut := SHORTCUTS.get(name)) is None:
         shortcut = SHORTCUTS.get(name := name.upper())
     if isinstance(blocked, Blocked) and name == blocked.name and args[1:] == blocked.args[1:]:
-        blocked.remember(args)  # dispatch has put the name into upper case
+        # Only the case of the name differs, because dispatch has put the first one into upper case.
+        blocked.remember(args)
         return _repeat(connection, blocked)
     return shortcut is not None and shortcut(connection, name, args)
 
 
 def _may_skip_dispatch(connection: Connection) -> bool:
-    """Return whether dispatch would neither queue, hold nor show an authorized command."""
+    """Return whether dispatch would not queue or hold a command, nor show it to MONITOR."""
     parser = connection.parser
     return parser.fast and parser.queue is None and not connection.watch_pending
 
@@ -62,10 +69,14 @@ def _count_call(connection: Connection, name: bytes, work_bytes: int) -> None:
 
 
 def _run_script(connection: Connection, name: bytes, args: list[bytes]) -> bool:
-    """Admit a cached script with keys. Any other is compiled or run at once, so it may wait."""
+    """Admit a cached script that has keys.
+
+    Any other script would be compiled or run at once, so it may have to wait for a later turn.
+    """
     if len(args) <= KEYS_AT or args[2] == b"0":
         return False
-    service, spec = connection.service, SCRIPTS[name]
+    service = connection.service
+    spec = SCRIPTS[name]
     if (
         not (name in connection.allowed or _allows_only_key(connection, spec, args))
         or service.authenticator.behind
@@ -98,7 +109,8 @@ def _allows_only_key(connection: Connection, spec: CommandSpec, args: list[bytes
 
 def _publish(connection: Connection, name: bytes, args: list[bytes]) -> bool:
     """Put a message into the relay, if nothing makes it wait."""
-    service, tag = connection.service, connection.parser.tag
+    service = connection.service
+    tag = connection.parser.tag
     if (
         len(args) != 3
         or name not in connection.allowed
@@ -112,9 +124,11 @@ def _publish(connection: Connection, name: bytes, args: list[bytes]) -> bool:
         return False
     queue = connection.relays.queue(connection.session.database, WRITES)
     batch = queue.batch
+    # The message must not overtake unanswered commands of the connection in another queue.
     if connection.replies.writing not in (0, queue.mark) or batch.full:
         return False
     _count_call(connection, name, limits.ELEMENT_WORK_BYTES)
+    # The reply of PUBLISH is counted now, and goes through the log with the message.
     receivers = b"%d" % service.count_receivers(_CHANNEL, args[1])
     pending = connection.open_reply(connection.turn.now_s)
     connection.replies.mark_last(queue.mark, pending)
@@ -125,7 +139,10 @@ def _publish(connection: Connection, name: bytes, args: list[bytes]) -> bool:
 
 
 def _repeat(connection: Connection, blocked: Blocked) -> bool:
-    """Begin the blocking command that a worker repeats."""
+    """Begin the blocking command that a worker repeats.
+
+    That needs the same database as before, and no unanswered command.
+    """
     if (
         blocked.tag is not connection.parser.tag
         or len(connection.replies)
@@ -141,4 +158,4 @@ SHORTCUTS: Final[dict[bytes, Callable[[Connection, bytes, list[bytes]], bool]]] 
     **dict.fromkeys(SCRIPTS, _run_script),
     b"PUBLISH": _publish,
 }
-"""By the name of the command, in upper case."""
+"""The shortcuts by the name of their command, in upper case."""

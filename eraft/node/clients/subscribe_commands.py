@@ -1,4 +1,10 @@
-"""The handler of SUBSCRIBE, UNSUBSCRIBE and their variants, which change a table of this node."""
+"""The handler of SUBSCRIBE, UNSUBSCRIBE and their variants.
+
+Subscriptions are kept only on the client's node, but messages go through the logs of the groups. So
+the node first has to follow those logs. A command then takes effect at a barrier, which is an index
+in each log (`eraft.node.events`). That gives the command a fixed position among the messages.
+`command_handlers.py` calls these functions.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +24,9 @@ from eraft.shardkv.errors import CommandError, error
 from eraft.shardkv.pubsub import Scope
 
 # A global is found faster than an enum's member.
-_SUBSCRIBE, _SHARD, _SKIP = Kind.SUBSCRIBE, Scope.SHARD, ReplyMode.SKIP
+_SUBSCRIBE = Kind.SUBSCRIBE
+_SHARD = Scope.SHARD
+_SKIP = ReplyMode.SKIP
 _ALLOWED: Final = frozenset((b"PING", b"QUIT", b"RESET"))
 _NOT_ALLOWED: Final = (
     b"Can't execute '%b': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed"
@@ -33,21 +41,25 @@ def check_allowed(session: Session, spec: CommandSpec) -> None:
 
 
 def may_follow_barrier(session: Session, spec: CommandSpec) -> bool:
-    """Return whether a command need not wait for the barriers before it, as it gets its own.
+    """Return whether a command need not wait for earlier barriers, as it gets a barrier of its own.
 
     Clients such as Celery subscribe without waiting for replies. If their commands queued behind a
-    slow group, they would miss the messages of the others.
+    slow group, they would miss the messages of the other groups.
     """
     return spec.kind is _SUBSCRIBE or (spec.name == b"PING" and any(session.subscriptions))
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
-    """Change the subscriptions of a connection, limits.SUBSCRIBED_AT_ONCE in a turn."""
+    """Change the subscriptions of a connection, at most limits.SUBSCRIBED_AT_ONCE in one turn."""
     if _hold_for_earlier(connection, spec, args):
         return
-    session, events = connection.session, connection.service.events
+    session = connection.session
+    events = connection.service.events
     connection.has_subscribed = True
+    # The scope says whether the names are channels, patterns or shard channels.
     scope, names = spec.function(args)
+    # An UNSUBSCRIBE without names ends all subscriptions. One name beyond the limit shows below
+    # that more are left.
     if not names and session.subscriptions:
         names = list(islice(session.subscriptions[scope], limits.SUBSCRIBED_AT_ONCE + 1))
     now = names[: limits.SUBSCRIBED_AT_ONCE]
@@ -64,6 +76,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
     if connection.closed:
         return
     if len(names) > len(now):
+        # The same command is executed again in the next turn, with the remaining names.
         del args[1 : 1 + len(now)]
         connection.hold(spec, args)
         connection.resume_next_turn()
@@ -75,7 +88,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
 def hold_for_messages(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
     """Put a subscriber's PING, QUIT or RESET behind a barrier; return whether it is held.
 
-    The last two come again when the subscriptions have ended at that barrier.
+    QUIT and RESET end the subscriptions at that barrier. They are held, and executed afterwards.
     """
     session = connection.session
     if not session.subscriptions or spec.name not in _ALLOWED or session.port is Port.SENTINEL:
@@ -99,8 +112,9 @@ def _hold_for_earlier(connection: Connection, spec: CommandSpec, args: list[byte
 def _hold(
     connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float, why: router.Hold
 ) -> None:
-    """Wait for leaders; in standalone mode for as long as a relayed command does."""
-    session, now_s = connection.session, connection.turn.now_s
+    """Hold a command for a leader. In standalone mode, it waits as long as a relayed command."""
+    session = connection.session
+    now_s = connection.turn.now_s
     if session.standalone and not session.has_held_longest(since_s, now_s):
         connection.hold(spec, args, min(since_s, now_s))
         connection.service.waiting.hold(connection)
@@ -109,11 +123,13 @@ def _hold(
 
 
 def _follow(connection: Connection, scope: Scope, names: list[bytes]) -> Groups | router.Hold:
-    """Follow the logs that can have messages for these names; return them once that has begun.
+    """Follow the logs that can have messages for these names.
 
-    CommandError if another node serves the names.
+    Return their groups once the node follows them, and a `Hold` until then. Raise CommandError if
+    another node serves the names.
     """
-    service, groups = connection.service, ALL_GROUPS
+    service = connection.service
+    groups = ALL_GROUPS
     if scope is not _SHARD or connection.session.standalone:
         has_begun = service.events.fetcher.follow_all()
     else:
@@ -123,6 +139,8 @@ def _follow(connection: Connection, scope: Scope, names: list[bytes]) -> Groups 
             return decision
         if not isinstance(decision, router.Serve):
             raise CommandError(decision.reply)
-        groups, applied = frozenset((decision.gid,)), service.batches.shard(decision.gid).applied
+        groups = frozenset((decision.gid,))
+        applied = service.batches.shard(decision.gid).applied
         has_begun = service.events.fetcher.follow_shard(decision.gid, applied)
+    # A group is stuck if it has let a barrier time out, and is still silent.
     return groups if has_begun and not service.events.barriers.is_stuck(groups) else router.HOLD

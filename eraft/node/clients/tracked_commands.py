@@ -1,4 +1,12 @@
-"""The commands of a client that tracks keys: what they read, and the origin of what they write."""
+"""The commands of a client that uses CLIENT TRACKING.
+
+`command_handlers.py` passes each command of such a client to `admit`, which notes the keys that it
+reads. The client later gets an invalidation when one of them changes.
+
+With NOLOOP, the client wants no invalidations for its own writes. So these writes are logged with
+an origin, which is a number that names the client. Only a transaction can have an origin, so a
+single write is wrapped in an implicit one.
+"""
 
 from __future__ import annotations
 
@@ -25,10 +33,11 @@ def admit(
 ) -> tuple[CommandSpec, list[bytes]]:
     """Note the keys that an authorized command reads; return the command to execute for it.
 
-    With NOLOOP that is the EXEC of an implicit transaction, as only transactions have an origin.
+    For a write with NOLOOP, that command is the EXEC of an implicit transaction.
     """
     session = connection.session
     transaction = session.transaction
+    # CLIENT CACHING has to last through these commands, and until a transaction ends.
     if transaction is None and (spec.name == b"MULTI" or spec.name.startswith(b"CLIENT|")):
         return spec, args
     if transaction is not None and spec.name not in _ENDS:
@@ -52,7 +61,7 @@ def admit(
 
 
 def end_opting(connection: Connection, tracker: Tracker) -> None:
-    """Called with the command to which CLIENT CACHING applies, even if that is refused."""
+    """End the effect of CLIENT CACHING. It applies to one command, even if that is refused."""
     if tracker.has_opted:
         tracker.has_opted = False
         connection.sync_session()
@@ -68,8 +77,9 @@ def keys_read_by(transaction: Transaction, tag: bytes) -> list[bytes]:
 
 
 def _keys_read(spec: CommandSpec, args: list[bytes]) -> list[bytes]:
-    """A script counts as reading the keys that it names."""
-    with suppress(CommandError):  # that is the reply to the command
+    """Return the keys that a command reads. A script counts as reading all keys that it names."""
+    # The command's handler will find the same error, and answer with it.
+    with suppress(CommandError):
         if spec.kind is Kind.SCRIPT or "readonly" in spec.flags:
             return list(validation.keys_of(spec, args))
     return []

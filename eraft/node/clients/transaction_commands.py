@@ -1,4 +1,13 @@
-"""The rules of WATCH, MULTI, EXEC and ERAFT.ONCE for both modes. Each mode sends the requests."""
+"""The rules of WATCH, MULTI, EXEC and ERAFT.ONCE that both modes share.
+
+`command_handlers.py` calls `queue` for each command after MULTI. At EXEC, `end` checks the whole
+transaction, and answers it if it needs no group. Otherwise the mode's own handler sends it on: see
+`cluster/routed_transactions.py` and `standalone/relayed_transactions.py`.
+
+`tag` is empty in cluster mode. `KEYLESS` has the few commands without keys, such as PING, that a
+group can execute as part of a transaction. Any other server command is deferred: this node executes
+it after the transaction has taken effect.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +44,7 @@ _QUEUED_LINE = b"+QUEUED\r\n"
 
 
 def begin_watch(connection: Connection, args: list[bytes]) -> None:
-    """Begin to watch keys; no earlier WATCH is under way."""
+    """Check the limits of a WATCH, and mark it as pending. No earlier WATCH may be unanswered."""
     watched = connection.session.watched or Watched(0, {}, 0)
     tag = connection.parser.tag
     keys = {tag + key for key in args[1:] if tag + key not in watched.versions}
@@ -50,7 +59,7 @@ def begin_watch(connection: Connection, args: list[bytes]) -> None:
 def queue(
     connection: Connection, transaction: Transaction, spec: CommandSpec, args: list[bytes]
 ) -> None:
-    """Add a command to the transaction, or redirect the client."""
+    """Add a command to the transaction; CommandError if it is refused or redirected."""
     _add(connection, transaction, spec, args)
     connection.count_kept(transaction.size_bytes)
     connection.reply(_QUEUED)
@@ -81,7 +90,8 @@ def _add(
         if isinstance(decision, (router.Moved, router.Refuse)):
             raise validation.CommandError(decision.reply)
     transaction.add(spec, args, tag, flushes.sender(connection, spec.name))
-    if tag and spec.name in BY_TEXT:  # the turn of EXEC may be too short to compile them all
+    # Compile the script now. The turn of EXEC may be too short for all scripts of the transaction.
+    if tag and spec.name in BY_TEXT:
         connection.service.context.scripts.try_add(args[1])
 
 
@@ -116,14 +126,20 @@ def on_queued(connection: Connection, names: list[bytes]) -> None:
 
 
 def end(connection: Connection, transaction: Transaction) -> int | None:
-    """Leave MULTI at EXEC. Return the bucket, -1 without keys, or None if EXEC is answered."""
-    session, tag = connection.session, connection.parser.tag
-    watched, watch_failed = session.watched, session.watch_failed
+    """Leave MULTI at EXEC, and check the transaction.
+
+    Return its bucket, or -1 if it names no key. Return None if this call has answered the EXEC.
+    """
+    session = connection.session
+    tag = connection.parser.tag
+    watched = session.watched
+    watch_failed = session.watch_failed
     connection.end_transaction()
     try:
         if tag and watched and not all(key.startswith(tag) for key in watched.versions):
             raise validation.CommandError(TWO_DATABASES)
         bucket = transaction.check(watched, connection.service.router.protocol)
+        # The user or its permissions have changed since the commands were queued.
         if transaction.account is not session.account:
             for part in split(transaction.commands):
                 if part[0] not in KEYLESS:
@@ -131,6 +147,7 @@ def end(connection: Connection, transaction: Transaction) -> int | None:
     except validation.CommandError as refusal:
         connection.reply(refusal.reply)
         return None
+    # A WATCH has failed, but the client may count on it. So answer as if a key had changed.
     if watch_failed:
         connection.reply(resp.NO_ARRAY)
     elif bucket < 0 and not transaction.needs_write_set:
@@ -145,7 +162,10 @@ def unwrap_once(
     connection: Connection, args: list[bytes]
 ) -> tuple[CommandSpec, list[bytes], idempotency.Token]:
     """Return the declaration, the admitted command and the token of an ERAFT.ONCE."""
-    key, token, sent, tag = args[1], args[2], args[3:], connection.parser.tag
+    key = args[1]
+    token = args[2]
+    sent = args[3:]
+    tag = connection.parser.tag
     if not sent:
         raise validation.CommandError(_NO_COMMAND)
     idempotency.check_length(token)

@@ -1,4 +1,12 @@
-"""Connections and commands that wait: for a leader, for space in a write batch, or for a turn."""
+"""Connections and commands that wait: for a leader, for space in a write batch, or for a turn.
+
+A connection that cannot go on puts itself into one of the queues here. `Node` works them off: in
+each turn as far as the budget allows, and whenever routing may have changed.
+
+A client is light if it has little unparsed input. Light clients are resumed first, so that long
+pipelines do not delay them. A client is starved if it waits for a full batch, and has no other
+command under way. Starved clients get the next free space.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +20,9 @@ from eraft.node.routing.redirects import Redirects
 from eraft.node.routing.router import Router
 from eraft.node.turn import Resumable, Turn
 
-HELD_RESUMED = 512  # of the connections that wait for a leader, at each tick and announcement
+# `route_again` resumes at most this many of the connections that wait for a leader. It runs at each
+# tick, and at each announcement of a leader.
+HELD_RESUMED = 512
 
 
 class WaitingWrites(Protocol):
@@ -52,7 +62,8 @@ class WaitingClients:
         self._for_batch: dict[Resumable, bool] = {}
         """Connections that wait for space in a write batch, and whether they have sent little."""
         self._starved: dict[Resumable, float] = {}
-        """Since when those of them wait that have no command under way, the oldest first."""
+        """The starved clients in `_for_batch`, each with the start of its wait, the oldest
+        first."""
         self.unroutable: list[WaitingReads] = []
         """Reads that are routed again once a tick."""
         self.rerouted: deque[WaitingReads] = deque()
@@ -92,7 +103,10 @@ class WaitingClients:
             self._starved.pop(client, None)
 
     def has_starved(self, from_s: float, until_s: float) -> bool:
-        """Return whether a command that came in this period is not in any batch yet."""
+        """Return whether the oldest client that has starved since `from_s` began by `until_s`.
+
+        If so, a command that came in this period is not in any batch yet.
+        """
         return next((it <= until_s for it in self._starved.values() if it >= from_s), False)
 
     def on_batch_drained(self) -> None:
@@ -110,7 +124,8 @@ class WaitingClients:
     def readmit(self) -> None:
         """Send rejected writes to the groups that serve them now.
 
-        No client may learn of the new owners before that: its next write would overtake them.
+        This has to happen before any client learns of the new owners. Otherwise the client's next
+        write would overtake its rejected ones.
         """
         if self.rejected:
             waiting, self.rejected = self.rejected, []
@@ -130,7 +145,8 @@ class WaitingClients:
 
     def resume(self) -> bool:
         """Resume connections and reads that have their turn; False if the budget is spent."""
-        rerouted, budget = self.rerouted, self._turn.answer_budget
+        rerouted = self.rerouted
+        budget = self._turn.answer_budget
         if budget.spent:
             return False
         first, self.first = self.first, {}
@@ -154,9 +170,10 @@ class WaitingClients:
     def route_again(self) -> None:
         """Resume held connections and reads, as routing may have changed.
 
-        Of the connections only HELD_RESUMED are resumed, those that have waited longest:
-        most of them have to wait again.
+        Only the HELD_RESUMED connections that have waited longest are resumed, because most
+        connections will have to wait again.
         """
+        # The parsers answer from a cache of MOVED replies, which may be outdated now.
         self._redirects.check(self._turn.now_s)
         self.readmit()
         if self._held:

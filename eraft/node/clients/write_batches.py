@@ -1,4 +1,10 @@
-"""The write batches of this node's groups, by the buckets whose writes they take."""
+"""The write batches of this node's groups, by the buckets whose writes they take.
+
+A write batch collects the commands for a group's next entry. The compiled parser finds the batch
+for a key in two steps: `admit` maps the bucket to a number, and `by_number` maps the number to the
+batch. The number 0 sends the write to the slow path. The node updates both tables when a replica
+comes or goes, and when its role or its buckets change.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +13,8 @@ from eraft.node.routing.router import Router
 from eraft.node.shards.shard_replica import ShardReplica
 from eraft.types import BUCKETS
 
-WRITE_BATCHES = 255  # write batches of a node that the fast path can address with one byte
+# `admit` has one byte for each bucket, so the fast path reaches only this many batches of a node.
+WRITE_BATCHES = 255
 
 
 class WriteBatches:
@@ -23,7 +30,7 @@ class WriteBatches:
         self.by_number: list[resp.WriteBatch | None] = [None]
         self.shards: list[ShardReplica | None] = [None]
         self._numbers: dict[int, int] = {}
-        """By group."""
+        """The number of each replica, by the id of its group."""
 
     def shard(self, gid: int) -> ShardReplica:
         """Return this node's replica of a group."""
@@ -62,8 +69,11 @@ class WriteBatches:
         number = self._numbers[shard.gid]
         shard.batch.bucket_states = shard.state_machine.ownership.states
         if number <= WRITE_BATCHES:
+            # While a disk is short (`refusal`), each write has to be checked on the slow path.
             admits = shard.serving and shard.refusal is None
             Router.admit_table(self.admit, number, shard, admits)
-            for bucket in shard.sized:  # the parser books no credit
+            # A write to a database with a size has to be booked against that size. The parser
+            # cannot do that, so such writes take the slow path.
+            for bucket in shard.sized:
                 if self.admit[bucket] == number:
                     self.admit[bucket] = 0

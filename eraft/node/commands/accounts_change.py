@@ -1,4 +1,9 @@
-"""Changes of users and function libraries, which server commands send to the metaserver."""
+"""Changes of users, function libraries and settings, which commands send to the metaserver.
+
+The metaserver keeps all three in one record (`Accounts`), so ACL SETUSER, FUNCTION LOAD and CONFIG
+SET cannot be answered at once. Their functions return the `Later` that this module makes. It sends
+the change, and answers the client once this node's copy has it.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +28,7 @@ def change(
 
     def begin(answer_with: Callable[[Any], None]) -> None:
         def answered(answer: dict[str, Any]) -> None:
+            # The metaserver has not answered in time, so it may have made the change or not.
             if answer.get("error") == NO_METASERVER:
                 answer_with(_OUTCOME_UNKNOWN)
             elif "error" in answer:
@@ -38,12 +44,14 @@ def change(
 def change_all(
     context: ServerContext, operations: Sequence[AccountsChange], finish: Callable[[int], Later]
 ) -> Later:
-    """Return a deferred reply to changes, of which the first that fails is the last.
+    """Return a deferred reply to several changes, which are made in order until one fails.
 
-    `finish` gets the revision after all of them, of which there is one at least.
+    There must be at least one change. If all succeed, `finish` gets the revision after the last
+    one.
     """
 
     def begin(answer: Callable[[Any], None], index: int = 0) -> None:
+        """Send the change at `index`. `advance` gets its revision or its error, and goes on."""
         on_changed = partial(advance, answer, index + 1)
         change(context, operations[index], lambda ok: ok["revision"]).begin(on_changed)
 

@@ -1,6 +1,8 @@
 """AUTH and the subcommands of ACL, by which clients log in and operators change users.
 
-The users are the same on all nodes. ACL LOG alone is about one node.
+The metaserver keeps the users, so they are the same on all nodes. A command reads this node's copy
+(`auth/authenticator.py`), and sends a change to the metaserver (`accounts_change.py`). Only ACL LOG
+is about one node.
 """
 
 from __future__ import annotations
@@ -52,13 +54,14 @@ def log_in(
 ) -> resp.ReplyError | None:
     """Authenticate a connection as a user; return the error if that is refused, otherwise None."""
     authenticator = context.authenticator
+    # This node has no copy of the users yet.
     if not authenticator.accounts:
         return authenticator.refusal()
     account = authenticator.authenticate(name, password, (session.addr, session.laddr))
     if account is None:
         known = authenticator.accounts.get(name)
         if known is not None and known.user.enabled and known.user.any_password:
-            return NO_PASSWORD  # none would do
+            return NO_PASSWORD  # only local clients may use this user, whatever the password
         authenticator.denials.add(b"auth", b"AUTH", name, lambda: describe(context, session))
         return WRONG_PASSWORD
     session.account = account
@@ -274,10 +277,12 @@ def _load(context: ServerContext, _session: Session, _args: Args) -> Any:
         return refused(f"the users stay as they are: {why}")
     if not operations:
         return resp.OK
+    # Nothing is left to wait for after the last change, so the final `Later` answers at once.
     return change_all(context, operations, lambda _: Later(lambda answer: answer(resp.OK)))
 
 
 def _no_file(persistence: Persistence) -> resp.ReplyError:
+    """Return the error for a node without an ACL file, which says what becomes of its users."""
     if persistence.declares_users:
         fate = "each start takes the users from `requirepass` and `user`, so give `aclfile` instead"
     elif persistence.is_temporary:

@@ -1,6 +1,8 @@
-"""The arguments of a command as COMMAND DOCS describes them, from its line of syntax.
+"""The arguments of a command as COMMAND DOCS describes them, parsed from its line of syntax.
 
-redis-cli shows them as hints while a command is typed.
+Each command is declared with a line such as `AUTH [username] password`. This module turns the line
+into Redis's tree of arguments, keywords (*tokens*), blocks and choices. `introspect.py` calls it,
+and redis-cli shows the result as hints while a command is typed.
 """
 
 from __future__ import annotations
@@ -25,7 +27,9 @@ _CHOICES: Final = {
     "byte": "index_unit",
     "flush": "policy",
 }
-"""The names of choices by that of the first alternative, which the others have."""
+"""The name of a choice, by the name of its first alternative. Any other choice is simply named
+after its first alternative.
+"""
 _SYMBOLS: Final = {"=": "exact", "~": "approximate", "*": "automatic", "$": "last"}
 """The names of the keywords that are no words."""
 
@@ -56,9 +60,10 @@ class Argument(NamedTuple):
 
 
 def arguments(line: str, skipped: int, key_specs: int) -> list[dict[bytes, Any]]:
-    """Return the arguments in a line of syntax whose first words, `skipped` ones, are the name.
+    """Return the arguments in a line of syntax, whose first `skipped` words are the name.
 
-    If COMMAND INFO has two key specifications, the second one is about all keys but the first.
+    `key_specs` is the number of key specifications in COMMAND INFO. If there are two, the second
+    one covers all keys but the first.
     """
     found = [argument.reply for argument in _sequence(split(line)[skipped:])]
     for key in [argument for argument in found if b"key_spec_index" in argument][1:]:
@@ -67,14 +72,19 @@ def arguments(line: str, skipped: int, key_specs: int) -> list[dict[bytes, Any]]
 
 
 def _sequence(words: Iterable[str]) -> tuple[Argument, ...]:
+    """Parse the words of a line of syntax. A part in brackets counts as one word.
+
+    A keyword takes all the words behind it as its value, so its recursive call uses up `rest`.
+    """
     found: list[Argument] = []
     rest = iter(words)
     for word in rest:
         if _is_keyword(word):
             found.append(_behind(word, _sequence(rest)))
         elif word.endswith("...]") and word[1].isupper():
+            # The brackets begin with a keyword: they hold an option that may be repeated.
             found.append(_flagged(_flagged(_choice(word[:-5] + "]"), "multiple"), "optional"))
-        elif word.endswith("...]"):  # so many of the last arguments may repeat
+        elif word.endswith("...]"):  # the words in the brackets repeat the previous arguments
             count = len(split(word[1:-1])) - 1
             found[-count:] = [_flagged(_together(found[-count:]), "multiple")]
         elif word == "...":
@@ -91,6 +101,7 @@ def _flagged(argument: Argument, flag: str) -> Argument:
 
 
 def _together(parts: Sequence[Argument]) -> Argument:
+    """Return several arguments as one block, and a single one as it is."""
     if len(parts) == 1:
         return parts[0]
     return Argument("_".join(part.name for part in parts), "block", parts=tuple(parts))
@@ -117,12 +128,14 @@ def _behind(keyword: str, parts: tuple[Argument, ...]) -> Argument:
     if not parts:
         return Argument(_SYMBOLS.get(keyword, keyword.lower()), "pure-token", keyword)
     value = _together(parts)
+    # An argument has room for one keyword. If the value has its own, a block wraps it.
     if value.token:
         value = Argument(keyword.lower(), "block", parts=parts)
     return value._replace(token=keyword)
 
 
 def _value(word: str) -> Argument:
+    """Return the argument for a word `name` or `name:kind`. `UNITS` has the names of times."""
     name, _, kind = word.partition(":")
     if name in UNITS:
         return Argument(name, "integer" if UNITS[name].relative else "unix-time")

@@ -1,4 +1,8 @@
-"""The subcommands of CLIENT, but for those that select other connections: `other_clients.py`."""
+"""The subcommands of CLIENT that concern the caller's own connection, and CLIENT PAUSE.
+
+`other_clients.py` has those that select other connections, and `tracking_subcommands.py` has those
+of client-side caching.
+"""
 
 from __future__ import annotations
 
@@ -62,7 +66,8 @@ def _getname(_context: ServerContext, session: Session, _args: Args) -> Any:
 
 @_client.local("CLIENT SETINFO <LIB-NAME|LIB-VER> value", "7.2.0", "Notes the client's library")
 def _setinfo(_context: ServerContext, session: Session, args: Args) -> Any:
-    option, value = args[2].lower(), args[3]
+    option = args[2].lower()
+    value = args[3]
     if option not in (b"lib-name", b"lib-ver"):
         return error(b"Unrecognized option '%b'", args[2])
     refusal = _refusal(option, value)
@@ -96,22 +101,47 @@ def _info(context: ServerContext, session: Session, _args: Args) -> Any:
     return resp.Verbatim(describe(context, session))
 
 
+def _flags(session: Session, *, is_spared: bool) -> bytes:
+    """Return the letters that CLIENT LIST shows as `flags`, in Redis's order."""
+    flags = b""
+    if session.monitor:
+        flags += b"O"
+    if session.subscriptions:
+        flags += b"P"
+    if session.transaction is not None:
+        flags += b"x"
+    if session.blocked is not None:
+        flags += b"b"
+    if (tracker := session.tracker) is not None:
+        flags += b"t"
+        if tracker.is_broken:
+            flags += b"R"
+        if tracker.prefixes:
+            flags += b"B"
+    if session.readonly:
+        flags += b"r"
+    if is_spared:
+        flags += b"e"
+    return flags
+
+
 def describe(context: ServerContext, session: Session) -> bytes:
     """Return the line of CLIENT LIST about a session, which may have no connection here."""
-    now_s, command = context.turn.now_s, session.last_command
-    input_bytes = output_bytes = pending = spared = 0
+    now_s = context.turn.now_s
+    command = session.last_command
+    input_bytes = output_bytes = pending = 0
+    is_spared = False
     if client := context.clients.get(session.id):
-        input_bytes, output_bytes = client.input_bytes, client.replies.size_bytes
-        pending, spared = len(client.replies), client.replies.spared
+        input_bytes = client.input_bytes
+        output_bytes = client.replies.size_bytes
+        pending = len(client.replies)
+        is_spared = client.replies.spared
+        # A fast-path command does not touch the session, so only the parser knows its name.
         command = client.parser.last_fast_command or command
     transaction = session.transaction
     queued = -1 if transaction is None else transaction.batch.count
     channels, patterns, shards = map(len, session.subscriptions or ({}, {}, {}))
-    flags = b"O" * session.monitor + b"P" * bool(session.subscriptions)
-    flags += b"x" * (queued >= 0) + b"b" * (session.blocked is not None)
-    if (tracker := session.tracker) is not None:
-        flags += b"t" + b"R" * tracker.is_broken + b"B" * bool(tracker.prefixes)
-    flags += b"r" * session.readonly + b"e" * spared
+    flags = _flags(session, is_spared=is_spared)
     fields = (
         (b"id", b"%d" % session.id),
         (b"addr", session.addr.encode()),

@@ -1,4 +1,8 @@
-"""The subcommands of CLUSTER, which describe the cluster to clients."""
+"""The subcommands of CLUSTER, which describe the cluster to clients.
+
+Most replies come from a `ClusterView` (`routing/cluster_view.py`), which presents eraft's groups
+and leaders as the masters and replicas of Redis Cluster.
+"""
 
 from __future__ import annotations
 
@@ -33,6 +37,7 @@ def view(context: ServerContext, session: Session) -> ClusterView:
     tips="nondeterministic_output",
 )
 def _slots(context: ServerContext, session: Session, _args: Args) -> Any:
+    # redis-py misreads a node that leads several groups: see `ClusterView.slots`.
     return view(context, session).slots(demotes_masters=session.is_redis_py)
 
 
@@ -72,12 +77,15 @@ def _info(context: ServerContext, session: Session, _args: Args) -> Any:
     " connections.",
 )
 def _links(context: ServerContext, session: Session, _args: Args) -> Any:
-    """Describe the connections with other nodes; their buffers are as large as their contents.
+    """Describe the connections with other nodes.
 
-    As in Redis, the link to a node is followed by the link from that node.
+    As in Redis, the link to a node is followed by the link from that node. The allocated size of a
+    send buffer is shown as the size of its contents.
     """
     described = view(context, session)
-    links = sorted(context.describe_links(), key=lambda link: (link.node_id, not link.outgoing))
+    links = sorted(
+        context.observers.describe_links(), key=lambda link: (link.node_id, not link.outgoing)
+    )
     return [
         {
             b"direction": b"to" if link.outgoing else b"from",

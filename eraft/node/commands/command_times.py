@@ -13,7 +13,7 @@ from eraft.node.routing.router import Router
 from eraft.node.timings import READ, WRITE, Histogram, Timings
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, Kind
 
-SETTLE_S = 1.0  # between two estimates
+SETTLE_S = 1.0  # the interval between two estimates
 
 
 class CommandTimes:
@@ -48,7 +48,11 @@ class CommandTimes:
         self._settled_calls.clear()
 
     def _settle(self) -> None:
-        """Add the new calls. Those of a kind without new answers are still waiting."""
+        """Add the time of the calls since the last estimate.
+
+        If a histogram has no new answer, the calls of its kind are still waiting, and are added
+        later.
+        """
         means_s = self._take_means_s()
         if not means_s:
             return
@@ -63,7 +67,9 @@ class CommandTimes:
         means_s = {}
         for kind, histogram in self._timings.of_clients(self._router.standalone).items():
             count_before, before_s = self._seen.get(histogram, (0, 0.0))
-            count, sum_s = self._seen[histogram] = sum(histogram.counts), histogram.sum_s
+            count = sum(histogram.counts)
+            sum_s = histogram.sum_s
+            self._seen[histogram] = count, sum_s
             if count > count_before:
                 means_s[kind] = (sum_s - before_s) / (count - count_before)
         return means_s

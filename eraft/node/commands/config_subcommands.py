@@ -1,4 +1,10 @@
-"""The subcommands of CONFIG, by which tools read and change the settings of a node."""
+"""The subcommands of CONFIG, by which tools read and change settings.
+
+There are two kinds of setting. A node's *own* settings (`settings.py`) change at once, and last
+until the node restarts. The *shared* settings are those of the whole cluster, which the metaserver
+keeps. CONFIG SET sends a change of those to the metaserver, and replies once the other nodes have
+it too.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +51,7 @@ def _config_get(context: ServerContext, session: Session, args: Args) -> Any:
     settings = context.settings.values | (_STANDALONE if session.standalone else {})
     settings |= {name: _shared_value(context, name) for name in CLUSTER_SETTINGS}
     settings |= context.memory_limit(session)
+    # `found` maps the name of each matching setting to the name under which the reply shows it.
     found: dict[bytes, bytes] = {}
     for arg, pattern in zip(args[2:], patterns, strict=True):
         if pattern in settings:
@@ -84,11 +91,13 @@ def _config_set(context: ServerContext, session: Session, args: Args) -> Any:
         if changed.get(b"appendonly") == b"yes" and (refusal := _keep_data(context)):
             return refusal
         context.settings.change(changed)
+        # Replies to CONFIG GET and INFO that were cached in this turn are outdated now.
         context.answers.clear()
         return resp.OK
 
     if not shared:
         return change_own()
+    # The table has the cluster's protocol version only after the cluster's first set-up.
     if not context.router.table.opened:
         return resp.ReplyError(b"LOADING this node does not know the version of the cluster yet")
     for name, value in shared.items():
@@ -97,7 +106,9 @@ def _config_set(context: ServerContext, session: Session, args: Args) -> Any:
     if why := _reason_against_sizes(context, shared):
         return failed(_SIZES if _SIZES in shared else _CACHES, why)
     operations = [set_setting(name, value) for name, value in shared.items()]
-    wait = context.authenticator.propagation.wait  # until they count for a command at any node
+    # The reply waits until the other nodes have the change, so that it holds for a command at any
+    # node.
+    wait = context.authenticator.propagation.wait
 
     def finish(revision: int) -> Later:
         return Later(lambda answer: wait(revision, lambda: answer(change_own())))
@@ -113,16 +124,21 @@ def _reason_against_sizes(context: ServerContext, changed: dict[bytes, bytes]) -
     new = {name: changed.get(name, value) for name, value in old.items()}
     if not context.router.standalone and any(new.values()):
         return b"cluster mode has no databases, so they have no sizes"
-    if context.authenticator.only:  # a restore brings back what was declared
+    # `only` is set while a backup is restored. A restore has to bring back the sizes of its backup,
+    # so it is not checked.
+    if context.authenticator.only:
         return b""
     before = database_sizes.declared(*map(bytes.decode, old.values()))
     after = database_sizes.declared(*map(bytes.decode, new.values()))
+    # A database with a job queue must not become a cache. Only the databases that get a new
+    # evicting policy are checked.
     evicting = {
         database: size.policy
         for database, size in after.items()
         if size.policy.evicts and (database not in before or before[database].policy != size.policy)
     }
-    database = min((at for at, it in evicting.items() if _has_queue(context, at, it)), default=None)
+    with_queue = (it for it, policy in evicting.items() if _has_queue(context, it, policy))
+    database = min(with_queue, default=None)
     if database is None:
         return b""
     advice = b"give the cache a database of its own; `eraft queues` lists the queues"
@@ -130,12 +146,16 @@ def _reason_against_sizes(context: ServerContext, changed: dict[bytes, bytes]) -
 
 
 def _has_queue(context: ServerContext, database: int, policy: Policy) -> bool:
-    """Return whether a database has a queue, by the rule that warns of one under a policy."""
+    """Return whether a database has a queue.
+
+    The rule depends on the policy, and is the same by which eraft warns of a queue in such a cache.
+    """
     if policy is Policy.CACHE_DATABASES:
-        return any(it == database for it, _ in context.known_queues())
-    # A queue that was named a moment ago is in no sample yet.
+        return any(it == database for it, _ in context.observers.known_queues())
+    # eraft finds queues by sampling the keys. A queue that an operator has just named in the
+    # setting `watched-queues` is in no sample yet.
     named = watched_queues.parse(context.authenticator.copy.watched_queues.encode())
-    return database in context.queue_databases() or any(it == database for it, _ in named)
+    return database in context.observers.queue_databases() or any(it == database for it, _ in named)
 
 
 def _shared_value(context: ServerContext, name: bytes) -> bytes:
@@ -144,8 +164,14 @@ def _shared_value(context: ServerContext, name: bytes) -> bytes:
 
 
 def _is_in_effect(context: ServerContext, name: bytes, value: bytes) -> bool:
-    """Return whether all nodes have this value already: frameworks set it at each start."""
-    authenticator, setting = context.authenticator, CLUSTER_SETTINGS[name]
+    """Return whether all nodes have this value already, so that nothing needs to change.
+
+    That case is frequent, because frameworks set their values at each start.
+    """
+    authenticator = context.authenticator
+    setting = CLUSTER_SETTINGS[name]
+    # Before the protocol has a setting, nobody can have changed it. Otherwise this node's copy must
+    # be current, and all other nodes must have the same revision.
     return value == _shared_value(context, name) and (
         context.router.protocol < setting.protocol
         or (

@@ -1,4 +1,4 @@
-"""Commands about the connection that they come from."""
+"""Commands about the caller's own connection, such as PING, HELLO, SELECT, RESET and READONLY."""
 
 from __future__ import annotations
 
@@ -38,6 +38,7 @@ _NO_DATABASE: Final = resp.ReplyError(
 def _ping(_context: ServerContext, session: Session, args: Args) -> Any:
     if len(args) > 2:
         return wrong_arity(b"PING")
+    # As in Redis, a subscriber in RESP2 gets the reply in the form of a message.
     if session.only_listens:
         return [b"pong", b"".join(args[1:])]
     return args[1] if len(args) == 2 else resp.Simple(b"PONG")
@@ -82,8 +83,9 @@ def _select(context: ServerContext, session: Session, args: Args) -> Any:
         return NOT_AN_INTEGER
     if database not in _DATABASES:
         return _OUT_OF_RANGE
+    # The mode is certain only once the config table is *opened*, at the cluster's first set-up.
     if database and not context.router.table.opened:
-        session.closing = True  # or the commands behind it could reach database 0
+        session.closing = True  # otherwise its next commands could reach database 0
         return resp.ReplyError(b"LOADING this node does not know the mode of the cluster yet")
     if database and not session.standalone:
         return NO_SELECT
@@ -104,7 +106,8 @@ def _select(context: ServerContext, session: Session, args: Args) -> Any:
 def _stored(_context: ServerContext, session: Session, _args: Args) -> Any:
     if session.tracker:
         return resp.ReplyError(b"ERR ERAFT.STORED does not work with CLIENT TRACKING")
-    session.stored, session.database = True, 0
+    session.stored = True
+    session.database = 0
     return resp.OK
 
 
@@ -141,9 +144,11 @@ def _hello(context: ServerContext, session: Session, args: Args) -> Any:
 
 
 def _hello_options(context: ServerContext, session: Session, args: Args) -> resp.ReplyError | None:
+    """Carry out the options AUTH and SETNAME; return the first error, or None."""
     position = 2
     while position < len(args):
-        option, left = args[position].upper(), len(args) - position - 1
+        option = args[position].upper()
+        left = len(args) - position - 1
         if option == b"AUTH" and left >= 2:
             refusal = acl.log_in(context, session, args[position + 1], args[position + 2])
             if refusal is not None:

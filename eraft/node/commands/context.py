@@ -1,13 +1,17 @@
-"""The context of a server command: its node, the session and the arguments."""
+"""The context of a server command: the parts of the node that its function may use.
+
+The function of each server command is called with the node's `ServerContext`, the `Session` of the
+connection, and the command's `Args`. It returns the reply, or `error_texts.NO_REPLY`, or a `Later`
+if the reply has to wait.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import InitVar, dataclass
+from dataclasses import dataclass, field
 from random import Random
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from eraft.jobs.declaration import QueueId
 from eraft.metaserver import database_sizes
 from eraft.metaserver.cluster_settings import CLUSTER_SETTINGS, Redeliver
 from eraft.node.auth.authenticator import Authenticator
@@ -18,10 +22,8 @@ from eraft.node.commands.statistics import Statistics
 from eraft.node.events.subscriber_counts import SubscriberCounts
 from eraft.node.events.tracking.change_feed import ChangeFeed
 from eraft.node.events.tracking.tracking_table import TrackingTable
-from eraft.node.options import NodeOptions
-from eraft.node.peers.channel import Channel
+from eraft.node.observers import Observers
 from eraft.node.peers.client_broadcast import ClientBroadcast
-from eraft.node.peers.outbox import Outbox
 from eraft.node.routing.availability import Availability
 from eraft.node.routing.database_sizes import DatabaseSizes
 from eraft.node.routing.master_choice import MasterChoice
@@ -38,8 +40,7 @@ from eraft.node.turn import Turn
 
 _REDELIVER: Final = CLUSTER_SETTINGS[b"redeliver"]
 Args: TypeAlias = list[bytes]
-"""A command as it was sent. Its function gets it with the node and the connection, and returns the
-reply, `error_texts.NO_REPLY`, or `Later`."""
+"""The words of a command as the client has sent them, beginning with its name."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -65,17 +66,6 @@ class Usage:
     """The time in which the event loop has run, or waited for a core."""
 
 
-class Link(NamedTuple):
-    """The connection between this node and another one, in one direction."""
-
-    node_id: int
-    outgoing: bool
-    """Whether this node has dialled, and sends on it."""
-    opened_ms: int
-    """In Unix time."""
-    unsent_bytes: int
-
-
 class TicketCounts(NamedTuple):
     """The tickets in the groups that a node leads."""
 
@@ -85,66 +75,60 @@ class TicketCounts(NamedTuple):
     """The elements that have gone back to their keys since the node's start."""
 
 
-@dataclass(eq=False, repr=False)
+@dataclass(eq=False, repr=False, kw_only=True)
 class ServerContext:
-    """The node as server commands see it."""
+    """The node as server commands see it. `node/assembly.py` makes it."""
 
     turn: Turn
     router: Router
-    options: InitVar[NodeOptions]
-    client_address: InitVar[str]
-    outbox: InitVar[Outbox]
-    master_choice: MasterChoice
+    random: Random
     authenticator: Authenticator
     availability: Availability
-    random: Random
+    master_choice: MasterChoice
+    observers: Observers
+
     cluster_id: str
     pid: int
+    run_id: str
+    """A random id, which is new at each start of the node."""
+    started_s: float
+    patience_s: float
+    has_io_thread: bool
+
     clients: Mapping[int, ConnectedClient]
-    """By id, oldest first."""
+    """The open connections by their id, the oldest first."""
     memory: ClientMemory
     statistics: Statistics
     tracking: TrackingTable
     change_feed: ChangeFeed
+    subscriber_counts: SubscriberCounts
+    scripts: Scripts
+    stopped_scripts: StoppedScripts
+    script_broadcast: ScriptBroadcast
+    client_broadcast: ClientBroadcast
+    settings: Settings
+    persistence: Persistence
+    pause: Pause
+    command_times: CommandTimes
+    sizes: DatabaseSizes
+    master: SentinelMaster
+
+    moved: Sequence[Mapping[str, int]]
+    """The last moves of buckets from groups led here."""
+    progress: Callable[[], Sequence[Mapping[str, object]]]
+    """Returns the progress of the moves to groups that are led here."""
     count_blocked: Callable[[], int]
     """Returns how many connections wait for elements, a leader or the end of a pause."""
     count_keys: Callable[[], tuple[int, int]]
     """Returns how many keys the groups led here have, and about how many of these expire."""
+    count_tickets: Callable[[], TicketCounts]
+    refuses_writes: Callable[[], object]
+    """Returns whether this node takes no writes, as its disk has no space for them."""
 
-    def __post_init__(self, options: NodeOptions, client_address: str, outbox: Outbox) -> None:
-        self.run_id = f"{self.random.getrandbits(160):040x}"
-        """New at each start."""
-        self.started_s = self.turn.now_s
-        self.usage = Usage()
-        """As the shell has last measured it."""
-        self.progress: Callable[[], Sequence[Mapping[str, object]]] = list
-        """Returns the progress of the moves to groups that are led here."""
-        self.moved: Sequence[Mapping[str, int]] = ()
-        """The last moves of buckets from groups led here."""
-        self.known_queues: Callable[[], Sequence[tuple[int, QueueId]]] = list
-        """Returns all job queues, each with its database. Unused ones stay a day."""
-        self.queue_databases: Callable[[], set[int]] = set
-        """Returns the databases that have a known queue now."""
-        self.count_tickets: Callable[[], TicketCounts] = TicketCounts
-        self.refuses_writes: Callable[[], object] = lambda: False
-        """Returns whether this node takes no writes, as its disk has no space for them."""
-        self.describe_links: Callable[[], Sequence[Link]] = list
-        """Set by the shell, which has the sockets."""
-        self.answers: dict[tuple[object, ...], Any] = {}
-        """Replies by command, cached until this turn ends: they are the same for all clients."""
-        self.patience_s = options.patience_s
-        self.has_io_thread = options.io_thread in ("on", "always")
-        self.scripts = Scripts(self.authenticator, self.turn, options.script_time_s)
-        self.stopped_scripts = StoppedScripts(self.turn)
-        self.settings = Settings(options, client_address, self.turn)
-        self.persistence = Persistence()
-        self.pause = Pause(self.turn)
-        self.subscriber_counts = SubscriberCounts(self.router.node_id, self.turn.answer_budget)
-        self.script_broadcast = ScriptBroadcast(self.turn, outbox, self.scripts)
-        self.client_broadcast = ClientBroadcast(self.turn, Channel(self.router.node_id, outbox))
-        self.command_times = CommandTimes(self.turn.timings, self.statistics, self.router)
-        self.sizes = DatabaseSizes(self.router)
-        self.master = SentinelMaster(self.turn, self.router, self.master_choice, self.availability)
+    usage: Usage = Usage()
+    """The usage of the process, as the shell has last measured it."""
+    answers: dict[tuple[object, ...], Any] = field(default_factory=dict)
+    """Replies by command, cached until this turn ends: they are the same for all clients."""
 
     def waives_login(self, session: Session) -> bool:
         """Return whether a client needs no login for Sentinel's discovery."""
@@ -166,6 +150,7 @@ class ServerContext:
 
     def memory_limit(self, session: Session) -> dict[bytes, bytes]:
         """Return Redis's settings for the size of a client's database, nothing if it has none."""
+        # An operator gives a database its size in the cluster's setting `database-sizes`.
         size = database_sizes.declared(self.authenticator.copy.database_sizes).get(session.database)
         if size is None or not session.standalone:
             return {}

@@ -1,7 +1,8 @@
 """Dispatch of server commands, which a node answers by itself.
 
-`validation.lookup` has found each command and checked its arity before it comes here. Texts and
-formats are those of Redis 7.0.15.
+`clients/local_commands.py` calls `execute` for a client's command, and `execution/caller.py` calls
+`call` for a command within a script or transaction. `validation.lookup` has already found the
+command and checked its arity. Texts and formats are those of Redis 7.0.15.
 """
 
 from __future__ import annotations
@@ -25,20 +26,24 @@ for module in iter_modules(commands.__path__):
 def execute(context: ServerContext, session: Session, args: Args) -> Any:
     """Return the reply to a client's server command, NO_REPLY or a `Later`."""
     reply = call(context, session, args)
+    # A server command counts as taking no time. So only a SLOWLOG with a threshold of 0 gets it.
     if context.turn.slow_s:
         return reply
-    if isinstance(reply, Later):  # until it begins, the connection may hold it and come again
+    # A deferred command is logged when it begins. Before that, the connection may hold it and
+    # execute it again.
+    if isinstance(reply, Later):
         return Later(partial(_begin_noted, partial(_note, context, session, args), reply))
     _note(context, session, args)
     return reply
 
 
 def call(context: ServerContext, session: Session, args: Args) -> Any:
-    """Return as `execute` does, but leave the SLOWLOG alone: a script is in it as a whole."""
+    """Like `execute`, but without an entry in the SLOWLOG, which has a script as a whole."""
     name = session.last_command = _name_of(args)
     session.active_s = context.turn.now_s
     spec = ALL_COMMANDS[name]
     if name in _SAME_FOR_ALL:
+        # These are the properties of a session on which such a reply can depend.
         traits = session.encrypted, session.standalone, session.is_redis_py, session.port
         request = (*traits, session.database, *args)
         if request not in context.answers:
@@ -48,6 +53,7 @@ def call(context: ServerContext, session: Session, args: Args) -> Any:
 
 
 def _name_of(args: Args) -> bytes:
+    """Return the name of a command in upper case, as `CONTAINER|SUBCOMMAND` for a subcommand."""
     name = args[0].upper()
     return name + b"|" + args[1].upper() if len(args) > 1 and COMMANDS[name].contains else name
 
@@ -63,6 +69,7 @@ def _note(context: ServerContext, session: Session, args: Args) -> None:
     if "skip_slowlog" in spec.flags:
         return
     if spec.name in _WITH_PASSWORDS:
+        # `skipped` is the number of words in the command's name. All others are hidden.
         args = [*args[: spec.syntax.skipped], *[b"(redacted)"] * (len(args) - spec.syntax.skipped)]
     turn = context.turn
     turn.timings.slow.add(turn.wall_ms, 0.0, args, session.addr, session.name)
@@ -75,4 +82,6 @@ _SAME_FOR_ALL: Final = frozenset(
         *(b"COMMAND", b"COMMAND|DOCS", b"COMMAND|INFO", b"COMMAND|LIST", b"CONFIG|GET", b"INFO"),
     )
 )
-"""Commands with long replies, which are made once a turn for all clients."""
+"""Commands with long replies. Each reply is made once in a turn, and shared by the clients that
+send the same command with the same kind of session.
+"""

@@ -1,7 +1,8 @@
 """FUNCTION and its subcommands, FCALL and FCALL_RO.
 
-The metaserver stores the libraries, like the users, so all nodes have the same ones. Cluster
-clients send a change to every node, so it has to succeed on each of them.
+The metaserver stores the libraries together with the users, so all nodes have the same ones.
+Cluster clients send a change to every node, so repeating a change has to succeed. For FCALL, this
+module only finds the function, and the connection has it run.
 """
 
 from __future__ import annotations
@@ -75,7 +76,9 @@ def _load(context: ServerContext, _session: Session, args: Args) -> Any:
     for option in options:
         if option.upper() != b"REPLACE":
             return error(b"Unknown option given: %b", option)
-    if len(source) > limits.LIBRARIES_SIZE_BYTES:  # its compilation could time out first
+    # Check the size here, as the compilation of a huge library could time out before any other
+    # check.
+    if len(source) > limits.LIBRARIES_SIZE_BYTES:
         return function_dumps.TOO_LARGE
     library = context.scripts.load(source)
     name = library.name.encode("latin-1")
@@ -149,7 +152,11 @@ def _restore(context: ServerContext, _session: Session, args: Args) -> Any:
 def _loaded(
     scripts: Scripts, sources: list[bytes]
 ) -> Generator[None, None, tuple[LibraryRecord, ...] | resp.ReplyError]:
-    """Load one library in each turn, as it may take as long as a script; return them all."""
+    """Load one library in each turn, as it may take as long as a script; return them all.
+
+    To *load* is to compile and check a library on this node. Nothing is stored yet. The first
+    library that fails ends the work, and its error is the result.
+    """
     libraries = []
     for source in sources:
         try:
@@ -184,7 +191,8 @@ def _dump(context: ServerContext, _session: Session, _args: Args) -> Any:
     protocol=features.FUNCTIONS,
 )
 def _list(context: ServerContext, _session: Session, args: Args) -> Any:
-    pattern, with_code = None, False
+    pattern = None
+    with_code = False
     words = iter(args[2:])
     for word in words:
         if word.upper() == b"WITHCODE" and not with_code:

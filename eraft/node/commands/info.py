@@ -1,4 +1,9 @@
-"""INFO: the statistics of a node, in the sections of Redis and one of eraft's own."""
+"""INFO: the statistics of a node, in the sections of Redis and one of eraft's own.
+
+Each section is a function that returns its fields, and `_SECTIONS` lists them in order. Tools
+expect many fields that have no meaning in eraft, so these have constant values.
+`server_commands.py` declares the command, and calls `text`.
+"""
 
 from __future__ import annotations
 
@@ -82,7 +87,7 @@ def _clients(context: ServerContext, _session: Session) -> Fields:
     tickets = context.count_tickets()
     return {
         "connected_clients": len(context.clients),
-        "cluster_connections": len(context.describe_links()),
+        "cluster_connections": len(context.observers.describe_links()),
         "maxclients": _setting(context, b"maxclients"),
         "blocked_clients": context.count_blocked(),
         "tracking_clients": len(context.tracking.trackers),
@@ -96,13 +101,16 @@ def _clients(context: ServerContext, _session: Session) -> Fields:
 
 
 def _memory(context: ServerContext, session: Session) -> Fields:
-    """Only the resident memory is known: it counts as used, and nothing as fragmented.
+    """Return the section `memory`.
 
-    Clients compare `used_memory` with `maxmemory`. So in a database with a size, both are its own.
+    Only the resident memory is known. All of it counts as used, and nothing as fragmented. Clients
+    compare `used_memory` with `maxmemory`, so a client of a database with a size gets that
+    database's values for both.
     """
     limit = context.memory_limit(session)
     settings = context.settings.values | limit
-    usage, libraries = context.usage, context.authenticator.copy.libraries
+    usage = context.usage
+    libraries = context.authenticator.copy.libraries
     peak_share = usage.memory_bytes / max(usage.peak_memory_bytes, 1)
     used_bytes = context.sizes.used_bytes(session.database) if limit else usage.memory_bytes
     return {
@@ -134,16 +142,18 @@ def _size(name: str, size_bytes: int) -> Fields:
 
 def rounded_size(size_bytes: int) -> str:
     """Return a size with its unit, as Redis rounds it."""
-    shown, unit = float(size_bytes), ""
+    shown = float(size_bytes)
+    unit = ""
     for larger in "KMGT":
         if shown < 1024:
             break
-        shown, unit = shown / 1024, larger
+        shown = shown / 1024
+        unit = larger
     return f"{shown:.2f}{unit}" if unit else f"{size_bytes}B"
 
 
 def _persistence(context: ServerContext, _session: Session) -> Fields:
-    """An answered write is in the log, as with `appendfsync always`, and there are no dumps."""
+    """Return the section `persistence`: that of a Redis with `appendfsync always`, and no dumps."""
     turn = context.turn
     return {
         "loading": 0,
@@ -165,12 +175,14 @@ def _persistence(context: ServerContext, _session: Session) -> Fields:
 
 
 def _stats(context: ServerContext, session: Session) -> Fields:
-    counts, statistics = context.turn.counts, context.statistics
-    rates, counters = statistics.rates, statistics.counters
+    counts = context.turn.counts
+    statistics = context.statistics
+    rates = statistics.rates
+    counters = statistics.counters
     keyspace = statistics.keyspace.of_cluster if session.standalone else statistics.keyspace.own
+    executed = sum(statistics.command_calls.values()) - sum(statistics.rejected_calls.values())
     return {
-        "total_commands_processed": sum(statistics.command_calls.values())
-        - sum(statistics.rejected_calls.values()),
+        "total_commands_processed": executed,
         "instantaneous_ops_per_sec": rates.commands,
         "total_net_input_bytes": counts.input_bytes,
         "total_net_output_bytes": counts.output_bytes,
@@ -241,11 +253,15 @@ def _cpu(context: ServerContext, _session: Session) -> Fields:
 
 
 def _commandstats(context: ServerContext, _session: Session) -> Fields:
-    found, statistics = {}, context.statistics
-    rejected_calls, times_s = statistics.rejected_calls, context.command_times.measure()
+    found = {}
+    statistics = context.statistics
+    rejected_calls = statistics.rejected_calls
+    times_s = context.command_times.measure()
     for name, calls in sorted(statistics.command_calls.items()):
-        rejected, failed = rejected_calls[name], statistics.failed_calls[name]
-        executed, time_us = calls - rejected, round(times_s.get(name, 0.0) * 1e6)
+        rejected = rejected_calls[name]
+        failed = statistics.failed_calls[name]
+        executed = calls - rejected
+        time_us = round(times_s.get(name, 0.0) * 1e6)
         found[f"cmdstat_{name.decode().lower()}"] = (
             f"calls={executed},usec={time_us},usec_per_call={time_us / max(executed, 1):.2f},"
             f"rejected_calls={rejected},failed_calls={failed}"
@@ -296,6 +312,7 @@ def _eraft(context: ServerContext, _session: Session) -> Fields:
         "groups_leased": sum(router.groups[gid].raft.has_lease for gid in led),
         "buckets_led": sum(router.table.bucket_count(gid) for gid in led),
         "client_memory_bytes": context.memory.held_bytes,
+        # At the end of a move, its buckets are *frozen*: for a moment, no group serves them.
         "last_freeze_ms": context.moved[-1]["frozen_ms"] if context.moved else 0,
         "longest_freeze_ms": max((move["frozen_ms"] for move in context.moved), default=0),
         **{f"move{move['epoch']}": _move(move) for move in context.progress()},

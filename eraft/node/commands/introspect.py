@@ -1,4 +1,8 @@
-"""COMMAND and its subcommands, which describe the commands to clients."""
+"""COMMAND and its subcommands, which describe the commands to clients.
+
+The replies are derived from the declarations in the command table (`shardkv/command_table/`), and
+have the format of Redis 7. Cluster clients use them to find the keys of a command, and so its node.
+"""
 
 from __future__ import annotations
 
@@ -53,14 +57,22 @@ def entry(spec: CommandSpec) -> list[Any]:
 
 
 def _key_specs(spec: CommandSpec) -> list[dict[bytes, Any]]:
-    """Describe the fixed keys, the first one apart if its flags differ; then the movable ones."""
+    """Return the key specifications of a command: first for its fixed keys, then for movable ones.
+
+    Fixed keys are at known positions. The first one gets a specification of its own if its flags
+    differ from those of the others. Movable keys are found by a count or after a keyword.
+    """
     first, last, step = spec.routing_range
-    use, others = (("not_key",),) * 2 if spec.sharded else spec.key_uses
+    # `use` has the flags of the first key, and `others` those of the further keys. The shard
+    # channels of a `sharded` command are routed as keys are, but are no keys.
+    use, others = (("not_key",), ("not_key",)) if spec.sharded else spec.key_uses
+    # The command's effect on its keys depends on its options, as that of SET does on GET.
     if spec.lesser_use:
         use = others = (*use, "variable_flags")
     ranges = [(first, last)] if first else []
     if use != others and first != last:
         ranges = [(first, first), (first + 1, last)]
+    # A negative `end` counts from the last argument. Redis wants any other relative to `start`.
     searches = [
         (_step(b"index", index=start), _range(end if end < 0 else end - start, step))
         for start, end in ranges
@@ -91,6 +103,7 @@ def _range(last: int, step: int, lists: int = 0) -> dict[bytes, Any]:
 
 
 def _step(kind: bytes, **fields: int | bytes) -> dict[bytes, Any]:
+    """Return one half of a key specification: its `begin_search`, or its `find_keys`."""
     return {b"type": kind, b"spec": {name.encode(): value for name, value in fields.items()}}
 
 
@@ -113,7 +126,7 @@ def _docs(spec: CommandSpec) -> dict[bytes, Any]:
 
 
 def _chosen(names: list[bytes]) -> list[CommandSpec | None]:
-    """Return the commands of these names, None for one that does not exist; without names all."""
+    """Return the commands with these names, None for an unknown one; all if there is no name."""
     if names:
         return [ALL_COMMANDS.get(name.upper()) for name in names]
     return [COMMANDS[name] for name in sorted(COMMANDS, key=bytes.lower)]
@@ -164,7 +177,8 @@ def _list(context: ServerContext, _session: Session, args: Args) -> Any:
         return [spec.name.lower() for spec in in_order()]
     if len(args) != 5 or args[2].upper() != b"FILTERBY":
         return SYNTAX_ERROR
-    kind, value = args[3].upper(), args[4].lower()
+    kind = args[3].upper()
+    value = args[4].lower()
     if kind == b"MODULE":
         return []
     if kind == b"ACLCAT":

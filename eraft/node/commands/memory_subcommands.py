@@ -26,9 +26,10 @@ _NO_HASH_TABLES: Final = {b"overhead.hashtable.main": 0, b"overhead.hashtable.ex
     " `allocator` fields.",
 )
 def _stats(context: ServerContext, session: Session, _args: Args) -> Any:
-    total_bytes, peak_bytes = context.usage.memory_bytes, context.usage.peak_memory_bytes
+    total_bytes = context.usage.memory_bytes
+    peak_bytes = context.usage.peak_memory_bytes
     clients_bytes = context.memory.held_bytes
-    links_bytes = sum(link.unsent_bytes for link in context.describe_links())
+    links_bytes = sum(link.unsent_bytes for link in context.observers.describe_links())
     dataset_bytes = max(total_bytes - clients_bytes - links_bytes, 0)
     sizes = database_sizes(context, session)
     keys = sum(size.keys for size in sizes)

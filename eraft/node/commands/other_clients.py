@@ -1,6 +1,8 @@
 """CLIENT LIST, KILL and UNBLOCK, by which clients see and end each other's connections.
 
-In standalone mode they reach the clients of the other nodes too: see `client_broadcast.py`.
+In standalone mode they reach the clients of the other nodes too. The caller's node sends the
+command to the others (`peers/client_broadcast.py`), each of which runs `execute_for_peer`, and then
+combines their answers. CLIENT KILL goes there only if it names one client, and that is not here.
 """
 
 from __future__ import annotations
@@ -19,8 +21,8 @@ from eraft.node.session.session import Port, Session
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import NOT_AN_INTEGER, REPLY_TOO_LARGE, SYNTAX_ERROR, parse_int
 
-LISTED_BYTES = 8 * limits.MIB  # of the lines that a node sends to another, and one more line
-LISTED_AT_ONCE = 128  # clients that a node describes for another in a turn
+LISTED_BYTES = 8 * limits.MIB  # a node stops listing clients for another one at this size
+LISTED_AT_ONCE = 128  # the max number of clients that a node lists for another one in a turn
 
 _client = CommandGroup("connection", "connection", flags="noscript loading stale")
 
@@ -32,6 +34,7 @@ _Test: TypeAlias = Callable[[Session], bool]
 
 
 def _reaches_all(context: ServerContext, session: Session) -> bool:
+    """Return whether the commands of this client also cover the clients of the other nodes."""
     is_whole_redis = session.standalone and session.port is not Port.SENTINEL
     return is_whole_redis and context.router.protocol >= features.CLIENT_BROADCAST
 
@@ -57,9 +60,16 @@ def execute_for_peer(context: ServerContext, args: Args) -> Slices:
 
 
 def _count_for_peer(context: ServerContext, args: Args) -> Slices:
-    """Kill or unblock in one slice. The sender has checked the command, but with its own users."""
-    yield from ()
-    count = (_kill_here if args[1].upper() == b"KILL" else _unblock_here)(context, args)
+    """Kill or unblock clients for another node, in one slice; return how many.
+
+    The sender has checked the command. It may still be refused here, if this node has other users,
+    and then counts as 0.
+    """
+    yield from ()  # this makes the function a generator
+    if args[1].upper() == b"KILL":
+        count = _kill_here(context, args)
+    else:
+        count = _unblock_here(context, args)
     return count if isinstance(count, int) else 0
 
 
@@ -77,10 +87,12 @@ def _count_for_peer(context: ServerContext, args: Args) -> Slices:
     " add LOCAL.",
 )
 def _list(context: ServerContext, session: Session, args: Args) -> Any:
+    # With four words, the last one is the value of TYPE or ID, and not the option LOCAL.
     is_local = args[-1].upper() == b"LOCAL" and len(args) != 4
     listed = _listed(context, args[:-1] if is_local else args)
     if isinstance(listed, resp.ReplyError):
         return listed
+    # If all the requested ids are at this node, the other nodes need not be asked.
     has_all = len(args) > 3 and args[2].upper() == b"ID" and len(listed) == len(args) - 3
     if is_local or has_all or not _reaches_all(context, session):
         return resp.Verbatim(b"".join(describe(context, it) for it in listed))
@@ -124,9 +136,11 @@ def _join(parts: dict[int, Part]) -> Any:
 
 
 def _list_for_peer(context: ServerContext, args: Args) -> Slices:
+    """List this node's clients for another node, a slice in each turn; return their lines."""
     listed = _listed(context, args)
     text = bytearray()
     for count, session in enumerate([] if isinstance(listed, resp.ReplyError) else listed, 1):
+        # The connection may have closed between two slices.
         if session.id in context.clients and len(text) < LISTED_BYTES:
             text += describe(context, session)
         if count % LISTED_AT_ONCE == 0:
@@ -183,7 +197,9 @@ def _kill(context: ServerContext, session: Session, args: Args) -> Any:
         return killed
 
     def reply_to(count: int) -> Any:
-        return count if len(args) > 3 else resp.OK if count else _NO_SUCH_CLIENT
+        if len(args) > 3:
+            return count
+        return resp.OK if count else _NO_SUCH_CLIENT  # the old form, with only an address
 
     names_one = len(args) == 3 or any(it.upper() in (b"ID", b"ADDR") for it in args[2::2])
     if names_one and not killed and _reaches_all(context, session):
@@ -220,7 +236,8 @@ def _kill_tests(
     for position in range(2, len(args), 2):
         if position + 1 == len(args):
             return SYNTAX_ERROR
-        option, value = args[position].upper(), args[position + 1]
+        option = args[position].upper()
+        value = args[position + 1]
         if option == b"SKIPME" and value.lower() in (b"yes", b"no"):
             skip_me = value.lower() == b"yes"
             continue

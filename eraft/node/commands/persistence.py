@@ -1,4 +1,9 @@
-"""What a restart of a node keeps, as far as the program that runs it decides that."""
+"""The persistence of a node's data and users, as far as commands have to know about it.
+
+A node of a cluster always keeps both. But `eraft dev` (`tools/dev/`) can run a node with temporary
+data, or with users from an ACL file, as Redis can. It then fills in the node's `Persistence`, so
+that commands such as ACL SAVE, CONFIG SET appendonly and INFO behave accordingly.
+"""
 
 from __future__ import annotations
 
@@ -26,10 +31,10 @@ class AclFile(Protocol):
 
 @dataclass(slots=True)
 class Persistence:
-    """The defaults describe a member of a cluster, which keeps its keys and its users."""
+    """How a node keeps its data and users. The defaults describe a node of a cluster."""
 
     keep_data: Callable[[], None] | None = None
-    """Set while the data is temporary. Makes it outlast the process, or raises ConfigError."""
+    """Makes temporary data permanent, or raises ConfigError. None if the data is permanent."""
     acl_file: AclFile | None = None
     declares_users: bool = False
     """Whether each start replaces the users by those of its settings."""

@@ -1,4 +1,7 @@
-"""PUBSUB: the channels and patterns that have subscribers."""
+"""PUBSUB: the channels and patterns that have subscribers.
+
+The replies come from `events/subscriber_counts.py`, which in standalone mode covers all nodes.
+"""
 
 from __future__ import annotations
 
@@ -77,7 +80,7 @@ def _list(context: ServerContext, scope: Scope, args: Args) -> Any:
     text = args[2] if len(args) == 3 else b"*"
     check_names(Scope.PATTERN, [text])
     slices = _matching(context.subscriber_counts.names(scope), Pattern(text))
-    try:
+    try:  # If one slice is enough, the reply needs no job.
         next(slices)
     except StopIteration as done:
         return done.value
@@ -85,7 +88,8 @@ def _list(context: ServerContext, scope: Scope, args: Args) -> Any:
 
 
 def _matching(names: list[bytes], pattern: Pattern) -> Generator[None, None, Any]:
-    found, left_bytes = [], limits.REPLY_SIZE_BYTES
+    found = []
+    left_bytes = limits.REPLY_SIZE_BYTES
     for name in names:
         if (yield from pattern.search(name)):
             found.append(name)

@@ -1,7 +1,9 @@
-"""WAIT, WAITAOF and ROLE: the replicas of the groups that a node leads, in the terms of Redis.
+"""WAIT, WAITAOF and ROLE: eraft's replication, described in the terms of Redis.
 
-All groups of a node are one master to clients. There are no offsets: each group has a log.
-In standalone mode every node is a master without replicas, except at its port `sentinel_replica`.
+In cluster mode, a node that leads any group appears as one master, and the other nodes of those
+groups as its replicas. In standalone mode, every node appears as a master without replicas, except
+at its port `sentinel_replica`. All replication offsets are 0, because each group has a log of its
+own. INFO and HELLO use the same view.
 """
 
 from __future__ import annotations
@@ -130,6 +132,7 @@ def _wait(context: ServerContext, session: Session, args: Args) -> Any:
     timeout_ms = read_timeout_ms(args[2])
     if isinstance(timeout_ms, resp.ReplyError):
         return timeout_ms
+    # A majority of n voters is n // 2 + 1, and one of them is the leader.
     return min(voter_counts) // 2
 
 
@@ -160,9 +163,11 @@ def _wait_aof(context: ServerContext, session: Session, args: Args) -> Any:
 
 def _count_voters(router: Router, session: Session) -> list[int]:
     """Return the sizes of the configurations that may have committed the client's writes."""
-    if session.standalone:  # of a group whose members change, only those that stay are certain
+    # Joining replicas are left out: during a change of members, only those that stay are certain.
+    if session.standalone:
         gids = set(map(router.table.owner, BUCKET_OF))
         groups = (group for gid, group in router.table.groups.items() if gid in gids)
         return [len(group.replicas) - len(group.joining) for group in groups]
     led = (group.raft.conf for group in router.groups.values() if group.serving)
+    # A joint configuration has two sets of voters, and a write needs a majority of each.
     return [len(half) for conf in led for half in (conf.voters, conf.outgoing) if half]

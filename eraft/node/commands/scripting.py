@@ -1,6 +1,8 @@
 """EVAL, EVALSHA and the subcommands of SCRIPT.
 
-The functions of the EVAL commands only return the script; the connection has it run.
+The functions of the EVAL commands only find or compile the script, and return it. The connection
+then has it run (`node/execution/`). SCRIPT LOAD and SCRIPT FLUSH are also sent to the other nodes
+(`scripts/script_broadcast.py`), and in standalone mode so is SCRIPT KILL.
 """
 
 from __future__ import annotations
@@ -68,12 +70,16 @@ def _evalsha(scripts: Scripts, args: Args) -> Script:
 )
 def _load(context: ServerContext, session: Session, args: Args) -> Any:
     sha1 = context.scripts.add(args[2], loaded=True).sha1
+    # In standalone mode this node stands for the whole Redis, so all nodes LOAD the script. A
+    # cluster client loads it by itself at each leader that it knows. The other nodes only CACHE a
+    # copy, in case they become leaders, and evict such copies before their own scripts.
     return _broadcast(context, LOAD if session.standalone else CACHE, args[2], sha1)
 
 
 def _broadcast(context: ServerContext, action: int, source: bytes, reply: Any) -> Any:
     """Return a reply that waits until the other nodes have executed the action."""
     table = context.router.table
+    # Older nodes do not know the frame, and a table that is not opened yet tells no version.
     if not table.opened or table.protocol < features.SCRIPT_BROADCAST:
         return reply
 
@@ -105,6 +111,8 @@ def _flush(context: ServerContext, session: Session, args: Args) -> Any:
     if len(args) > 3 or (len(args) == 3 and args[2].upper() not in (b"ASYNC", b"SYNC")):
         return resp.ReplyError(b"ERR SCRIPT FLUSH only support SYNC|ASYNC option")
     context.scripts.clear()
+    # In standalone mode all nodes FLUSH. In cluster mode the command concerns only this node, so
+    # UNCACHE has the others drop just the copies that they have from this node.
     return _broadcast(context, FLUSH if session.standalone else UNCACHE, b"", resp.OK)
 
 

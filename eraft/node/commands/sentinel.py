@@ -1,4 +1,13 @@
-"""The discovery commands of Redis Sentinel, by which clients find a living node."""
+"""The discovery commands of Redis Sentinel, by which clients find a living node.
+
+In standalone mode, each node answers as a sentinel. It names one node as the master
+(`routing/master_choice.py`), although any node serves all keys, and lists the other nodes as
+further sentinels. When the master fails, clients of Sentinel so find another node by themselves.
+
+A node may have two more ports. At its port `sentinel` it acts only as a sentinel, and its port
+`sentinel_replica` is listed to clients as a replica. Each node announces these addresses as part of
+its *standing*.
+"""
 
 from __future__ import annotations
 
@@ -129,7 +138,8 @@ def _check_mode(session: Session) -> None:
 def _find(context: ServerContext, session: Session, name: bytes) -> NodeAddress | None:
     """Return the master, and note the name under which the client expects to hear of a switch.
 
-    Names that a stranger invents are not noted: they would displace those of other clients.
+    A client without a login can only use the listed names for that. Otherwise it could displace
+    the names of other clients with invented ones.
     """
     _check_mode(session)
     if len(name) > limits.CLIENT_NAME_BYTES:
@@ -145,7 +155,8 @@ def _addresses(context: ServerContext, session: Session, port: Port) -> dict[int
     for node_id, node in sorted(context.router.table.nodes.items()):
         if port is Port.CLIENT:
             found[node_id] = node.client_tls if session.encrypted else node.client
-        elif bool(node.client) != session.encrypted:  # see `is_encrypted`
+        elif bool(node.client) != session.encrypted:
+            # A node's Sentinel ports speak TLS only if it has no client port without TLS.
             found[node_id] = getattr(context.master_choice.standing(node_id), port.value)
     return {node_id: address for node_id, address in found.items() if address}
 
@@ -176,7 +187,8 @@ def _describe_master(context: ServerContext, session: Session, name: bytes) -> d
 def _describe(
     context: ServerContext, session: Session, node_id: int, address: str, role: bytes
 ) -> dict[bytes, bytes]:
-    (host, port), name = split_address(address), _id_of(context, session, node_id)
+    host, port = split_address(address)
+    name = _id_of(context, session, node_id)
     return {
         b"name": name,
         b"ip": host.encode(),

@@ -48,7 +48,8 @@ def _time(context: ServerContext, _session: Session, _args: Args) -> Any:
     differs="Commands appear [when this node admits them](notifications.md#monitor).",
 )
 def _monitor(_context: ServerContext, session: Session, _args: Args) -> Any:
-    was_monitor, session.monitor = session.monitor, True
+    was_monitor = session.monitor
+    session.monitor = True
     return NO_REPLY if was_monitor else resp.OK
 
 
@@ -81,6 +82,7 @@ def _latency_histogram(context: ServerContext, session: Session, args: Args) -> 
     for kind, histogram in context.turn.timings.of_clients(session.standalone).items():
         counts = list(accumulate(histogram.counts))
         if counts[-1] and (not wanted or kind in wanted):
+            # Pair each bound with the counts before and at it. Empty buckets are left out.
             changes = zip(ends_us, [0, *counts], counts[:-1], strict=False)
             buckets = {end_us: count for end_us, before, count in changes if count > before}
             found[kind] = {b"calls": counts[-1], b"histogram_usec": buckets}
@@ -112,7 +114,8 @@ def _summary(histogram: Histogram) -> str:
     count = sum(histogram.counts)
     if not count:
         return "none"
-    mean_ms, p99_ms = histogram.sum_s / count * 1000, percentile_us(histogram.counts, 0.99) / 1000
+    mean_ms = histogram.sum_s / count * 1000
+    p99_ms = percentile_us(histogram.counts, 0.99) / 1000
     return f"{count}, with a mean of {mean_ms:.2f} ms and a 99th percentile near {p99_ms:.2f} ms"
 
 
@@ -120,7 +123,7 @@ def _summary(histogram: Histogram) -> str:
     "LATENCY RESET [event [event ...]]", "2.8.13", "Forgets nothing: see SLOWLOG", tips=_EACH
 )
 def _latency_reset(_context: ServerContext, _session: Session, _args: Args) -> Any:
-    """Return how many events had spikes: none are noted, as with a threshold of 0 in Redis."""
+    """Return 0: eraft records no latency events, like a Redis whose threshold is 0."""
     return 0
 
 

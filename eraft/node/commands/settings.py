@@ -3,6 +3,9 @@
 A change lasts until the node restarts. Some settings change how the node works. Many others are
 accepted because tools set them, and have no effect. Where a value would promise something that
 eraft does not do, only the value that describes eraft is accepted.
+
+`config_subcommands.py` has the commands. The settings of the whole cluster are only checked here,
+as the metaserver keeps their values.
 """
 
 from __future__ import annotations
@@ -171,7 +174,7 @@ def _bulk_length(max_bytes: int) -> _Setting:
 
 
 def _clients(max_clients: int) -> _Setting:
-    """Return the setting of a node that the machine lets have `max_clients` clients."""
+    """Return the setting `maxclients`, which can be set to any value up to `max_clients`."""
 
     def read(value: bytes) -> bytes:
         found = number(1, _UINT_MAX)(value)
@@ -245,6 +248,8 @@ class Settings:
                 return failed(name, b"duplicate parameter")
         for name, (given, value) in zip(names, pairs, strict=True):
             try:
+                # A setting that shows the database's value cannot be changed here. Setting it to
+                # that same value is accepted, and does nothing.
                 if not (of_database and name in of_database):
                     changed[name] = self._read(name, value)
                 elif self._known[name].read(value) != of_database[name]:
@@ -254,11 +259,12 @@ class Settings:
         return changed
 
     def change(self, changed: dict[bytes, bytes]) -> None:
-        """Change settings that are checked."""
+        """Apply the settings that `check` has returned."""
         self._changed |= changed
         if b"loglevel" in changed:
             logging.getLogger("eraft").setLevel(_LOG_LEVELS[changed[b"loglevel"]])
-        values, turn = self.values, self._turn
+        values = self.values
+        turn = self._turn
         slower_than_us = int(values[b"slowlog-log-slower-than"])
         turn.slow_s = slower_than_us / 1e6 if slower_than_us >= 0 else inf
         turn.timings.slow.keep(int(values[b"slowlog-max-len"]))
@@ -266,6 +272,7 @@ class Settings:
         self.subscriber_limits = self._read_subscriber_limits()
 
     def _read(self, name: bytes, value: bytes) -> bytes:
+        """Return a value in its normal form; InvalidValue if the setting does not accept it."""
         if name in _ELSEWHERE:
             raise InvalidValue(_ELSEWHERE[name])
         setting = self._known[name]
@@ -275,6 +282,7 @@ class Settings:
         return found
 
     def _read_subscriber_limits(self) -> tuple[int, ...]:
+        # The class `pubsub` comes last in the value, so its limits are the last three words.
         return tuple(map(int, self.values[b"client-output-buffer-limit"].split()[-3:]))
 
 

@@ -1,4 +1,9 @@
-"""Statistics of the commands and errors of a node's clients, and of their keys."""
+"""Statistics of the commands and errors of a node's clients, and of their keys.
+
+INFO and the metrics show these counts. On the slow path, a connection counts each call and each
+error here. On the fast path, the compiled parsers count in `fast_path_calls`, and the properties of
+`Statistics` add up both.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,9 @@ _MAX_ERROR_CODES = 128
 """Scripts can return any error code. Codes beyond this many count as ERR."""
 
 _FAST_PATH_WRITES = (b"SET", b"SETEX", b"PSETEX", b"SETNX", b"DEL", b"UNLINK", b"INCR", b"DECR")
-"""The commands that the released counter `plain_writes` counts, on the fast path."""
+"""The commands whose calls on the fast path are counted as `plain_writes`. In the names of INFO's
+counters, *plain* means on the fast path.
+"""
 
 _ZERO: Final = KeyspaceCounts()
 
@@ -41,14 +48,16 @@ class Rates(NamedTuple):
 
 
 class KeyspaceStatistics:
-    """Hits, misses, expired and evicted keys since this node's start or its last CONFIG RESETSTAT.
+    """Hits, misses, expired and evicted keys, since the start or the last CONFIG RESETSTAT.
 
-    Of other nodes only increases count. So the sums do not fall when one of them restarts, and do
-    not jump when this one does.
+    For the counts of the cluster, this node adds up the increases in the totals that the other
+    nodes announce. So the sums do not fall when another node restarts, and do not jump when this
+    one does.
     """
 
     def __init__(self, counts: pending_replies.Counts, counters: Counter[str]) -> None:
-        self._counts, self._counters = counts, counters
+        self._counts = counts
+        self._counters = counters
         self._before_reset = self._of_others = _ZERO
         self._announced: dict[int, KeyspaceCounts] = {}
         """By node: its last totals."""
@@ -56,7 +65,8 @@ class KeyspaceStatistics:
     @property
     def own(self) -> KeyspaceCounts:
         """The counts of this node."""
-        counts, evicted = self._counts, self._counters["evicted_keys"]
+        counts = self._counts
+        evicted = self._counters["evicted_keys"]
         return KeyspaceCounts(counts.hits, counts.misses, counts.expired, evicted)
 
     @property
@@ -66,24 +76,26 @@ class KeyspaceStatistics:
 
     @property
     def since_start(self) -> KeyspaceCounts:
-        """The totals that this node announces: its CONFIG RESETSTAT is nothing to the others."""
+        """The totals that this node announces. CONFIG RESETSTAT does not reset them."""
         return KeyspaceCounts(*map(add, self.own, self._before_reset))
 
     def note(self, node_id: int, announced: tuple[int, ...]) -> None:
         """Note the totals that another node has announced."""
         totals = KeyspaceCounts(*announced)
-        before, self._announced[node_id] = self._announced.get(node_id, totals), totals
+        before = self._announced.get(node_id, totals)
+        self._announced[node_id] = totals
         increases = (max(new - old, 0) for new, old in zip(totals, before, strict=True))
         self._of_others = KeyspaceCounts(*map(add, self._of_others, increases))
 
     def reset(self) -> None:
         """Set the counts to zero."""
-        self._before_reset, self._of_others = self.since_start, _ZERO
+        self._before_reset = self.since_start
+        self._of_others = _ZERO
         self._counts.hits = self._counts.misses = self._counts.expired = 0
 
 
 class Statistics:
-    """Counts calls and errors by command; `counters` are the node's, of all other events."""
+    """Counts calls and errors by command. `counters` has the node's counts of other events."""
 
     def __init__(self, counts: pending_replies.Counts, counters: Counter[str]) -> None:
         self.counts = counts
@@ -130,6 +142,10 @@ class Statistics:
         return self.command_calls - self._fast_path_writes()
 
     def _fast_path_writes(self) -> Counter[bytes]:
+        """Return the calls that count as `plain_writes`, by command.
+
+        These leave out the *extended* calls, which have further keys, or an option without a value.
+        """
         fast = self.fast_path_calls.items()
         return Counter(
             {name: it.admitted - it.extended for name, it in fast if name in _FAST_PATH_WRITES}
@@ -161,12 +177,15 @@ class Statistics:
         if word not in self._errors and len(self._errors) >= _MAX_ERROR_CODES:
             word = b"ERR"
         self._errors[word] += 1
+        # Some errors show that a client expects the other mode of the cluster, which is logged.
         self._advice.on_error(reply)
 
     def measure(self, now_s: float) -> None:
         """Measure the rates since this was called last."""
-        before, self._totals = self._totals, self._sums()
-        duration_s, self._measured_s = now_s - self._measured_s, now_s
+        before = self._totals
+        self._totals = self._sums()
+        duration_s = now_s - self._measured_s
+        self._measured_s = now_s
         if duration_s > 0:
             self.rates = Rates(
                 *(

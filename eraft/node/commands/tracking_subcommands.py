@@ -38,7 +38,8 @@ _TOO_MANY: Final = error(
 )
 def _tracking(context: ServerContext, session: Session, args: Args) -> Any:
     redirect, prefixes, flags = _read_options(context, args[3:])
-    table, feed = context.tracking, context.change_feed
+    table = context.tracking
+    feed = context.change_feed
     if args[2].upper() == b"OFF":
         table.end(session)
         return resp.OK
@@ -50,13 +51,18 @@ def _tracking(context: ServerContext, session: Session, args: Args) -> Any:
     _check_mode(old, prefixes, flags)
     if b"BCAST" in flags:
         prefixes = _add_prefixes(context, old.prefixes if old else (), prefixes)
+    # The *origin* marks this client's writes in the log, so that it is not told of its own changes.
+    # 0 means none.
     origin = context.random.getrandbits(62) + 1 if b"NOLOOP" in flags else 0
     tracker = Tracker(redirect, tuple(prefixes), b"OPTIN" in flags, b"OPTOUT" in flags, origin)
+    # The feed brings the changed keys from the leaders. When it begins, all caches are invalidated.
+    # So if it does not run yet, the reply waits for it.
     if feed.is_following:
         table.begin(session, tracker)
         return resp.OK
 
     def begin(answer: Callable[[Any], None]) -> None:
+        # The connection may have closed during the wait.
         if (client := context.clients.get(session.id)) is not None and not client.replies.closed:
             table.begin(session, tracker)
             client.sync_session()
@@ -67,7 +73,9 @@ def _tracking(context: ServerContext, session: Session, args: Args) -> Any:
 
 def _read_options(context: ServerContext, words: Args) -> tuple[int, list[bytes], set[bytes]]:
     """Return the client that gets the messages, the prefixes and the flags."""
-    redirect, prefixes, flags = 0, [], set()
+    redirect = 0
+    prefixes = []
+    flags = set()
     left = iter(words)
     for word in map(bytes.upper, left):
         if word in _FLAGS:
@@ -84,9 +92,12 @@ def _read_options(context: ServerContext, words: Args) -> tuple[int, list[bytes]
 
 
 def _check_mode(old: Tracker | None, prefixes: list[bytes], flags: set[bytes]) -> None:
-    broadcasts, opts_in, opts_out = b"BCAST" in flags, b"OPTIN" in flags, b"OPTOUT" in flags
+    broadcasts = b"BCAST" in flags
+    opts_in = b"OPTIN" in flags
+    opts_out = b"OPTOUT" in flags
     if prefixes and not broadcasts:
         raise CommandError(error(b"PREFIX option requires BCAST mode to be enabled"))
+    # A client with BCAST always has a prefix, if only the empty one.
     if old and bool(old.prefixes) != broadcasts:
         raise CommandError(error(_SWITCH % b"BCAST mode on/off"))
     if broadcasts and (opts_in or opts_out):
@@ -112,6 +123,7 @@ def _add_prefixes(context: ServerContext, old: tuple[bytes, ...], new: list[byte
                 if prefix.startswith(other) or other.startswith(prefix):
                     shown = printable(prefix), which, printable(other)
                     raise CommandError(error(_OVERLAP % shown))
+    # BCAST without PREFIX tracks the empty prefix, which matches every key.
     return sorted({*old, *(new or [b""])})
 
 
@@ -122,7 +134,8 @@ def _add_prefixes(context: ServerContext, old: tuple[bytes, ...], new: list[byte
     protocol=features.TRACKING,
 )
 def _caching(_context: ServerContext, session: Session, args: Args) -> Any:
-    tracker, word = session.tracker, args[2].upper()
+    tracker = session.tracker
+    word = args[2].upper()
     if tracker is None:
         return error(
             b"CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or"

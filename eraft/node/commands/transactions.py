@@ -1,4 +1,9 @@
-"""MULTI, EXEC, DISCARD and UNWATCH; `eraft.shardkv.transactions` applies transactions."""
+"""MULTI, EXEC, DISCARD and UNWATCH, and the declarations of ERAFT.ONCE and ERAFT.REPLAY.
+
+The functions here only begin or drop a session's transaction. The connection (`node/clients/`)
+queues the commands, and handles EXEC within MULTI and the two ERAFT commands by itself.
+`eraft.shardkv.transactions` applies a transaction.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +32,7 @@ _NO_DISCARD: Final = resp.ReplyError(b"ERR DISCARD without MULTI")
 def _multi(_context: ServerContext, session: Session, _args: Args) -> Any:
     if session.transaction is not None:
         return _NESTED
+    # The origin marks the writes of a tracking client with NOLOOP, which is not told of them.
     session.transaction = Transaction(
         session.account, session.tracker.origin if session.tracker else 0
     )
@@ -40,7 +46,7 @@ def _multi(_context: ServerContext, session: Session, _args: Args) -> Any:
     flags="noscript loading stale skip_slowlog",
 )
 def _exec(_context: ServerContext, _session: Session, _args: Args) -> Any:
-    return _NO_EXEC  # otherwise the connection executes it
+    return _NO_EXEC  # within MULTI, the connection handles EXEC, and does not call this
 
 
 @_transaction.once(

@@ -1,4 +1,14 @@
-"""Flushes of the state store, which allow the log to be compacted."""
+"""Flushes of the state store, which allow the log to be compacted.
+
+RocksDB's own log is off, so applied rows are durable only after a flush. Until then the node needs
+their entries in the write-ahead log, to apply them again after a crash. `Flushing` only decides
+when to flush: the node asks `begin` in its turns, and the shell runs the flush in a thread. Other
+parts of the node use `call_flushed` to wait until their rows are durable.
+
+To *release* entries is to tell the log that it may drop them. The *retention* is the size of the
+old log segments that are kept for followers. A residency is *large* if its shadow pages are too
+many for one batch, and it is *spilling* while they are written a slice at a time.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +20,15 @@ from eraft.node.disk.writing import Writing
 from eraft.node.turn import LocalReplica, Turn
 from eraft.types import GroupState
 
-FLUSH_LOG_BYTES = 64 * limits.MIB  # logged since the last flush: a restart reads this much again
-FLUSH_RESIDENT_BYTES = 128 * limits.MIB  # the same in a residency, whose jobs each flush writes
+FLUSH_LOG_BYTES = 64 * limits.MIB
+"""A flush is due once the log has grown by this much. That bounds what a restart has to apply."""
+FLUSH_RESIDENT_BYTES = 128 * limits.MIB
+"""Replaces FLUSH_LOG_BYTES during a large residency, because a flush writes the jobs that would
+otherwise end in memory."""
 FLUSH_INTERVAL_S = 600.0
-FLUSH_RETRY_S = 1.0  # after a flush for which the disk had no room
+"""A flush is due this long after the last one, if anything has been logged since."""
+FLUSH_RETRY_S = 1.0
+"""A flush for which the disk had no room is tried again after this time."""
 
 
 class Flushing:
@@ -35,7 +50,8 @@ class Flushing:
     ) -> None:
         self._turn = turn
         self._journal = journal
-        self._writing, self._residencies = writing, writing.residencies
+        self._writing = writing
+        self._residencies = writing.residencies
         self._replicas = replicas
         self._quarantines = quarantines
         self.fit(log_retention_bytes)
@@ -46,14 +62,14 @@ class Flushing:
         self._left: dict[int, LocalReplica] = {}
         """By group: the replicas whose rows still have to be written before the next flush."""
         self._released: list[tuple[int, int, int]] = []
-        """By group: the generation, and the last index whose rows the store has."""
+        """For each group: its gid, its generation, and the last index whose rows the store has."""
         self._flushed_bytes = 0
         self._flushed_s = turn.now_s
         self._retry_s = 0.0
         """The earliest time for the next flush, after one has failed."""
 
     def fit(self, log_retention_bytes: int) -> None:
-        """Flush so often that the log can keep to this retention."""
+        """Make flushes frequent enough for the log to stay within this retention."""
         self._limit_bytes = min(FLUSH_LOG_BYTES, log_retention_bytes // 4)
         self._resident_limit_bytes = min(FLUSH_RESIDENT_BYTES, log_retention_bytes // 4)
 
@@ -79,6 +95,8 @@ class Flushing:
 
     def begin(self) -> bool:
         """Begin a flush if one is due; return whether it is. `on_finished` has to follow."""
+        # Unless a caller waits for the flush, the large residencies are spilled first. Otherwise
+        # all their pages would have to be written at once.
         if not self.due or (not self._wanted and self._residencies.end_large()):
             return False
         if not self._write_rows():
@@ -89,7 +107,8 @@ class Flushing:
         self._flushed_bytes = self._journal.logged_bytes
         self._flushed_s = self._turn.now_s
         self._released = [it for it in self._released if it[0] in self._replicas]
-        # A quarantined replica keeps its log entries, but the log may move them.
+        # A quarantined replica keeps its log entries, so its index is 0. Naming it still lets the
+        # log copy these entries out of old segments.
         self._released += [(gid, state.generation, 0) for gid, state in self._quarantines.items()]
         return True
 
@@ -103,7 +122,8 @@ class Flushing:
             self._released = []
         for replica in self._writing.write_some(self._left):
             rows = replica.rows
-            # Under a steady load of huge entries, no flush would find all rows written.
+            # If some rows are still unwritten, release only what the store has. Under a steady load
+            # of huge entries, no flush would ever find all rows written.
             index = rows.stored_index() if rows.pending else replica.applied
             self._released.append((replica.gid, rows.generation, index))
         if self._left:
@@ -126,4 +146,5 @@ class Flushing:
         self._wanted = True
         self._retry_s = self._turn.now_s + FLUSH_RETRY_S
         self._released = []
-        self._calls, self._calls_running = self._calls_running + self._calls, []
+        self._calls = self._calls_running + self._calls
+        self._calls_running = []

@@ -1,4 +1,13 @@
-"""Generations of the state store: one for each state that a replica has had."""
+"""Generations of the state store: one for each state that a replica has had.
+
+A generation is a number that prefixes all keys of one replica's state. A new replica gets a new
+generation, and so does a snapshot that is being received. A replica thus replaces its whole state
+by logging another number, after which the old rows can be deleted as one range. `node/placement/`
+and the code that installs snapshots call this class.
+
+The log *names* a generation if the logged state of a replica has its number. A generation that the
+log does not name is an *orphan*.
+"""
 
 from __future__ import annotations
 
@@ -23,12 +32,14 @@ class Generations:
         self._store = store
         self._next = 1
         self._to_delete: list[int] = []
-        """Generations that the store had no time to delete yet."""
+        """The generations whose deletion waits, because the store has stalled."""
 
     def restore(self, by_gid: Mapping[int, int]) -> None:
-        """Keep the generations that the log names after a start, and delete all others."""
+        """At a start, keep the generations that the log names, and delete all others."""
         named = {*by_gid.values()}
         hosted = [it for gid, it in by_gid.items() if self._is_hosted(gid)]
+        # Earlier releases stored some keys of a program outside of its generation. These rows have
+        # to be moved in first, or they would be deleted as orphans.
         if self._hosted and (count := stray_rows.adopt(self._store, named, hosted)):
             logger.warning("%d rows without data_prefix are replicated from now on", count)
         self._to_delete, self._next = orphans(self._store, named)

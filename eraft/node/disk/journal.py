@@ -1,8 +1,15 @@
 """Group commit: the log records of all groups of a node, and what waits until they are durable.
 
-All items of a turn become one record; while one is at the log writer, the next
-one collects items. Messages that promise durability are kept with
-the record that they wait for.
+Replicas add their items to the `next` batch. The node or the shell turns that batch into one
+record, and gives it to the *log writer*, the thread that writes and syncs the log. Only one record
+is in `flight` at a time; meanwhile the next batch collects items.
+
+A message that promises durability, such as a vote or an acknowledgement, is kept with the record
+that it waits for. `on_durable` releases it. This file is compiled (`journal.pxd`).
+
+An *item* is one change of a group's logged state, such as new entries or a vote. To *drain* a
+replica is to let it propose, send and log what it has. The *fast path* handles the common Raft
+messages without a turn.
 """
 
 from __future__ import annotations
@@ -27,6 +34,7 @@ class Batch:
         self.after: list[tuple[LocalReplica, Sequence[Message]]] = []
         """Replicas with messages that promise durability."""
         self.calls: list[Callable[[], None]] = []
+        """Callbacks to call once the record is durable."""
         self.promises: list[tuple[LocalReplica, int, bytes]] = []
         """Acknowledgements of the fast path: replica, node of its leader, and frame."""
         self.answers: dict[int, list[bytes]] = {}
@@ -52,9 +60,9 @@ class Journal:
 
     def __init__(self, log: WriteAheadLog | None, corrupt: str, turn: Turn, outbox: Outbox) -> None:
         self.next = Batch()
-        """The next record."""
+        """The batch that collects the items of the next record."""
         self.flight: Batch | None = None
-        """The record at the log writer; only while there is none it takes the next one."""
+        """The record at the log writer, None while that is idle. It takes one record at a time."""
         self.quarantined = corrupt
         """Why none of this node's replicas takes part and nothing is logged, "" if they do."""
         self.since_s = 0.0
@@ -102,11 +110,11 @@ class Journal:
         self.next.items.append(item)
 
     def tell_durable(self, replica: LocalReplica, token: int) -> None:
-        """Tell the replica's core when the items so far are durable."""
+        """Give the replica's Raft core its write sequence number once the items are durable."""
         self.next.tokens.append((replica, token))
 
     def call_durable(self, call: Callable[[], None]) -> None:
-        """Call back when the items so far, of which there is one at least, are durable."""
+        """Call back when the items so far are durable. There must be at least one item."""
         self.next.calls.append(call)
 
     def send_after(self, replica: LocalReplica, messages: Sequence[Message]) -> None:
@@ -124,7 +132,10 @@ class Journal:
         waiting[replica.gid] = replica
 
     def on_appended(self) -> None:
-        """Called when the fast path has put entries into the next record: others may join them."""
+        """Called when the fast path has added entries to the next record.
+
+        The replicas in `want_record` can now stop lingering, and share that record.
+        """
         self.appends += 1
         while self.want_record:
             self.touch_idle(self.want_record.popitem()[1])
@@ -140,9 +151,9 @@ class Journal:
         return record
 
     def on_durable(self, position: int, late_s: float = 0.0) -> bool:
-        """Called when the record at the log writer is durable, or `late_s` after that.
+        """Called when the record at the log writer is durable, which it became `late_s` ago.
 
-        Return whether messages or calls of the slow path have waited for it, which need a turn.
+        Return whether messages or calls of the slow path have waited for it. Those need a turn.
         """
         flight, self.flight = self.flight, None
         if flight is None:
@@ -161,7 +172,8 @@ class Journal:
         if self.want_idle:
             self._turn.to_drain.update(self.want_idle)
             self.want_idle.clear()
-            # Scripts may run at once too: the next turn would find the log writer busy again.
+            # Between two turns, `scripts_s` is at its limit, so that scripts wait for the next
+            # turn. That turn would find the log writer busy again, so let them run at once.
             self._turn.scripts_s = 0.0
         if not (flight.after or flight.calls):
             return False

@@ -1,4 +1,8 @@
-"""The log's share of the disk: its retention gives way to the data."""
+"""The log's share of the disk: its retention shrinks as the data needs the space.
+
+Old segments are kept only so that followers can catch up from them, so they are the first thing
+that a filling disk gives up. `Node.on_free_disk` calls `fit` with each measurement.
+"""
 
 from __future__ import annotations
 
@@ -11,8 +15,9 @@ from eraft.storage.items import node_item
 class LogSpace:
     """Fits the retention to the free space.
 
-    The log frees segments only as it gets records. A node that refuses its clients' writes gets
-    none, so it logs some for that purpose.
+    The log frees segments only when it gets new records. A node that refuses its clients' writes
+    gets none. So if the disk is short and the log too large, this class flushes the store, and then
+    logs a record that changes nothing.
     """
 
     def __init__(self, budget: DiskBudget, journal: Journal, flushing: Flushing) -> None:
@@ -25,9 +30,12 @@ class LogSpace:
         """Called with the free space, at least once a second."""
         if self._journal.quarantined:
             return
-        log, budget = self._journal.log, self._budget
+        log = self._journal.log
+        budget = self._budget
         log.retention_bytes = budget.retained_bytes(free_bytes + log.size_bytes)
         self._flushing.fit(log.retention_bytes)
+        # This is the highest mark of the disk budget, below which the node gives up more than old
+        # segments.
         is_short = free_bytes < budget.move_mark_bytes
         if is_short and log.is_oversized and not self._awaits_flush:
             self._awaits_flush = True
@@ -38,6 +46,8 @@ class LogSpace:
         journal = self._journal
         if journal.quarantined:
             return
+        # Freed segments are removed only after the log has begun a new one, so let it do that.
         journal.log.hurry()
         if not journal.next.items:
-            journal.persist(node_item(journal.log.node))  # it changes nothing
+            # This item repeats the node's logged state. Its only purpose is to cause a record.
+            journal.persist(node_item(journal.log.node))

@@ -1,7 +1,15 @@
-"""Backups on a nearly full disk: their snapshots give way to the workers.
+"""Release of the snapshots of backups when the disk is nearly full.
 
-A snapshot keeps the space of the jobs that workers have taken, and their notes need new space. A
-backup can begin again, but a worker that is refused may lose its job.
+An open snapshot *pins* rows: RocksDB cannot free the jobs that workers have taken since, while the
+workers' own writes need new space. A backup can begin again, but a worker whose write is refused
+may lose its job. So the node ends such snapshots first.
+
+The admin commands that copy data or serve the archive `add` their snapshots. `Node.on_free_disk`
+calls `on_measured`.
+
+The *room* is the free space that the disk will have once the writes and compactions under way are
+done. A *unit* is the size of RocksDB's write buffer. The *mark* of an urgency is the room below
+which its writes are refused. That of COMMAND is the last one above those of the workers.
 """
 
 from collections.abc import Callable
@@ -11,7 +19,8 @@ from eraft.node.disk.disk_budget import DiskBudget
 from eraft.shardkv.urgency import Urgency
 
 _SLACK_UNITS: Final = 8
-"""The loss of room that any snapshot survives, so that the fullest disk can be backed up."""
+"""A snapshot is released only after the room has shrunk by this many units since it was taken. So
+even the fullest disk can be backed up."""
 
 
 class Pins:

@@ -2,6 +2,11 @@
 
 The threads only bring the blocks of rows into the caches of RocksDB and of the kernel. The event
 loop then reads the rows as it always does, so a prefetch cannot make a row stale.
+
+Prefetching is on only while `ReadTimes` finds reads slow. The shards then queue the keys of
+clients' reads and of committed entries here. The node takes batches of them in its turn, and
+`eraft.net.prefetch_threads` reads those. A *probe* is an occasional read on the event loop itself,
+which shows whether reads still wait for the disk.
 """
 
 from __future__ import annotations
@@ -13,11 +18,18 @@ from eraft.node.prefetches import Prefetch, PrefetchBatch
 from eraft.node.turn import Turn
 from eraft.storage.replica_rows import StateStore
 
-PREFETCH_PROBE_TICKS = 10  # between two reads on the event loop, which show if it is still needed
-PREFETCH_TICKS = 100  # in which none of those has waited for the disk: it ends
-DISK_WAIT_WORK_BYTES = 2 * limits.MIB  # of a read for which the event loop has waited
-PREFETCH_BATCH_ROWS = 16  # that a thread reads in one call, one after the other
-PREFETCH_READS = 64 * 1024  # about one for a client and group; with more, the oldest one expires
+PREFETCH_PROBE_TICKS = 10
+"""A probe is due after this many ticks."""
+PREFETCH_TICKS = 100
+"""Prefetching ends once no probe has waited for the disk for this many ticks."""
+DISK_WAIT_WORK_BYTES = 2 * limits.MIB
+"""The work that is charged to the turn's budgets for each read at which the event loop has
+waited."""
+PREFETCH_BATCH_ROWS = 16
+"""A batch has at most this many rows. One thread reads them in one call."""
+PREFETCH_READS = 64 * 1024
+"""At most this many reads are queued, about one for each client and group. A further one pushes out
+the oldest, whose request then times out."""
 
 
 class Prefetching:
@@ -34,10 +46,10 @@ class Prefetching:
         self._times.on_wait = self._on_wait
         self._reads: deque[Prefetch] = deque(maxlen=PREFETCH_READS)
         self._entries: deque[Prefetch] = deque()
-        """Each replica's lookahead wants about limits.LOOKAHEAD_ROWS at most."""
+        """This queue needs no limit: each replica asks for about limits.LOOKAHEAD_ROWS at most."""
         self._idle_threads = limits.PREFETCH_THREADS
         self._fast_ticks = 0
-        """For how long no probe has waited for the disk."""
+        """The number of ticks since a probe last waited for the disk."""
         self._probe_due = False
 
     def for_read(self, prefetch: Prefetch) -> None:
@@ -49,7 +61,10 @@ class Prefetching:
         self._enqueue(self._entries, prefetch)
 
     def _enqueue(self, queue: deque[Prefetch], prefetch: Prefetch) -> None:
-        """Queue a prefetch, and drop the oldest if they are outdated: all threads may hang."""
+        """Queue a prefetch, and drop the oldest ones if they are no longer wanted.
+
+        If all threads hang, nothing else would remove them.
+        """
         while queue and not queue[0].is_wanted():
             queue.popleft()
         queue.append(prefetch)
@@ -62,7 +77,8 @@ class Prefetching:
             if self._fast_ticks % PREFETCH_PROBE_TICKS == 0:
                 self._probe_due = True
             if self._fast_ticks >= PREFETCH_TICKS:
-                self._fast_ticks, self._probe_due = 0, False
+                self._fast_ticks = 0
+                self._probe_due = False
                 self._times.reset()
 
     def take_batches(self) -> list[PrefetchBatch]:
@@ -70,7 +86,8 @@ class Prefetching:
         if not self._reads and not self._entries:
             return []
         batches = [PrefetchBatch() for _ in range(self._idle_threads)]
-        growing, entries_first = deque(batches), False
+        growing = deque(batches)
+        entries_first = False
         while growing and (self._reads or self._entries):
             entries_first = not entries_first
             is_entry = bool(self._entries) and (entries_first or not self._reads)
@@ -92,6 +109,7 @@ class Prefetching:
         if not prefetch.keys:
             queue.popleft()
         elif queue is self._reads:
+            # The read goes to the end of its queue, so that the next row is another read's.
             queue.rotate(-1)
         is_large = key in prefetch.rows.large
         if self._probe_due and not is_large:
@@ -107,7 +125,9 @@ class Prefetching:
         A thread cannot tell: it also waits for the GIL. Nor can the other reads of the event loop:
         most of their rows were prefetched.
         """
-        self._probe_due = self._times.waited = False
+        self._probe_due = False
+        # The read sets this flag again if it has to wait for the disk.
+        self._times.waited = False
         self._store.get(key)
         if self._times.waited:
             self._fast_ticks = 0

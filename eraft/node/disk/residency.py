@@ -1,7 +1,13 @@
 """Residency: the overlay of a busy queue is not written, so that most of its jobs end in memory.
 
-A residency begins with an empty overlay. At its end the shadow pages that are left are spilled, a
-slice at a time while applying goes on, and then the other rows are written as always.
+A job usually stays in its queue for only seconds, so writing it to RocksDB is wasted work. If a
+replica deletes many pages, its overlay becomes *resident*: `Writing` leaves it in memory. The pages
+that are created meanwhile are *shadow pages*. If one is deleted again, the store never gets it.
+
+A residency begins with an empty overlay. At its end, `Writing` *spills* the remaining shadow pages:
+it writes them a slice at a time, while applying goes on. It then writes the other rows as usual.
+
+The *room* is the memory that all shadow pages of the node may take.
 """
 
 from __future__ import annotations
@@ -20,7 +26,7 @@ from eraft.storage.replica_rows import ReplicaRows
 class _Residency:
     ticks: int = 0
     deletions: int = 0
-    """At the last look."""
+    """The overlay's count of deleted pages at the last check."""
     is_spilling: bool = False
 
 
@@ -33,7 +39,7 @@ class Residencies:
         self.by_rows: Final[dict[ReplicaRows, _Residency]] = {}
         self._ticks = 0
         self._rests: WeakKeyDictionary[ReplicaRows, int] = WeakKeyDictionary()
-        """Until which tick an overlay is not resident again."""
+        """By overlay: the tick before which it may not become resident again."""
 
     def has(self, rows: ReplicaRows) -> bool:
         """Return whether an overlay is resident, or being spilled."""
@@ -51,7 +57,13 @@ class Residencies:
         return [rows for rows in self.by_rows if rows.shadows.size_bytes > max_bytes]
 
     def on_written(self, rows: ReplicaRows) -> None:
-        """Begin a residency if pages come and go. None begins while overlays are spilled."""
+        """Called after an overlay was written: begin a residency if it has deleted many pages.
+
+        No residency begins while any overlay is being spilled.
+
+        Nor does one begin while a move copies rows of the replica (`marked`), or soon after the
+        overlay has used up the room (`_rests`).
+        """
         self.by_rows.pop(rows, None)
         deletions, rows.shadows.deletions = rows.shadows.deletions, 0
         if (
@@ -61,7 +73,9 @@ class Residencies:
             and self._rests.get(rows, 0) <= self._ticks
             and self._free_bytes() > 0
         ):
-            self.by_rows[rows], rows.shadows.room_bytes = _Residency(), 1
+            self.by_rows[rows] = _Residency()
+            # Any value but 0 lets `_share_room` give this overlay its share.
+            rows.shadows.room_bytes = 1
             self._share_room()
 
     def tick(self) -> None:
@@ -80,8 +94,10 @@ class Residencies:
                 if rows.shadows.deletions - residency.deletions < limits.BUSY_PAGES:
                     self.end(rows)
                 residency.deletions = rows.shadows.deletions
+                # The monitoring of queues sees rows when they are written, and these are not.
                 rows.note_unwritten()
-        if self.by_rows and self._free_bytes() <= 0:  # its jobs wait too long to end in memory
+        # The room is used up: the jobs of the largest overlay wait too long to end in memory.
+        if self.by_rows and self._free_bytes() <= 0:
             largest = max(self.by_rows, key=lambda it: it.shadows.size_bytes)
             self._rests[largest] = self._ticks + limits.RESIDENCY_TICKS
             self.end(largest)
@@ -102,7 +118,11 @@ class Residencies:
         return self._room_bytes() - sum(it.shadows.size_bytes for it in self.by_rows)
 
     def _share_room(self) -> None:
-        """A residency without room is over: the rows may have ended it, as for a move."""
+        """Divide the free room equally among the residencies.
+
+        One whose room is 0 gets none, because it has ended. `ReplicaRows` can end it too, as for a
+        move.
+        """
         free_bytes = max(self._free_bytes(), 0)
         for shadows in (it.shadows for it in self.by_rows):
             if shadows.room_bytes:

@@ -1,4 +1,13 @@
-"""Write-behind of applied rows to the state store: in batches, and while no client waits."""
+"""Write-behind of applied rows to the state store: in batches, and while no client waits.
+
+Applying an entry changes only the replica's overlay in memory. `Writing` decides when each overlay
+goes to RocksDB. `tick` writes those that are large or old enough. The shell calls `write_meanwhile`
+while it waits for a sync of the log anyway. `Flushing` has all overlays written before a flush. The
+overlay of a busy queue is left out: see `residency.py`.
+
+The store *stalls* while RocksDB refuses writes. A *staged* write stores a huge overlay in many
+batches, and no entry of its replica is applied meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +27,15 @@ class Writing:
     """Writes the overlays of a node's replicas; after a write stall it waits for the next tick.
 
     rocksdict holds the GIL while it writes, so a thread would stop the event loop just as long.
-    Batches are small instead, and grow only with the load, when it counts that a row costs less in
-    a larger one.
+    Instead, batches are small. They grow only under load, where it matters that a row costs less in
+    a larger batch.
 
     Replicas take turns: all at once would block the event loop for long, and make the store stall.
     If the store stalls for long, the overlays fill until replicas apply nothing more.
 
-    An overlay that one entry has made huge is written by a job, a slice in each turn: see
-    `eraft.storage.staging`. To all callers it is as if the store stalled for that replica.
+    If one entry has made an overlay huge, a background job writes it, one slice in each turn: see
+    `eraft.storage.staging`. For all callers, this looks as if the store had stalled for that
+    replica.
     """
 
     def __init__(
@@ -37,7 +47,7 @@ class Writing:
         on_staged_end: Callable[[], None],
     ) -> None:
         self.stall = ""
-        """Why the store has taken no rows for limits.STORE_STALL_S, "" if it has."""
+        """Why the store has refused all rows for limits.STORE_STALL_S; otherwise ""."""
         self._refused_s: float | None = None
         """When the store began to refuse rows, None if it has taken the last ones."""
         self._turn = turn
@@ -60,10 +70,13 @@ class Writing:
                 self._due.pop(gid, None)
                 self._bound_residency(replica.rows)
                 continue
+            # Adding the gid spreads the periodic writes of the groups over different ticks.
             waited = (gid + self._ticks) % limits.WRITE_BEHIND_TICKS == 0
             if self._stalled or waited or _fills_batch(replica.rows) or replica.rows.needs_steps:
                 self._due[gid] = replica
-        if not self._stalled:  # the rows that were refused may be gone with their replica
+        # If no write was refused since the last tick, the stall is over. No write may show that,
+        # because the refused rows may be gone with their replica.
+        if not self._stalled:
             self._end_stall()
         self._stalled = False
         self.write_some(self._due)
@@ -110,6 +123,7 @@ class Writing:
         if self._stalled or rows.partial:
             return
         has_rows = rows.pending
+        # All rows are written together now, so none of them stays a shadow page.
         rows.release_shadows()
         if rows.staging is None and self._refused_s is None:  # only at the first attempt
             self._before_write(rows)
@@ -126,7 +140,8 @@ class Writing:
             self.residencies.on_written(rows)
 
     def _on_refused(self, error: StoreStalled) -> None:
-        self._stalled, now_s = True, self._turn.now_s
+        self._stalled = True
+        now_s = self._turn.now_s
         if self._refused_s is None:
             self._refused_s = now_s
         elif not self.stall and now_s - self._refused_s >= limits.STORE_STALL_S:
@@ -136,11 +151,14 @@ class Writing:
     def _end_stall(self) -> None:
         if self.stall:
             logger.warning("the store accepts writes again")
-        self.stall, self._refused_s = "", None
+        self.stall = ""
+        self._refused_s = None
 
     def _write_step(self, rows: ReplicaRows) -> None:
         """Advance a staged write, and see to it that the next turn goes on."""
         rows.write_step()
+        # The requests of a replica that waits for a staged write must not time out. If this write
+        # has ended, its replica goes on, and snapshots and moves may read the store again.
         for replica in self._replicas.values():
             if replica.rows.staging is not None:
                 replica.extend_deadlines()
@@ -152,7 +170,10 @@ class Writing:
             self._turn.start(Job(self._finish_staged(), lambda _: None))
 
     def _finish_staged(self) -> Generator[None, None, None]:
-        """Do a step in each turn, until the store stalls. Rows of no replica stay as they are."""
+        """Advance a staged write in each turn, until none is left or the store stalls.
+
+        The rows of a replica that has been removed stay as they are.
+        """
         while not self._stalled:
             staged = [it.rows for it in self._replicas.values() if it.rows.staging is not None]
             if not staged:
@@ -164,14 +185,17 @@ class Writing:
     def write_meanwhile(self) -> None:
         """Write large overlays while this turn's record is being synced.
 
-        An overlay in which most changes replace unwritten rows waits: the store is spared the old
-        ones.
+        An overlay in which many changes replace unwritten rows waits longer, so that the store
+        never gets the replaced versions.
         """
-        rows_limit, bytes_limit = limits.WRITE_MEANWHILE_ROWS, limits.WRITE_MEANWHILE_BYTES
+        rows_limit = limits.WRITE_MEANWHILE_ROWS
+        bytes_limit = limits.WRITE_MEANWHILE_BYTES
         for replica in self._replicas.values():
             rows = replica.rows
-            if rows in self.residencies.by_rows:  # `has` is interpreted
+            # This avoids a call of `Residencies.has`, which is not compiled.
+            if rows in self.residencies.by_rows:
                 self._bound_residency(rows)
+                # A residency without room has ended, so its pages are to be spilled.
                 if not rows.shadows.room_bytes:
                     self._spill(rows, limits.SPILL_BYTES)
                 continue
@@ -180,17 +204,18 @@ class Writing:
                 self.write(rows)
 
     def write_all(self) -> None:
-        """Write all applied rows, also if the store stalled before; of a staged write, a step."""
+        """Write all applied rows, even after a stall. A staged write advances by one step."""
         self._stalled = False
         for replica in self._replicas.values():
             self.write(replica.rows)
 
 
 def _fills_batch(rows: ReplicaRows) -> bool:
-    """Return whether there are enough rows, and too many keys are written to keep them all.
+    """Return whether an overlay has enough rows for a batch, and would gain little by waiting.
 
-    If the overlay has room for all keys, waiting spares the store most rows. Their number is
-    estimated as in the birthday problem: of n changes to k keys, n * n / 2k replace an earlier one.
+    If clients write so few distinct keys that the overlay can hold them all, waiting spares the
+    store most rows. The number of keys is estimated as in the birthday problem: of n changes to k
+    keys, n * n / 2k replace an earlier one.
     """
     count = len(rows.rows)
     return count >= limits.WRITE_TICK_ROWS and (

@@ -1,19 +1,24 @@
 """Barriers, which order the commands of a subscriber with the messages in the logs.
 
-A barrier is a pending reply without bytes, in front of the reply to its command. It lies at an
-index of each log that can have messages for the subscriber: that of the last event when the leader
-heard of the barrier.
+Messages come from the logs of several groups, so a command such as SUBSCRIBE has to take effect at
+a definite index of each log. `clients/subscribe_commands.py` therefore opens a *barrier* for each
+command of a subscriber. A barrier is a pending reply without bytes, which holds back the reply to
+its command. Its index in a group's log is that of the last event when the group's leader heard of
+the barrier.
 
-- Messages up to these indexes go in front of the barrier, by the subscriptions before the command.
-  Later ones go behind it, by those after the command. So a slow group makes nobody miss the
-  messages of another group.
+- A message up to that index is sent before the reply, if it matches the subscriptions from before
+  the command. A later message is sent after the reply, if it matches the new subscriptions. So a
+  slow group makes nobody miss the messages of another group.
 - The barrier is *passed* once the messages in front of it are delivered. The reply leaves when
-  the other nodes have the new counts, too.
-- Further barriers of a connection need not wait for that. All its other commands do.
+  the other nodes also have the new subscriber counts.
+- A connection may open further barriers meanwhile. All its other commands wait.
 - A barrier that is not passed within limits.HOLD_LONGEST_S and its client's patience closes its
   connection.
 
-Before `features.BARRIERS` leaders tell no such indexes, and a barrier waits for no group.
+Before `features.BARRIERS`, leaders tell no such indexes, and a barrier waits for no group.
+
+`Groups` are the groups that a barrier waits for: a set of gids, or None for all. The *version* of
+the counts rises whenever this node's number of subscribers changes (see `counts_exchange.py`).
 """
 
 from __future__ import annotations
@@ -54,12 +59,15 @@ class Barriers:
         self._fetcher = fetcher
         self._exchange = exchange
         self._unpassed: dict[Groups, deque[Barrier]] = {}
-        """By the groups that they wait for, oldest first. No queue is empty."""
+        """The barriers that are not passed, by the groups that they wait for, oldest first. No
+        queue is empty.
+        """
         self._uncounted: deque[Barrier] = deque()
         """Passed barriers that wait until other nodes have the counts."""
         self._overdue = 0
         """The number of the last barrier that has closed its connection."""
         self._busy = False
+        """Whether barriers are being advanced, which may take several turns."""
 
     def is_stuck(self, groups: Groups) -> bool:
         """Return whether one of these groups has let a barrier time out, and is still silent."""
@@ -74,6 +82,7 @@ class Barriers:
         try:
             self._subscriptions.subscribe(barrier.subscriber, scope, names, barrier)
         finally:
+            # The barrier is already open, and has to be passed even if the command has failed.
             self._enqueue(barrier, version)
 
     def unsubscribe(self, client: ConnectedClient, scope: Scope, names: list[bytes]) -> None:
@@ -97,7 +106,7 @@ class Barriers:
         return subscriber.open_barrier(self._fetcher.open_barrier(groups), groups, deadline_s)
 
     def _enqueue(self, barrier: Barrier, version: int) -> None:
-        """Let a barrier wait behind its command, before which the counts had `version`."""
+        """Queue a barrier once its command has run. `version` is that of the counts before."""
         self._note_counts(barrier, version)
         queue = self._unpassed.get(barrier.groups)
         if queue is None:
@@ -106,7 +115,7 @@ class Barriers:
         self.advance()
 
     def advance(self) -> None:
-        """Let the replies leave that may: a slice now, and the rest in the next turns."""
+        """Release the replies that may leave: a slice of them now, the rest in the next turns."""
         if (self._unpassed or self._uncounted) and not self._busy:
             self._busy = True
             if self._advance_slice():
@@ -121,12 +130,15 @@ class Barriers:
                 self._remove(barrier)
                 self._overdue = max(self._overdue, barrier.number)
                 replies = barrier.subscriber.client.replies
-                closed += not replies.closed
+                if not replies.closed:
+                    closed += 1
                 replies.abort("a group has not told its last message")
         if closed:
             logger.warning("disconnected %d subscribers: a group does not answer", closed)
 
     def _find_overdue(self, queue: deque[Barrier], groups: Groups) -> list[Barrier]:
+        """Return the barriers of a queue that are past their deadline, including any patience."""
+        # The groups have answered, so the queue waits only for this node's own work.
         if self._fetcher.has_passed(queue[0].number, groups):
             return []
         now_s = self._turn.now_s
@@ -147,7 +159,7 @@ class Barriers:
         return self._busy
 
     def _advance_one(self) -> int:
-        """Take the next step of a barrier; return its work in names, 0 if all have to wait."""
+        """Advance one barrier; return the work as a number of names, or 0 if all have to wait."""
         if self._uncounted and self._exchange.has_told(self._uncounted[0].counts_version):
             barrier = self._uncounted.popleft()
             barrier.release()
@@ -167,6 +179,7 @@ class Barriers:
             del self._unpassed[barrier.groups]
 
     def _on_passed(self, barrier: Barrier) -> None:
+        """Complete a barrier's command, and release its reply once other nodes have the counts."""
         version = self._exchange.version
         self._subscriptions.on_passed(barrier)
         self._note_counts(barrier, version)

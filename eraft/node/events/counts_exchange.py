@@ -1,8 +1,15 @@
-"""CHANNELS frames: in standalone mode each node tells the others how many subscribers it has.
+"""The exchange of subscriber counts between the nodes, in CHANNELS frames.
 
-The frames to a node are numbered. Number 0 replaces all earlier counts, and later ones have
-changes. A node that misses one asks for a new beginning; heartbeats show that the last one is lost.
-A frame that completes new counts asks for an ack, for which the reply to SUBSCRIBE waits.
+In standalone mode, PUBLISH and PUBSUB reply with the subscribers of the whole cluster. So each node
+sends every other node a *stream* of numbered frames. Frame 0 replaces all earlier counts, and the
+later ones carry changes. A node that misses a frame asks for a new stream. Frames without counts
+serve as heartbeats, so that the loss of the last frame is noticed too.
+
+A frame that completes a new version of the counts asks for an acknowledgement (*ack*). The reply to
+SUBSCRIBE waits for these acks (see `barriers.py`), so that a later PUBLISH at any node counts the
+new subscriber. `event_frames.py` has the format.
+
+A *name* is a channel, a pattern or a shard channel, and its `Scope` says which.
 """
 
 from __future__ import annotations
@@ -31,8 +38,9 @@ class _Stream:
 
     def __init__(self, unsent: list[list[bytes]]) -> None:
         self.unsent = unsent
-        """By scope: the names that had subscribers at its beginning, and are not told yet."""
+        """By scope: the names that had subscribers when the stream began, and are not sent yet."""
         self.changed: dict[tuple[Scope, bytes], None] = {}
+        """The names whose counts have changed, and are not sent yet."""
         self.sequence = 0
         self.acknowledged = 0
         """The newest version of the counts that the node is known to have."""
@@ -41,9 +49,11 @@ class _Stream:
 
     @property
     def is_told(self) -> bool:
+        """Whether all counts are sent."""
         return not (self.changed or any(self.unsent))
 
     def pop(self) -> tuple[Scope, bytes] | None:
+        """Remove and return a name whose count has to be sent, or None if there is none."""
         if self.changed:
             return self.changed.popitem()[0]
         for number, names in enumerate(self.unsent):
@@ -53,7 +63,7 @@ class _Stream:
 
 
 class CountsExchange:
-    """Keeps the subscriber_counts up to date. A node that never had a subscriber sends nothing."""
+    """Sends and receives the counts. A node that has never had a subscriber sends nothing."""
 
     def __init__(
         self,
@@ -62,16 +72,22 @@ class CountsExchange:
         peers: Peers,
         subscriber_counts: SubscriberCounts,
         send: Callable[[int, bytes], None],
+        on_acknowledged: Callable[[], object],
     ) -> None:
         self.version = turn.wall_ms << 20
-        """Rises with each change of this node's counts. No ack of an earlier start has it."""
-        self.on_ack: Callable[[], object] = do_nothing
+        """The version of this node's counts, which rises with each change. It begins with the wall
+        clock, so that an ack from before a restart cannot match it.
+        """
+        self._on_acknowledged = on_acknowledged
+        """Called when another node has acknowledged a version."""
         self._turn = turn
         self._router = router
         self._peers = peers
         self._subscriber_counts = subscriber_counts
         self._send = send
-        self._tells = self._sending = False
+        self._tells = False
+        """Whether this node sends its counts, as it does from its first subscriber on."""
+        self._sending = False
         self._heartbeat_s = 0.0
         self._streams: dict[int, _Stream] = {}
         """By connected node."""
@@ -93,6 +109,7 @@ class CountsExchange:
         """Return whether each connected node has this version of the counts, or is too slow."""
         for stream in self._streams.values():
             if stream.acknowledged < version and self._turn.now_s < stream.until_s:
+                # Nodes of an older protocol never acknowledge, so nothing waits for them.
                 return not self._has_acks()
         return True
 
@@ -103,6 +120,7 @@ class CountsExchange:
         """Tell a node all counts."""
         if self._tells and self._peers[node_id].connected:
             stream = _Stream([list(it) for it in self._subscriber_counts.own.tables])
+            # Keep the deadline of the old stream, so that a new one does not prolong the wait.
             stream.until_s = self._streams.get(node_id, stream).until_s
             self._streams[node_id] = stream
             self._send_soon()
@@ -124,7 +142,11 @@ class CountsExchange:
                     self._forget(node_id)
 
     def on_channels(self, node_id: int, body: bytes) -> None:
-        """Called with a node's frame; ProtocolError if it is malformed."""
+        """Called with a node's frame; ProtocolError if it is malformed.
+
+        An empty frame asks for a new stream, and a frame of only an ack confirms this node's
+        counts. Any other frame has the counts of its sender.
+        """
         if not body:
             self.begin(node_id)
             return
@@ -136,15 +158,19 @@ class CountsExchange:
         if not sequence:
             nodes[node_id] = NodeCounts()
         elif node_id not in nodes or sequence != self._expected[node_id][0]:
+            # A frame was lost, so ask for a new stream.
             self._send(node_id, b"")
             return
         self._expected[node_id] = sequence + 1, self._turn.now_s
-        counts, others = nodes[node_id], (it for it in self._expected if it != node_id)
+        counts = nodes[node_id]
+        # The counts of all other nodes share a memory limit. New names beyond it are not counted.
+        others = (it for it in self._expected if it != node_id)
         limit_bytes = limits.SUBSCRIBER_COUNTS_BYTES - sum(nodes[it].size_bytes for it in others)
         for scope, name, count in told:
             if counts.size_bytes < limit_bytes or name in counts.tables[scope]:
                 counts.set(scope, name, count)
         if ack:
+            # The sender has asked for an ack. Sending the same bytes back is the acknowledgement.
             self._send(node_id, ack)
 
     def _on_ack(self, node_id: int, version: int) -> None:
@@ -153,7 +179,7 @@ class CountsExchange:
             stream.acknowledged = version
             is_behind = version < self.version
             stream.until_s = self._turn.now_s + limits.COUNTS_WAIT_S if is_behind else inf
-            self.on_ack()
+            self._on_acknowledged()
 
     def _forget(self, node_id: int) -> None:
         if self._expected.pop(node_id, None) is not None:
@@ -175,6 +201,7 @@ class CountsExchange:
         self._sending = False
 
     def _next_frame(self, stream: _Stream) -> bytes:
+        """Return the next frame of a stream. If it completes a new version, it asks for an ack."""
         body = encode_channels(stream.sequence, self._take(stream))
         stream.sequence += 1
         if stream.acknowledged == self.version or not self._has_acks():
@@ -184,7 +211,8 @@ class CountsExchange:
 
     def _take(self, stream: _Stream) -> list[Count]:
         counts: list[Count] = []
-        tables, left_bytes = self._subscriber_counts.own.tables, limits.CHANNELS_FRAME_BYTES
+        tables = self._subscriber_counts.own.tables
+        left_bytes = limits.CHANNELS_FRAME_BYTES
         while left_bytes > 0 and (named := stream.pop()) is not None:
             scope, name = named
             counts.append((scope, name, tables[scope].get(name, 0)))

@@ -1,6 +1,13 @@
 """Delivery of messages to this node's subscribers, a slice in each turn.
 
-A message is encoded once. Each subscriber collects those of a batch, and gets them in one push.
+`EventFetcher` calls `publish` for each message of a batch of events, and then `flush`. A message is
+encoded only once, however many subscribers it has. Each subscriber collects the messages of the
+batch, and gets them in one push. The methods are generators that yield when the work budget of a
+turn is spent. If patterns that never match delay the delivery, the subscriber with the most
+expensive ones is disconnected.
+
+A *barrier* is the position of a subscriber's command, such as SUBSCRIBE, among the messages (see
+`barriers.py`).
 """
 
 from __future__ import annotations
@@ -19,10 +26,12 @@ from eraft.node.session.session import Session
 from eraft.node.turn import Job, Turn
 from eraft.shardkv.pubsub import Scope
 
-UNFLUSHED_BYTES = 4 * limits.MIB  # of the messages that subscribers collect for one push each
+# Once the subscribers have collected this much, they are flushed at the end of the slice.
+UNFLUSHED_BYTES = 4 * limits.MIB
 Slices: TypeAlias = Generator[None, None, None]
 
 _CHANNEL = Scope.CHANNEL  # a global is found faster than an enum's member
+# These pushes lack their first byte, which `Subscriber.flush` adds for RESP2 or RESP3.
 _BODY: Final = b"$%d\r\n%b\r\n$%d\r\n%b\r\n"
 _MESSAGE: Final = b"3\r\n$7\r\nmessage\r\n" + _BODY
 _SHARD_MESSAGE: Final = b"3\r\n$8\r\nsmessage\r\n" + _BODY
@@ -43,13 +52,14 @@ class Delivery:
         self._unsent_bytes = 0
         """The memory of the pushes since the last flush."""
         self._wasted: Counter[bytes] = Counter()
-        """By pattern: the work of failed matches since this node last had caught up."""
+        """By pattern: the work of failed matches since delivery was last up to date."""
         self._wasted_bytes = 0
         self._begun_s = 0.0
 
     def begin(self) -> None:
         """Called when events arrive, and all earlier ones are delivered."""
-        self._left_bytes, self._begun_s = limits.DELIVERY_WORK_BYTES, self._turn.now_s
+        self._left_bytes = limits.DELIVERY_WORK_BYTES
+        self._begun_s = self._turn.now_s
         self._wasted.clear()
         self._wasted_bytes = 0
 
@@ -58,15 +68,17 @@ class Delivery:
     ) -> Slices:
         """Hand a message to the subscribers of its channel, and of the patterns that match it.
 
-        `passed` is the number of the last barrier before the message.
+        `passed` is the number of the last barrier before the message. With `only`, no other
+        subscribers get the message.
         """
         self._left_bytes -= limits.ELEMENT_WORK_BYTES
         body = len(channel), channel, len(message), message
         if channel in self._channels:
             self._add(_CHANNEL, channel, _MESSAGE % body, passed, only)
         for pattern in self._subscriptions.patterns.candidates(channel) if self._patterns else ():
-            text, work_bytes = pattern.text, pattern.work_bytes(channel)
-            if text not in self._patterns:  # since the last slice
+            text = pattern.text
+            work_bytes = pattern.work_bytes(channel)
+            if text not in self._patterns:  # it has lost its subscribers during a yield
                 continue
             self._left_bytes -= work_bytes
             if pattern.compiled.matches(channel):
@@ -90,7 +102,10 @@ class Delivery:
             yield from self._end_slice()
 
     def announce(self, channel: bytes, message_for: Callable[[Session], bytes]) -> None:
-        """Publish a message of this node to its own subscribers, without a log; none if empty."""
+        """Publish a message to this node's own subscribers, without a log entry.
+
+        `message_for` returns the message for each session. If that is empty, the session gets none.
+        """
         audiences: dict[bytes, set[Subscriber]] = {}
         for subscriber in self._subscriptions.subscribers.values():
             if message := message_for(subscriber.client.session):
@@ -98,6 +113,7 @@ class Delivery:
 
         def slices() -> Slices:
             for message, audience in audiences.items():
+                # With `inf`, the message comes after all barriers.
                 yield from self.publish(channel, message, inf, audience)
             yield from self.flush()
 
@@ -123,6 +139,7 @@ class Delivery:
         unflushed = self._unflushed
         while unflushed:
             subscriber = unflushed.pop()
+            # The subscriber may have ended since it collected these messages.
             if subscriber.is_current:
                 self._left_bytes -= limits.REQUEST_WORK_BYTES + 4 * subscriber.flush()
                 self._slow.watch(subscriber.client)
@@ -134,6 +151,7 @@ class Delivery:
     def _add(
         self, scope: Scope, name: bytes, push: bytes, passed: float, only: set[Subscriber] | None
     ) -> None:
+        """Let the subscribers of a name collect a push, which the next `flush` sends."""
         subscribers = self._subscriptions.tables[scope][name]
         self._left_bytes -= len(push) + len(subscribers) * limits.PUSH_WORK_BYTES
         self._unsent_bytes += len(push) + 8 * len(subscribers)
@@ -141,6 +159,7 @@ class Delivery:
         if only is not None:
             chosen = filter(only.__contains__, subscribers)
         for subscriber in chosen:
+            # With open barriers, the name may not have been subscribed at the message's position.
             if subscriber.barriers and not subscriber.takes(scope, name, passed):
                 continue
             if not subscriber.unsent:
@@ -148,6 +167,7 @@ class Delivery:
             subscriber.unsent.append(push)
 
     def _end_slice(self) -> Slices:
+        """Yield until the next turn, and then renew the work budget."""
         if self._unsent_bytes > UNFLUSHED_BYTES:
             yield from self.flush()
         is_late = self._turn.now_s - self._begun_s > limits.DELIVERY_LATE_S
@@ -157,7 +177,11 @@ class Delivery:
         self._left_bytes = limits.DELIVERY_WORK_BYTES
 
     def _evict_costliest(self) -> None:
-        """End the subscriber whose patterns delay all others most, before a gap ends them all."""
+        """Disconnect the subscriber whose patterns cost most.
+
+        Otherwise delivery would fall behind the leader's ring, which would disconnect all
+        subscribers.
+        """
         costs: Counter[Subscriber] = Counter()
         for text, work_bytes in self._wasted.items():
             subscribers = [it for it in self._patterns.get(text, ()) if it.is_current]

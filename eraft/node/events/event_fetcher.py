@@ -1,8 +1,19 @@
-"""Following the logs of groups: a node fetches their events by index, and hands each out once.
+"""Fetching of events from the leaders of the groups, for this node's subscribers.
 
-One request is open for each group, and the next one leaves when its events are delivered. That is
-batching and flow control, and a new leader only has to be asked the same again. Requests for the
-indexes of `barriers` go beside it.
+A node with subscribers *follows* the groups. For each group it keeps a cursor, and asks the leader
+(`event_source.py`) for the events after the cursor's log index. Only one request is open for each
+group, and the next one leaves when the events of the last are delivered. That gives batching and
+flow control. After a failover, the node just repeats the request at the new leader. If events are
+missing (a *gap*), the node closes its subscribers.
+
+Two more things are ordered here. For each barrier (see `barriers.py`), a separate request asks the
+leader for the barrier's index. And when buckets move, the target's events after its activation wait
+until the source's events up to its freeze are delivered.
+
+A move ends in two log entries: the source *freezes* the buckets and stops serving them, and the
+target *activates* them. Each of these entries makes an event. `Groups` is a set of gids, or None
+for all groups that can have messages. `event_frames.py` explains NOW, LAST, GAP and the fields of a
+request.
 """
 
 from __future__ import annotations
@@ -28,17 +39,17 @@ from eraft.types import METASERVER_GID
 
 logger = logging.getLogger("eraft.node")
 
-FOLLOW_LINGER_S = 60.0  # for which a node follows the groups after its last subscriber
+FOLLOW_LINGER_S = 60.0  # a node follows the groups for this long after its last subscriber
 _NONCES = 1 << 64
 Handler: TypeAlias = Callable[[int, Event], Iterable[None]]
 """Delivers an event of a group, and yields between turns; ValueError if it is malformed."""
 
 
 class BarrierIndexes:
-    """The indexes in one group's log at which this node's barriers lie; see `barriers`.
+    """The indexes in one group's log at which this node's barriers lie; see `barriers.py`.
 
-    Progress is counted in numbers of barriers. An index that was asked for after a barrier was
-    opened also serves all barriers before it.
+    Barriers are numbered in the order in which they open, and the fields hold such numbers. The
+    index of one barrier also serves all earlier barriers that still lack one.
     """
 
     def __init__(self) -> None:
@@ -51,15 +62,15 @@ class BarrierIndexes:
         self.passed = 0
         """The newest barrier up to whose index all events are delivered."""
         self.awaited = 0
-        """The events that have arrived wait for this barrier's index: they may lie behind it."""
+        """The barrier for whose index the arrived events wait, as they may belong after it."""
         self.leader = 0
-        """The node that has the newest request."""
+        """The node to which the newest request for an index was sent."""
         self.asked_s = 0.0
         self._indexes: deque[tuple[int, int]] = deque()
-        """Number and index of the answers behind `passed`."""
+        """The barriers that are answered but not passed, each as its number and its index."""
 
     def on_answer(self, number: int, index: int) -> None:
-        """Called with the index of a barrier. Answers may be late, doubled, or of an old start."""
+        """Called with a barrier's index. An answer may be late, repeated, or from an old start."""
         if self.answered < number <= self.asked:
             self.answered = number
             self._indexes.append((number, index))
@@ -77,21 +88,22 @@ class _Cursor:
 
     def __init__(self, request: Follow, delivered: int) -> None:
         self.request = request
-        """All events up to its index have arrived."""
+        """The next request. All events up to its index, `after`, have arrived."""
         self.delivered = delivered
         """All events up to this index are delivered."""
         self.events: deque[Event] = deque()
-        """The events between the two."""
+        """The events that have arrived, and are not delivered yet."""
         self.barriers = BarrierIndexes()
         self.frozen: dict[int, int] = {}
-        """By the epoch of each move from this group whose last events here are delivered: the
-        number of the last barrier before its freeze."""
+        """By the epoch of each move from this group whose freeze is delivered: the number of the
+        last barrier that was passed before that freeze.
+        """
         self.freeze_index = 0
-        """No freeze behind this index has been delivered or skipped."""
+        """An upper bound for the index of any freeze that was delivered or skipped."""
         self.has_shard_channels = False
         """Whether it is followed for shard channels of cluster clients."""
         self.leader = 0
-        """The node that has the request."""
+        """The node to which the request was sent."""
         self.asked_s = 0.0
         self.timeout_s = 0.0
         self.arrived_s = 0.0
@@ -112,7 +124,11 @@ class EventFetcher:
         subscriptions: Subscriptions,
         delivery: Delivery,
         send: Callable[[int, bytes], None],
+        *,
+        on_begun: Callable[[], object],
+        on_passed: Callable[[], object],
     ) -> None:
+        # With a gid of its own, the fetcher can ask a turn to call its `drain`, as a replica does.
         self.gid = turn.new_gid()
         self.handlers: dict[bytes, Handler] = {
             events.MESSAGE: lambda gid, it: delivery.publish(it[1], it[2], self.passed(gid)),
@@ -123,9 +139,9 @@ class EventFetcher:
             events.FROZEN: self._on_frozen,
         }
         """By kind of event."""
-        self.on_begun: Callable[[], object] = do_nothing
+        self._on_begun = on_begun
         """Called when a group is followed from now on."""
-        self.on_passed: Callable[[], object] = do_nothing
+        self._on_passed = on_passed
         """Called when a barrier may have been passed."""
         self._turn = turn
         self._router = router
@@ -143,8 +159,10 @@ class EventFetcher:
         """By group: cursors that wait for the source of a move, or for the index of a barrier."""
         self._busy = False
         self._follows_all = False
-        self._wanted_s = self._shards_wanted_s = 0.0
-        """When a subscriber last needed all groups, and the groups of shard channels."""
+        self._wanted_s = 0.0
+        """When a subscriber last needed all groups."""
+        self._shards_wanted_s = 0.0
+        """When a subscriber last needed the groups of shard channels."""
         self._barrier = 0
         """The number of the newest barrier."""
         self._publishing: frozenset[int] = frozenset()
@@ -166,16 +184,21 @@ class EventFetcher:
         return self._follows_all and not self._beginning
 
     def follow_shard(self, gid: int, applied: int) -> bool:
-        """Follow a group; return as `follow_all`, for a bucket that it served at `applied`."""
+        """Follow a group for a shard channel; return whether each later event will be delivered.
+
+        `applied` is an index at which the group served the channel's bucket.
+        """
         self._shards_wanted_s = self._turn.now_s
         cursor = self._cursors.get(gid) or self._add(gid, NOW)
         cursor.has_shard_channels = True
+        # After a freeze that is later than `applied`, the bucket may have left this group.
         return gid not in self._beginning and applied >= cursor.freeze_index
 
     def give_up(self, why: str, waited_s: float = inf) -> None:
-        """Close the subscribers, as they would miss events, and follow no group any longer.
+        """Close the subscribers, because they would miss events, and stop following the groups.
 
-        In an outage that has lasted `waited_s`, subscribers with more patience stay.
+        In an outage that has lasted `waited_s`, subscribers with more patience than that stay, and
+        the node keeps following the groups for them.
         """
         if closed := self._subscriptions.close_impatient(why, waited_s):
             logger.warning("disconnected %d subscribers: %s", closed, why)
@@ -213,18 +236,21 @@ class EventFetcher:
             if group is None:
                 self._beginning.discard(gid)
             elif group.founders[0] != cursor.request.founder:
+                # Only a recovery gives a group another first replica, and it may reuse log indexes.
                 self.give_up(f"group {gid} was recovered, and may have lost messages")
                 return
+        # A group that has just joined is followed from the start of its log.
         self._add_groups(0)
         self._find_publishing()
         self._deliver_soon()
-        self.on_passed()
+        self._on_passed()
 
     def tick(self) -> None:
         """Repeat requests, and leave the groups that no subscriber has needed for a while."""
         if not self._cursors:
             return
-        now_s, (channels, patterns, shards) = self._turn.now_s, self._subscriptions.tables
+        now_s = self._turn.now_s
+        channels, patterns, shards = self._subscriptions.tables
         if channels or patterns or (shards and self._router.standalone):
             self._wanted_s = now_s
         if shards:
@@ -257,6 +283,8 @@ class EventFetcher:
         """Return whether all events in front of a barrier are delivered."""
         if groups is not None:
             return not self.owes(number, groups)
+        # The barrier waits for all groups. This node's list of them is complete only if its config
+        # table has the target of each move whose freeze was delivered.
         knows_moves = self._router.table.version >= self._frozen_epoch
         return knows_moves and not self.owes(max(number, self._renewed), groups)
 
@@ -273,7 +301,12 @@ class EventFetcher:
         return [self._cursors[gid] for gid in gids if gid in self._cursors and gid in known]
 
     def _find_publishing(self) -> None:
-        """Follow the config table. A target's new index is behind the events of its source."""
+        """Update `_publishing` from the config table.
+
+        If these groups have changed, a new barrier asks all of them for an index, and older
+        barriers wait for that one too. The new index of a move's target lies after the events of
+        its source.
+        """
         if not self._follows_all:
             return
         table = self._router.table
@@ -282,7 +315,8 @@ class EventFetcher:
         else:
             owners = {it.gid for it in table.buckets}
         publishing = frozenset(owners | {move.dst for move in table.moves})
-        before, self._publishing = self._publishing, publishing
+        before = self._publishing
+        self._publishing = publishing
         if before and before != publishing and table.protocol >= features.BARRIERS:
             self._renewed = self.open_barrier(None)
 
@@ -293,15 +327,20 @@ class EventFetcher:
                 self._ask_index(cursor)
 
     def _ask_index(self, cursor: _Cursor) -> None:
-        indexes, (gid, founder, nonce, _) = cursor.barriers, cursor.request
-        indexes.asked, indexes.asked_s = indexes.wanted, self._turn.now_s
+        """Ask a group's leader for the index of the newest barrier that waits for the group."""
+        indexes = cursor.barriers
+        gid, founder, nonce, _ = cursor.request
+        indexes.asked = indexes.wanted
+        indexes.asked_s = self._turn.now_s
         indexes.leader = self._router.leader(gid, self._turn.now_s)
         if indexes.leader:
+            # The barrier's number travels in the nonce, and `_on_index` takes it out again.
             request = Follow(gid, founder, (nonce + indexes.asked) % _NONCES, LAST)
             self._send(indexes.leader, encode_follow(request))
 
     def _ask_index_again(self, cursor: _Cursor) -> None:
-        indexes, now_s = cursor.barriers, self._turn.now_s
+        indexes = cursor.barriers
+        now_s = self._turn.now_s
         is_late = now_s - indexes.asked_s >= limits.FOLLOW_AGAIN_S
         if is_late or indexes.leader != self._router.leader(cursor.request.gid, now_s):
             self._ask_index(cursor)
@@ -309,7 +348,7 @@ class EventFetcher:
     def _on_index(self, cursor: _Cursor, nonce: int, index: int) -> None:
         cursor.barriers.on_answer((nonce - cursor.request.nonce) % _NONCES, index)
         if cursor.barriers.advance(cursor.delivered):
-            self.on_passed()
+            self._on_passed()
         self._deliver_soon()
 
     def _awaits_index(self, cursor: _Cursor) -> bool:
@@ -325,6 +364,7 @@ class EventFetcher:
         for gid, cursor in list(self._cursors.items()):
             if cursor.barriers.answered < cursor.barriers.asked:
                 self._ask_index_again(cursor)
+            # No request is open while the events of the last answer are being delivered.
             if cursor.delivered < cursor.request.after:
                 continue
             if cursor.leader != self._router.leader(gid, now_s):
@@ -333,7 +373,8 @@ class EventFetcher:
                 self._ask(cursor, min(2 * cursor.timeout_s, limits.FOLLOW_BACKOFF_S))
 
     def _ask(self, cursor: _Cursor, timeout_s: float = 0.0) -> None:
-        cursor.asked_s, cursor.timeout_s = self._turn.now_s, timeout_s or limits.FOLLOW_AGAIN_S
+        cursor.asked_s = self._turn.now_s
+        cursor.timeout_s = timeout_s or limits.FOLLOW_AGAIN_S
         cursor.leader = self._router.leader(cursor.request.gid, self._turn.now_s)
         if cursor.leader:
             self._send(cursor.leader, encode_follow(cursor.request))
@@ -345,6 +386,7 @@ class EventFetcher:
         cursor = self._cursors.get(gid)
         if cursor is not None and after == LAST:
             self._on_index(cursor, nonce, upto)
+        # An outdated answer does not match the request. Nor does a barrier's index.
         if cursor is None or request != cursor.request:
             return
         if upto == GAP:
@@ -352,11 +394,13 @@ class EventFetcher:
             return
         cursor.request = Follow(gid, founder, nonce, upto)
         if after == NOW:
+            # This first answer only tells where to begin. Earlier events are skipped.
             cursor.delivered = cursor.freeze_index = upto
             self._beginning.discard(gid)
-            self.on_begun()
+            self._on_begun()
         cursor.events += arrived
-        cursor.arrived_s, cursor.barriers.awaited = self._turn.now_s, cursor.barriers.asked
+        cursor.arrived_s = self._turn.now_s
+        cursor.barriers.awaited = cursor.barriers.asked
         self._arrived[gid] = cursor
         self._deliver_soon()
 
@@ -370,6 +414,7 @@ class EventFetcher:
             self._turn.start_now(Job(self._deliver_all(), do_nothing))
 
     def _unblock(self) -> None:
+        """Let the blocked cursors try again. `_deliver` blocks those that still have to wait."""
         self._arrived |= self._blocked
         self._blocked.clear()
 
@@ -385,7 +430,9 @@ class EventFetcher:
 
     def _deliver(self, gid: int, cursor: _Cursor) -> Generator[None, None, None]:
         """Deliver the events that have arrived, up to one that has to wait; ask for the next."""
-        pending, handlers, upto = cursor.events, self.handlers, cursor.request.after
+        pending = cursor.events
+        handlers = self.handlers
+        upto = cursor.request.after
         if pending and self._awaits_index(cursor):
             self._blocked[gid] = cursor
             return
@@ -396,11 +443,13 @@ class EventFetcher:
                 continue
             epoch, source, source_index, index = map(int, event[1:])
             if self._awaits_source(epoch, source, source_index):
+                # The activation has to wait, so only the entries before it count as delivered.
                 pending.appendleft(event)
                 upto = index - 1
                 break
             self._inherit_barriers(cursor, epoch, source)
         yield from self._delivery.flush()
+        # The node may have stopped following the group during a yield.
         if self._cursors.get(gid) is not cursor:
             return
         self._note_delivered(cursor, upto)
@@ -410,6 +459,7 @@ class EventFetcher:
             self._ask(cursor)
 
     def _on_boundary(self, gid: int, event: Event) -> Iterable[None]:
+        """Handle the event that separates two entries. A barrier may lie between them."""
         self._note_delivered(self._cursors[gid], int(event[1]))
         return ()
 
@@ -418,12 +468,13 @@ class EventFetcher:
             cursor.delivered = index
             self._unblock()
         if cursor.barriers.advance(cursor.delivered):
-            self.on_passed()
+            self._on_passed()
 
     def _awaits_source(self, epoch: int, gid: int, index: int) -> bool:
-        """Return whether moved buckets may have events left in the group that they came from.
+        """Return whether the source of a move, group `gid`, may still have undelivered events.
 
-        Its `index` was read before the activation, so two groups never wait for each other.
+        `index` is the index in the source's log that the activation names. It was read before the
+        activation, so two groups never wait for each other.
         """
         source = self._cursors.get(gid)
         if source is not None and (epoch in source.frozen or source.delivered >= index):
@@ -431,16 +482,21 @@ class EventFetcher:
         is_removed = gid in self._router.table.removed_groups
         if self._follows_all and is_removed and not (source and source.events):
             self.give_up(f"group {gid} has left before its last messages were fetched")
+        # A node that follows only the groups of shard channels may never get the source's events.
         return self._follows_all
 
     def _inherit_barriers(self, target: _Cursor, epoch: int, gid: int) -> None:
-        """Pass the barriers before a move's freeze in its target too, or the order could break."""
+        """Let the target of a move pass the barriers that its source had passed at the freeze.
+
+        Otherwise a message of the target could be sent before an earlier one of the source.
+        """
         passed = self._cursors[gid].frozen.pop(epoch, 0) if gid in self._cursors else 0
         if passed > target.barriers.passed:
             target.barriers.passed = passed
-            self.on_passed()
+            self._on_passed()
 
     def _on_frozen(self, gid: int, event: Event) -> Iterable[None]:
+        """Handle the freeze of a move, after which this group has no events for these buckets."""
         epoch, start, end = map(int, event[1:])
         cursor = self._cursors[gid]
         cursor.freeze_index = cursor.request.after

@@ -4,6 +4,10 @@
     EVENTS     the FOLLOW that it answers, i64 upto, the events as RESP arrays
     CHANNELS   u64 sequence number, then for each name: u8 scope, u32 subscribers, u32 size, name
 
+With FOLLOW, a node asks a group's leader for the events after a log index (`event_fetcher.py`). The
+leader answers with EVENTS, which has all events up to the index `upto` (`event_source.py`). With
+CHANNELS, the nodes exchange their subscriber counts (`counts_exchange.py`).
+
 An empty CHANNELS frame asks for all counts again. From `features.BARRIERS` on, the counts may end
 with an *ack*: u8 255, u64 version of the counts. A frame of only that ack acknowledges them.
 """
@@ -21,11 +25,11 @@ from eraft.shardkv.pubsub import Scope, max_name_bytes
 from eraft.shardkv.transactions import split
 
 NOW: Final = -1
-"""As `after`: asks for no events, but for a confirmed index to begin at."""
+"""A value of `after` that asks for no events, but for a confirmed index at which to begin."""
 LAST: Final = -2
-"""As `after`: asks for no events, but for the confirmed index of the last one, for a barrier."""
+"""A value of `after` that asks for a barrier's index: the confirmed index of the last event."""
 GAP: Final = -1
-"""As `upto`: the ring lacks some of the events."""
+"""A value of `upto` that says that the leader's ring no longer has all requested events."""
 
 _FOLLOW = struct.Struct("<IQQq")
 _EVENTS = struct.Struct("<IQQqq")
@@ -43,10 +47,11 @@ class Follow(NamedTuple):
 
     gid: int
     founder: int
-    """The group's first replica. After a recovery it is another one, and indexes may come again."""
+    """The id of the group's first replica. It changes at a recovery, which may reuse indexes."""
     nonce: int
-    """New each time that a node begins to follow, so that it takes no answer from before.
-    With LAST, the number of the barrier is added."""
+    """A random number that is new each time that a node begins to follow, so that it takes no
+    answer from before. With LAST, the number of the barrier is added to it.
+    """
     after: int
 
 
@@ -73,7 +78,9 @@ def decode_events(body: bytes) -> tuple[Follow, int, list[Event]]:
     except (struct.error, InvariantViolation):
         raise ProtocolError(f"malformed EVENTS body of {len(body)} bytes") from None
     request = Follow(*fields)
-    if upto != GAP and upto < request.after + bool(events):
+    # Events come from entries behind `after`, so an answer with events has to advance the index.
+    min_upto = request.after + 1 if events else request.after
+    if upto != GAP and upto < min_upto:
         raise ProtocolError(f"EVENTS from index {request.after} up to {upto}")
     return request, upto, events
 
@@ -85,7 +92,7 @@ def encode_channels(sequence: int, counts: Iterable[Count]) -> bytes:
 
 
 def encode_ack(version: int) -> bytes:
-    """Return the end of a CHANNELS frame that asks for an acknowledgement, and the body of that."""
+    """Return an ack. At the end of counts it asks for an acknowledgement; alone, it is one."""
     return _ACK.pack(_ACK_MARK, version)
 
 
@@ -98,12 +105,14 @@ def decode_ack(data: bytes) -> int:
 
 def decode_channels(body: bytes) -> tuple[int, list[Count], bytes]:
     """Return number, counts and ack of a CHANNELS frame; ProtocolError if it is malformed."""
-    counts, offset = [], _SEQUENCE.size
+    counts = []
+    offset = _SEQUENCE.size
     try:
         (sequence,) = _SEQUENCE.unpack_from(body)
         while offset < len(body) and body[offset] != _ACK_MARK:
             number, count, size = _COUNT.unpack_from(body, offset)
-            scope, offset = Scope(number), offset + _COUNT.size + size
+            scope = Scope(number)
+            offset = offset + _COUNT.size + size
             if offset > len(body) or size > max_name_bytes(scope):
                 raise ProtocolError(f"CHANNELS body with a name of {size} bytes")
             counts.append((scope, body[offset - size : offset], count))

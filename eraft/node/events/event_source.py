@@ -1,7 +1,13 @@
-"""The leader's side of following: it answers FOLLOW requests from the rings of its replicas.
+"""The leader's side of pub/sub: it answers the FOLLOW requests of nodes with subscribers.
 
-A ring has only committed events, so a leader that is deposed may go on to answer. A request that
-cannot be answered here is dropped: its node asks again.
+Each replica keeps its latest events in memory, in its *ring*. A request (see `event_fetcher.py`) is
+answered at once if the ring has newer events, and otherwise stays open until one is added. A ring
+has only committed events, so even a deposed leader may answer. A request that cannot be answered
+here is dropped, and its node asks again.
+
+A request names the log index `after` which it wants events. Two values ask for an index instead:
+NOW for the one at which a node begins to follow, and LAST for that of a barrier. A ring has all
+events after its `base_index`.
 """
 
 from __future__ import annotations
@@ -25,7 +31,7 @@ class EventSource:
         self._router = router
         self._send = send
         self._open: dict[int, dict[int, Follow]] = {}
-        """By group and node."""
+        """The requests that wait for an event, by group and node."""
         self._progress_s = turn.now_s
         """When all waiting requests are answered next, even without events."""
 
@@ -44,12 +50,14 @@ class EventSource:
             shard.ring.on_added = partial(self._answer_all, request.gid)
 
     def tick(self) -> None:
-        """Keep the rings within their limit, and tell nodes of entries without events.
+        """Keep the rings within their limit, and answer the open requests, even without events.
 
-        Otherwise their indexes would fall behind the ring of a replica that has started since. A
-        replica that joins may lead a moment after its snapshot, so its group tells at each tick.
+        Such an answer advances the asking node's index. That index would otherwise fall behind the
+        ring of a replica that has started since, which would look like a gap. A joining replica may
+        lead a moment after its snapshot, so its group answers in every tick.
         """
-        now_s, groups = self._turn.now_s, self._router.table.groups
+        now_s = self._turn.now_s
+        groups = self._router.table.groups
         for gid in list(self._open):
             if now_s >= self._progress_s or (gid in groups and groups[gid].joining):
                 self._answer_all(gid)
@@ -63,6 +71,10 @@ class EventSource:
             left_bytes -= ring.size_bytes
 
     def _replica_for(self, request: Follow) -> ShardReplica | None:
+        """Return the group's replica here. None also if the request is for another *founder*.
+
+        A recovery gives a group a new first replica, its founder, and may reuse log indexes.
+        """
         group = self._router.table.groups.get(request.gid)
         if group is None or group.founders[0] != request.founder:
             return None
@@ -88,10 +100,12 @@ class EventSource:
 
 
 class _IndexRead(LoneRead):
-    """Answers with an index that is behind all messages that were acknowledged before it came.
+    """The read that answers a NOW or LAST request with an index of the group's log.
 
-    A leader that is confirmed answers as of the arrival. Many clients do not wait for the reply to
-    SUBSCRIBE, and expect the message that they publish next.
+    The index covers all messages that were acknowledged before the request arrived. If this replica
+    has led all the time, the index is the one from the arrival, and not from the confirmation. The
+    reason is that many clients do not wait for the reply to SUBSCRIBE, and expect to get the
+    message that they publish next.
     """
 
     __slots__ = ("_index", "_request", "_send", "_term")

@@ -1,4 +1,9 @@
-"""The channels `__keyspace@N__:key` and `__keyevent@N__:name` of keyspace notifications."""
+"""The channels `__keyspace@N__:key` and `__keyevent@N__:name` of keyspace notifications.
+
+A write logs its notifications as one event with a record for each key. This module turns each
+record into the messages that Redis would publish. `NodeEvents` registers its two methods as
+handlers of the `EventFetcher`.
+"""
 
 from __future__ import annotations
 
@@ -31,27 +36,35 @@ class KeyspaceChannels:
 
     def on_keys(self, gid: int, event: Event) -> Slices:
         """Deliver the notifications of an event; ValueError if it is malformed."""
+        # `channels` has the letters K and E of `notify-keyspace-events`, as far as they are set.
         _, channels, records = event
         if not self._delivers(gid):
             return
-        publish, standalone = self._delivery.publish, self._router.standalone
+        publish = self._delivery.publish
+        standalone = self._router.standalone
+        # This is the number of the last barrier before the event.
         passed = self._fetcher.passed(gid)
-        by_key, by_name = b"K" in channels, b"E" in channels
+        by_key = b"K" in channels
+        by_name = b"E" in channels
         for name, stored in notifications.read_records(records):
-            database, key = (databases.split_key(stored) if standalone else None) or (0, stored)
+            split = databases.split_key(stored) if standalone else None
+            database, key = split or (0, stored)
             if by_key:
                 yield from publish(b"__keyspace@%d__:%b" % (database, key), name, passed)
             if by_name:
                 yield from publish(b"__keyevent@%d__:%b" % (database, name), key, passed)
 
     def on_keys_lost(self, gid: int, _event: Event) -> Iterable[None]:
-        """Treat the notifications that an entry had no room for as a gap."""
+        """Close the subscribers, because an entry had no room for all of its notifications."""
         if self._delivers(gid):
             self._fetcher.give_up(f"an entry of group {gid} has too many keyspace notifications")
         return ()
 
     def _delivers(self, gid: int) -> bool:
-        """Cluster clients subscribe at each master, so there only the group's leader delivers."""
+        """Return whether this node has subscribers for the notifications of a group.
+
+        In cluster mode, clients subscribe at each master, so only the group's leader delivers.
+        """
         if not (self._tables[Scope.CHANNEL] or self._tables[Scope.PATTERN]):
             return False
         shard = self._router.groups.get(gid)

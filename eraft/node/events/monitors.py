@@ -1,10 +1,13 @@
 """MONITOR: a line for each command that this node admits, and for each call of its scripts.
 
-While there is a monitor, no connection takes the fast path. Commands only join a queue here, and a
-job makes their lines: a large value takes many turns to quote, and a script may run in a fiber.
+While there is a monitor, no connection takes the fast path, so that `on_command` sees every
+command. That method only queues the command, and a background job makes the lines. The reasons are
+that a large value takes many turns to quote, and that a script may run in a fiber. If the queue
+overflows, the monitors are disconnected.
 
-A relayed script runs at the leader. So a front with monitors tells all nodes by an empty MONITOR
-frame at each tick, and gets such frames with a byte for the database, and calls as RESP arrays.
+A relayed script runs at the leader, and not at the client's node (the front). So a front with
+monitors sends an empty MONITOR frame to all nodes in each tick. A leader then sends it the calls of
+its scripts, in MONITOR frames with one byte for the database and the calls as RESP arrays.
 """
 
 from __future__ import annotations
@@ -29,18 +32,20 @@ from eraft.shardkv.command_table.specs import CommandSpec
 from eraft.shardkv.errors import CommandError
 from eraft.shardkv.transactions import split
 
-MONITOR_PIECE_BYTES = 64 * limits.KIB  # of an argument that is quoted in one step
-MONITOR_WORK_PER_BYTE = 32
-MONITOR_SILENT_S = 1.0  # after which a front counts as having no monitors
+MONITOR_PIECE_BYTES = 64 * limits.KIB  # the max part of an argument that is quoted in one step
+MONITOR_WORK_PER_BYTE = 32  # the cost of quoting a byte, for the work budget
+MONITOR_SILENT_S = 1.0  # a front that is silent for this long counts as having no monitors
 _FRAME_BYTES = limits.PEER_BULK_BYTES // 2
-_SHOWN_ARGS, _SHOWN_BYTES = 32, 1024  # of a large call
+# A call that exceeds `_FRAME_BYTES` is cut to this many arguments, each of this many bytes.
+_SHOWN_ARGS = 32
+_SHOWN_BYTES = 1024
 _REDACTED: Final = b"(redacted)"
 _ESCAPES: Final = dict(zip(b'\\"\n\r\t\a\b', '\\"nrtab', strict=True))
 _QUOTED: Final = [
     "\\" + _ESCAPES[it] if it in _ESCAPES else chr(it) if 32 <= it < 127 else f"\\x{it:02x}"
     for it in range(256)
 ]
-"""By byte."""
+"""The text by which MONITOR shows each value of a byte."""
 _DATABASES: Final = {b"%d" % number: number for number in range(databases.DATABASES)}
 _COMMAND_BYTES: Final = 256
 """The memory of a queued command besides its arguments."""
@@ -78,7 +83,9 @@ class Monitors:
         self._slow = slow
         self._queue: deque[_Command] = deque()
         self._queued_bytes = 0
-        """Above 0 while the job runs. Beyond the limit it counts commands that were dropped."""
+        """The size of the queued commands, which is above 0 while the job runs. Once it exceeds the
+        limit, it also counts the dropped commands, and the job disconnects the monitors.
+        """
         self._left_bytes = 0
         """The work that this slice may still do."""
 
@@ -88,12 +95,14 @@ class Monitors:
         self.active = tuple(it for it in self._clients.values() if it.session.monitor)
         if bool(self.active) != was_active:
             for client in self._clients.values():
+                # This turns the fast path of the connection off or on.
                 client.sync_session()
             self.tick()
 
     def tick(self) -> None:
         """Tell the other nodes of this one's monitors, and forget those that are silent."""
-        router, oldest_s = self._router, self._turn.now_s - MONITOR_SILENT_S
+        router = self._router
+        oldest_s = self._turn.now_s - MONITOR_SILENT_S
         if self.fronts:
             self.fronts = {it: told_s for it, told_s in self.fronts.items() if told_s >= oldest_s}
         if self.active and router.standalone and router.protocol >= features.RELAYED_MONITORS:
@@ -102,6 +111,7 @@ class Monitors:
                     self._send(node_id, b"")
 
     def _on_frame(self, node_id: int, body: bytes) -> None:
+        """Take a MONITOR frame: an empty one from a front, or a script's calls from a leader."""
         if not body:
             self.fronts[node_id] = self._turn.now_s
             return
@@ -112,7 +122,7 @@ class Monitors:
         self._show_calls(body[0], commands)
 
     def on_command(self, session: Session, spec: CommandSpec, args: list[bytes]) -> None:
-        """Called with an authorized command. Those for administrators may have secrets."""
+        """Called with an authorized command. Admin commands may have secrets, and are left out."""
         if "admin" in spec.flags:
             return
         database = session.database
@@ -121,7 +131,10 @@ class Monitors:
         self._add(database, session.addr.encode(), _without_passwords(spec, args))
 
     def on_script(self, recorded: RecordedCalls, front: int) -> None:
-        """Called when a script has run to its end. One that was stopped may run again."""
+        """Called when a script has run to its end, and not before: a stopped one may run again.
+
+        `front` is the node of the script's client.
+        """
         database = databases.TAGS.index(recorded.tag) if recorded.tag else 0
         self._show_calls(database, recorded.commands)
         for calls in _in_frames(recorded.commands) if front in self.fronts else ():
@@ -140,6 +153,7 @@ class Monitors:
             self._queue.append(_Command(head, args, self.active))
 
     def _show_all(self) -> Generator[None, None, None]:
+        """Push a line for each queued command, a slice in each turn."""
         self._left_bytes = limits.DELIVERY_WORK_BYTES
         while self._queue and self._queued_bytes <= limits.MONITOR_QUEUE_BYTES:
             head, args, monitors = self._queue.popleft()
@@ -151,6 +165,7 @@ class Monitors:
                     self._left_bytes -= limits.COMMAND_WORK_BYTES + len(line)
             if self._queued_bytes <= limits.MONITOR_QUEUE_BYTES:
                 self._queued_bytes -= _size_bytes(args)
+        # Bytes are left over only if the queue has overflowed.
         if self._queued_bytes:
             self._queue.clear()
             self._queued_bytes = 0
@@ -158,7 +173,8 @@ class Monitors:
                 client.evict("commands come faster than MONITOR can show them", at_once=True)
 
     def _quote(self, head: bytes, args: list[bytes]) -> Generator[None, None, bytes]:
-        line, step = bytearray(head), MONITOR_PIECE_BYTES
+        line = bytearray(head)
+        step = MONITOR_PIECE_BYTES
         for arg in args:
             line += b' "'
             for start in range(0, len(arg) or 1, step):
@@ -179,7 +195,7 @@ class RecordedCalls:
     def __init__(self, calls: ScriptCalls) -> None:
         self.tag = calls.tag
         self.commands: list[list[bytes]] = []
-        """It ends with the first one that would overflow the queue."""
+        """The recorded commands. The list ends with the first one that would overflow the queue."""
         self._call: Callable[[list[bytes]], Any] = calls
         self._size_bytes = 0
 
@@ -192,7 +208,10 @@ class RecordedCalls:
 
 
 def _in_frames(calls: list[list[bytes]]) -> list[list[list[bytes]]]:
-    """Return the calls as a front gets them: a large frame would be overtaken by the others."""
+    """Divide the calls into small frames, and cut off any call that is too large for one.
+
+    A large frame would take the bulk connection, and the other frames would overtake it.
+    """
     parts: list[list[list[bytes]]] = []
     left_bytes = 0
     for args in calls:
@@ -214,10 +233,11 @@ def _is_shown_in_scripts(args: list[bytes]) -> bool:
 
 
 def _without_passwords(spec: CommandSpec, args: list[bytes]) -> list[bytes]:
-    """Return a copy of a command; its handler may change the original."""
+    """Return a copy of a command without passwords. Its handler may change the original."""
     if spec.name == b"AUTH":
         return [args[0], *[_REDACTED] * (len(args) - 1)]
     if spec.name == b"HELLO":
+        # The two words after each AUTH are a user and a password.
         logins = {index for index, arg in enumerate(args) if arg.upper() == b"AUTH"}
         return [_REDACTED if logins & {at - 1, at - 2} else arg for at, arg in enumerate(args)]
     return args.copy()

@@ -1,4 +1,9 @@
-"""Subscribed patterns by their literal prefix, so that a channel is compared with few of them."""
+"""An index of the subscribed patterns by their literal prefix.
+
+A published channel is compared only with the patterns whose prefix it begins with, so that many
+patterns do not slow down each message. Each pattern also estimates what a match costs, for the work
+budget of a turn. Such costs are counted in bytes. `NodeCounts` keeps an index for each node.
+"""
 
 from __future__ import annotations
 
@@ -9,16 +14,16 @@ from functools import cached_property
 from eraft import limits
 from eraft.shardkv.glob_patterns import Pattern
 
-PATTERN_PREFIX_BYTES = 64  # by which a subscribed pattern is found
-CHANNEL_MATCH_BYTES = 8 * limits.KIB  # of matching a channel with a pattern, without their bytes
-AUTOMATON_WORK_PER_BYTE = 384  # of a channel, for a pattern with `?` or a class
+PATTERN_PREFIX_BYTES = 64  # the max length of the prefix by which a pattern is indexed
+CHANNEL_MATCH_BYTES = 8 * limits.KIB  # the fixed cost of matching a channel with a pattern
+AUTOMATON_WORK_PER_BYTE = 384  # the cost per byte of the channel, for a pattern with `?` or a class
 _SPECIAL = re.compile(rb"[*?\[\\]")
 _NEEDS_AUTOMATON = re.compile(rb"[?\[\\]")
 _AUTOMATON_BYTES = 12 * limits.KIB
 """The memory of an automaton's table, for a short pattern."""
-_BYTES_PER_ELEMENT = 40
-_COMPILE_WORK_PER_BYTE = 16
-_SEARCH_WORK_PER_BYTE = 8
+_BYTES_PER_ELEMENT = 40  # the memory of a compiled pattern, per byte of its text
+_COMPILE_WORK_PER_BYTE = 16  # the cost of compiling a pattern, per byte of that memory
+_SEARCH_WORK_PER_BYTE = 8  # the cost per byte of the channel, for a pattern that has only `*`
 
 
 class ChannelPattern:
@@ -27,9 +32,11 @@ class ChannelPattern:
     def __init__(self, text: bytes) -> None:
         self.text = text
         self.holders = 0
+        """How often the pattern was added to the index, and not yet removed."""
         self._work_per_byte = (
             AUTOMATON_WORK_PER_BYTE if _NEEDS_AUTOMATON.search(text) else _SEARCH_WORK_PER_BYTE
         )
+        # The first match has to compile the pattern. `compiled` lowers the cost for later ones.
         self._work_bytes = compiled_bytes(text) * _COMPILE_WORK_PER_BYTE
 
     @cached_property

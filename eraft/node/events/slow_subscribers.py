@@ -1,4 +1,9 @@
-"""Output buffer limits of subscribers: a slow one is disconnected, and no message is dropped."""
+"""The output buffer limits of subscribers: a slow one is disconnected, and no message is dropped.
+
+This implements Redis's `client-output-buffer-limit pubsub`. It also disconnects the slowest
+subscribers when together they hold too much of the memory for clients. Pub/sub, MONITOR and client
+tracking call `watch` after each push.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +16,10 @@ from eraft.node.turn import Turn
 
 
 class SlowSubscribers:
-    """The connections for which pushes wait.
+    """The connections that have not yet read all their pushes.
 
-    `read_limits` returns the hard limit, the soft limit and its seconds. A limit of 0 is none,
-    but the output limit of all clients still holds.
+    `read_limits` returns the hard limit, the soft limit, and the seconds for which a connection may
+    exceed the soft one. A limit of 0 means none, but the output limit for all clients still holds.
     """
 
     def __init__(
@@ -24,12 +29,13 @@ class SlowSubscribers:
         self._memory = memory
         self._read_limits = read_limits
         self._behind: dict[ConnectedClient, float] = {}
-        """Since when each is above the soft limit, inf if it is not."""
+        """By connection: since when it has been above the soft limit, inf if it is not."""
         self._search_bytes = 0.0
-        """Client memory up to which the slowest are not looked for again in this tick."""
+        """The slowest are looked for again in this tick only if client memory exceeds this."""
 
     def watch(self, client: ConnectedClient) -> None:
         """Apply the limits to a connection that has got a push."""
+        # Only a connection that holds much memory is counted. Any other is below all limits.
         if client.replies.counted:
             self._check(client)
             self._free_memory()
@@ -42,7 +48,8 @@ class SlowSubscribers:
 
     def _check(self, client: ConnectedClient) -> None:
         hard_bytes, soft_bytes, soft_s = self._read_limits()
-        waiting_bytes, now_s = self._waiting_bytes(client), self._turn.now_s
+        waiting_bytes = self._waiting_bytes(client)
+        now_s = self._turn.now_s
         since_s = min(self._behind.pop(client, inf), now_s)
         if not 0 < soft_bytes <= waiting_bytes:
             since_s = inf
@@ -58,6 +65,7 @@ class SlowSubscribers:
         limit_bytes = memory.subscriber_bytes
         if memory.held_bytes <= max(limit_bytes, self._search_bytes):
             return
+        # CLIENT NO-EVICT spares a connection. The others are evicted down to half of the limit.
         waiting = {it: self._waiting_bytes(it) for it in self._behind if not it.replies.spared}
         excess_bytes = sum(waiting.values()) - limit_bytes / 2
         for client in sorted(waiting, key=waiting.__getitem__, reverse=True):
@@ -67,5 +75,6 @@ class SlowSubscribers:
         self._search_bytes = memory.held_bytes + limit_bytes / EVICTED_DIVISOR
 
     def _waiting_bytes(self, client: ConnectedClient) -> int:
+        """Return the size of a connection's unread output, as it was last counted."""
         held_bytes = self._memory.held_by(client.replies)
-        return held_bytes and held_bytes - client.input_bytes
+        return held_bytes - client.input_bytes if held_bytes else 0

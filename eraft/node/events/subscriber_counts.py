@@ -1,7 +1,10 @@
 """The numbers of subscribers, for the replies to PUBLISH and PUBSUB.
 
-In standalone mode they are those of the cluster, and those of other nodes can be a moment old. In
-cluster mode they are those of this node, as clients add them up.
+In standalone mode, the replies count the subscribers of the whole cluster. `counts_exchange.py`
+brings the counts of the other nodes, which can be a moment old. In cluster mode, the replies count
+only this node's subscribers, because clients add up the replies of all nodes.
+
+A *name* is a channel, a pattern or a shard channel, and its `Scope` says which.
 """
 
 from __future__ import annotations
@@ -11,7 +14,9 @@ from eraft.node.events.pattern_index import PatternIndex, compiled_bytes
 from eraft.node.turn import Budget
 from eraft.shardkv.pubsub import Scope
 
-_CHANNEL, _PATTERN = Scope.CHANNEL, Scope.PATTERN  # a global is found faster than an enum's member
+# A global is found faster than an enum's member.
+_CHANNEL = Scope.CHANNEL
+_PATTERN = Scope.PATTERN
 _NAME_BYTES = 100
 """The memory of a counted name besides its bytes."""
 
@@ -26,7 +31,7 @@ class NodeCounts:
 
     def __init__(self) -> None:
         self.tables: tuple[dict[bytes, int], ...] = tuple({} for _ in Scope)
-        """By scope and name; no count is 0."""
+        """The number of subscribers, by scope and name. A name without any has no entry."""
         self.patterns = PatternIndex()
         self.size_bytes = 0
 
@@ -69,7 +74,8 @@ class SubscriberCounts:
 
         Patterns beyond limits.RECEIVERS_WORK_BYTES are left out, or they would slow the publisher.
         """
-        total, left_bytes = 0, limits.RECEIVERS_WORK_BYTES
+        total = 0
+        left_bytes = limits.RECEIVERS_WORK_BYTES
         for counts in self.nodes.values():
             total += counts.tables[scope].get(channel, 0)
             if counts.patterns.by_prefix and scope is _CHANNEL:
@@ -78,6 +84,7 @@ class SubscriberCounts:
                     if work_bytes > left_bytes:
                         break
                     left_bytes -= work_bytes
+                    # The match also counts against the work budget of the turn.
                     self._budget.left_bytes -= work_bytes
                     if pattern.compiled.matches(channel):
                         total += counts.tables[Scope.PATTERN].get(pattern.text, 0)

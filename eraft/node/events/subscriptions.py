@@ -1,4 +1,13 @@
-"""The subscriptions of this node's connections. No other node needs them to deliver a message."""
+"""The subscriptions of this node's connections to channels, patterns and shard channels.
+
+Only this node needs them: it fetches all messages, and `delivery.py` looks up their subscribers
+here. A *name* is a channel, a pattern or a shard channel, and its `Scope` says which.
+
+A command such as SUBSCRIBE takes effect at a barrier (see `barriers.py`), and messages from before
+that barrier may still arrive after the command. So a `Subscriber` has its newest names, and also
+the changes at each barrier that is not passed. From both, it can tell what was subscribed at the
+position of any message.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +25,9 @@ from eraft.node.turn import Job, Turn
 from eraft.shardkv.errors import CommandError, error
 from eraft.shardkv.pubsub import Scope
 
-_PATTERN, _SHARD = Scope.PATTERN, Scope.SHARD  # a global is found faster than an enum's member
+# A global is found faster than an enum's member.
+_PATTERN = Scope.PATTERN
+_SHARD = Scope.SHARD
 _SUBSCRIBED: Final = (b"subscribe", b"psubscribe", b"ssubscribe")
 _UNSUBSCRIBED: Final = (b"unsubscribe", b"punsubscribe", b"sunsubscribe")
 _TYPE_BYTES: Final = {2: b"*", 3: b">"}
@@ -26,7 +37,7 @@ _SUBSCRIPTION_BYTES: Final = 340
 _FULL: Final = b"the subscriptions of this node are limited to %b: unsubscribe, or use another node"
 
 Groups: TypeAlias = frozenset[int] | None
-"""The groups whose logs can have messages for a subscriber."""
+"""The groups whose logs can have messages for a subscriber. None means all groups."""
 ALL_GROUPS: Final = None
 NO_GROUPS: Final[frozenset[int]] = frozenset()
 
@@ -60,6 +71,7 @@ class Barrier:
         """Let the reply leave."""
         client = self.subscriber.client
         client.session.barriers -= 1
+        # The barrier's own reply has no bytes. Completing it frees the replies behind it.
         self.pending.fill(b"")
         if not client.closed:
             client.sync_subscriber()
@@ -73,18 +85,23 @@ class Subscriber:
     def __init__(self, client: ConnectedClient) -> None:
         self.client = client
         self.account = client.session.account
-        """The user for which its names were authorized; that takes seconds for very many."""
+        """The user for which the names were last authorized. Very many names take seconds to
+        authorize, so that is repeated only if the user has changed.
+        """
         self.names: tuple[dict[bytes, None], ...] = ({}, {}, {})
-        """By scope, after all commands so far."""
+        """By scope: the subscribed names, after all commands so far."""
         self.groups: Groups = NO_GROUPS
-        """Those of all its subscriptions so far."""
+        """The groups of all its subscriptions so far."""
         self.barriers: list[Barrier] = []
-        """Those that are not passed, oldest first."""
+        """Its barriers that are not passed, oldest first."""
         self.changes: dict[tuple[Scope, bytes], list[tuple[int, bool]]] = {}
-        """For each of these barriers that changes a name: its number, and whether the name was
-        subscribed before."""
+        """By scope and name: the changes at those barriers, oldest first. Each is the barrier's
+        number, and whether the name was subscribed before it.
+        """
         self.unsent: list[bytes] = []
-        """Pushes for the next `flush`, without their first byte: so all subscribers share them."""
+        """The pushes for the next `flush`. They lack their first byte, which depends on the
+        protocol, so that all subscribers can share the same bytes.
+        """
         self._before: Barrier | None = None
         """The barrier in front of which `unsent` belongs, None for behind all."""
 
@@ -100,6 +117,7 @@ class Subscriber:
     def open_barrier(self, number: int, groups: Groups, deadline_s: float) -> Barrier:
         """Return a new barrier behind all messages and replies so far."""
         self.flush()
+        # This pending reply answers no command. It only holds a place in the queue.
         pending = self.client.replies.open(0, 2, deadline_s)
         self.barriers.append(Barrier(self, number, groups, pending))
         self.client.session.barriers += 1
@@ -123,19 +141,24 @@ class Subscriber:
             self.changes.setdefault((scope, name), []).append(change)
 
     def takes(self, scope: Scope, name: bytes, passed: float) -> bool:
-        """Return whether it gets a message of a group that has passed the barrier of this number.
+        """Return whether this subscriber gets a message for a name.
 
-        If so, `unsent` is ready for that message.
+        `passed` is the number of the last barrier before the message. If the result is True, the
+        caller may append the message to `unsent`.
         """
         changes = self.changes.get((scope, name), [])
+        # The first change after the message knows whether the name was subscribed before it.
+        # Without such a change, the present names decide.
         at = bisect_right(changes, passed, key=itemgetter(0))
         if not (changes[at][1] if at < len(changes) else name in self.names[scope]):
             return False
+        # The message has to be sent in front of the first barrier that follows it.
         at = bisect_right(self.barriers, passed, key=attrgetter("number"))
         self._collect_before(self.barriers[at] if at < len(self.barriers) else None)
         return True
 
     def _collect_before(self, barrier: Barrier | None) -> None:
+        """Let the next pushes go in front of a barrier, or with None behind all replies."""
         if barrier is not self._before:
             self.flush()
             self._before = barrier
@@ -152,10 +175,12 @@ class Subscriber:
         """Put the pushes into the connection's queue of replies; return their size."""
         if not self.unsent:
             return 0
-        client, unsent = self.client, self.unsent
+        client = self.client
+        unsent = self.unsent
         self.unsent = []
         if client.closed and self._before is None:
             return 0
+        # The join puts the missing first byte in front of each push.
         data = _TYPE_BYTES[client.session.protocol].join([b"", *unsent])
         if self._before is None:
             client.replies.push(data)
@@ -165,7 +190,7 @@ class Subscriber:
 
 
 class Subscriptions:
-    """The subscribers of each name. `on_changed` is called when their number has changed."""
+    """The subscribers of each name. `on_changed` is called when the count of a name changes."""
 
     def __init__(
         self, turn: Turn, counts: NodeCounts, on_changed: Callable[[Scope, bytes], None]
@@ -234,6 +259,7 @@ class Subscriptions:
             self._end_unused(subscriber)
 
     def _remove_unused(self, subscriber: Subscriber, scope: Scope, name: bytes) -> None:
+        """Take a subscriber out of a name's table, unless it has the name now or at a barrier."""
         if name not in subscriber.names[scope] and (scope, name) not in subscriber.changes:
             self._remove(subscriber, scope, name)
 
@@ -242,9 +268,10 @@ class Subscriptions:
             self.end(subscriber.client)
 
     def end(self, client: ConnectedClient) -> None:
-        """Remove all subscriptions of a connection, unconfirmed.
+        """Remove all subscriptions of a connection, without telling its client.
 
-        The replies behind a barrier that is not passed would be wrong, so it closes the connection.
+        If a barrier is not passed yet, the replies behind it would be wrong, so the connection
+        closes.
         """
         subscriber = self.subscribers.pop(client.session.id, None)
         if subscriber is not None:
@@ -267,7 +294,8 @@ class Subscriptions:
     def on_users_changed(self) -> None:
         """Close the connections with a subscription that their user may no longer have."""
         for subscriber in list(self.subscribers.values()):
-            client, account = subscriber.client, subscriber.client.session.account
+            client = subscriber.client
+            account = subscriber.client.session.account
             if account is subscriber.account:
                 continue
             subscriber.account = account
@@ -288,6 +316,7 @@ class Subscriptions:
                 raise CommandError(error(_FULL % b"%d patterns" % limits.SUBSCRIBED_PATTERNS))
 
     def _remove_all(self, subscriber: Subscriber) -> Generator[None, None, None]:
+        """Remove the subscriptions of a subscriber that has ended, a slice in each turn."""
         changes = subscriber.changes
         while changes:
             (scope, name), _ = changes.popitem()

@@ -45,6 +45,8 @@ class Caller:
         """Return the reply to a script's server command, which cannot change the session."""
         if self.session.standalone and args[0].upper() in NOT_STANDALONE:
             return NOT_STANDALONE[args[0].upper()]
+        # The command gets a copy of the session. A `Later` is a reply that would come in a later
+        # turn.
         reply = dispatch.call(self.context, replace(self.session), args)
         return _TAKES_TURNS if isinstance(reply, Later) else reply
 
@@ -53,7 +55,7 @@ class Caller:
         return self.context.subscriber_counts.receivers(scope, channel)
 
     def flush_sender(self) -> Sender:
-        """Return the sender to log with a script's flush. It has no address: fronts send none."""
+        """Return the sender to log with a script's flush, without an address: fronts send none."""
         return Sender(FLUSHDB, self.session.user[: limits.FLUSH_SENDER_BYTES], b"", b"")
 
     def authorize(

@@ -25,8 +25,10 @@ from eraft.shardkv.errors import Aborted, CommandError
 
 SCRIPTS: Final = {name: spec for name, spec in COMMANDS.items() if spec.kind is Kind.SCRIPT}
 """The commands that run a script or function, by name."""
+# The keys begin at this index of the arguments, behind the name, the script and the count.
 KEYS_AT: Final = 3
-_KEYS_AT: Final = KEYS_AT  # a C variable, which other modules cannot import
+# The same as a C variable, which is faster, but which other modules cannot import.
+_KEYS_AT: Final = KEYS_AT
 _FEW_KEYS: Final = {b"%d" % count: count for count in range(100)}
 _WRITES: Final = resp.ReplyError(
     b"ERR Can not execute a script with write flag using *_ro command."
@@ -49,12 +51,16 @@ class Invocation:
 
     def __init__(self, caller: Caller, spec: CommandSpec, args: list[bytes]) -> None:
         """Find the script; CommandError if it is unknown, or if its flags forbid this command."""
-        self._front, self._session, self._monitors = caller.front, caller.session, caller.monitors
+        self._front = caller.front
+        self._session = caller.session
+        self._monitors = caller.monitors
         self._scripts = caller.context.scripts
+        # The declared function of EVAL and its variants only finds or compiles the script.
         self._script = spec.function(self._scripts, args)
         if caller.on_found and spec.name in BY_SHA1:
             caller.on_found(self._script)
-        self._args, self.keys = args, args[_KEYS_AT : _KEYS_AT + count_keys(args)]
+        self._args = args
+        self.keys = args[_KEYS_AT : _KEYS_AT + count_keys(args)]
         self._reads_only = _reads_only(caller, self._script, spec)
 
     def take(self, args: list[bytes]) -> bool:
@@ -62,22 +68,28 @@ class Invocation:
         if args is not self._args:
             if args[0] != self._args[0] or args[1] != self._args[1]:
                 return False
-            self._args, self.keys = args, args[_KEYS_AT : _KEYS_AT + count_keys(args)]
+            self.keys = args[_KEYS_AT : _KEYS_AT + count_keys(args)]
+            self._args = args
         return True
 
     def run(self, calls: ScriptCalls) -> Any:
         """Return the reply; Aborted if the script has to be stopped."""
+        # A long script runs over several turns, in a Lua of its own. SCRIPT KILL has to find it.
         if type(calls) is not LongCalls:
             return self._run(calls, self._scripts.lua)
         with self._scripts.running(calls.pace, self._script, self._args):
             return self._run(calls, calls.lua)
 
     def _run(self, calls: ScriptCalls, lua: Lua) -> Any:
-        script, keys, monitors = self._script, self.keys, self._monitors
+        script = self._script
+        keys = self.keys
+        monitors = self._monitors
         rest = self._args[_KEYS_AT + len(keys) :]
         calls.reads_only = self._reads_only
         if (account := self._session.account) is not None:
             calls.fast_path_commands = account.permissions.fast_commands
+        # MONITOR shows the script's calls, on this node or on the front that has relayed the
+        # script.
         is_shown = monitors.active or self._front in monitors.fronts
         recorded = RecordedCalls(calls) if is_shown else None
         call = calls if recorded is None else recorded
@@ -88,6 +100,8 @@ class Invocation:
                 )
             else:
                 reply = lua.run(script, keys, rest, call, calls.left_s, calls.allows)
+        # The script has met a limit of time or memory that is higher for a long script. So the
+        # caller may run it again as one.
         except Exceeded as stop:
             raise TooLong(stop.text) from None
         except Stopped as stop:
@@ -96,9 +110,11 @@ class Invocation:
             calls.left_s -= lua.last_s
         if recorded is not None:
             monitors.on_script(recorded, self._front)
+        # If the script has ended with an error that only eraft gives, it is aborted without effect.
         if calls.refusals:
             calls.check_reply(reply)
-        if calls.protocol < features.COLLECTIONS:  # the reply may be cached with a token
+        # The reply may be cached with a token, and nodes of this protocol cannot decode a set.
+        if calls.protocol < features.COLLECTIONS:
             reply = without_sets(reply)
         return reply
 
@@ -109,6 +125,7 @@ def _reads_only(caller: Caller, script: Any, spec: CommandSpec) -> bool:
     Raises:
         CommandError: its flags do not allow the command.
     """
+    # A script without a first line such as `#!lua flags=...` has no flags.
     if not script.has_first_line:
         return "readonly" in spec.flags
     if b"no-cluster" in script.flags and not caller.session.standalone:

@@ -4,6 +4,8 @@ A read must not stall the event loop. So `park_for_rows` lets threads fetch its 
 disk, `execute` gives up if the read is too much for one turn, and `in_slices` then runs it over
 several. Both transports call these steps: `clients/shard_reads.py` and
 `relay_leader/read_batch.py`.
+
+The *log's clock* is the time of the group's last applied entry.
 """
 
 from __future__ import annotations
@@ -69,15 +71,17 @@ def park_for_rows(shard: ShardBase, read: KeyRead) -> bool:
     """Begin an attempt at a read; return True if it is parked until its rows are prefetched.
 
     Only the first attempt prefetches, so that no read starves. The rows of the client's later reads
-    are fetched too. Those reads count as attempted only when the prefetch is done, because it is
-    dropped if this read expires.
+    are fetched too. Those reads count as attempted only once the prefetch is done, because the
+    prefetch is dropped if this read expires.
     """
     if read.now_ms:
         return False
     read.now_ms = shard.now_ms
+    # Prefetch only while reads have to wait for the disk, and only rows that may not be in memory.
     if not (shard.read_times.slow and (keys := cold_keys(shard.rows, read.row_keys(shard)))):
         return False
     deferred = shard.reads.deferred
+    # These are the client's later reads of keys that have had no attempt yet.
     sharing = [cast(KeyRead, it) for it in deferred.park(read) if getattr(it, "now_ms", None) == 0]
     keys += [key for later in sharing for key in later.row_keys(shard)]
 
@@ -122,12 +126,15 @@ def charge(shard: ShardBase, before_bytes: int) -> None:
 
 
 def in_slices(shard: ShardBase, read: LongRead, owner: ReplyQueue, protocol: int) -> Steps:
-    """Execute a long read, one slice at each step. Any state from now on is new enough for it.
+    """Execute a long read, one slice at each step.
 
-    With a RESP version as `protocol`, the reply is encoded as it grows, and counts as the memory of
-    `owner`. With 0, it stays a Python value.
+    The read index is applied, so the read may see any state from now on. If `protocol` is a RESP
+    version, the reply is encoded as it grows, and counts as the memory of `owner`. If `protocol` is
+    0, the reply stays a Python value.
     """
-    large, begin, reply = LargeReply(owner), partial(read.begin_long, shard), None
+    large = LargeReply(owner)
+    begin = partial(read.begin_long, shard)
+    reply = None
     try:
         while shard.rows.torn and not shard.retired and read.is_wanted:
             yield
@@ -135,6 +142,7 @@ def in_slices(shard: ShardBase, read: LongRead, owner: ReplyQueue, protocol: int
             with closing(large.read(begin, protocol) if protocol else begin(None)) as steps:
                 while read.is_wanted:
                     yield next(steps)
+        # A finished read ends with StopIteration. Here, the replica has not finished it.
         if not read.client.gone:
             read.reroute()
     except StopIteration as end:

@@ -23,7 +23,8 @@ from eraft.shardkv.transactions import KEYLESS, ORIGIN
 
 _TOO_LONG = b"the scripts of the transaction take too long together (%g ms)"
 _WORK_PER_COST = 4
-"""The work limit assumes one copy of each value. A write set counts all: from store to row."""
+"""A transaction's work limit is multiplied by this. The limit assumes one copy of each value, but a
+write set counts every copy on the way from the store to the new row."""
 
 
 def run_transaction(caller: Caller, commands: bytes, watched: bytes, calls: ScriptCalls) -> Any:
@@ -32,16 +33,19 @@ def run_transaction(caller: Caller, commands: bytes, watched: bytes, calls: Scri
     if calls.changed(watched):
         return resp.NO_ARRAY
     replies: list[Any] = []
-    size_bytes, call = 0, AdmittedCalls(caller, calls)
+    size_bytes = 0
+    call = AdmittedCalls(caller, calls)
     offset = 0
     while offset < len(commands):
         part, offset = apply.read_command(commands, offset)
-        if calls.fast is not None:  # or cheap commands would never end the turn
+        # Charge each command. Otherwise any number of cheap commands would fit in one turn.
+        if calls.fast is not None:
             calls.fast.left_bytes -= limits.PART_WORK_BYTES
         replies.append(call(part))
         size_bytes += len(resp.encode(replies, len(replies) - 1, len(replies), 2))
         if size_bytes > limits.REPLY_SIZE_BYTES:
             raise Aborted(REPLY_TOO_LARGE)
+    # The logged command needs a key to name its bucket. Compiled handlers note theirs in `call`.
     calls.key = calls.key or call.key
     return replies
 
@@ -54,13 +58,20 @@ class AdmittedCalls(fast_calls.CallsBase):
     """
 
     def __init__(self, caller: Caller, calls: ScriptCalls) -> None:
-        self._caller, self._calls = caller, calls
-        self.fast, self.bucket, self.writes = calls.fast, calls.bucket, calls.writes
+        self._caller = caller
+        self._calls = calls
+        self.fast = calls.fast
+        self.bucket = calls.bucket
+        self.writes = calls.writes
         self.fast_path_commands = all_commands()
-        self.key, self.tag, self.reads_only = b"", b"", False
+        self.key = b""
+        self.tag = b""
+        self.reads_only = False
 
     def call_declared(self, args: list[bytes]) -> Any:
+        """Execute a command that has no compiled handler."""
         calls = self._calls
+        # `_ORIGIN` names a client with CLIENT TRACKING NOLOOP, which is not told of its own writes.
         if args[0] == ORIGIN:
             calls.origin = calls.origin or int(args[1])
         if args[0] in KEYLESS:
@@ -72,7 +83,8 @@ class AdmittedCalls(fast_calls.CallsBase):
 
     def _script(self, spec: CommandSpec, args: list[bytes]) -> Any:
         """Run a script of the transaction. All of its scripts share one time limit."""
-        calls, turn = self._calls, self._caller.context.turn
+        calls = self._calls
+        turn = self._caller.context.turn
         if calls.left_s <= 0:
             raise TooLong(_TOO_LONG % (1000 * limits.TRANSACTION_SCRIPTS_S))
         before_s = turn.scripts_s

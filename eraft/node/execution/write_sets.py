@@ -1,12 +1,22 @@
 """The execution of one request on a write set, and the command that the log gets for it.
 
-Only the leader runs a script or an unbounded transaction. The changes go into a write set, which
-can be dropped if the request meets a limit. Otherwise the writes are logged: as an `_EXEC`, as an
-`_ONCE` with the reply if there is an idempotency token, or as a `_TAKE` if a pop takes a ticket.
-If they have all changed nothing, as when a worker polls empty queues, they are left out.
+Only the leader runs a script, or a transaction that might meet a limit half-way. The changes go
+into a write set, which is dropped if the request does meet a limit. Otherwise the writes are logged
+in one of three internal commands:
+
+- usually in an `_EXEC`, like a transaction;
+- in an `_ONCE` together with the reply, if the request has an idempotency token;
+- in a `_TAKE`, if the only write is a pop that takes a ticket.
+
+If none of the writes has changed anything, as when a worker polls empty queues, they are left out.
 
 `clients/cluster/script_commands.py` and `relay_leader/write_set_batch.py` call `execute` while the
 group's `ScriptQueue` makes the next entry.
+
+The arguments of these commands are `_EXEC key watched commands` and `_ONCE key token digest reply
+command`. The digest is a checksum of the request, which reveals a token that is used for two
+requests. A request that is too much for one turn raises `TooLong`, and runs again as a *long*
+script, over several turns.
 """
 
 from __future__ import annotations
@@ -47,20 +57,26 @@ class WriteSetRequest:
         self.caller = caller
         self.invocation: Invocation | None = None
         """The script that was last looked up, perhaps for an earlier request of the batch."""
-        self._turn, self._router = caller.context.turn, caller.context.router
+        self._turn = caller.context.turn
+        self._router = caller.context.router
         self._is_timed = not caller.front  # a front times the commands of its clients by itself
         self._began_s = self._turn.now_s
         self._scripts_s = 0.0
-        """The CPU time of its scripts in the last run: the turn's clock stands still meanwhile."""
+        """The CPU time of the request's scripts in its last run. The turn's clock does not show
+        that time, because it stands still during a turn."""
         self.take(args, once)
 
     def take(self, args: list[bytes], once: idempotency.Token | None) -> None:
         """Reuse this object for another request. `invocation` stays, as batches repeat scripts."""
         if args[0] == _ONCE:
-            once, args = idempotency.Token(*args[1:4]), next(transactions.split(args[-1]))
-        elif args[0] == EXEC_VALUE:  # a write set needs no help to undo it
+            once = idempotency.Token(*args[1:4])
+            args = next(transactions.split(args[-1]))
+        # An EXEC_VALUE is a transaction that replicas can undo. On a write set, any one can be
+        # undone.
+        elif args[0] == EXEC_VALUE:
             args = [EXEC, *args[1:]]
-        self.args, self.once = args, once
+        self.args = args
+        self.once = once
         self.ticket: tuple[int, int, int] | None = None
         """The node, the start and the serial number of a script's ticket, if it may take one."""
 
@@ -80,8 +96,10 @@ class WriteSetRequest:
         return reply
 
     def _run(self, calls: ScriptCalls) -> Any:
-        caller, args = self.caller, self.args
-        calls.caller, calls.protocol = caller, self._router.protocol
+        caller = self.caller
+        args = self.args
+        calls.caller = caller
+        calls.protocol = self._router.protocol
         if self.invocation is not None and self.invocation.take(args):
             return self.invocation.run(calls)
         if args[0] == EXEC:
@@ -94,11 +112,11 @@ class WriteSetRequest:
     def execute(
         self, shard: ShardReplica, script: QueuedRequest, calls: ScriptCalls, data: WriteSet
     ) -> Outcome:
-        """Run the request, unless its token is known. `script` is its place in the group's queue.
+        """Run the request, unless its token is known. `script` is its item in the group's queue.
 
         Raises:
             Retry: an earlier request of this entry has the same token.
-            Aborted: it has met a limit, but `script` may run it again with more room.
+            Aborted: the request has met a limit, but `script` may run it again with more room.
         """
         once = self.once
         fast = data.fast
@@ -114,33 +132,40 @@ class WriteSetRequest:
         try:
             changes = fast.count_changes()
             reply = self.run(calls)
-            # The writes are kept or dropped together. A removal that has found nothing still tells
-            # a full disk that the other writes are a worker's.
+            # The writes are kept or dropped together. Even a removal that has found nothing
+            # matters: it shows a group with a full disk that the other writes are a worker's.
             has_effect = calls.has_events or fast.count_changes() != changes
             writes = calls.writes.commands if has_effect else b""
             if calls.origin and writes:
                 writes = transactions.with_origin(writes, calls.origin)
-            command, is_dropped = self._command(writes, calls.key, reply), False
+            command = self._command(writes, calls.key, reply)
+            is_dropped = False
             encoded = script.encode(reply, command)
             pop = self._pop(calls, reply) if self.ticket is not None and once is None else None
-        except Aborted as end:  # the token is logged with the error, so a repeat fails too
+        except Aborted as end:  # a token is logged with the error, so a repetition fails too
+            # Earlier requests of the batch have taken some of the room, or the request has not run
+            # as a long script yet. So it may still succeed in another run.
             if script.used_bytes or (type(end) is TooLong and not script.is_long):
                 raise
             self._note_stop(calls, end.reason)
-            command, is_dropped, pop = self._command(b"", calls.key, end.reply), True, None
+            command = self._command(b"", calls.key, end.reply)
+            is_dropped = True
+            pop = None
             encoded = script.encode(end.reply, command)
-        except CommandError as unknown:  # nothing has run, so its token stays new
+        except CommandError as unknown:  # nothing has run, so the token stays unused
             return Outcome(script.encode(unknown.reply, None))
         may_refuse = shard.may_refuse(calls.bucket)
         if command and may_refuse and (refusal := self._refusal(shard, command)):
-            return Outcome(script.encode(refusal, None), drops_writes=True)  # its token stays new
+            # Nothing is logged, so the token stays unused.
+            return Outcome(script.encode(refusal, None), drops_writes=True)
         if pop is not None:
             return self._with_ticket(shard, calls, pop, encoded)
         return Outcome(encoded, command, is_dropped)
 
     def _note_stop(self, calls: ScriptCalls, reason: bytes) -> None:
         """Record an aborted script or transaction by its first key, for the node's reports."""
-        args, key = self.args, calls.key.removeprefix(calls.tag)
+        args = self.args
+        key = calls.key.removeprefix(calls.tag)
         if args[0] == EXEC:  # compiled handlers leave no key
             key = key or args[1].removeprefix(calls.tag)
         elif self.invocation is None or not self.invocation.take(args):
@@ -165,6 +190,7 @@ class WriteSetRequest:
             return None
         write = apply.read_command(calls.writes.commands, 0)[0]
         elements = takes.popped(write, calls.write_reply, reply)
+        # Unless `redeliver` is `all`, only a pop from the schedule of a job library takes a ticket.
         is_any = self.caller.context.redeliver is Redeliver.ALL
         if not elements or not (
             is_any or libraries.are_scheduled(write[1].removeprefix(calls.tag), elements)
@@ -172,7 +198,9 @@ class WriteSetRequest:
             return None
         if write[0] != takes.ZREMRANGEBYSCORE:
             return write
-        read = [b"ZSCORE", write[1], elements[0]]  # the script may return the members that are left
+        # Check that the script has removed the member that it returns. It might return the members
+        # that are left instead.
+        read = [b"ZSCORE", write[1], elements[0]]
         is_known = calls.protocol >= features.SCHEDULE_TICKETS
         return write if is_known and calls.execute(spec_of(read), read) is None else None
 
@@ -183,8 +211,9 @@ class WriteSetRequest:
         assert self.ticket is not None, "only a request with a ticket looks for a pop"
         owner = takes.Owner(calls.bucket, *self.ticket)
         session = shard.state_machine.tickets.records.session(owner.bucket, owner.node)
-        # The `_TAKE` of a newer start also returns the elements of the last start, and that of an
-        # older one pops nothing. The write set shows neither, so no further script may use it.
+        # If the front has restarted, the `_TAKE` has effects that the write set does not show. With
+        # a newer start, it also returns the elements of the front's last start. With an older
+        # start, it pops nothing. So no further script may use this write set.
         return Outcome(reply, takes.command(owner, pop), owner.start != session.start)
 
     def _command(self, writes: bytes, key: bytes, reply: Any) -> list[bytes] | None:
@@ -192,7 +221,8 @@ class WriteSetRequest:
         once = self.once
         if once is None:
             return [EXEC, key, b"", writes] if writes else None
-        cached, limit_bytes = reply_codec.encode(reply), limits.TOKEN_REPLIES_BYTES
+        cached = reply_codec.encode(reply)
+        limit_bytes = limits.TOKEN_REPLIES_BYTES
         if len(cached) > limit_bytes:
             raise Aborted(b"the reply exceeds %d bytes, the limit with a token" % limit_bytes)
         command = once.command([EXEC, once.key, b"", writes], cached)

@@ -14,10 +14,10 @@ For release fe358ae (protocol 2), which has no sets in replies:
 
 cached_replies.py  the reply that a script caches with an idempotency token
 
-Four files import from here, and `tests/test_layers.py` allows no other: `clients/service.py` owns
-the `FrontNotes` and the `Polling`, `replica_events.py` returns the latter's rejected pops,
-`relay_leader/read_batch.py` answers probes, and `execution/invocation.py` converts the replies of
-scripts.
+Five files import from here, and `tests/test_layers.py` allows no other: `assembly.py` makes the
+`FrontNotes` and the `Polling`, `clients/service.py` owns them, `replica_events.py` returns the
+latter's rejected pops, `relay_leader/read_batch.py` answers probes, and `execution/invocation.py`
+converts the replies of scripts.
 
 A difference of a line or two stays where it applies, as a comparison with `eraft.features`. So do
 the older effects of logged commands in `shardkv`, because old logs and archives are still replayed.

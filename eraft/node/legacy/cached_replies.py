@@ -1,4 +1,8 @@
-"""The replies that scripts cache with an idempotency token, while a cluster uses protocol 2."""
+"""The replies that scripts cache with an idempotency token, while a cluster uses protocol 2.
+
+Nodes of protocol 2 cannot decode a set in a cached reply. So `execution/invocation.py` converts the
+reply first. A RESP set is a subclass of `list`, which is why copying each list is enough.
+"""
 
 from eraft._impl import resp
 

@@ -1,19 +1,25 @@
-"""Celery's notes as fronts look for them, until their group has logged features.COUNTED_RETURNS.
+"""The search for Celery's notes at the fronts, while a cluster is being upgraded.
 
-From then on the group sees the notes itself: see `eraft.shardkv.tickets.notes`. Before that, a
-front must not confirm a task until it has learned of its note. So it searches the writes that it
-relays, and matches notes by their delivery tags.
+A *note* is the HSET by which a Celery worker records a popped task in the hash `unacked`. The
+*front*, which is the worker's node, must not confirm the pop until the note is stored. Once a group
+has logged features.COUNTED_RETURNS, it sees the notes itself (`eraft.shardkv.tickets.notes`), and
+this module is idle. Before that, the front searches the writes that it relays, and matches notes to
+tasks by their delivery tags. The `Grace` of a pop asks `Note.judge` for its verdict.
 
 A worker's connections can be at different nodes. So a node tells all others of the notes that it
-did not expect. A NOTED frame has a u8 database, and then a line for each note: its tag and its key.
-If a frame is lost, its tasks may run twice.
+did not expect. A NOTED frame has a u8 database, and then a line for each note, with its tag and its
+key. If a frame is lost, its tasks may run twice.
 
-A requeued task keeps its tag, so late news of its earlier note must not confirm it. Only a command
-that began after its delivery counts. A frame cannot prove that, so the front reads the note itself.
+A requeued task keeps its tag, so late news of its earlier note must not confirm it. Only a write
+that began after the new delivery counts. A frame cannot prove that, so the front then reads the
+note itself.
 
-Some consumers write no notes. So a front waits for a note only if an earlier task of the connection
-got one. It also *presumes* one if the connection pops as a worker does, but then returns the task
-only if another node may have failed that note.
+Some consumers write no notes. So a front expects a note only if an earlier task of the connection
+got one. It also *presumes* a note if the connection pops as a Celery worker does. But if a presumed
+note is missing, the task returns to its queue only if the note may have failed at another node.
+
+A verdict is DONE to confirm the pop, BACK to return the task to its queue, or WAIT to be asked
+again. In this module, a *tag* is Celery's delivery tag, and not the prefix of a database.
 """
 
 from __future__ import annotations
@@ -35,13 +41,13 @@ from eraft.node.turn import Turn
 from eraft.shardkv.transactions import split
 
 PRESUMED_RETURNS = 10
-"""How often one front returns a task for a presumed note."""
+"""The max number of times that one front returns a task because a presumed note is missing."""
 RETURNED_TASKS = 4096
-"""For so many tasks, a front remembers those returns."""
+"""The max number of tasks for which a front remembers how often it has returned them."""
 NOTE_READS = 16
-"""How often a front reads the note of one delivery, however many frames name its tag."""
+"""The max number of times that a front reads the note of one delivery."""
 LINGER_S = 10.0
-"""For so long after the upgrade, a node still looks for the notes of tasks from before it."""
+"""For this long after the upgrade, a node still looks for the notes of earlier tasks."""
 NOTE_KEY_BYTES: Final = 4096
 """The longest key of `unacked`, with its prefix."""
 TAG_BYTES: Final = 36
@@ -54,7 +60,7 @@ _NOTE: Final = re.compile(
 )
 """Finds the key and the tag of each note in RESP. Parsing all commands would cost far more."""
 _REQUEUED: Final = b'"redelivered": true'
-_PROPERTIES_BYTES: Final = 4096
+_PROPERTIES_BYTES: Final = 4096  # the end of a message that is searched for `_REQUEUED`
 
 
 class Note:
@@ -64,10 +70,10 @@ class Note:
         self._notes = notes
         self.grace = grace
         self.replies = grace.connection().replies
-        """The relay counts a read of the note as a command of this worker."""
+        """The worker's pending replies. The relay counts a read of the note as its command."""
         self.name = grace.database, tag
         self.task = self.name, reply[0]
-        """An exchange puts the same tag into each of its queues, so this has the queue too."""
+        """The note's name and the queue, as an exchange puts the same tag into several queues."""
         self.delivered_s = grace.began_s
         self.is_requeued = _REQUEUED in reply[1][-_PROPERTIES_BYTES:]
         """Whether Celery has put the task back from an earlier note, which had the same tag."""
@@ -121,7 +127,7 @@ class FrontNotes:
         confirms_first: Callable[[], bool],
     ) -> None:
         self.awaited: dict[tuple[int, bytes], list[Note]] = {}
-        """By database and tag."""
+        """The notes that have not been seen yet, by database and tag."""
         self._returns: dict[tuple[tuple[int, bytes], bytes], int] = {}
         """By `Note.task`, the newest last: how often it has returned for a presumed note."""
         self._router = router
@@ -140,7 +146,8 @@ class FrontNotes:
 
     def tick(self) -> None:
         """Watch the other nodes. Stop searching the relayed writes once the upgrade is over."""
-        router, now_s = self._router, self._turn.now_s
+        router = self._router
+        now_s = self._turn.now_s
         if router.protocol < features.COUNTED_RETURNS:
             if router.table.opened:
                 self._outdated_s = now_s
@@ -167,13 +174,17 @@ class FrontNotes:
         return note
 
     def judge(self, note: Note) -> Verdict:
-        """See `Note.judge`."""
+        """Return the verdict on a task: see `Note.judge`.
+
+        `notes_jobs` is True if an earlier task of the worker's connection got a note.
+        """
         grace = note.grace
         if note.is_stored or not (note.is_presumed or grace.client.notes_jobs):
             return Verdict.DONE
         if self._availability.stopping:
             return Verdict.BACK
         if grace.hung_up_s == -inf:
+            # The worker has not hung up, so its note may still come.
             until_s = grace.began_s + limits.TICKET_NOTE_S
         elif grace.client.notes_jobs:
             return Verdict.BACK
@@ -183,15 +194,18 @@ class FrontNotes:
                 del self._returns[next(iter(self._returns))]
             return Verdict.BACK
         else:
-            until_s = grace.hung_up_s + limits.TICKET_STALL_S  # news of a failure can be late
+            # Wait, as news of a failure can be late.
+            until_s = grace.hung_up_s + limits.TICKET_STALL_S
         return Verdict.WAIT if self._turn.now_s < until_s else Verdict.DONE
 
     def _may_have_failed_elsewhere(self, note: Note) -> bool:
-        """Return whether another node may have failed the note of a worker that has hung up.
+        """Return whether the note of a worker that has hung up may have failed at another node.
 
-        A node breaks connections when it goes down or comes up. In between, notes mostly time out
-        there. A worker that leaves sooner may write no notes at all, so its task returns only once.
-        A requeued task is exempt, as another front may have had its note since that one return.
+        A node breaks connections when it goes down or comes up, so such a change since the delivery
+        is enough. While a node stays down, a note there mostly fails by a timeout. A worker that
+        hangs up sooner than that may simply write no notes, so its task returns only once. That
+        limit does not apply to a requeued task, as another front may have seen its note since the
+        one return.
         """
         grace = note.grace
         if self._changed_s >= grace.began_s:
@@ -204,9 +218,12 @@ class FrontNotes:
         self, database: int, commands: bytes, count: int, replies: list[Any], began_s: float
     ) -> None:
         """Called with a batch of `count` writes, and the replies to those that were executed."""
-        if commands.find(_NOTE_START) < 0:  # `in` first tries it as a number, and drops an error
+        # `find` is faster than `in`, which first tries its operand as a number, and discards an
+        # error.
+        if commands.find(_NOTE_START) < 0:
             return
         if len(replies) < count or resp.ReplyError in [type(it) for it in replies]:
+            # A note counts only if its write was executed and has succeeded.
             executed = zip(split(commands), replies, strict=False)
             stored = (args for args, reply in executed if type(reply) is not resp.ReplyError)
             commands = b"".join(map(resp.encode_command, stored))
@@ -219,6 +236,7 @@ class FrontNotes:
             self._share(bytes([database]) + b"\n".join(unexpected))
 
     def _share(self, body: bytes) -> None:
+        """Tell the other nodes of notes that no task here has awaited."""
         router = self._router
         if router.protocol >= features.SHARED_NOTES and not self._confirms_first():
             for node_id in router.table.nodes:
@@ -230,6 +248,8 @@ class FrontNotes:
             if not 0 <= len(line) - TAG_BYTES <= NOTE_KEY_BYTES:
                 raise ProtocolError(f"a line in a frame of notes cannot have {len(line)} bytes")
             name = body[0], line[:TAG_BYTES]
+            # The frame does not say when the note was written. So `on_stored` refuses it for a
+            # requeued task, and this front reads the note.
             if name in self.awaited and not self.on_stored(name, -inf):
                 self._read(self.awaited[name][0], line[TAG_BYTES:])
 
@@ -237,7 +257,9 @@ class FrontNotes:
         note.reads += 1
         if note.reads <= NOTE_READS:
             database, tag = note.name
-            prefix = databases.TAGS[database]  # text in a value can look like a note of any key
+            # Text in a value can look like a note of any key, so the read is confined to this
+            # database.
+            prefix = databases.TAGS[database]
             command = [b"HEXISTS", prefix + key.removeprefix(prefix), tag]
             self._relays.queue(database, READS).add(command, _Read(self, note, self._turn))
 
@@ -264,5 +286,6 @@ def _is_workers_pop(command: Sequence[bytes], message: bytes) -> bool:
     """Return whether kombu has popped a task. It also names each queue's keys for priorities."""
     if command[0].upper() != b"BRPOP" or b'"task": "' not in message:
         return False
+    # The key for a priority is the queue's name, a separator, and a digit.
     queue, *others = command[1:-1]
     return any(it[:-2].startswith(queue) and it[-1:].isdigit() for it in others)

@@ -1,7 +1,10 @@
 """The blocked clients of fronts that run release 35ac6e2f, until `eraft upgrade finish`.
 
-Such a front pops only after the leader has woken its client. A WAITS frame has messages in the form
-of commands, each with the id of its wait first:
+That release has no tickets. Its front registers each blocked client at the leader as a *wait*, and
+pops only after the leader has woken the wait. This module is the leader's side, and `Polling` calls
+its `tick`. Waits with the same command form a *line*, whose keys are probed once for all of them.
+
+A WAITS frame has messages in the form of commands, each with the id of its wait first:
 
     SLEEP id database age command   to the leader: the wait begins, or goes on. Repeated every 2 s
     LEAVE id                        to the leader
@@ -26,10 +29,11 @@ from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.waits import BlockingRequest
 
-LEASE_S = 7.0  # without a SLEEP, after which a wait is forgotten
-LOOKS = 64  # at commands, in a tick
-WAKES = 16  # of the waits with one command, in a tick
-WAITS = 200_000  # further ones are not kept: they are looked at with each SLEEP
+LEASE_S = 7.0  # a wait is forgotten after this time without a SLEEP
+LOOKS = 64  # the max number of lines that are probed in a tick
+WAKES = 16  # the max number of waits of one line that are woken in a tick
+# The max number of waits that are kept. Any further wait is probed only when it repeats its SLEEP.
+WAITS = 200_000
 
 
 class _Line(NamedTuple):
@@ -38,7 +42,7 @@ class _Line(NamedTuple):
     bucket: int
     request: BlockingRequest
     heard_s: dict[tuple[int, bytes], float]
-    """By front and id, oldest first."""
+    """By front and id: when the wait last sent SLEEP. The oldest wait comes first."""
 
 
 class OlderFronts:
@@ -67,6 +71,7 @@ class OlderFronts:
                     self._send(wait, b"WOKEN")
 
     def _is_ready(self, line: _Line) -> bool:
+        """Return whether this node leads the line's bucket, and the command would get something."""
         shard = self._router.leader_here(line.bucket)
         return shard is not None and not shard.rows.torn and bool(probe(shard, line.request))
 
@@ -80,7 +85,9 @@ class OlderFronts:
                 raise ProtocolError(f"waits: {name[:20]!r} with {len(args)} arguments")
 
     def _on_sleep(self, wait: tuple[int, bytes], number: bytes, command: bytes) -> None:
-        database, now_s = parse_int(number), self._turn.now_s
+        """Keep a wait, unless this node does not lead or the command would get something now."""
+        database = parse_int(number)
+        now_s = self._turn.now_s
         if database is None or not 0 <= database < databases.DATABASES:
             raise ProtocolError(f"waits: database {number[:20]!r}")
         request = read_blocking(command, databases.TAGS[database])
@@ -90,12 +97,15 @@ class OlderFronts:
         elif self._is_ready(line):
             self._send(wait, b"WOKEN")
         elif len(self._waits) < WAITS and self._waits.setdefault(wait, line) is line:
-            self._lines[command], line.heard_s[wait] = line, now_s
+            self._lines[command] = line
+            line.heard_s[wait] = now_s
 
     def _send(self, wait: tuple[int, bytes], name: bytes, *args: bytes) -> None:
+        """Send a wait its last message, and forget it."""
         self._forget(wait)
-        message = resp.encode_command([name, wait[1], *args])
-        self._channel.send(wait[0], frames.WAITS, message)
+        front, wait_id = wait
+        message = resp.encode_command([name, wait_id, *args])
+        self._channel.send(front, frames.WAITS, message)
 
     def _forget(self, wait: tuple[int, bytes]) -> None:
         if (line := self._waits.pop(wait, None)) is not None:

@@ -1,11 +1,18 @@
-"""Blocking commands in a cluster without tickets: they poll their keys.
+"""Blocking commands in a cluster that has no tickets yet: they poll their keys.
 
 `Blocked` enters a command here until the cluster has features.TICKETS. Nothing keeps a popped
-element, so it is lost if its front fails.
+element, so the element is lost if its front fails.
 
-A command is tried as an ordinary one. If it gets nothing, it sleeps in a *line* with the commands
-that have the same arguments. Each tick probes the keys of some lines. If something is there, the
-oldest poller tries, and after a success the next one. Null is answered only after a last attempt.
+Each blocked command (the *claimant*) gets a `Poller`, which executes it as an ordinary command.
+That is an *attempt*. If the attempt gets nothing, the poller sleeps in a *line* with the pollers
+that have the same arguments. Each tick takes a *look* at the keys of some lines, which is a read
+that probes them (see `probes.py`). If something is there, the oldest poller makes an attempt, and
+after a success the next one. A command that times out gets its null reply only after a last
+attempt.
+
+A claimant that `follows_leader` reaches any leader through the relay, as in standalone mode. Any
+other one needs the leader on this node. The claimant's `on_gone` has its command routed again, and
+its `on_left` ends the wait without an element.
 """
 
 from __future__ import annotations
@@ -37,8 +44,8 @@ from eraft.node.turn import Turn
 from eraft.shardkv.shard_state_machine import NotOwned
 from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest
 
-LOOKS = 64  # at lines, in a tick
-POP_OUTCOME_S = 7.5  # that a pop waits longer for its outcome once its leader is deposed
+LOOKS = 64  # the max number of lines whose keys are probed in a tick
+POP_OUTCOME_S = 7.5  # the extra time for which a pop awaits its outcome if its leader is deposed
 
 
 class PollingClaimant(Claimant, Protocol):
@@ -63,7 +70,7 @@ class Line(dict["Poller", None]):
         self.is_looking = False
 
     def wake(self) -> None:
-        """Let the oldest poller try that sleeps."""
+        """Let the oldest sleeping poller make an attempt."""
         if poller := next((it for it in self if it.attempt is None), None):
             poller.try_once()
 
@@ -75,7 +82,7 @@ class Polling:
         self.router = router
         self.relays = relays
         self.lines: OrderedDict[bytes, Line] = OrderedDict()
-        """By call, in the order in which ticks look at them."""
+        """By encoded command, in the order in which ticks look at them."""
         self.older_fronts = OlderFronts(relays.turn, router, relays.channel)
         self._is_paused = is_paused
 
@@ -104,7 +111,7 @@ class Polling:
                 line.is_looking = first.look(partial(_on_seen, line)) is not None
 
     def route_again(self) -> None:
-        """Let the commands ask again that can take tickets now, or have to wait at another node."""
+        """Recall the commands that can get tickets now, or that have to wait at another node."""
         has_tickets = self.router.protocol >= features.TICKETS
         for poller in [it for line in self.lines.values() for it in line]:
             claimant = poller.claimant
@@ -115,13 +122,14 @@ class Polling:
 
 
 def _on_seen(line: Line, seen: Any) -> None:
+    """Take the result of a look: wake a poller of the line if its command would get something."""
     line.is_looking = False
     if seen and type(seen) is not resp.ReplyError:
         line.wake()
 
 
 class Poller:
-    """A `Claim` that has one attempt under way at most."""
+    """One blocked command. It stands in for a ticket's `Claim`, with one attempt at a time."""
 
     def __init__(self, polling: Polling, claimant: PollingClaimant, call: bytes) -> None:
         self.claimant = claimant
@@ -133,7 +141,7 @@ class Poller:
         self._is_leaving = False
 
     def start(self) -> None:
-        """Try the command, or first resolve its ids."""
+        """Try the command. If it has stream ids such as `$`, first let a look resolve them."""
         if self._line.request.resolve_ids is None:
             self.try_once()
         elif (look := self.look(self._on_resolved)) is not None:
@@ -142,6 +150,7 @@ class Poller:
             self.on_moved()
 
     def _on_resolved(self, seen: Any) -> None:
+        """Give the command back to be routed again, with the ids that the look has resolved."""
         if self not in self._line:
             return
         self._remove()
@@ -151,8 +160,10 @@ class Poller:
             self.claimant.on_gone(seen if type(seen) is list else None)
 
     def look(self, on_seen: Callable[[Any], None]) -> Look | None:
-        """Begin a look at its keys, unless it is to be redirected."""
-        claimant, polling, connection = self.claimant, self._polling, self.claimant.connection
+        """Begin a look at the command's keys; return None if it has to go to another node."""
+        claimant = self.claimant
+        polling = self._polling
+        connection = self.claimant.connection
         look = Look(connection.turn, claimant.bucket, self._line.request, on_seen)
         look.queue = connection.replies
         if claimant.follows_leader:
@@ -166,8 +177,13 @@ class Poller:
 
     def try_once(self) -> None:
         """Begin an attempt."""
-        claimant, polling, connection = self.claimant, self._polling, self.claimant.connection
-        args, pending, turn = claimant.stored, claimant.pending, connection.turn
+        claimant = self.claimant
+        polling = self._polling
+        connection = self.claimant.connection
+        args = claimant.stored
+        pending = claimant.pending
+        turn = connection.turn
+        # The client may be gone, or no longer authorized. That call has then cancelled this poller.
         if not claimant.takes_reply():
             return
         if claimant.follows_leader:
@@ -182,7 +198,9 @@ class Poller:
             pop.submit(shard, args)
         else:
             read = ReadAttempt(connection, pending, args, claimant.bucket, False)
-            read.origin, read.pieces, read.deadline_s = self, [], turn.now_s + turn.answer_s
+            read.origin = self
+            read.pieces = []
+            read.deadline_s = turn.now_s + turn.answer_s
             self.attempt = read
             shard.read(read)
 
@@ -192,6 +210,7 @@ class Poller:
         if data is not None:
             self._remove()
             self.claimant.on_encoded(data)
+            # The keys may have more, so the next poller tries without waiting for a look.
             self._line.wake()
         elif self._is_leaving:
             self._remove()
@@ -203,7 +222,7 @@ class Poller:
         self.claimant.on_gone()
 
     def recall(self) -> None:
-        """Let the command ask again, unless an attempt is under way."""
+        """Give the command back to be routed again, unless an attempt is under way."""
         if self.attempt is None:
             self.on_moved()
         elif isinstance(self.attempt, PopAttempt):
@@ -214,12 +233,15 @@ class Poller:
         return self.attempt is None or isinstance(self.attempt, Look)
 
     def leave(self) -> None:
+        """End the wait, as at a timeout, after a last attempt. That one may still get a reply."""
         self._is_leaving = True
         if self.attempt is None and self in self._line:
             self.try_once()
 
     def cancel(self) -> bool:
-        attempt, self._is_leaving = self.attempt, True
+        """Give the command up. Return False if that is too late, as an attempt may take effect."""
+        attempt = self.attempt
+        self._is_leaving = True
         if attempt is None or isinstance(attempt, Look) or attempt.withdraw():
             self._remove()
         return self not in self._line
@@ -251,7 +273,8 @@ class Attempt:
     def resolve(self, replies: list[Any], start: int) -> None:
         if self.closed:
             return
-        self.closed, reply = True, replies[start]
+        self.closed = True
+        reply = replies[start]
         try:
             if reply is NOT_APPLIED or type(reply) is NotOwned:
                 self._origin.on_moved()
@@ -290,23 +313,28 @@ class PopAttempt(Attempt):
         return not self._taken
 
     def prolong(self) -> None:
-        """Wait longer for the outcome: with "outcome unknown" an element may be lost."""
+        """Wait longer for the outcome, because an unknown outcome may lose the popped element."""
         if self._taken and not self._is_prolonged:
-            self._is_prolonged, self.deadline_s = True, self.deadline_s + POP_OUTCOME_S
+            self._is_prolonged = True
+            self.deadline_s = self.deadline_s + POP_OUTCOME_S
 
 
 class RelayedAttempt(Attempt, NeedsOutcome):
-    """One execution of a blocking command, in a batch."""
+    """One execution of a blocking command that the relay sends to the leader."""
 
     relay: RelayQueue
 
     def withdraw(self) -> bool:
+        # The relay may already have sent the command, so the withdrawal is never certain.
         self.relay.withdraw(self)
         return False
 
 
 class ReadAttempt(CommandRead):
-    """One execution of a blocking read. Its reply leaves whole, as messages overtake it."""
+    """One execution of a blocking read.
+
+    Its reply is sent whole, and not in pieces, because pub/sub messages may overtake it.
+    """
 
     __slots__ = ("origin", "pieces")
     origin: Poller

@@ -17,8 +17,10 @@ from eraft.shardkv.errors import CommandError
 from eraft.shardkv.types.keyspace import View
 from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest, holds
 
-RELAY_CACHED_WAITS = 256  # blocking commands that a leader keeps, so as not to check them again
-RELAY_CACHED_WAIT_BYTES = 1 * limits.KIB  # of each
+# A leader caches parsed blocking commands, so that it need not check them again. These two bound
+# the number of cached commands, and the size of each.
+RELAY_CACHED_WAITS = 256
+RELAY_CACHED_WAIT_BYTES = 1 * limits.KIB
 
 
 def probe(shard: ShardBase, request: BlockingRequest) -> list[bytes] | bool | resp.ReplyError:
@@ -27,7 +29,8 @@ def probe(shard: ShardBase, request: BlockingRequest) -> list[bytes] | bool | re
     If it has stream ids such as `$`, return its arguments with these resolved instead, or the
     error.
     """
-    rows, clock_ms = shard.rows, shard.clock_ms
+    rows = shard.rows
+    clock_ms = shard.clock_ms
     shard.turn.read_budget.left_bytes -= limits.REQUEST_WORK_BYTES * len(request.conditions)
     if request.resolve_ids is not None:
         try:
@@ -39,6 +42,7 @@ def probe(shard: ShardBase, request: BlockingRequest) -> list[bytes] | bool | re
             if holds(rows, clock_ms, row_key, condition):
                 return True
         except CommandError:
+            # Some errors end a wait, as when the group of XREADGROUP is gone. Others do not.
             if condition.can_end:
                 return True
     return False
@@ -46,8 +50,9 @@ def probe(shard: ShardBase, request: BlockingRequest) -> list[bytes] | bool | re
 
 def read_blocking(command: bytes, tag: bytes) -> BlockingRequest:
     """Return what an encoded command waits for; ProtocolError unless it blocks."""
-    is_small = len(command) <= RELAY_CACHED_WAIT_BYTES
-    return (_read_blocking if is_small else _read_blocking.__wrapped__)(command, tag)
+    if len(command) <= RELAY_CACHED_WAIT_BYTES:
+        return _read_blocking(command, tag)
+    return _read_blocking.__wrapped__(command, tag)  # without the cache
 
 
 @lru_cache(RELAY_CACHED_WAITS)  # a worker sends the same one for each job

@@ -1,4 +1,11 @@
-"""The console's watch over the cluster, from the reports that all nodes send each second."""
+"""The watch over the whole cluster that each node keeps, for the console and the metrics.
+
+Once a second, `Watch.tick` sends this node's report to all peers, and evaluates their latest
+reports. It finds the present problems with `eraft.diagnosis`, keeps ended problems as events, and
+extends the history of the charts. So any node can show the whole cluster without asking another.
+
+`net/ticker.py` calls `tick`. The HTTP port and the admin port read the results.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +34,7 @@ from eraft.metaserver.table import ConfigTable
 from eraft.node.monitoring import health, node_reports
 from eraft.node.monitoring.cluster_history import History, NodeSecond
 from eraft.node.monitoring.node_reports import MoveProgress, Report
+from eraft.node.monitoring.queues.backlog_history import BacklogHistory
 from eraft.node.monitoring.queues.queue_sampler import QueueSampler
 from eraft.node.monitoring.readiness import Readiness
 from eraft.node.monitoring.usage import view
@@ -39,6 +47,7 @@ from eraft.shardkv.permissions import Permissions
 logger = logging.getLogger("eraft.node")
 
 Key = tuple[object, ...]
+"""A `Problem.key`, which identifies a problem while its text changes."""
 
 
 class Event(NamedTuple):
@@ -60,9 +69,11 @@ class CpuMeter:
 
     def percent(self, now_s: float, spent_s: float) -> int | None:
         """Return the mean of the last seconds, None if it is not known yet."""
-        if not self._samples or spent_s != self._samples[-1][1]:  # it is measured once a second
+        # The CPU time is measured only once a second, so an equal value is no new sample.
+        if not self._samples or spent_s != self._samples[-1][1]:
             self._samples.append((now_s, spent_s))
-        (first_s, first), (last_s, last) = self._samples[0], self._samples[-1]
+        first_s, first = self._samples[0]
+        last_s, last = self._samples[-1]
         return round(100 * (last - first) / (last_s - first_s)) if last_s > first_s else None
 
 
@@ -74,6 +85,7 @@ class Watch:
         self.first_s = inf
         """Time of the first evaluation: problems found then may have begun earlier."""
         self.history = History(node.turn.now_s)
+        self.backlogs = BacklogHistory()
         self.reports: dict[int, Report] = {}
         """The last report of each node that is up and sends reports."""
         self.versions: dict[int, str] = {}
@@ -83,11 +95,11 @@ class Watch:
         self.events: deque[Event] = deque(maxlen=limits.CONSOLE_EVENTS)
         """Past events, the newest first."""
         self.headline = ""
-        """Whether everything is served; "" until the other nodes could be reached."""
+        """The console's headline. It is "" until this node has had time to hear from the others."""
         self.to_move = 0
-        """Number of buckets that were to move when the moves under way began."""
+        """The highest number of buckets that were left to move since the present moves began."""
         self.moving_s = 0.0
-        """Begin of the moves under way."""
+        """When the present moves began."""
         self.queues = QueueSampler(node, self.jobs)
         self.sampler = UsageSampler(node, self.queues)
         self.sizes = SizeSampler(node, self.queues)
@@ -104,7 +116,8 @@ class Watch:
         self._node = node
         self._readiness = Readiness(node)
         self._clock_warning = ""
-        self._cpu, self._busy = CpuMeter(), CpuMeter()
+        self._cpu = CpuMeter()
+        self._busy = CpuMeter()
         self._measured_s = node.load.measured_s
         self._informed_s = node.turn.now_s + limits.LEAD_STALE_S
         """Until then this node may not have heard from the others, so it looks for no problems."""
@@ -116,8 +129,8 @@ class Watch:
         """Progress of each open move, by epoch, and when it last changed."""
         self._state: State | None = None
         self._static: tuple[ConfigTable, dict[int, GroupState]] = (ConfigTable(), {})
-        """The config table, and its groups as far as they depend on nothing else."""
-        node.meta.on_report = self._on_report
+        """The last config table, and the groups that `_groups` has derived from it."""
+        node.observers.on_report = self._on_report
 
     def _on_report(self, node_id: int, form: dict[str, Any]) -> None:
         report = node_reports.decode(form, f"report of node {node_id}")
@@ -126,6 +139,7 @@ class Watch:
         self._usages[node_id] = form.get("usage")
         self._jobs[node_id] = form, self._node.turn.now_s
         self._readiness.on_report(report)
+        # The config table may not have the new address of that node yet.
         self._node.peers[node_id].address = report.peer
 
     def usages(self) -> dict[int, Usage]:
@@ -139,7 +153,8 @@ class Watch:
 
     def jobs(self) -> dict[int, Jobs]:
         """Return the last job queues of each node, also of one that has gone a moment ago."""
-        found, now_s = {self._node.node_id: self.queues.jobs}, self._node.turn.now_s
+        found = {self._node.node_id: self.queues.jobs}
+        now_s = self._node.turn.now_s
         for node_id, (form, at_s) in self._jobs.items():
             if now_s - at_s < limits.QUEUE_REPORT_S:
                 with suppress(ProtocolError):  # a later release may tell more
@@ -148,9 +163,11 @@ class Watch:
 
     def usage_for(self, reader: Permissions | None) -> dict[str, Any]:
         """Return the JSON of the queues, databases and disks, as a user or a member may see it."""
-        node, by_node = self._node, self._present()[0]
+        node = self._node
+        by_node, _ = self._present()
         reports = by_node.values()
-        # A restore relies on a leader's answer about its own databases, so that must not lag.
+        # A restore relies on a leader's answer about its own databases. So this node's fences come
+        # from its present state, and not from its last report.
         fenced = (it.restoring for node_id, it in by_node.items() if node_id != node.node_id)
         stopped = (it for report in reports for it in report.stopped_scripts)
         caches = [it for report in reports for it in report.caches]
@@ -172,7 +189,7 @@ class Watch:
         return health.unready_reasons(self._node) + self._readiness.reasons(*self._present())
 
     def _present(self) -> tuple[dict[int, Report], list[int]]:
-        """Return the reports of the nodes that are up, and all of these nodes."""
+        """Return the last reports of the nodes that are up, and the ids of all such nodes."""
         up = [node_id for node_id in self._node.table.nodes if self.is_up(node_id)]
         return {it: self.reports[it] for it in up if it in self.reports}, up
 
@@ -181,11 +198,14 @@ class Watch:
         node = self._node
         if node.load.measured_s == self._measured_s:
             settings = node.authenticator.copy
+            # Two things cannot wait for the next second: a full cache may need a sample of the
+            # queues before it can evict, and a refusal of writes may end again soon.
             if settings.cache_databases:
                 self.queues.hurry()
             if settings.cache_databases or settings.database_sizes:
                 self.sizes.note_refusals()
             return
+        # If this process has stood still, its view of the others is outdated for a while.
         self._informed_s = max(self._informed_s, node.load.informed_s)
         self._measured_s = node.load.measured_s
         usage = node.service.context.usage
@@ -231,7 +251,8 @@ class Watch:
 
     def _evaluate(self) -> None:
         """Find the present problems, and add the last second to the history."""
-        node, now_s = self._node, self._node.turn.now_s
+        node = self._node
+        now_s = self._node.turn.now_s
         # A node that comes back with an earlier release would not replace its last report.
         self.reports = {it: told for it, told in self.reports.items() if self.is_up(it)}
         if now_s >= self._informed_s:
@@ -244,17 +265,20 @@ class Watch:
         self._follow_moves()
         up = [node_id for node_id in node.table.nodes if self.is_up(node_id)]
         self.versions |= {it: self.reports[it].version if it in self.reports else "" for it in up}
-        self.history.add(
+        ended = self.history.add(
             now_s,
             [NodeSecond(self.stats(it), self._arrived.get(it, [])) for it in up],
             advice.count_buckets(
                 span for it in self.found if it.level is Level.UNSERVED for span in it.ranges
             ),
         )
+        if ended:
+            self.backlogs.add(self.jobs().values(), ended)
 
     def _follow_moves(self) -> None:
         """Note when buckets begin to move, and when all of them have moved."""
-        now_s, table = self._node.turn.now_s, self._node.table
+        now_s = self._node.turn.now_s
+        table = self._node.table
         left = advice.buckets_to_move(table.moves, table.wanted)
         if left and not self.to_move:
             self.moving_s = now_s
@@ -283,6 +307,7 @@ class Watch:
         }
         self.found = found
         before, self._worst = self._worst, {}
+        # The worst problem comes last, so that it is kept if several have the same key.
         for problem in reversed(found):
             event = before.get(problem.key)
             if event is None or _extent(event.problem) <= _extent(problem):
@@ -296,12 +321,17 @@ class Watch:
                 self.events.appendleft(ended)
 
     def _first_s(self, problem: Problem, subject: int) -> float:
-        """Return when a problem began that was not known before."""
+        """Return when a problem began that was not known before.
+
+        A node has been unreachable since it was last heard from. Any other problem begins now.
+        """
         peer = self._node.peers.get(subject) if problem.key[0] == problems.UNREACHABLE else None
         return peer.heard_s if peer and peer.heard_s else self._node.turn.now_s
 
     def _cluster_state(self) -> State:
-        node, now_s = self._node, self._node.turn.now_s
+        """Return the input of the diagnosis, from the config table and the last reports."""
+        node = self._node
+        now_s = self._node.turn.now_s
         table = node.table
         known = self._groups(table)
         self._leaderless_s = {
@@ -341,7 +371,7 @@ class Watch:
         return frozenset(it.database for it in sizes if it.keys)
 
     def _groups(self, table: ConfigTable) -> dict[int, GroupState]:
-        """Return each group as in the config table: with a leader, and taking writes."""
+        """Return each group of the config table, assuming that it is led and takes writes."""
         if table is not self._static[0]:
             ranges: dict[int, list[BucketRange]] = {}
             for start, end, gid in table.buckets:
@@ -366,7 +396,8 @@ class Watch:
 
     def _node_state(self, node_id: int) -> NodeState:
         address = self._node.table.nodes[node_id]
-        machine, zone = address.machine, address.zone
+        machine = address.machine
+        zone = address.zone
         drained = self._node.table.is_drained(node_id)
         up = self.is_up(node_id)
         peer = self._node.peers.get(node_id)
@@ -401,6 +432,7 @@ class Watch:
                 continue
             progress = told[move.epoch]
             known, since_s = before.get(move.epoch, (progress, now_s))
+            # A new reason for waiting is no progress.
             if known._replace(waits="") != progress._replace(waits=""):
                 since_s = now_s
             self._moves[move.epoch] = (progress, since_s)
@@ -411,4 +443,5 @@ class Watch:
 
 
 def _extent(problem: Problem) -> tuple[int, int]:
+    """Return how much a problem affects: its buckets, and then its groups or nodes."""
     return advice.count_buckets(problem.ranges), len(problem.subjects)

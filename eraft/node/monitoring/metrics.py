@@ -1,4 +1,10 @@
-"""The Prometheus metrics of a node. docs/reference/metrics.md is generated from them."""
+"""The Prometheus metrics of a node. docs/reference/metrics.md is generated from them.
+
+`net/http/web.py` asks `Exposition` for the text of `/metrics`. The text is rendered in the
+background, one metric in each step, so that it does not hold up clients. Most metrics are the same
+for all users, and are cached. Those that name keys depend on the user's permissions, and are
+rendered for each request.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +34,8 @@ from eraft.shardkv.permissions import Permissions
 _Value = float | Histogram
 
 _EVENTS = ("connections_refused", "elections_won", "messages_refused", "writes_rejected")
-"""Events with a counter from the start: otherwise Prometheus would miss the first one."""
+"""The events whose counters are exported even at 0. Otherwise Prometheus would miss the first
+one."""
 
 _STORE = {
     "rows": "Rows in RocksDB.",
@@ -62,7 +69,7 @@ _OF_QUEUES = {
     "named": ("named", "Whether an operator has named the queue."),
     "sample_age_seconds": ("sample_age_s", "Age of the queue's figures."),
 }
-"""The field in the JSON of a job queue and the help, by the end of a metric's name."""
+"""Maps the end of a metric's name to its field in the JSON of a job queue, and its help text."""
 _OF_CACHES: Final = {
     "size_bytes": "Size of the keys and values in a cache database that this node leads.",
     "declared_bytes": "Its size by the setting `database-sizes` or `cache-databases`.",
@@ -76,7 +83,7 @@ _OF_SIZED: Final = {
     "refusing_workers": ("refuses_workers", "Whether that included the writes of workers."),
     "refused_writes_total": ("refused_writes", "Writes that got OOM for the size of a database."),
 }
-"""The field of `SizedUsage` and the help, by the end of a metric's name."""
+"""Maps the end of a metric's name to its field in `SizedUsage`, and its help text."""
 
 
 class Exposition:
@@ -101,11 +108,13 @@ class Exposition:
             complete(self._text)
             return
         self._waiting.append(complete)
+        # Only the first request starts the rendering. The others share its result.
         if len(self._waiting) == 1:
             turn.start(Job(_render(_shared(self._node, self._watch)), self._made))
 
     def _made(self, text: bytes) -> None:
-        self._text, self._made_s = text, self._node.turn.now_s
+        self._text = text
+        self._made_s = self._node.turn.now_s
         waiting, self._waiting = self._waiting, []
         for on_done in waiting:
             on_done(text)
@@ -226,7 +235,9 @@ def _process(node: Node) -> Iterator[_Family]:
 
 
 def _clients(node: Node) -> Iterator[_Family]:
-    service, statistics, timings = node.service, node.service.statistics, node.turn.timings
+    service = node.service
+    statistics = node.service.statistics
+    timings = node.turn.timings
     yield _Family("clients", "Connected clients.", len(service.clients))
     yield _Family("clients_held", "Clients that wait for a leader.", service.waiting.held)
     yield _Family("clients_blocked", "Clients in a blocking command.", service.count_waits())
@@ -243,6 +254,7 @@ def _clients(node: Node) -> Iterator[_Family]:
         "Memory for unfinished commands and unread replies.",
         service.memory.held_bytes,
     )
+    # In these names, "plain" means on the fast path. Such writes are exported as one sum.
     calls = {**statistics.other_calls, b"plain_write": statistics.counters["plain_writes"]}
     for name, text, counts in (
         ("commands", "Calls of each command. Simple writes count as `plain_write`.", calls),
@@ -254,6 +266,7 @@ def _clients(node: Node) -> Iterator[_Family]:
     errors = internal_errors.counts.total()
     yield _Family("internal_errors_total", "Commands that hit a bug in eraft.", errors)
     events = {**dict.fromkeys(_EVENTS, 0), **statistics.counters}
+    # These two count commands and their replies, and are no events.
     del events["plain_writes"], events["plain_redirects"]
     yield _Family("events_total", "Other events, as in the Stats section of INFO.", events, "event")
     yield _Family(
@@ -265,7 +278,9 @@ def _clients(node: Node) -> Iterator[_Family]:
 
 
 def _disk(node: Node) -> Iterator[_Family]:
-    timings, journal, space = node.turn.timings, node.journal, node.disk_space
+    timings = node.turn.timings
+    journal = node.journal
+    space = node.disk_space
     yield _Family("log_sync_seconds", "Time to make a log record durable.", timings.log_syncs)
     yield _Family("commit_seconds", "Time from an entry's proposal to its commit.", timings.commits)
     yield _Family("apply_seconds", "Time to apply and answer a batch of entries.", timings.applies)
@@ -304,6 +319,7 @@ def _usage(usage: Usage) -> Iterator[_Family]:
     yield each("database_keys", "Keys in a database that this node leads.", "keys")
     yield each("database_bytes", "Estimated size of a database's keys and values.", "size_bytes")
     yield each("database_clients", "Clients of this node that use a database.", "clients")
+    # Database 0 always has a series, so that the metric is never absent.
     stuck = {0: 0} | {it.database: it.stuck for it in usage.databases}
     yield _Family("queues_stuck", "Stuck queues in the groups that this node leads.", stuck, "db")
     yield _Family("disk_data_bytes", "Size of the data on disk.", usage.disk.data_bytes)
@@ -357,13 +373,11 @@ def _dead_jobs(usage: Mapping[str, Any]) -> _Family:
     counts = Counter[tuple[str, ...]]()
     for it in usage["job_queues"]:
         if it["dead"]:
-            counts[str(it["database"]), it["name"] or "", it["library"], it["dead_why"]] += it[
-                "dead"
-            ]
+            labels = str(it["database"]), it["name"] or "", it["library"], it["dead_why"]
+            counts[labels] += it["dead"]
     if usage["omitted_dead_jobs"]:
-        counts["", "", "", "there are too many dead lists, or their keys are too long"] = usage[
-            "omitted_dead_jobs"
-        ]
+        why = "there are too many dead lists, or their keys are too long"
+        counts["", "", "", why] = usage["omitted_dead_jobs"]
     text = "Jobs that were set aside. `queue` is empty if it may not be read, or is not reported."
     return _Family("dead_jobs", text, counts, "db, queue, library, reason")
 

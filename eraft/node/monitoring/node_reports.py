@@ -1,4 +1,9 @@
-"""Reports that nodes send each other once a second, for the console."""
+"""Reports that nodes send each other once a second, for the console.
+
+A report has a node's load, its faults, and the state of the groups that it leads. `Watch` builds
+one with `of_node`, sends it with `encode`, and reads those of the peers with `decode`. Nodes of
+different releases share a cluster, so `decode` ignores unknown fields and fills in missing ones.
+"""
 
 from __future__ import annotations
 
@@ -85,7 +90,7 @@ class Report(NamedTuple):
     warnings: _Texts = ()
     """Reasons for which that node needs an operator soon."""
     damaged: bool = False
-    """Whether its log is, so that it has lost all of its replicas."""
+    """Whether the node's log is damaged, so that it has lost all of its replicas."""
     quarantined: _GroupTexts = ()
     """The groups whose replicas there do not take part, and why."""
     refusing: _GroupTexts = ()
@@ -123,6 +128,7 @@ class Report(NamedTuple):
 
 _REPORT = schema.Codec(Report)
 _UNKNOWN = orjson.loads(schema.dumps(Report()._asdict()))
+"""The JSON of the defaults, for the fields that the report of an earlier release lacks."""
 
 
 def of_node(
@@ -180,8 +186,8 @@ def restoring(node: Node) -> tuple[int, ...]:
 def encode(report: Report, usage: Usage | None = None, jobs: Jobs | None = None) -> bytes:
     """Return the frame that carries a report to another node.
 
-    It has the form of an answer of the metaserver, without a request. Nodes of commit 040397c drop
-    such answers, but would end the connection after a frame of a kind that they do not know.
+    The frame looks like an answer of the metaserver to no request. Nodes of old releases drop such
+    an answer, but would close the connection after a frame of an unknown kind.
     """
     codes = write_codes([*report.ailments, *(why for _, why in report.quarantined)])
     more = {"codes": codes, "usage": usage} | (write_jobs(jobs) if jobs else {})
@@ -212,5 +218,6 @@ def _short(text: str) -> str:
     limit = limits.REPORT_TEXT_CHARS
     if len(text) <= limit:
         return text
+    # The second half gives up five characters for the dots and their spaces.
     cut = f"{text[: limit // 2]} ... {text[5 - limit // 2 :]}"
     return Fault(cut, text.code) if isinstance(text, Fault) else cut

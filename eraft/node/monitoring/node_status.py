@@ -1,4 +1,8 @@
-"""STATUS: a node and its replicas at a glance, and the sizes and loads of its buckets."""
+"""The replies to STATUS on the admin port: a node, its replicas, and the sizes of its buckets.
+
+`node/admin/admin_client.py` calls this module. `eraft status` and the other tools read the JSON,
+also across releases. `eraft meta rebalance --by` uses the sizes and loads of `measure_buckets`.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ from eraft.types import METASERVER_GID, GroupState, is_loopback, is_unspecified,
 
 
 def with_keys(node: Node) -> Generator[None, None, dict[str, Any]]:
-    """Count the keys of every group, a slice a turn, then return the status."""
+    """Count the keys of every group, one slice in each turn, and then return the status."""
     keys = {}
     for shard in [it for it in node.replicas.values() if isinstance(it, ShardReplica)]:
         keys[shard.gid] = yield from scan.count_all([shard.state_machine])
@@ -58,8 +62,10 @@ def measure_buckets(
 
 
 def of_node(node: Node, keys: Mapping[int, int]) -> dict[str, Any]:
-    """Return the status; `keys` are by gid, null for groups whose keys were not counted."""
-    turn, context, log = node.turn, node.service.context, _log(node)
+    """Return the status of a node. `keys` maps gids to their numbers of keys, if counted."""
+    turn = node.turn
+    context = node.service.context
+    log = _log(node)
     view = ClusterView(node.router, node.identity.cluster_id, turn.now_s, turn.wall_ms)
     codes = write_codes(it.refusal for it in node.peers.values())
     codes += write_codes(it.quarantined for it in node.quarantines.values())
@@ -97,6 +103,7 @@ def of_node(node: Node, keys: Mapping[int, int]) -> dict[str, Any]:
         "sends_snapshot": node.sending.progress,
         "moves": node.mover.progress(),
         "moved": list(node.mover.ended),
+        # The first two counts are the waiting tickets and the filled ones.
         "tickets": sum(node.service.ticket_server.count()[:2]),
         "connections": len(node.service.clients),
         "client_memory_bytes": node.service.memory.held_bytes,
@@ -109,11 +116,14 @@ def of_node(node: Node, keys: Mapping[int, int]) -> dict[str, Any]:
 
 
 def _direct(node: Node) -> dict[str, str]:
-    """Return the client ports as others in a container's network reach them, by what they are told.
+    """Map each client address that is advertised as loopback to one that other hosts can reach.
 
-    Clients on the container's host are told its loopback address, where the ports are published.
+    A node in a container may advertise the loopback address of the container's host, where its
+    ports are published. Other containers reach those ports at the host of the node's admin address
+    instead.
     """
-    options, (host, _, admin_port) = node.options, node.address.admin.rpartition(":")
+    options = node.options
+    (host, _, admin_port) = node.address.admin.rpartition(":")
     found = {}
     for told, bound in (
         (options.advertise_client, options.client),
@@ -121,6 +131,7 @@ def _direct(node: Node) -> dict[str, str]:
     ):
         bound_host, port = split_address(bound)
         is_published = is_loopback(split_address(told)[0]) and is_unspecified(bound_host)
+        # This needs an admin port that is advertised under the number at which it listens.
         if is_published and options.admin.endswith(f":{admin_port}"):
             found[told] = f"{host}:{port}"
     return found
@@ -156,6 +167,7 @@ def _groups(node: Node, keys: Mapping[int, int]) -> list[dict[str, Any]]:
 
 
 def _quarantined(node: Node, state: GroupState) -> dict[str, Any]:
+    """Return the fields of `_group` for a quarantined replica, from its state on the disk."""
     return {
         "gid": state.gid,
         "replica_id": state.replica_id,
@@ -197,6 +209,7 @@ def _leader_work(node: Node, replica: Replica) -> str:
 
 def _group(node: Node, replica: Replica, keys: int | None) -> dict[str, Any]:
     status = replica.raft.status()
+    # The replica's digest at the last check, in which the replicas compare their digests.
     noted = replica.checks.noted
     leads = replica.serving and replica.leading
     owned = (
@@ -234,6 +247,6 @@ def _group(node: Node, replica: Replica, keys: int | None) -> dict[str, Any]:
             }
             for peer in status.peers
         ],
-        "clock_offset_ms": replica.clock_offset_ms if isinstance(replica, ShardReplica) else 0,
+        "clock_offset_ms": replica.clock_offset_ms,
         "digest": {"index": noted.index, "digest": f"{noted.digest:08x}"},
     }

@@ -1,4 +1,9 @@
-"""The console's JSON document: the whole cluster as this node sees it."""
+"""The console's JSON document: the whole cluster as this node sees it.
+
+`net/http/web.py` serves it as `/cluster.json`, and the scripts in `net/http/console/` draw it. Most
+of the document comes from `Watch`, is the same for all users, and is cached. The queues and their
+problems name keys, so they are added for each request, by the user's permissions.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +19,7 @@ from eraft.databases import BUCKET_OF, databases_in
 from eraft.diagnosis import usage_problems
 from eraft.diagnosis.advice import buckets_to_move
 from eraft.diagnosis.problems import ALL_SERVED, Level, Problem, Shown
+from eraft.diagnosis.summary import summary
 from eraft.errors import ProtocolError
 from eraft.metaserver.change_texts import changes
 from eraft.metaserver.parts import Group
@@ -26,7 +32,7 @@ from eraft.shardkv.permissions import Permissions
 logger = logging.getLogger("eraft.node")
 
 _MAX_RANGES = 16
-"""The maximum of bucket ranges that the console gets for a problem."""
+"""The max number of bucket ranges that the console gets for one problem."""
 
 
 class Overview:
@@ -46,32 +52,40 @@ class Overview:
         try:
             tables = node.catalog.chain.versions(max(newest - limits.CONSOLE_VERSIONS, 0), newest)
             self._note(tables)
-        except ProtocolError as error:  # of those that came from elsewhere only the newest is sure
+        except ProtocolError as error:
+            # Of the tables that came from other nodes, only the newest is sure to be valid.
             logger.warning("the history of the config table begins anew: %s", error)
 
     def body(self, reader: Permissions | None = None) -> bytes:
         """Return the JSON document for a user or a member, at most limits.METRICS_S old."""
         now_s = self._node.turn.now_s
         if now_s - self._made_s >= limits.METRICS_S:
-            self._made_s, self._made = now_s, self._make()
-        made, standalone = self._made, self._node.router.standalone
+            self._made = self._make()
+            self._made_s = now_s
+        made = self._made
+        standalone = self._node.router.standalone
         usage = self._watch.usage_for(reader)
+        backlogs = self._watch.backlogs
         of_usage = usage_problems.find(usage, standalone)
         added = [self._problem(it, now_s - age_s) for it, age_s in of_usage]
         problems = sorted([*added, *made["problems"]], key=lambda it: [*Level].index(it["level"]))
+        # A problem of the queues makes the headline only if all keys are served.
         of_queues = made["headline"] == ALL_SERVED and usage_problems.headline(usage, standalone)
         return orjson.dumps(
             made
             | usage
             | {
                 "headline": of_queues or made["headline"],
+                "job_queues": [it | {"backlog": backlogs.of(it)} for it in usage["job_queues"]],
                 "problems": problems,
                 "alarms": [it["what"] for it in problems],
             }
         )
 
     def _make(self) -> dict[str, Any]:
-        node, watch = self._node, self._watch
+        """Return the part of the document that is the same for all users."""
+        node = self._node
+        watch = self._watch
         self._note(node.catalog.recent)
         table = node.table
         leaders = {gid: node.leader_of(gid) for gid in table.groups}
@@ -79,6 +93,7 @@ class Overview:
         for start, end, gid in table.buckets:
             buckets[gid] += end - start + 1
         owners = [*map(table.owner, BUCKET_OF)] if node.router.standalone else []
+        is_up = [watch.is_up(node_id) for node_id in table.nodes]
         points = watch.history.points
         problems = [it for it in watch.found if Shown.NOW in it.shown]
         return {
@@ -91,6 +106,7 @@ class Overview:
             "time_ms": node.turn.wall_ms,
             "watches_since_ms": self._wall_ms(watch.began_s),
             "headline": watch.headline,
+            "summary": summary(is_up, leaders, standalone=node.router.standalone),
             "problems": [self._problem(it, watch.since_s(it)) for it in problems],
             "events": [
                 self._event(it) for it in watch.events if Shown.AFTERWARDS in it.problem.shown
@@ -163,11 +179,12 @@ class Overview:
         ]
 
     def _nodes(self, leaders: dict[int, int]) -> list[dict[str, Any]]:
-        node, watch = self._node, self._watch
+        node = self._node
+        watch = self._watch
         table = node.table
         leads = Counter(leaders.values())
         replicas = Counter(node_id for group in table.groups.values() for node_id in group.node_ids)
-        # Also by problems that are not shown now, because a worse one implies them.
+        # This includes the problems that are hidden because a worse one implies them.
         troubled = {node_id for problem in watch.found for node_id in problem.node_ids}
         found = []
         for node_id, address in sorted(table.nodes.items()):
@@ -203,7 +220,7 @@ class Overview:
         return found
 
     def _heard_ms(self, node_id: int) -> int:
-        """Return when a node has told something last, 0 if it has not since this one runs."""
+        """Return when a node was last heard from, or 0 if it has been silent since this start."""
         peer = self._node.peers.get(node_id)
         if node_id == self._node.node_id:
             return self._node.turn.wall_ms
@@ -230,7 +247,7 @@ class Overview:
         }
 
     def _note(self, tables: Iterable[ConfigTable]) -> None:
-        """Add what these versions have changed, as far as they are new."""
+        """Add the changes of these config tables to the history, skipping known versions."""
         for table in tables:
             before = self._last
             if before is not None and table.version <= before.version:

@@ -1,4 +1,10 @@
-"""Whether the others can rely on this node: only then may the next one of them be stopped."""
+"""The checks of `/ready` that compare this node with the reports of the others.
+
+In a rolling restart, the next node may be stopped only once the others can rely on this one. So
+this node is unready while one of its voters lags behind its leader, or while it is cut off from a
+node that others reach. `Watch` passes the reports in, and adds these reasons to those of
+`health.py`.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +38,7 @@ class Readiness:
         """By group: when the replica here was last seen without a leader, or first seen at all."""
         self._began_s = node.turn.now_s
         self._uncut_s: dict[int, float] = {}
-        """By node: when it was last up, or known to be down."""
+        """When each node was last not cut off: either this node reached it, or no node did."""
 
     def on_report(self, report: Report) -> None:
         """Called with the report of any node, this one included."""
@@ -44,7 +50,8 @@ class Readiness:
 
     def tick(self, reports: Mapping[int, Report], up: Collection[int]) -> None:
         """Called once a second, with the nodes that are up and their last reports."""
-        node, now_s = self._node, self._node.turn.now_s
+        node = self._node
+        now_s = self._node.turn.now_s
         self._leaderless_s = {
             gid: self._leaderless_s.get(gid, now_s) if it.leading or it.following else now_s
             for gid, it in node.replicas.items()
@@ -57,9 +64,11 @@ class Readiness:
 
     def reasons(self, reports: Mapping[int, Report], up: Collection[int]) -> list[str]:
         """Return why a group might stop if another one of its nodes did."""
-        node, now_s = self._node, self._node.turn.now_s
+        node = self._node
+        now_s = self._node.turn.now_s
         voting = {gid: it for gid, it in node.replicas.items() if it.raft.conf.votes(it.replica_id)}
         found = [why for gid in sorted(voting) if voting[gid].following and (why := self._lag(gid))]
+        # Relayed writes carry the number of this start, which is 0 until it is durable.
         if node.router.standalone and not node.relays.start.number:
             found.append("this node relays no writes until its store is flushed")
         members = {it for replica in voting.values() for it in replica.members.nodes.values()}
@@ -75,8 +84,12 @@ class Readiness:
         return known if is_fresh else None
 
     def _lag(self, gid: int) -> str:
-        """Return how the replica of a group is behind, "" if by no more than two reports."""
-        now_s, target = self._node.turn.now_s, self._target(gid)
+        """Return why the replica of a group is behind, or "" if it has caught up.
+
+        It has caught up once it has applied the commit index of its leader's last report but one.
+        """
+        now_s = self._node.turn.now_s
+        target = self._target(gid)
         if target is None:  # leaders of earlier releases never tell
             is_new = now_s - self._leaderless_s.get(gid, now_s) < limits.LEAD_STALE_S
             return f"the leader of group {gid} has not reported its progress yet" if is_new else ""
@@ -87,4 +100,5 @@ class Readiness:
 
 
 def _heard(reports: Mapping[int, Report]) -> set[int]:
+    """Return the nodes that at least one reporting node reaches."""
     return {node_id for report in reports.values() for node_id in report.reaches}

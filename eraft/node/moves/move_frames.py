@@ -1,10 +1,17 @@
 """The frames of a move of buckets: PULL, PAGE and WORD.
 
-The target PULLs, and the source answers with a PAGE. In the end the target sends the outcome of the
-move in a WORD. PULL and WORD are a JSON array: the fields of `Pull` or `MoveOutcome` in their
-order, bytes in hexadecimal. A PAGE is u32 size of its head (little-endian), the head, and the
-commands of all chunks. The head is a JSON array: the fields of `PageHead`, then `[cursor behind it,
-size, rows]` for each chunk.
+The target group copies the rows in *passes*. The first pass copies all rows, and each later one the
+rows that have changed meanwhile. The target asks for the next rows with a PULL, and the source
+answers with a PAGE. A page consists of *chunks*, each of which becomes one entry in the target's
+log. At the end, the target sends the outcome of the move in a WORD.
+
+PULL and WORD are a JSON array of the fields of `Pull` or `MoveOutcome`, in their order, with bytes
+in hexadecimal. A PAGE consists of the size of its head (u32, little-endian), the head, and the
+commands of all chunks. The head is a JSON array of the fields of `PageHead`, followed by a list
+with `[cursor after the chunk, size, rows]` for each chunk.
+
+A *cursor* is the position in the source's rows at which a pass continues. Before the last pass, the
+source *freezes* the buckets, which means that it stops serving them.
 """
 
 from __future__ import annotations
@@ -53,13 +60,16 @@ class Pull:
     number: _Count
     """The number of the next chunk."""
     copied: bool
+    """Whether the first pass is complete."""
     upto: _Count
+    """The index in the source's log up to which all changes are copied."""
     pass_start: _Count
-    """0 for a new pass."""
+    """The index in the source's log at which this pass began, 0 for a new pass."""
     cursor: Annotated[bytes, _cursor]
     index: _Count
-    """The source may answer only once it has applied this entry of its log: the target has rows
-    that are as new. So no answer comes from a replica that is behind."""
+    """The source may answer only once it has applied this index of its log, because the target
+    already has rows that are that new. So a replica that is behind never answers.
+    """
     freeze: bool
     """Whether the source has to stop serving the buckets before the pass begins."""
     served: _Count
@@ -103,7 +113,9 @@ class PageHead:
     index: _Count
     """The last entry that the source had applied when it read the page."""
     flushed: _Count
+    """The index of the source's last FLUSHALL during the move, 0 if there was none."""
     frozen: bool
+    """Whether the source has stopped serving the buckets."""
     last: bool
     """Whether the pass ends with this page."""
     clock_ms: _Count
@@ -119,7 +131,7 @@ class Page:
 
     head: PageHead
     chunks: tuple[Chunk, ...]
-    """At least one, perhaps without rows."""
+    """A page has at least one chunk, which may have no rows."""
 
     @property
     def work_bytes(self) -> int:

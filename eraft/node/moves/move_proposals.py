@@ -1,4 +1,10 @@
-"""Proposals of moves to their groups, and their reports to the metaserver."""
+"""The log entries and the reports to the metaserver by which a move advances.
+
+Both sides of a move (`move_source.py` and `move_target.py`) derive their next step from the applied
+state again and again, and so ask for the same step many times. The two classes here suppress these
+repetitions. `MoveProposals` proposes commands and pages to a group's log, and `Reports` sends
+operations to the metaserver. A move is identified by its epoch.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +30,10 @@ class _Proposal:
 
 
 class MoveProposals:
-    """The proposals of moves to one group: for each move one command or page at a time.
+    """The entries that moves propose to one group. Each move has one proposal under way at most.
 
-    These get no reply. The applied state shows whether they took effect, to this leader as to any
-    other one.
+    A proposal gets no reply. The applied state shows whether it took effect, and so a later leader
+    can tell that as well as this one.
     """
 
     def __init__(self, shard: ShardReplica) -> None:
@@ -61,11 +67,13 @@ class MoveProposals:
             return
         shard = self._shard
         if name == b"_FREEZE" and shard.batch.count:
-            # It may have riding reads from before the move. Behind the freeze they would be
-            # rejected, while later writes of their connections on other buckets take effect.
+            # Propose the open write batch first, as it may have riding reads from before the move.
+            # After the freeze these would be rejected, while later writes of the same connections
+            # to other buckets would take effect.
             shard.proposing.propose()
             shard.turn.touch(shard)
-            # Not `saturated`, or a steady load would put off the freeze.
+            # Wait if that entry has overloaded Raft, or if a long script has reserved the next one.
+            # This does not test `saturated`, because a steady load would then put off the freeze.
             if shard.raft.overloaded or shard.reserved:
                 return
         batch = self.entry()
@@ -90,8 +98,9 @@ class MoveProposals:
         self._last[epoch] = _Proposal(index, words, shard.turn.now_s)
 
     def keep(self, epochs: set[int]) -> None:
-        """Measure how long the last proposals took, and forget those of moves that are not open."""
-        applied, now_s = self._shard.applied, self._shard.turn.now_s
+        """Update `commit_s`, and forget the applied proposals of moves that are not in `epochs`."""
+        applied = self._shard.applied
+        now_s = self._shard.turn.now_s
         for epoch, last in list(self._last.items()):
             if last.index <= applied and last.index:
                 self.commit_s = now_s - last.at_s
@@ -107,6 +116,7 @@ class Reports:
         self._meta = meta
         self._turn = turn
         self._again_s: dict[Operation, float] = {}
+        """By report: when it may be sent again. That is NEVER while it awaits its answer."""
 
     def make(self, operation: Operation) -> None:
         """Send a report, unless the same one is under way or was answered just now."""

@@ -1,4 +1,16 @@
-"""The source of a move: the leader of the group that gives buckets away, and answers pulls."""
+"""The source side of a move, at the leader of the group that gives buckets away.
+
+`Exporter` answers each pull of the target with a page of rows (see `move_frames.py`). It logs
+`_EXPORT` at the first pull, and `_FREEZE` when the target asks for that. It ends the move with
+`_RELEASE` once the target serves the buckets, or with `_RESUME` if the move is cancelled. `Pace`
+slows the first pass down while clients use the groups. `mover.py` calls the exporter.
+
+A `Run` is a range of buckets that have the same state (see `shardkv/ownership.py`), with the epoch
+and the other group (`peer`) of their last move. At the source, buckets go from OWNED to EXPORTING
+(still served), then to FROZEN (no longer served), and at last to GONE. `MARKED` stands for
+EXPORTING and FROZEN, in which each changed row gets a *dirty mark* for the next pass. The target
+*activates* the buckets when it begins to serve them.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +33,12 @@ from eraft.shardkv.ownership import MARKED, Run, State
 
 logger = logging.getLogger("eraft.moves")
 
-MOVE_PULL_KEPT_S = 1.0  # for which a source holds a pull that it cannot answer at once
+# The max time for which the source holds a pull that it cannot answer at once.
+MOVE_PULL_KEPT_S = 1.0
 _GIVEN_UP = (State.FROZEN, State.GONE)
-MOVE_COMMAND_S = 500e-6  # pause after a page, for each client command since the last one
-MOVE_REST_S = 0.2  # max pause after a page
+# The pause after a page grows by this much for each client command since the previous page.
+MOVE_COMMAND_S = 500e-6
+MOVE_REST_S = 0.2  # the max pause after a page
 
 
 class Pace:
@@ -55,14 +69,15 @@ class _PendingPull:
     pull: Pull
     node_id: int
     from_s: float
+    """The earliest time for the answer, as `Pace` has set it."""
     until_s: float
 
 
 class Exporter:
-    """Answers the pulls for one group while its leader is here, and closes its part of the moves.
+    """Answers the pulls for one group that this node leads, and ends the group's part in moves.
 
-    It never serves frozen buckets again, unless the target's applied state says that the
-    move is cancelled: the target may have activated them.
+    The source serves frozen buckets again only if the target's applied state says that the move is
+    cancelled. Until then, the target may have activated them.
     """
 
     def __init__(
@@ -94,7 +109,9 @@ class Exporter:
     def on_pull(self, node_id: int, pull: Pull) -> None:
         """Take a pull of the target's leader, which replaces the last one."""
         from_s = now_s = self._shard.turn.now_s
-        if not pull.copied:  # later passes are not throttled: fewer changes, a shorter freeze
+        # Only the first pass is paced. The faster a later pass is, the fewer rows change meanwhile,
+        # and the shorter is the freeze.
+        if not pull.copied:
             served = self._shard.loads.total + pull.served
             from_s = self._paces.setdefault(pull.epoch, Pace(served, now_s)).next_s(served, now_s)
         until_s = from_s + MOVE_PULL_KEPT_S
@@ -106,9 +123,11 @@ class Exporter:
         if run is None or run.state not in _GIVEN_UP or run.peer != outcome.target:
             return
         if not outcome.activated:
-            self._router.activated.discard(outcome.epoch)  # it may have lost them since
+            # The target may have activated the buckets, and lost them since.
+            self._router.activated.discard(outcome.epoch)
             self._cancelled.add(outcome.epoch)
         elif run.state == State.FROZEN and outcome.epoch not in self._router.activated:
+            # Clients are sent to the target from now on, without waiting for the config table.
             self._router.activated.add(outcome.epoch)
             self._close(run)
             self._shard.host.listener.on_ownership_changed(self._shard.gid)
@@ -156,6 +175,7 @@ class Exporter:
         if run.state == State.FROZEN:
             frozen_s = self._frozen_s.setdefault(run.epoch, self._shard.turn.now_s)
             if closed or run.epoch in self._router.activated:
+                # The target serves the buckets. That is recorded once, and then they are released.
                 if frozen_s != NEVER:
                     self._frozen_s[run.epoch] = NEVER
                     self._record_end(run, self._shard.turn.now_s - frozen_s)
@@ -163,6 +183,7 @@ class Exporter:
             elif run.epoch in self._cancelled:
                 self._resume(run.epoch, run.peer, run.start, run.end, cancelled=True)
         elif closed:
+            # The move has ended before a freeze, so this group keeps the buckets.
             self._resume(run.epoch, run.peer, run.start, run.end, cancelled=False)
 
     def _record_end(self, run: Run, frozen_s: float) -> None:
@@ -188,23 +209,31 @@ class Exporter:
         )
 
     def _cancel(self, move: Move) -> None:
-        """Cancel at once unless the buckets are frozen: no target activates before the freeze."""
+        """Cancel a move unless its buckets are frozen. Before the freeze no target activates."""
         runs = self._shard.state_machine.ownership.within(move.start, move.end)
         if all(run.state == State.OWNED and run.epoch == move.epoch for run in runs):
+            # Only `_RESUME` leaves the buckets OWNED with this epoch, so it has been applied.
             self._reports.make(Cancelled(move.epoch))
         elif all(run.state in (State.OWNED, State.EXPORTING) for run in runs):
             self._resume(move.epoch, move.dst, move.start, move.end, cancelled=False)
 
     def _resume(self, epoch: int, dst: int, start: int, end: int, *, cancelled: bool) -> None:
+        """Propose that this group keeps the buckets of a move.
+
+        `cancelled` says that the target has given up. Only then may frozen or gone buckets return.
+        """
         self._proposals.command(b"_RESUME", epoch, dst, start, end, cancelled)
 
     # Answers
 
     def _answer(self, pending: _PendingPull, table: ConfigTable) -> bool:
-        """Answer a pull; return False while that is not possible yet."""
-        pull, shard, proposals = pending.pull, self._shard, self._proposals
+        """Answer or drop a pull; return False if it has to wait."""
+        pull = pending.pull
+        shard = self._shard
+        proposals = self._proposals
         run = shard.state_machine.ownership.find(pull.epoch)
         if run is None:
+            # The group's log does not know this move yet.
             return self._export(pull, table)
         if run.state not in MARKED or run.peer != pull.target:
             return True
@@ -227,7 +256,7 @@ class Exporter:
         return True
 
     def _export(self, pull: Pull, table: ConfigTable) -> bool:
-        """Propose to begin the move; return whether there is none, so that the pull is dropped."""
+        """Propose `_EXPORT` if the move is open; return whether the pull is to be dropped."""
         move = table.open_move(pull.epoch)
         if move is None:
             return self._router.closed(pull.epoch)
@@ -237,7 +266,8 @@ class Exporter:
         return False
 
     def _page(self, pull: Pull, run: Run) -> Page:
-        shard, state_machine = self._shard, self._shard.state_machine
+        shard = self._shard
+        state_machine = self._shard.state_machine
         found = bucket_export.read(
             state_machine.rows,
             state_machine.clock_ms,
@@ -253,6 +283,7 @@ class Exporter:
             pull.target,
             pull.term,
             pull.number,
+            # A pull with 0 begins a new pass, at the present index.
             pull.pass_start or shard.applied,
             shard.applied,
             state_machine.flushed(pull.epoch),
@@ -267,6 +298,8 @@ def _chunks(found: bucket_export.Page, prefix: bytes) -> tuple[Chunk, ...]:
     """Return the commands of a page, cut into entries for the target's log."""
     chunks: list[Chunk] = []
     batch = resp.WriteBatch(prefix, limits.MOVE_CHUNK_BYTES)
+    # A full batch becomes a chunk only when another row follows, so the last chunk always gets the
+    # cursor of the whole page.
     until = found.until
     for command, cursor in zip(found.rows, found.cursors, strict=True):
         if batch.full:
@@ -280,4 +313,5 @@ def _chunks(found: bucket_export.Page, prefix: bytes) -> tuple[Chunk, ...]:
 
 def _chunk(until: bytes, batch: resp.WriteBatch) -> Chunk:
     rows = batch.count
+    # Cut off the timestamp of the entry, as the target adds its own.
     return Chunk(until, batch.take(0)[apply.COMMANDS_OFFSET :], rows)

@@ -1,4 +1,18 @@
-"""The target of a move: the leader of the group that receives the buckets, and drives the move."""
+"""The target side of a move, at the leader of the group that receives the buckets.
+
+The target drives the move. `next_step` derives each step from the config table and the group's
+applied state. `Importer` logs `_IMPORT`, pulls pages of rows from the source, checks them, and logs
+them as entries (see `move_frames.py`). When a pass has copied little, it asks the source to freeze
+the buckets. With the last changes it logs `_ACTIVATE`, and then it reports the outcome to the
+source and to the metaserver. `mover.py` calls the importer.
+
+The *record* (`Import`) is the replicated progress of a move, from which a new leader resumes.
+
+A *pass* is one walk over the rows: the first copies all of them, and each later one those that have
+changed meanwhile. A `Run` is a range of buckets with one state, and with the epoch of their last
+move. At the target, buckets are IMPORTING until they become OWNED, or GONE if the move is
+cancelled.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +40,11 @@ from eraft.shardkv.types import pages, row_commands
 
 logger = logging.getLogger("eraft.moves")
 
-MOVE_ASKED_BYTES = 8 * limits.MIB  # of pages that are in flight to a group
-MOVE_COMMIT_S = 0.1  # of an entry of the target: if it takes longer, the source keeps serving
+# The max total size of the pages that one group has requested, and not yet proposed.
+MOVE_ASKED_BYTES = 8 * limits.MIB
+# If an entry of the target takes longer than this to commit, a freeze would last long. So the
+# source keeps serving, for up to limits.MOVE_PASSES passes.
+MOVE_COMMIT_S = 0.1
 _ROW_COMMANDS = {
     b"SET": 3,
     b"_PUT": 4,
@@ -36,7 +53,9 @@ _ROW_COMMANDS = {
     idempotency.COPY: 3,
     batches.COPY: 3,
 }
-"""The commands that a page may have beside `_ROW`, with the number of their arguments."""
+"""The commands that may copy a row, each with the number of its words. `_check_row` also accepts
+the commands for the pages of collections and for tickets.
+"""
 
 
 class Step(Enum):
@@ -53,11 +72,14 @@ class Step(Enum):
 def next_step(move: Move, runs: list[Run]) -> Step:
     """Return the next step, given the applied state of the buckets in the target."""
     newest = max(run.epoch for run in runs)
+    # If the buckets have this move's epoch, the group has logged its part in the move.
     if newest == move.epoch:
         state = runs[0].state
         if state == State.IMPORTING:
             return Step.CANCEL if move.cancelling else Step.COPY
         return Step.CANCELLED if state == State.GONE else Step.ACTIVATED
+    # Wait if the group has not finished giving these buckets away in an earlier move. Wait too if
+    # it knows a later move, because this node's config table is then outdated.
     held = (State.OWNED, State.EXPORTING, State.FROZEN)
     if newest > move.epoch or any(run.state in held for run in runs):
         return Step.WAIT
@@ -70,6 +92,8 @@ def may_freeze(record: Import, commit_s: float) -> bool:
     If clients write so much that this is never the case, the limit doubles with each further pass.
     So every move ends, with nearly the shortest freeze that is possible.
     """
+    # `late` counts the passes beyond the usual number. From then on, slow commits are no reason to
+    # put off the freeze.
     late = record.passes - limits.MOVE_PASSES
     small = record.last_bytes <= limits.MOVE_FREEZE_BYTES << max(late, 0)
     return record.copied and small and (late >= 0 or commit_s <= MOVE_COMMIT_S)
@@ -117,7 +141,7 @@ class _Asked:
     """The node of the source's leader."""
     again_s: float
     size_bytes: int
-    """The max size of the answer, 0 once it is proposed."""
+    """The expected max size of the page, 0 once the page is proposed."""
     page: Page | None = None
 
 
@@ -144,6 +168,7 @@ class Importer:
         self._ahead: dict[int, Import] = {}
         """By epoch: the record as it will be once the proposed pages are applied."""
         self._told_s: dict[int, float] = {}
+        """By epoch: when the source may be told the outcome again."""
         self.waits: dict[int, str] = {}
         """By epoch: why a move has to wait, for operators."""
         self.budget_bytes = 0
@@ -154,7 +179,8 @@ class Importer:
         asked = self._asked.get(page.head.epoch)
         if asked is None or asked.page is not None:
             return
-        pull, head = asked.pull, page.head
+        pull = asked.pull
+        head = page.head
         if (asked.node_id, pull.term, pull.number) != (node_id, head.term, head.number):
             return
         asked.page = page
@@ -163,7 +189,8 @@ class Importer:
 
     def advance(self, table: ConfigTable) -> None:
         """Take the next step of each move to the group that has one now."""
-        gid, ownership = self._shard.gid, self._shard.state_machine.ownership
+        gid = self._shard.gid
+        ownership = self._shard.state_machine.ownership
         moves = [move for move in table.moves if move.dst == gid]
         epochs = {move.epoch for move in moves}
         self._asked = {epoch: it for epoch, it in self._asked.items() if epoch in epochs}
@@ -176,9 +203,11 @@ class Importer:
                 self._copy(move, self._shard.state_machine.imports[move.epoch])
             else:
                 self._carry_out(move, step)
+        # If the table has closed a move that this group still imports, give that import up.
         for run in ownership.moving_runs:
             if run.state == State.IMPORTING and self._router.closed(run.epoch):
                 self._proposals.command(b"_CANCEL", run.epoch, run.peer, run.start, run.end)
+        # A group with the weight 0 is to leave the cluster. It reports when it has no buckets left.
         group = table.groups.get(gid)
         leaves = group is not None and not group.weight
         has_some = ownership.moving or State.OWNED in ownership.states
@@ -233,29 +262,35 @@ class Importer:
 
     def _copy(self, move: Move, record: Import) -> None:
         """Propose the page that has arrived, or ask for the next one."""
-        epoch, now_s = move.epoch, self._shard.turn.now_s
+        epoch = move.epoch
+        now_s = self._shard.turn.now_s
         under_way = self._proposals.under_way(epoch)
         if under_way:
             record = self._ahead.get(epoch, record)
         asked = self._asked.get(epoch)
+        # The last pull counts only if it asks for the very chunk that the record needs next.
         if asked is not None and asked.pull.number == record.chunks + 1:
             if asked.page is not None:
                 if not under_way and self.budget_bytes > 0 and self._takes_rows(epoch):
-                    page, asked.page, asked.size_bytes = asked.page, None, 0
+                    page = asked.page
+                    asked.page = None
+                    asked.size_bytes = 0
                     self.budget_bytes -= page.work_bytes
                     self._propose(move, record, page)
                 return
             if now_s < asked.again_s:
                 return
-        # While one page is on its way into the log, the next one comes. Between two passes the
-        # target needs to know how long that takes.
+        # Within a pass, the next page is pulled while the previous one is being committed. A new
+        # pass waits for that commit, because `may_freeze` needs to know how long it took.
         if record.pass_start or not under_way:
             self._pull(move, record)
 
     def _pull(self, move: Move, record: Import) -> None:
-        """Ask for the page behind the record."""
-        epoch, shard = move.epoch, self._shard
+        """Ask the source for the page that follows the progress in `record`."""
+        epoch = move.epoch
+        shard = self._shard
         leader = shard.host.leader_of(move.src)
+        # `pass_start` is 0 between two passes, and only then can a freeze begin.
         freeze = not record.pass_start and may_freeze(record, self._proposals.commit_s)
         if not leader:
             self.waits[epoch] = f"group {move.src} has no leader that can be reached"
@@ -286,7 +321,7 @@ class Importer:
 
     @property
     def _lack_of_space(self) -> str:
-        """Why the remaining disk space is for the writes of clients, "" if there is enough."""
+        """The reason why the move leaves the remaining disk space to clients, or "" if none."""
         shard = self._shard
         return shard.host.disk_space.low or (shard.refusal.why if shard.refusal else "")
 
@@ -323,7 +358,7 @@ class Importer:
         return self._proposals.possible
 
     def _propose(self, move: Move, record: Import, page: Page) -> None:
-        """Propose a page as consecutive entries; the last ones make the group serve the buckets."""
+        """Propose a page as consecutive entries. The move's last one activates the buckets."""
         head = page.head
         entries = []
         try:
@@ -349,6 +384,7 @@ class Importer:
             self.waits[move.epoch] = f"group {move.src} has sent a wrong page"
             logger.warning("move %d from group %d: %s", move.epoch, move.src, error)
             return
+        # The group's clock must not be behind the source's, or expired keys would come back.
         self._shard.pass_time(head.clock_ms)
         for chunk_head, commands in entries:
             batch = self._proposals.entry()

@@ -1,4 +1,10 @@
-"""The driver of all moves to and from the data groups that this node leads."""
+"""The driver of all moves to and from the data groups that this node leads.
+
+For each such group, `Mover` keeps an `Exporter` (the source side) and an `Importer` (the target
+side), and replaces both in a new term. It carries the messages between the two sides of a move,
+whether they are on the same node or not. `Node.drain` calls `advance` when the mover is woken, or
+when there is a new config table.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +25,7 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.table.catalog import Catalog
 from eraft.node.table.meta_client import MetaClient
 
-MOVE_BURST_S = 0.1  # for which the rate limit may be exceeded
+MOVE_BURST_S = 0.1  # the max length of a burst that exceeds the rate limit
 _MESSAGES: dict[int, type[Pull | Page | MoveOutcome]] = {
     frames.MOVE_PULL: Pull,
     frames.MOVE_PAGE: Page,
@@ -72,6 +78,7 @@ class Mover:
     def _has_part(self, shard: ShardReplica) -> bool:
         """Whether buckets of the group are moving, or the group leaves the cluster."""
         group = self.table.groups.get(shard.gid)
+        # The weight is a group's share of the buckets. An operator's request to leave sets it to 0.
         leaving = group is not None and not group.weight
         return leaving or shard.state_machine.ownership.moving
 
@@ -106,13 +113,15 @@ class Mover:
         for gid, side in sides.items():
             shard = self._router.groups[gid]
             if not (gid in moving or self._has_part(shard) or side.exporter.has_pulls):
-                continue  # a node can lead a thousand groups
+                continue  # skip idle groups, as a node can lead a thousand
             side.proposals.keep({move.epoch for move in self.table.moves})
             side.exporter.advance(self.table)
             side.importer.advance(self.table)
+            # The replica wakes the mover when it has applied this index. With 0, any entry does so,
+            # because it may let a waiting pull be answered.
             shard.wake_at = 0 if side.exporter.has_pulls else side.proposals.next_index
             if min(side.exporter.budget_bytes, side.importer.budget_bytes) <= 0:
-                self.woken = True  # the other pages are for the next turn
+                self.woken = True  # the budget is spent, so the other pages wait a turn
 
     def progress(self) -> list[dict[str, Any]]:
         """Return the progress of the moves whose target is led here, for STATUS."""
@@ -152,6 +161,7 @@ class Mover:
             return
         side = self._sides.get(message.source)
         target = self.table.groups.get(message.target)
+        # Only a node of the target group may pull rows, or tell the outcome.
         if side is None or target is None or node_id not in target.node_ids:
             return
         if isinstance(message, Pull):

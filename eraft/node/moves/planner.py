@@ -1,4 +1,9 @@
-"""Planning of bucket moves, on the node of the metaserver's leader."""
+"""Planning of bucket moves, on the node of the metaserver's leader.
+
+An operator's request changes only the *wanted* owners of buckets in the config table. `Planner`
+asks `metaserver/planning.py` which moves bring the buckets closer to these owners, and has the
+metaserver open them. `ReplicaEvents` calls it in each tick of the metaserver's leader.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +20,8 @@ from eraft.node.turn import Turn
 
 logger = logging.getLogger("eraft.moves")
 
-MOVES_PLAN_S = 0.2  # after which the next moves are planned although most of the last are open
+# After this time the next moves are planned, even if most of the previous ones are still open.
+MOVES_PLAN_S = 0.2
 
 
 class Planner:
@@ -32,9 +38,11 @@ class Planner:
         self._router = router
         self._meta = meta
         self._planned_for: tuple[int, frozenset[int], bool] | None = None
-        """Table version, reachable groups and hold flag for which no further decision is needed."""
+        """The inputs of the last decision: the table's version, the groups that had a leader, and
+        whether moves were on hold. The same inputs need no new decision.
+        """
         self._enough = 0
-        """While more moves than this are open, the next decision has time until `_again_s`."""
+        """While more moves than this are open, the next decision waits until `_again_s`."""
         self._again_s = turn.now_s
         self._asking = 0
         """The number of requested moves that were not answered yet."""
@@ -49,6 +57,7 @@ class Planner:
         if self._asking or (len(table.moves) > self._enough and now_s < self._again_s):
             return
         reachable = frozenset(gid for gid in table.groups if self._router.leader(gid, now_s))
+        # A running backup puts new moves on hold.
         held = table.held_until_ms > self._turn.wall_ms
         situation = (table.version, reachable, held)
         if situation != self._planned_for:
@@ -68,6 +77,8 @@ class Planner:
         def on_answer(answer: dict[str, Any]) -> None:
             self._asking -= 1
             if answer.get("error") in (NO_METASERVER, TOO_MANY):
+                # The request may not have arrived, so decide again even if the inputs stay the
+                # same.
                 self._planned_for = None
             elif "error" in answer:  # something else changed the table at the same time
                 logger.info("cannot move buckets %d-%d: %s", plan.start, plan.end, answer["error"])

@@ -1,8 +1,9 @@
 """The addresses at which another node is dialled.
 
-A new address gets into the config table only through the metaserver, which needs a majority of its
-nodes for that. So if they have moved, they have to be found without the table. The handshake shows
-whether the right node answers.
+Only the metaserver can put a new address into the config table, and it needs a majority of its
+nodes for that. So if most nodes have changed their addresses, they must find each other without the
+table. The shell (`net/peers/peer_link.py`) therefore tries several candidates, and the handshake
+shows whether the right node has answered.
 """
 
 from __future__ import annotations
@@ -18,11 +19,14 @@ CANDIDATES = 3
 
 
 def candidates(node_id: int, table: ConfigTable, told: str, listed: str) -> list[str]:
-    """Return a node's peer address in the config table, by its own word, and by the operator's.
+    """Return the distinct addresses to try for a node, in order.
 
-    `listed` is the setting `peers_at`. The nodes of a machine keep the distance of their ports.
+    The first is from the config table. The second is `told`, which the node itself has named. The
+    third is from `listed`, the setting `peers_at`. If that setting names the node's machine, its
+    port is for the machine's first node, and the other nodes keep their offsets from that port.
     """
-    node, at = table.nodes[node_id], dict(_ITEM.findall(listed))
+    node = table.nodes[node_id]
+    at = dict(_ITEM.findall(listed))
     given = at.get(str(node_id), "")
     if node.machine in at:
         ports = [

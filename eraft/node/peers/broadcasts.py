@@ -1,4 +1,7 @@
-"""Requests to several nodes that wait for the answers of all, but not beyond a deadline."""
+"""Requests to several nodes that wait for the answers of all, but not beyond a deadline.
+
+`client_broadcast.py` and `scripts/script_broadcast.py` use this to collect their answers.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,10 @@ class Broadcasts(Generic[_Answer]):
     def begin(
         self, node_ids: set[int], timeout_s: float, on_done: Callable[[dict[int, _Answer]], None]
     ) -> int:
-        """Return the id of a new request. `on_done` gets the answers by node, even if some lack."""
+        """Begin a request, and return its id.
+
+        `on_done` gets the answers by node, once all have arrived or the timeout has passed.
+        """
         self._last_id += 1
         request_id = self._last_id
         if node_ids:

@@ -1,4 +1,9 @@
-"""Frames to any node, where a call stands for one to the node itself."""
+"""Delivery of frames to any node, including this one.
+
+The relay and pub/sub send to the leader of a group, which may be on this node. `Channel` hides that
+difference: it puts a frame for another node into the outbox, and passes a frame for this node
+directly to its handler. `inbound.py` uses the same handlers for the frames of other nodes.
+"""
 
 from collections.abc import Callable
 

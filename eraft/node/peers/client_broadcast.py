@@ -1,4 +1,7 @@
-"""CLIENT LIST, KILL and UNBLOCK on all nodes, as in standalone mode each poses as the whole Redis.
+"""Broadcast of CLIENT LIST, CLIENT KILL and CLIENT UNBLOCK to the other nodes.
+
+In standalone mode, each node acts as the whole Redis, so these commands must cover the clients of
+all nodes. `commands/other_clients.py` executes them. Requests and answers use one kind of frame:
 
     CLIENTS   u8 0 for a request or 1 for its answer, u64 request id, a value in `reply_codec`
 
@@ -19,7 +22,7 @@ from eraft.node.peers.broadcasts import Broadcasts
 from eraft.node.peers.channel import Channel
 from eraft.node.turn import Job, Turn
 
-CLIENT_BROADCAST_S = 1.0  # for which a command waits for the other nodes
+CLIENT_BROADCAST_S = 1.0  # the max time for which a command waits for the other nodes
 _REQUEST, _ANSWER = range(2)
 _HEADER: Final = struct.Struct(">BQ")
 
@@ -29,7 +32,7 @@ Slices: TypeAlias = Generator[None, None, Part]
 
 
 class ClientBroadcast:
-    """Commands about clients on their way to other nodes, and from them."""
+    """Sends commands about clients to other nodes, and answers those of other nodes."""
 
     def __init__(self, turn: Turn, channel: Channel) -> None:
         self._turn = turn
@@ -57,7 +60,8 @@ class ClientBroadcast:
 
     def _answer(self, node_id: int, request_id: int, slices: Slices) -> None:
         """Work on a request for as long as its sender waits, so that requests cannot pile up."""
-        turn, deadline_s = self._turn, self._turn.now_s + CLIENT_BROADCAST_S
+        turn = self._turn
+        deadline_s = self._turn.now_s + CLIENT_BROADCAST_S
 
         def send(part: Part) -> None:
             self._send(node_id, _ANSWER, request_id, part)

@@ -1,4 +1,9 @@
-"""The time, as far as the wall clocks of most nodes agree on it."""
+"""The span of time on which the wall clocks of most nodes agree.
+
+A group's clock decides when keys expire, so a single node with a wrong wall clock must not set it.
+`shards/group_clock.py` and `shards/replica_clock.py` steer the group's clock by the span that this
+module computes from the wall clocks in the nodes' announcements.
+"""
 
 from __future__ import annotations
 
@@ -14,19 +19,24 @@ Span: TypeAlias = tuple[int, int]
 UNBOUNDED_MS = base_classes.UNBOUNDED_MS
 """The second time of a span that is open at the end."""
 UNKNOWN: Span = (0, UNBOUNDED_MS)
-"""The span without bounds: a clock that is steered by it just runs."""
+"""The span without bounds. It never corrects a clock."""
 
 
 def agreed(clocks: Sequence[int], count: int) -> Span:
-    """Return the span that a majority of `count` nodes gives; only `clocks` are known of them.
+    """Return the span on which a majority of `count` nodes agrees.
 
-    Most nodes have reached the first time, and most have not passed the second
-    one. So no minority decides, whether its clocks are wrong or not known.
+    `clocks` has the wall clocks of those nodes whose time is known. Most nodes have reached the
+    start of the span, and most have not passed its end. So a minority cannot decide, whether its
+    clocks are wrong or unknown.
     """
     known = sorted(clocks)
+    # Both bounds are medians of all `count` clocks. An unknown clock counts as the earliest for the
+    # start of the span, and as the latest for its end.
     first = (count - 1) // 2 - (count - len(known))
     last = count // 2
-    return known[first] if first >= 0 else 0, known[last] if last < len(known) else UNBOUNDED_MS
+    earliest_ms = known[first] if first >= 0 else 0
+    latest_ms = known[last] if last < len(known) else UNBOUNDED_MS
+    return earliest_ms, latest_ms
 
 
 def agreed_by(
@@ -39,5 +49,6 @@ def agreed_by(
         if node_id == own_id:
             clocks.append(own_ms)
         elif peer is not None and peer.wall_ms:
+            # The peer's clock has run on since its announcement.
             clocks.append(peer.wall_ms + int((now_s - peer.heard_s) * 1000))
     return agreed(clocks, len(node_ids))

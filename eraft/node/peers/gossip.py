@@ -1,6 +1,11 @@
-"""Announcements between nodes, outside of Raft: the groups that they lead, the time, their load.
+"""Announcements (gossip) between nodes, outside of Raft.
 
-An `Announcement` goes to every node on each change, and every limits.LEADS_INTERVAL_S.
+An `Announcement` says which groups a node leads, and carries its clocks, its load and its health. A
+node sends one to every connected node on each change, and every limits.LEADS_INTERVAL_S.
+`Node._announce` fills it in. On the receiving side, `Gossip` updates the sender's `Peer`, and
+`inbound.py` passes the other fields on.
+
+A field that is marked with `Since` was added by that protocol version.
 """
 
 from __future__ import annotations
@@ -61,6 +66,7 @@ class KeyspaceCounts(NamedTuple):
 
     def announced(self, protocol: int) -> tuple[int, ...]:
         """Return the counts that the nodes of a version accept."""
+        # Older nodes do not know the last field, `evicted`.
         return self if protocol >= features.CACHES else self[:-1]
 
 
@@ -82,7 +88,7 @@ class Announcement:
     """The JSON object of a LEADS frame."""
 
     leads: Annotated[tuple[Lead, ...], array(_LEAD.read_array, limits.TABLE_GROUPS)]
-    """`Router.note_leads` decides which of such claims count."""
+    """The groups that the sender claims to lead. `Router.note_leads` decides which claims count."""
     clocks: Annotated[tuple[GroupTime, ...], array(_GROUP_TIME.read_array, limits.TABLE_GROUPS)]
     """The clocks of the groups that the sender leads, or of which it knows no leader."""
     clock: int
@@ -100,7 +106,7 @@ class Announcement:
     sizes: Annotated[tuple[DatabaseSize, ...], array(_SIZE.read_array, DATABASES), Since(3)] = ()
     """The sizes of the databases that the sender leads."""
     refused_rank: Annotated[int, whole(-1, U32), Since(features.URGENCIES)] = -1
-    """`DiskSpace.refused_urgency`, by its released name; -1 before features.URGENCIES."""
+    """The sender's `DiskSpace.refused_urgency`, under its name on the wire; -1 if not told."""
     reach: Annotated[Reach | None, optional(_REACH.read_array), Since(features.LINK_HEALTH)] = None
     standing: Annotated[Standing | None, optional(_STANDING.read_array), Since(features.CLAIMS)] = (
         None
@@ -118,7 +124,7 @@ class Announcement:
     quarantined: Annotated[bool, Since(features.DRAINS)] = False
     """Whether the sender, or one of its replicas, is quarantined."""
     used: Annotated[tuple[DatabaseBytes, ...], _read_used, Since(features.DATABASE_SIZES)] = ()
-    """How full the databases of `database-sizes` are that the sender leads."""
+    """The used bytes of each database that the sender leads and that `database-sizes` limits."""
 
 
 _ANNOUNCEMENT = schema.Codec(Announcement)
@@ -158,9 +164,14 @@ class Gossip:
         where = f"announcement of node {node_id}"
         told = _ANNOUNCEMENT.read(schema.document(body, where), where)
         peer = self._peers[node_id]
-        peer.wall_ms, peer.heard_s = told.clock, self._turn.now_s
-        peer.stats, peer.full, peer.leaving = told.figures, told.full, told.leaving
+        peer.wall_ms = told.clock
+        peer.heard_s = self._turn.now_s
+        peer.stats = told.figures
+        peer.full = told.full
+        peer.leaving = told.leaving
         peer.refused_urgency = None if told.refused_rank < 0 else told.refused_rank
-        peer.reach, peer.standing, peer.stores = told.reach, told.standing, told.stores
+        peer.reach = told.reach
+        peer.standing = told.standing
+        peer.stores = told.stores
         peer.quarantined = told.quarantined
         return told

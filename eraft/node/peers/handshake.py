@@ -1,15 +1,20 @@
 """The handshake of a connection between two nodes.
 
-Every node dials every other one twice, and sends only on these two connections. On a connection
-that it accepts it sends nothing but its HELLO. Most frames take MAIN. BULK has appends of more
-than limits.PEER_BULK_BYTES with the appends after them, snapshots, and pages of moves: these would
-hold up heartbeats.
+Every node dials every other node twice, and sends its frames only on these two connections. On a
+connection that it has accepted, it sends nothing but its HELLO. Most frames take the MAIN
+connection. Large frames would delay heartbeats there, so they take BULK: snapshots, pages of moves,
+and appends of more than limits.PEER_BULK_BYTES together with the appends that follow them.
 
-The dialling node sends its HELLO first, within limits.PEER_HANDSHAKE_S, and nothing else before the
-other node has answered with its own. To reject a connection, that node sends a HELLO with `error`
-and a fault `code`, and closes it. `check` has the reasons. Both nodes close the connection later if
-the config table no longer admits the other one. A node that the table does not have yet can only
-register itself (see `eraft.node.inbound`).
+The dialling node sends its HELLO first, within limits.PEER_HANDSHAKE_S. It sends nothing else until
+the other node has answered with its own HELLO. To reject the connection, the other node sends a
+HELLO with `error` and a fault `code`, and closes it. `check` has the reasons. Later, either node
+closes the connection if its config table no longer admits the other one. A node that is not in the
+table yet may only register itself (see `eraft.node.inbound`).
+
+This module encodes and checks the HELLO. The sockets are in `net/peers/`.
+
+A `Fault` is a string with a `Code`: the reason for a rejection, as operators see it. A node's
+*store* is its data directory, which gets a new id whenever it is formatted.
 """
 
 from collections.abc import Callable
@@ -27,7 +32,7 @@ from eraft.metaserver.table import ConfigTable
 from eraft.storage.directory import Identity
 from eraft.types import PROTOCOL
 
-_REASON_CHARS = 200
+_REASON_CHARS = 200  # the max length at which another node's reason for a rejection is shown
 _In = TypeVar("_In")
 _Out = TypeVar("_Out")
 
@@ -43,7 +48,7 @@ Forget = Callable[[], object]
 
 
 class Refused(Fault):
-    """The reason for which the other node rejects this one, and not this node the other one."""
+    """A reason for which the other node rejects this one. A plain `Fault` is the reverse."""
 
     __slots__ = ()
 
@@ -63,7 +68,7 @@ class Hello:
 
 
 def _anything(value: object, where: str) -> object:
-    """Take a value that is only compared."""
+    """Accept any value. The field is only compared with this node's own value."""
     return value
 
 
@@ -179,6 +184,7 @@ def _disagreement(node_id: int, theirs: dict[str, Any], ours: dict[str, str]) ->
 
     With different lists their replicas of the metaserver would begin with different states.
     """
+    # Only two nodes that both bootstrap the metaserver have lists to compare.
     for member in {**ours, **theirs} if ours and theirs else ():
         if ours.get(member) != theirs.get(member):
             there, here = (

@@ -1,4 +1,9 @@
-"""The other nodes, as this node knows them."""
+"""This node's view of the other nodes.
+
+A `Peer` holds the state of the connection to one node, and the content of that node's last
+announcement, which `gossip.py` fills in. Routing, placement and monitoring read it from
+`Node.peers`.
+"""
 
 from dataclasses import dataclass
 from functools import partial
@@ -52,9 +57,9 @@ class Peer:
     leaving: bool = False
     """Whether it is about to stop."""
     reach: Reach | None = None
-    """None if it does not tell."""
+    """The nodes and leaders that it reaches, None if it has not announced them."""
     standing: Standing | None = None
-    """None if it does not tell."""
+    """Its part in Sentinel's discovery, None if it has not announced one."""
     stores: str = ""
     """The `stores_digest` of its durable config table, "" if it does not tell."""
     stats: LoadStats = UNKNOWN
@@ -70,7 +75,8 @@ class Peers(dict[int, Peer]):
 
     def __init__(self, own_id: int) -> None:
         self._excluded = {own_id}
-        """This node, and removed ones. An entry would count as a broken link for ever."""
+        """This node and the removed nodes. They get no entry, which would count as a broken link.
+        """
 
     def __missing__(self, node_id: int) -> Peer:
         return Peer() if node_id in self._excluded else self.setdefault(node_id, Peer())

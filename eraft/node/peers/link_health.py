@@ -1,7 +1,11 @@
-"""Broken links between this node and the others, in either direction.
+"""Detection of broken links between this node and the others.
 
-The link to a dead node counts as broken too. All nodes count that one alike, so a node has a fault
-of its own only if another one has fewer broken links.
+A link is broken if either of its two nodes does not hear the other one. The link to a dead node
+counts as broken too, but all nodes count that one alike. So a node has a fault of its own only if
+another node has fewer broken links.
+
+`Node.tick` updates the result. `placement/leadership.py` uses it to hand groups to better connected
+nodes, and `routing/` uses it to decide whether this node should serve clients.
 """
 
 from __future__ import annotations
@@ -20,10 +24,12 @@ class LinkHealth:
         self.unreached: tuple[int, ...] = ()
         """The nodes that this one does not hear, or to which it has no connection."""
         self.broken: set[int] = set()
-        """These, and the nodes that say the same of this one."""
+        """The nodes in `unreached`, and the nodes that announce that they do not reach this one."""
         self.announced_count = 0
-        """The links that have been broken within limits.LINK_MENDED_S: the links to a node that
-        returns come up one after the other, and the first one is no reason for a change."""
+        """The number of broken links that this node announces. A mended link still counts for
+        limits.LINK_MENDED_S. When a node returns, its links come up one after the other, and the
+        node whose link is first must not look better than the others.
+        """
         self.better: set[int] = set()
         """The nodes that have had fewer broken links than this one for limits.LINK_COMPARED_S."""
         self._node_id = node_id
@@ -56,14 +62,16 @@ class LinkHealth:
         }
 
     def reaches_all_living(self) -> bool:
-        """Return whether this node reaches a majority, and all that this majority reaches."""
+        """Return whether this node reaches a majority, and every node that one of those reaches."""
+        # These are the announcements of the nodes with a whole link. The 1 below is this node.
         others = [peer.reach for it, peer in self._peers.items() if it not in self.broken]
         is_majority = len(others) + 1 > len(self.broken)
         return is_majority and all(it and self.broken.issubset(it.unreached) for it in others)
 
     def tick(self) -> None:
-        """Look at the links, and at the last announcements."""
-        now_s, peers = self._turn.now_s, self._peers
+        """Update the broken links and the better nodes from the last announcements."""
+        now_s = self._turn.now_s
+        peers = self._peers
         heard = self.heard()
         self.unreached = tuple(it for it in peers if it not in heard)
         told = {it: peer.reach for it, peer in peers.items() if peer.reach is not None}

@@ -1,4 +1,8 @@
-"""A node's load, which it measures once a second and tells the others."""
+"""A node's load: its rate of commands, its latencies, its memory and its free disk space.
+
+`LoadMeter` computes the statistics of the last second from the node's running totals. The node
+sends them with its announcements, and `node/monitoring/` shows them to operators.
+"""
 
 from __future__ import annotations
 
@@ -52,9 +56,9 @@ LATENCIES = schema.Codec(Latencies)
 
 
 def percentile_us(counts: Sequence[int], share: float) -> int:
-    """Return the time in us that a share of the counted ones took at most, 0 if there are none.
+    """Return a percentile of a histogram in microseconds, or 0 if the histogram is empty.
 
-    Within a bucket of the histogram the times count as evenly spread, as in Prometheus.
+    `share` is between 0 and 1. Within a bucket, the times count as evenly spread, as in Prometheus.
     """
     wanted = share * sum(counts)
     if not wanted:
@@ -74,13 +78,15 @@ class LoadMeter:
     def __init__(self, turn: Turn, commands: Callable[[], int]) -> None:
         """`commands` returns the number of commands that clients have sent since the start."""
         self.stats = UNKNOWN
-        """Of the last second."""
+        """The statistics of the last second."""
         self.latencies = Latencies()
-        """Of the last second."""
+        """The latency histograms of the last second."""
         self.measured_s = turn.now_s
         """When that second ended."""
         self.informed_s = turn.now_s
-        """Until then this node may read old messages, which came while it did not run."""
+        """The time until which this node's view of the others may be outdated. After its process
+        has stood still, the node first reads the old messages that arrived meanwhile.
+        """
         self._turn = turn
         self._commands = commands
         self._seen = self._totals()
@@ -91,8 +97,10 @@ class LoadMeter:
         if duration_s < limits.LEADS_INTERVAL_S:
             return self.stats
         if duration_s > limits.LEAD_STALE_S:
+            # Such a long gap between two measurements means that this process has stood still.
             self.informed_s = self._turn.now_s + limits.LEAD_STALE_S
-        (commands, sums_s, counts), self._seen = self._seen, self._totals()
+        commands, sums_s, counts = self._seen
+        self._seen = self._totals()
         now_commands, now_sums_s, now_counts = self._seen
         self.measured_s = self._turn.now_s
         self.latencies = Latencies(

@@ -1,4 +1,10 @@
-"""Frames that leave for other nodes in a turn: one for each node and connection, where it fits."""
+"""The outbox of the Raft messages and frames that leave for other nodes in a turn.
+
+Replicas and other parts of the node add to it, and `Node.drain` collects it for the shell. The Raft
+messages of all groups for one node share a frame, as far as they fit, so many groups cost few
+writes to a socket. Each queue exists twice: for the main connection, and for the bulk connection
+(see `handshake.py`).
+"""
 
 from __future__ import annotations
 
@@ -66,7 +72,8 @@ def _encode_all(
 def _encode(messages: list[Message], table_version: int) -> list[bytes]:
     """Encode messages for one node in as few frames as the limit of a frame allows.
 
-    Large entries are pieces of their own: the same bytes go to other nodes, too.
+    Large entries are not copied into a frame. They follow its head as a separate piece, so that
+    all followers share the same bytes.
     """
     pieces = []
     start = 0

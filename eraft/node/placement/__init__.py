@@ -5,6 +5,7 @@ reconcile.py       a leader changes its group's members to those in the config t
 replenisher.py     the metaserver's leader gives groups back the replicas that drains have cost
 leadership.py      balances leaders, and transfers the groups that a node is not fit to lead
 member_setup.py    a program's node sets up its groups, in place of an operator
+member_removal.py  a program's node removes another member
 group_recovery.py  recovers a group that has lost its quorum for good
 reinstate.py       takes replicas of the metaserver out of a quarantine that they did not cause
 """

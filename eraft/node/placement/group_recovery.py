@@ -1,4 +1,13 @@
-"""Disaster recovery of groups that have lost their quorum for good, from this node's state."""
+"""Disaster recovery of groups that have lost their quorum for good.
+
+A recovered group starts again with a single new replica on this node. That replica begins with the
+rows and the log of the old one, or empty if no replica is left. The old replica is *set aside*,
+which means that it no longer takes part in its group. Writes that had not reached it are lost.
+
+`Placement` calls `Recovery` when the config table says that a data group is to be recovered, and
+when an operator recovers the metaserver. `reinstate` uses the same steps to take a replica of the
+metaserver out of quarantine (see `reinstate.py`).
+"""
 
 from __future__ import annotations
 
@@ -27,7 +36,9 @@ logger = logging.getLogger("eraft.recovery")
 Begin = Callable[[StoredReplica], None]
 
 _STARTS = 1000
-"""Two nodes may bootstrap the metaserver again in the same millisecond."""
+"""A recovered metaserver gets a number from the time in ms and a random part below this bound. The
+random part tells apart two nodes that recover it in the same millisecond.
+"""
 
 
 class Recovery:
@@ -38,7 +49,7 @@ class Recovery:
     """
 
     def __init__(self, host: ReplicaHost, flushing: Flushing, begin: Begin) -> None:
-        """`begin` is called with a replica that the log knows."""
+        """`begin` is called to start each new replica, once its log record is durable."""
         self._host = host
         self._flushing = flushing
         self._begin = begin
@@ -110,6 +121,11 @@ class Recovery:
         accounts: Accounts,
         on_done: Callable[[int], None],
     ) -> None:
+        """Bootstrap the metaserver from the newer of two states: the node's, and the replica's.
+
+        `table` and `accounts` are the node's copies. The replica's state is `rows`, with `entries`
+        applied to them. Both are empty if this node has no replica.
+        """
         state_machine = MetaStateMachine(table)
         for index in range(entries.first_index, entries.last_index + 1):
             if entries.kind(index) == COMMANDS:
@@ -122,6 +138,7 @@ class Recovery:
         recovered = recovered_metaserver(newest, self._host.node_id, start)
         VersionChain(rows).append(recovered, None)
         rows.set_meta(USERS, with_new_revision(users, start).to_json())
+        # The new replica begins as if from a snapshot: all is applied, and its log is empty.
         last, last_term = max(entries.last_index, 1), entries.last_term or term
         rows.set_applied(last, last_term, 0)
         own = recovered.groups[METASERVER_GID].replicas[0]
@@ -131,8 +148,9 @@ class Recovery:
         )
 
     def reinstate(self, old: GroupState, initial_table: ConfigTable) -> None:
-        """Let a replica of the metaserver take part again if only the first format stops it."""
-        host, gid = self._host, old.gid
+        """End the quarantine of a metaserver's replica, if `reinstated` can repair its state."""
+        host = self._host
+        gid = old.gid
         entries = host.journal.log.load_before_quarantine(gid)
         if entries is None:
             return
@@ -155,20 +173,22 @@ class Recovery:
     # The old replica
 
     def _start_recovery(self, gid: int) -> None:
+        """Mark a group as under way, and remove its old replica from the parts of the node."""
         self.under_way.add(gid)
         self._host.listener.forget(gid)
 
     def _when_logged(self, old: GroupState, call: Callable[[], None]) -> None:
         """Call back when all that the old replica has received can be read from the log."""
+        # Records become durable in order, so this one follows all earlier ones of the replica.
         self._host.journal.persist(hard_state_item(old.gid, old.hard_state))
         self._host.journal.call_durable(call)
 
     def _unapplied(self, old: GroupState, rows: ReplicaRows) -> entry_log.EntryLog:
         """Return the entries that were not applied to the old replica's rows in the store.
 
-        Clients may have been told that the last ones are committed, so they count as that. But
-        nothing begins or ends a move of buckets unless it certainly was: the other group may have
-        done the opposite.
+        Clients may have been told that the last entries are committed, so all count as committed.
+        But an entry that begins or ends a move becomes a no-op unless it certainly was committed,
+        because the other group may have done the opposite.
         """
         applied, applied_term, _ = rows.applied()
         entries = entry_log.EntryLog(applied, applied_term)
@@ -177,12 +197,15 @@ class Recovery:
         except LogCorrupt:  # it was quarantined, and has no log
             return entries
         for index in range(found.first_index, found.last_index + 1):
-            kind, payload = found.kind(index), found.payload(index)
+            kind = found.kind(index)
+            payload = found.payload(index)
             uncertain = index > old.hard_state.commit and kind == COMMANDS
             if kind in (CONF_CHANGE, CHECK) or (
                 uncertain and self._has_buckets(old.gid) and bucket_transfer.moves_buckets(payload)
             ):
-                kind, payload = NOOP, b""  # the first two are about members that are lost
+                # Membership changes and digest checks concern members that are lost.
+                kind = NOOP
+                payload = b""
             entries.append(found.term(index), kind, payload)
         return entries
 
@@ -229,7 +252,9 @@ class Recovery:
         begin: Callable[[], None],
     ) -> None:
         """Log this state and these entries as those of a replica, then call `begin`."""
-        gid, first, last = state.gid, entries.first_index, entries.last_index
+        gid = state.gid
+        first = entries.first_index
+        last = entries.last_index
 
         def on_flushed() -> None:
             journal = self._host.journal

@@ -1,12 +1,17 @@
-"""Leadership transfers: leader balancing, and draining of nodes that should not lead.
+"""Leadership transfers: balancing of leaders, and handover by nodes that should not lead.
 
-A node should not lead while it is about to stop, or while its disk is full: its groups would take
-no writes, although other replicas could. Nor should it while its disk is much slower than theirs,
-or while it has more broken links: the nodes behind these could not use its groups.
+A node hands over its groups for one of these reasons, of which the first has the highest priority.
+It is about to stop. Its disk is full, so its groups would take no writes, although other replicas
+could. Its disk is much slower than those of the other replicas. It has more broken links than
+another node, so the nodes behind these links could not use its groups. Or a steady node is in a
+better one of the `leader-zones`.
 
-A node also hands over to a steady node in a better one of the `leader-zones`. That reason ranks
-below all others: a preferred node that is unfit would hand the group back. Elections know no zones,
-so any node may win one, and then hands over.
+The zone ranks last, because a preferred node that is unfit would hand the group back. Elections
+ignore zones: any node may win one, and then hands over. Without any such reason, a node only evens
+out the number of groups that the nodes lead. `Node.tick` calls `Leadership.tick`.
+
+A node is *steady* if it has not failed for a while (see `routing/leader_zones.py`). A *successor*
+is a voter that could take over a group now.
 """
 
 from __future__ import annotations
@@ -50,13 +55,15 @@ def next_transfer(
     def machine_of(node: int) -> str | int:
         return machines.get(node) or node
 
-    by_node, by_machine = Counter(leads.values()), Counter(map(machine_of, leads.values()))
+    by_node = Counter(leads.values())
+    by_machine = Counter(map(machine_of, leads.values()))
     choices = []
     for gid, node_ids in successors.items():
         for successor in node_ids:
             node_gap = by_node[node_id] - by_node[successor]
             machine_gap = by_machine[machine_of(node_id)] - by_machine[machine_of(successor)]
             if node_gap >= 2 or (node_gap == 1 and machine_gap >= 2):
+                # The gaps are negated, so that `min` picks the largest.
                 choices.append((-node_gap, -machine_gap, successor, gid))
     if not choices:
         return None
@@ -100,6 +107,8 @@ class Leadership:
         """By group: the commit index when this node last looked for preferred successors."""
         self._unled: set[int] = set()
         """Groups that had no leader when the leaders were last balanced."""
+        # `_due_s` is the time of the next balancing, and `_try_s` that of the next handover for any
+        # other reason. At `_retry_s`, successors in better zones may be asked again.
         self._due_s = self._next_s()
         self._try_s = self._retry_s = host.turn.now_s
 
@@ -112,10 +121,13 @@ class Leadership:
         if self.leaving:
             self._transfer_all()
         elif self._disk_space.full:
-            if now_s >= self._try_s:  # it may last long, and no other node may be able to take over
+            # The attempts are spaced out: the disk may stay full, and no other node may be able to
+            # lead.
+            if now_s >= self._try_s:
                 self._try_s = now_s + limits.LEADS_INTERVAL_S
                 self._transfer_all()
-        elif self._disk_speed.warning:  # an election takes long now, and balance is not worth one
+        elif self._disk_speed.warning:
+            # Elections are slow on this disk, so the node does not balance leaders meanwhile.
             if now_s >= self._try_s:
                 self._try_s = now_s + limits.LEADS_INTERVAL_S
                 self._transfer_to_better_disks()
@@ -158,13 +170,17 @@ class Leadership:
         return self._turn.now_s + self._interval_s * (0.5 + self._random.random())
 
     def _balance(self) -> None:
-        router, now_s = self._router, self._turn.now_s
+        """Transfer at most one group, if that evens out the leaders."""
+        router = self._router
+        now_s = self._turn.now_s
         leads = {gid: router.leader(gid, now_s) for gid in router.table.groups}
         leads.pop(METASERVER_GID, None)
         unled = {gid for gid, node_id in leads.items() if not node_id}
         before, self._unled = self._unled, unled
         if unled - before:
-            return  # elections, unless these groups still have no leader the next time
+            # Groups have just lost their leaders, so wait for their elections. If they still have
+            # no leader the next time, balance without them.
+            return
         leads = {gid: node_id for gid, node_id in leads.items() if node_id}
         unfit = self._unfit | self._zones.worse
         successors = {
@@ -183,7 +199,11 @@ class Leadership:
             self._try(replica, successor)
 
     def _transfer_to_preferred(self) -> None:
-        """Ask each preferred successor, but seldom twice: writes wait while a transfer fails."""
+        """Transfer the groups to nodes in better zones.
+
+        Each successor is asked at most once in limits.ZONE_RETRY_S, because writes wait for as long
+        as a transfer takes to fail.
+        """
         if self._turn.now_s >= self._retry_s:
             self._retry_s = self._turn.now_s + limits.ZONE_RETRY_S
             self._tried.clear()
@@ -195,6 +215,7 @@ class Leadership:
         self._committed = {gid: it.raft.commit for gid, it in self._replicas.items()}
 
     def _transfer_to_better_disks(self) -> None:
+        """Transfer the groups in which most voters have a better disk than this node."""
         speed = self._disk_speed
         no_better = {it for it in self._peers if not speed.is_better(it, speed.own_s)}
         for replica, successor in self._handovers(but=no_better):
@@ -202,7 +223,7 @@ class Leadership:
                 self._transfer(replica, successor)
 
     def _transfer_to_better_links(self) -> None:
-        """Transfer to nodes with fewer broken links. One with a slow disk would hand back."""
+        """Transfer to nodes with fewer broken links, unless their disks are slow."""
         unfit = (self._peers.keys() - self._links.better) | self._disk_speed.slow
         for replica, successor in self._handovers(but=unfit):
             logger.warning(
@@ -221,7 +242,8 @@ class Leadership:
 
     def _candidates(self, replica: Replica) -> list[PeerStatus]:
         """Return the voters that could lead instead, now or soon."""
-        voters, heard_s = replica.raft.conf.voters, self._turn.now_s - limits.LEAD_STALE_S
+        voters = replica.raft.conf.voters
+        heard_s = self._turn.now_s - limits.LEAD_STALE_S
         candidates = []
         for status in replica.raft.status().peers:
             if status.replica_id in voters and status.state != "snapshot":
@@ -235,7 +257,8 @@ class Leadership:
     def _current(self, replica: Replica) -> set[int]:
         """Return the candidates that are not catching up.
 
-        Under load, a distant one never has the newest commit. So an earlier one is enough.
+        Under load, a distant follower never has the newest commit index. So it is enough that it
+        has reached the one in `_committed`.
         """
         committed = self._committed.get(replica.gid, replica.raft.commit)
         return {it.replica_id for it in self._candidates(replica) if it.match_index >= committed}
@@ -245,12 +268,15 @@ class Leadership:
 
         The nodes in `but` are left out.
         """
-        tried, current = self._tried.get(replica.gid, ()), self._current(replica)
+        tried = self._tried.get(replica.gid, ())
+        current = self._current(replica)
         nodes = replica.members.nodes
 
         def rank(status: PeerStatus) -> tuple[float, ...]:
             it = status.replica_id
             zone = self._zones.rank(nodes[it]) if it in current else inf
+            # Best is a replica that was not asked yet, then an active one, then one in a better
+            # zone, and then the one with the longest log.
             return it in tried, not status.active, zone, -status.match_index, it
 
         return {
@@ -260,6 +286,7 @@ class Leadership:
         }
 
     def _try(self, replica: Replica, successor: int) -> None:
+        """Begin a transfer, and note the successor, so that the next attempt prefers another."""
         self._tried.setdefault(replica.gid, set()).add(successor)
         self._transfer(replica, successor)
 

@@ -1,10 +1,13 @@
-"""The steps by which a program's member sets up its groups, in place of an operator.
+"""The set-up by which the node of a program creates or joins its groups, without an operator.
 
-Each step follows from the config table alone, so every member may take it, also after a crash. The
-metaserver refuses a step that another member has taken, or that a stale table has suggested.
+A program that embeds eraft (`eraft/host.py`) gives its node, a *member*, a `MemberGoal`. In each
+tick, `MemberSetup` sends the metaserver the next request towards that goal. Each step follows from
+the config table alone, so every member may take it, also after a crash. The metaserver refuses a
+step that another member has taken, or that a stale table has suggested.
 
-Emptied members must never create the groups again. The first group therefore waits until every
-member would refuse them (see `known_stores`), and `_check_growth` limits the size of the cluster.
+Members whose data directories were emptied must never create the groups again. The first group
+therefore waits until every member would refuse them (see `table/known_stores.py`), and
+`_check_growth` limits the size of the cluster. A group's *founders* are its first replicas.
 """
 
 from __future__ import annotations
@@ -26,7 +29,7 @@ from eraft.types import METASERVER_GID, NodeAddress
 
 logger = logging.getLogger("eraft.groups")
 
-AGAIN_S = 1.0  # before the same step is taken again, if the table has not changed
+AGAIN_S = 1.0  # the pause before a step is repeated, if the table has not changed
 _UNFINISHED = "this member has not finished its set-up"
 
 
@@ -35,7 +38,7 @@ class MemberGoal:
     """The place that a member is to take in its cluster."""
 
     groups: int
-    """The groups 1 to this one exist, and a new one gets the nodes of the metaserver."""
+    """The number of data groups, with gids from 1. A new group gets the metaserver's nodes."""
     joins: bool = False
     """Whether this node adds a replica of its own to every group."""
     replaces: int = 0
@@ -48,19 +51,24 @@ def next_step(table: ConfigTable, own: NodeAddress, goal: MemberGoal) -> Operati
     Raises:
         ConfigError: the cluster cannot take this member.
     """
-    node_id, old = own.node_id, goal.replaces
+    node_id = own.node_id
+    old = goal.replaces
     if table.nodes.get(node_id) != own:
         return "a majority of the members, to register with them"
     if old and old not in table.nodes and old not in table.removed_nodes:
         return f"node {old}, which it is to replace, but the cluster has no such node"
+    # First, add this node's replicas to the existing groups, and remove the replaced node's.
     for gid, group in table.groups.items():
         wanted = {it.node_id for it in group.replicas}
         remove = (old,) if old in wanted else ()
-        add = (node_id,) if node_id not in wanted and (remove or goal.joins) else ()
+        # A recovery leaves a group with a single founder, and without the lost members' replicas.
+        fills_gap = bool(old) and len(group.founders) == 1
+        add = (node_id,) if node_id not in wanted and (remove or fills_gap or goal.joins) else ()
         if add and gid == METASERVER_GID:
             _check_growth(table, node_id, goal)
         if add or remove:
             return Replicas(gid, add, remove)
+    # Then wait until the groups have made these changes, and forget the replaced node.
     for gid, group in table.groups.items():
         is_joining = any(
             it.node_id == node_id and it.replica_id in group.joining for it in group.replicas
@@ -69,6 +77,7 @@ def next_step(table: ConfigTable, own: NodeAddress, goal: MemberGoal) -> Operati
             return f"the change of the members of group {gid}"
     if old in table.nodes:
         return Forget(old)
+    # Then create the missing groups. A node has a store id once it has registered.
     for gid in range(1, goal.groups + 1):
         if gid not in table.groups and gid not in table.removed_groups:
             nodes = tuple(it.node_id for it in table.groups[METASERVER_GID].replicas)
@@ -82,10 +91,11 @@ def next_step(table: ConfigTable, own: NodeAddress, goal: MemberGoal) -> Operati
 
 
 def _check_growth(table: ConfigTable, node_id: int, goal: MemberGoal) -> None:
-    """Raise ConfigError if a cluster with this new member could outlive its founders' disks.
+    """Raise ConfigError if, with this new member, the members could do without the founders.
 
     If all founders start on emptied directories, nothing tells them that this is not their first
-    start. They create a second cluster, so the other members must have no majority without them.
+    start, and they create a second cluster. The first cluster must not keep running beside it, so
+    the other members must have no majority without the founders.
     """
     founders = table.groups[METASERVER_GID].founders
     if founders[0] != 1:  # `eraft recover` has replaced the list
@@ -96,7 +106,8 @@ def _check_growth(table: ConfigTable, node_id: int, goal: MemberGoal) -> None:
             "a cluster that was created by one member takes no other: on an emptied directory,"
             f" that member would create a second cluster. {undo}"
         )
-    # Nodes, not replicas: of members that join at once, the last to register counts them all.
+    # This counts nodes, and not replicas. If several members join at once, the last one to register
+    # then counts them all.
     if not goal.replaces and len(table.nodes) > 2 * len(founders):
         raise ConfigError(
             f"a cluster that was created by {len(founders)} members can have at most"
@@ -154,11 +165,12 @@ class MemberSetup:
         self._refusal = ""
 
     def tick(self, table: ConfigTable, peers: Peers) -> None:
-        """Take the next step, if there is one. ConfigError, which stops the node, if none helps."""
+        """Take the next step, if any. If no step can help, a ConfigError stops the node."""
         if self.done or self._asking:
             return
+        before = self._step
         try:
-            before, step = self._step, self._choose(table, peers)
+            step = self._choose(table, peers)
         except ConfigError as error:
             self.obstacle = str(error)
             raise
@@ -176,8 +188,12 @@ class MemberSetup:
             self._meta.request(step, self._on_answer)
 
     def _choose(self, table: ConfigTable, peers: Peers) -> Operation | str | None:
-        node_id, step = self._own.node_id, next_step(table, self._own, self._goal)
-        if not is_new(table):  # a member with data must not stop on the word of an emptied one
+        """Return the result of `next_step`, or else what a new cluster has to wait for first."""
+        node_id = self._own.node_id
+        step = next_step(table, self._own, self._goal)
+        # The checks below are only for a new cluster. A member with data must not stop because an
+        # emptied member refuses it.
+        if not is_new(table):
             return step
         _check_admitted(node_id, peers)
         if isinstance(step, Join):

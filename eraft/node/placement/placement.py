@@ -1,4 +1,13 @@
-"""Creation and removal of this node's replicas, according to its log and the config table."""
+"""Creation and removal of this node's replicas.
+
+At the node's start, `Placement.restore` makes the replicas that the write-ahead log records. After
+that, `follow` is called with each config table that the node acts on. It creates the replicas that
+the table assigns to this node, and deletes those that the table has removed. If the table says that
+a group is to be recovered, it hands over to `group_recovery.py`.
+
+A group's *founders* are its first replicas, and all later ones join. The *origin* of a recovered
+group is the old replica whose state it continues from.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +61,8 @@ class Placement:
 
         LogCorrupt when a replica's state and its log contradict each other.
         """
-        host, write_ahead_log = self._host, self._host.journal.log
+        host = self._host
+        write_ahead_log = self._host.journal.log
         self._removed = dict(write_ahead_log.tombstones)
         host.generations.restore(
             {gid: it.state.generation for gid, it in write_ahead_log.groups.items()}
@@ -91,6 +101,7 @@ class Placement:
         until it has left its group: it may be needed for a quorum until then.
         """
         changed = self._changed(table)
+        # `hosted` has the replicas that the table wants on this node, by gid.
         hosted = dict(changed.hosted(self._host.node_id, self._store_id))
         for gid, replica_id in self._known():
             if table.removed(gid, replica_id):
@@ -104,12 +115,15 @@ class Placement:
             if own.replica_id <= self._removed.get(gid, 0) or gid in self.recovery.under_way:
                 continue
             if gid in known:
+                # This node has a replica already. It makes way only if it is the origin of a
+                # recovery.
                 if known[gid] == group.origin and not group.begins_anew:
                     self._set_aside(gid, "the group goes on from it alone")
                     self.recovery.take_over(self._quarantines[gid], own)
             elif own.replica_id not in group.founders:
                 self.join(gid, own, group.members)
             elif group.begins_anew:
+                # The group is recovered, and no replica of it has survived.
                 self.recovery.bootstrap_empty(gid, own)
             elif group.origin:
                 logger.critical(
@@ -123,7 +137,9 @@ class Placement:
             if gid not in self._replicas:
                 continue
             if group.origin and self._replicas[gid].replica_id < group.founders[0]:
-                # The others would still give it a majority. They are kept until the new one leads.
+                # This replica is from before the group's recovery, and could still form a majority
+                # with the other old ones. So it is deactivated. Its data is kept until the new
+                # replica leads.
                 self._set_aside(gid, f"the group goes on from replica {group.origin} alone")
             else:
                 self._replicas[gid].members.follow(group.members)
@@ -156,7 +172,8 @@ class Placement:
     def _begin(self, stored: StoredReplica) -> None:
         """Make the only replica of a recovered group, which the log knows by now."""
         replica = self._make(stored)
-        # The table may want something else by now.
+        # The table may have changed during the recovery, so `follow` has to look at this group
+        # again.
         groups = {gid: it for gid, it in self._followed.groups.items() if gid != replica.gid}
         self._followed = replace(self._followed, groups=groups)
         self.follow(self._host.table)
@@ -178,6 +195,7 @@ class Placement:
         return known + [(gid, state.replica_id) for gid, state in self._quarantines.items()]
 
     def _end(self, gid: int) -> None:
+        """Remove a replica. An active one leaves its group, and a quarantined one is deleted."""
         replica = self._replicas.get(gid)
         if replica is not None:
             replica.leave()
@@ -241,4 +259,7 @@ def _with_conf(state: GroupState, rows: ReplicaRows) -> GroupState:
         conf = rows.conf()
     except ProtocolError as error:
         raise LogCorrupt(f"group {state.gid}: {error}") from None
-    return state if conf is None else replace(state, conf=conf[0], members=conf[1])
+    if conf is None:
+        return state
+    conf_state, members = conf
+    return replace(state, conf=conf_state, members=members)

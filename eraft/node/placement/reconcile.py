@@ -8,6 +8,8 @@ leader resumes where the last one stopped.
 
 Before its first change in a term, a leader asks the metaserver for the table's version: a stale
 table would bring removed replicas back.
+
+`ReplicaEvents` calls the `Reconciler` of a group in each tick of the group's leader.
 """
 
 from __future__ import annotations
@@ -29,8 +31,9 @@ from eraft.types import ConfState
 
 logger = logging.getLogger("eraft.reconcile")
 
-PROMOTE_WITHIN_ENTRIES = 128  # max lag of a learner that is promoted to a voter
-RECONCILE_TRANSFERS = 3  # attempts to transfer leadership before a leader removes itself
+PROMOTE_WITHIN_ENTRIES = 128  # the max lag of a learner that is promoted to a voter
+# A leader that is to be removed tries this often to transfer leadership. Then it removes itself.
+RECONCILE_TRANSFERS = 3
 
 
 @dataclass(slots=True, frozen=True)
@@ -79,11 +82,13 @@ def next_step(now: Situation) -> Step:
     reach a majority of the voters. A replica that replaces another one on the
     same node is added only after that one is removed.
     """
-    group, conf = now.group, now.conf
+    group = now.group
+    conf = now.conf
     if conf.outgoing:
         return Step("waits until the joint configuration is left")
     leaving = {it.replica_id for it in group.leaving}
     occupied = {it.node_id for it in group.leaving}
+    # These new replicas have to wait, because their nodes still have a leaving one.
     in_place = {
         it.replica_id
         for it in group.replicas
@@ -139,6 +144,7 @@ def _change_voters(now: Situation, target: set[int]) -> Step:
     leaving = sorted({*conf.voters} - target)
     changes = [Change(ChangeKind.ADD_VOTER, it) for it in joining]
     changes += [Change(ChangeKind.REMOVE, it) for it in leaving]
+    # A leader that is to leave first hands over to the most advanced voter that stays.
     stay = target & {*conf.voters} & now.reachable
     if now.leader_id not in target and stay:
         successor = max(sorted(stay), key=lambda it: now.matched.get(it, 0))
@@ -175,13 +181,15 @@ class Reconciler:
 
     def tick(self) -> None:
         """Take the next step if there is one; the replica leads."""
-        replica, raft = self._replica, self._replica.raft
+        replica = self._replica
+        raft = self._replica.raft
         group = replica.host.table.groups.get(replica.gid)
         if group is None or not group.changing:
             self._say("")
             return
         if raft.term != self._term:
             self._begin(raft.term)
+        # Only one step is under way at a time: a leadership transfer, or a proposed change.
         if not raft.transferee and replica.applied >= self._proposed:
             self._advance(group)
 
@@ -212,8 +220,8 @@ class Reconciler:
         for peer in status.peers:
             if peer.active:
                 self._seen[peer.replica_id] = self._tick
-        # The core forgets at every quorum check which peers were active, so that is noted here.
-        # A crash of a peer shows at once, by its connection.
+        # The Raft core forgets at every quorum check which peers were active, so `_seen` remembers
+        # that. A peer that has crashed is noticed at once, because its connection closes.
         since = self._tick - replica.raft.config.election_ticks
         reachable = {
             replica_id
@@ -257,6 +265,7 @@ class Reconciler:
         return False
 
     def _report(self, settle: Settle) -> None:
+        """Tell the metaserver which replicas have joined or left, for its config table."""
         term = self._term
 
         def on_answer(answer: dict[str, Any]) -> None:

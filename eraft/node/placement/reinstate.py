@@ -1,4 +1,10 @@
-"""Reinstatement of metaserver replicas that were quarantined only because of the first format."""
+"""Repair of metaserver replicas that were quarantined only because of an old bug.
+
+An early release misread the metaserver's log entries of the first format. Its replicas therefore
+diverged, and were quarantined, although their logs were intact (see `metaserver/replay.py`).
+`reinstated` replays such a log into fresh rows, and so lets the replica take part again.
+`Recovery.reinstate` tries this for each quarantined replica of the metaserver.
+"""
 
 from __future__ import annotations
 
@@ -22,25 +28,30 @@ def reinstated(
     old_rows: ReplicaRows,
     rows: ReplicaRows,
 ) -> GroupState | None:
-    """Fill empty rows with the correct state of a quarantined replica; return its new state.
+    """Fill the empty `rows` with the correct state of a quarantined replica; return its new state.
 
-    Return None if the quarantine has another reason than `metaserver.replay` knows. The replica
-    resumes with all of its log, which is `entries`, and with its vote, as after any restart.
+    Return None if `metaserver.replay` cannot prove that the old bug caused the quarantine. The
+    replica resumes with its whole log, which is `entries`, and with its vote, as after any restart.
     """
-    applied = old_rows.applied()[0]
+    applied, _, _ = old_rows.applied()
     last_index = min(max(old.hard_state.commit, applied), entries.last_index)
     for index in range(applied + 1, last_index + 1):
-        if entries.kind(index) == CONF_CHANGE:  # the old rows have the members before it
+        # The replay stops before a membership change, because the members come from the old rows.
+        if entries.kind(index) == CONF_CHANGE:
             last_index = index - 1
             break
-    if entries.base_index:  # the state begins with the old rows, which the log cannot check
+    # A compacted log cannot rebuild the whole state, so the replay begins with the old rows.
+    if entries.base_index:
         _copy(old_rows, rows)
+    # The reason for the quarantine may name the entry and the digest at which the replica diverged.
+    # The replay has to explain that digest, and to match those of the majority.
     own = own_digest(old.quarantined)
     if last_index <= applied or not replay.rebuild(
         rows, initial_table, entries, last_index, own and Digest(*own), _agreed(entries, last_index)
     ):
         return None
-    conf, members = old.conf, old.members
+    conf = old.conf
+    members = old.members
     changed = old_rows.conf()
     if changed is not None:
         conf, members = changed

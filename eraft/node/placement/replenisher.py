@@ -1,4 +1,10 @@
-"""The return of the replicas that drains have cost, on the node of the metaserver's leader."""
+"""Replenishment: giving groups back the replicas that they lost when a machine was drained.
+
+If no other machine has room when an operator drains one, a group continues with fewer replicas, and
+the config table records how many it wants. The node of the metaserver's leader watches for nodes
+that can take the missing replicas, and then asks the metaserver to add them. `metaserver/drains.py`
+chooses the nodes, and `ReplicaEvents` calls `tick`.
+"""
 
 from __future__ import annotations
 
@@ -20,13 +26,14 @@ from eraft.node.turn import Turn
 logger = logging.getLogger("eraft.table")
 
 LOOK_S = 1.0
-"""The time between two looks at the nodes."""
+"""The interval at which the health of the nodes is checked."""
 
 
 class Replenisher:
-    """Asks for further replicas once a machine has had room for them for a while.
+    """Asks for the missing replicas once their nodes have been sound for a while.
 
-    It waits, because a machine that comes and goes would leave a group with a change that cannot
+    A node is *sound* if it is up, and has neither a full disk nor a quarantine. The wait has two
+    reasons. A machine that comes and goes would leave a group with a membership change that cannot
     end. And an operator who has just added a machine usually balances the cluster anyway.
     """
 
@@ -74,6 +81,7 @@ class Replenisher:
 
     def _is_sound(self, node_id: int) -> bool:
         peer = self._peers.get(node_id)
+        # This node itself is no peer.
         is_unfit = self._is_unfit() if peer is None else peer.full or peer.quarantined
         return self._availability.is_up(node_id) and not is_unfit
 

@@ -37,7 +37,8 @@ def runs_of(waiters: Iterable[Sender], commands: bytes) -> Iterator[Run]:
     for waiter in waiters:
         own = []
         for _ in range(waiter.count):
-            start, offset = offset, apply.read_command(commands, offset)[1]
+            start = offset
+            _, offset = apply.read_command(commands, start)
             own.append(commands[start:offset])
         yield Run(waiter, own)
 
@@ -73,8 +74,10 @@ def _split(pending: Sender, count: int) -> PendingReply:
     any amount of memory.
     """
     assert isinstance(pending, PendingReply), "only the parser makes runs of several commands"
-    first, names = PendingReply(pending.queue, count, pending.protocol, 0.0), pending.names or []
-    first.names, pending.names = names[:count], names[count:]
+    first = PendingReply(pending.queue, count, pending.protocol, 0.0)
+    names = pending.names or []
+    first.names = names[:count]
+    pending.names = names[count:]
     first.prefix, pending.prefix = pending.prefix, b""
     pending.count -= count
     if pending.data is None and not pending.queue.closed:
@@ -103,7 +106,9 @@ def next_batch(
     parsers' batch, as backpressure. The runs of a stalled connection count as that connection's
     memory instead, so that a client which does not read cannot block the others.
     """
-    taken, left, stalled = [], [], {}
+    taken = []
+    left = []
+    stalled = {}
     taken_bytes = left_bytes = 0
     stalled_bytes = Counter[ReplyQueue]()
     for run in carryover:

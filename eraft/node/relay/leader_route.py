@@ -16,15 +16,20 @@ class LeaderRoute:
         self._turn = turn
         self._router = router
         self._bucket = bucket
-        self._routed = self._named = self._found = 0
-        """Node ids, or 0: the router's last choice, the redirect, and the result of `find`."""
+        self._routed = 0
+        """The node that the router chose last, 0 for none."""
+        self._named = 0
+        """The node that a redirect has named since then, 0 for none."""
+        self._found = 0
+        """The cached result of `find`, 0 for none."""
 
     def find(self) -> int:
         """Return the node that probably serves the bucket, 0 if none is known."""
         if not self._found:
             routed = self._router.server_of(self._bucket, self._turn.now_s)
             if routed != self._routed:
-                self._routed, self._named = routed, 0
+                self._routed = routed
+                self._named = 0
             is_named = self._named and self._router.reachable(self._named)
             self._found = self._named if is_named else routed
         return self._found

@@ -47,8 +47,10 @@ class Linger:
         self._answered_s = -inf
         self._began_s = inf
         """When the present lingering began; inf if there is none."""
-        self._waiting = self._heard_s = -inf
-        """How many clients were waiting at the last count, and when that number last changed."""
+        self._waiting = -inf
+        """How many clients were waiting at the last count."""
+        self._heard_s = -inf
+        """When that number last changed."""
 
     def on_answered(self, clients: int) -> None:
         """Called when clients get their replies, so that they may soon send again."""
@@ -69,19 +71,23 @@ class Linger:
         if lingers:
             self._turn.linger(self, until_s)
         else:
-            self._clients, self._waiting, self._began_s = 0, -inf, inf
+            self._clients = 0
+            self._waiting = -inf
+            self._began_s = inf
         for sender in self.senders:
             sender.send(not lingers)
 
     def _find_end_s(self) -> float:
         """Return until when to linger; -inf if enough clients have come, or none is expected."""
-        now_s, waiting = self._turn.now_s, self._count_waiting()
+        now_s = self._turn.now_s
+        waiting = self._count_waiting()
         self._began_s = min(self._began_s, now_s)
         is_over = self._began_s >= self._answered_s + GATHER_S
         if is_over or waiting >= (self._clients - FEW_CLIENTS) * SHARE:
             return -inf
         if waiting != self._waiting:
-            self._waiting, self._heard_s = waiting, now_s
+            self._waiting = waiting
+            self._heard_s = now_s
         expected_s = min(self._answered_s, self._began_s) + LINGER_S
         return min(max(expected_s, self._heard_s + GAP_S), self._began_s + GATHER_S)
 

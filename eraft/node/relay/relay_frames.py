@@ -44,7 +44,10 @@ PIECES: Final = {it: resp.encode_command([b"_PIECES", b"%d" % it]) for it in (2,
 SHA1_CHARS: Final = 40
 
 AttemptId: TypeAlias = tuple[int, int, int, int, int]
-"""Kind, database, start, batch number and attempt number. A named tuple is too slow to make."""
+"""Kind, database, start, batch number and attempt number. Within one start, newer is greater.
+
+Each batch needs several of these, and a named tuple is slow to make. Readers unpack it into names.
+"""
 Witness: TypeAlias = tuple[int, int, int]
 """The gid, the id and the term of the front's replica: see `eraft.raft.read_index`."""
 
@@ -53,7 +56,7 @@ _WITNESS: Final = struct.Struct("<IQQ")
 _ANSWER: Final = struct.Struct("<BBQQQBIQ")
 _NEXT_PIECE: Final = struct.Struct("<BBQQQQ")
 _PIECE: Final = struct.Struct("<QQ")
-_SERIAL_DIGITS: Final = 19  # so it fits a u64
+_SERIAL_DIGITS: Final = 19  # a number of so many digits fits a u64
 
 
 class Answer(IntEnum):
@@ -99,17 +102,18 @@ def encode_request(
 def decode_request(body: bytes) -> tuple[AttemptId, int, bytes, list[bytes], Witness | None]:
     """Return the arguments with which `encode_request` has made a RELAY frame."""
     _check_head(body, _REQUEST.size)
-    head = _REQUEST.unpack_from(body)
-    end = _REQUEST.size + head[6]
+    kind, database, start, number, attempt, users, size_bytes = _REQUEST.unpack_from(body)
+    end = _REQUEST.size + size_bytes
     if end > len(body):
-        raise ProtocolError(f"relay: {head[6]} bytes of commands in a frame of {len(body)}")
+        raise ProtocolError(f"relay: {size_bytes} bytes of commands in a frame of {len(body)}")
     scripts: list[bytes] = []
     witness = None
-    if end < len(body) and head[0] == WRITES:
+    if end < len(body) and kind == WRITES:
         scripts = decode_command(body[end:])
     elif end < len(body):
         witness = _decode_witness(body[end:])
-    return head[:5], head[5], body[_REQUEST.size : end], scripts, witness
+    commands = body[_REQUEST.size : end]
+    return (kind, database, start, number, attempt), users, commands, scripts, witness
 
 
 def _decode_witness(appendix: bytes) -> Witness:
@@ -128,10 +132,10 @@ def encode_answer(
 def decode_answer(body: bytes) -> tuple[AttemptId, Answer, bytes]:
     """Return attempt, answer and data of a RELAYED frame; ProtocolError if it is malformed."""
     _check_head(body, _ANSWER.size)
-    head = _ANSWER.unpack_from(body)
-    if head[5] >= len(_ANSWERS):
-        raise ProtocolError(f"relay: no answer {head[5]}")
-    return head[:5], _ANSWERS[head[5]], body[_ANSWER.size :]
+    kind, database, start, number, attempt, answer, _, _ = _ANSWER.unpack_from(body)
+    if answer >= len(_ANSWERS):
+        raise ProtocolError(f"relay: no answer {answer}")
+    return (kind, database, start, number, attempt), _ANSWERS[answer], body[_ANSWER.size :]
 
 
 def check_serial(wrapper: list[bytes]) -> None:
@@ -172,8 +176,8 @@ def encode_next_piece(attempt: AttemptId, offset: int) -> bytes:
 def decode_next_piece(body: bytes) -> tuple[AttemptId, int]:
     """Return the attempt of a NEXT_PIECE frame, and the offset of the piece that it asks for."""
     _check_head(body, _NEXT_PIECE.size)
-    head = _NEXT_PIECE.unpack_from(body)
-    return head[:5], head[5]
+    kind, database, start, number, attempt, offset = _NEXT_PIECE.unpack_from(body)
+    return (kind, database, start, number, attempt), offset
 
 
 def _check_head(body: bytes, size_bytes: int) -> None:
@@ -196,10 +200,10 @@ def first_commands(commands: bytes, max_bytes: int, max_count: int | None) -> by
     """
     if not commands or (len(commands) <= max_bytes and max_count is None):
         return commands
-    end = read_command(commands, 0)[1]
+    _, end = read_command(commands, 0)
     count = 1
     while end < len(commands) and count != max_count:
-        next_end = read_command(commands, end)[1]
+        _, next_end = read_command(commands, end)
         if next_end > max_bytes:
             break
         end = next_end

@@ -30,7 +30,7 @@ from typing import Any, Final, Protocol
 from eraft import limits
 from eraft._impl import frames, reply_codec, resp
 from eraft._shared import pending_replies
-from eraft.errors import ProtocolError
+from eraft.errors import InvariantViolation, ProtocolError
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import carryover, relay_frames, repeated_pushes
 from eraft.node.relay.carryover import Run, Sender
@@ -82,7 +82,11 @@ class NeedsOutcome:
 
 
 class _Flight:
-    """The batch that is under way."""
+    """The batch that is under way.
+
+    Replies go to waiters by their position. So `count` is the sum of the waiters' counts, and each
+    run has as many commands as its waiter expects replies.
+    """
 
     def __init__(self, waiters: list[Sender], commands: bytes, count: int, now_s: float) -> None:
         self.waiters = waiters
@@ -102,7 +106,7 @@ class _Flight:
         self.pieces: LargeReply | None = None
         """The pieces of the first reply that the newest attempt has brought."""
         self.wants_piece = False
-        """Whether the request for the next piece is due."""
+        """Whether the request for the next piece is due. Then there are `pieces`."""
 
     def split(self) -> list[Run]:
         """Return the commands by waiter."""
@@ -114,7 +118,8 @@ class _Flight:
         """Forget the pieces of an attempt that is given up."""
         if self.pieces is not None:
             self.pieces.close()
-        self.pieces, self.wants_piece = None, False
+        self.pieces = None
+        self.wants_piece = False
 
     def decode(self, data: bytes) -> list[Any]:
         """Return the replies in an answer; ProtocolError if they are not for these commands."""
@@ -125,7 +130,11 @@ class _Flight:
 
 
 class RelayQueue(Lingering):
-    """The next batch, which parsers fill, and the one that is under way."""
+    """The next batch, which parsers fill, and the one that is under way.
+
+    A waiter is in the flight, in the carryover or in the batch until it is answered. Taken in that
+    order, the waiters of one connection have the order of its requests.
+    """
 
     def __init__(
         self, front: Front, route: LeaderRoute, database: int, kind: int, linger: Linger
@@ -136,8 +145,12 @@ class RelayQueue(Lingering):
         self._front = front
         self._turn = front.turn
         self._route = route
-        self._database, self._kind = database, kind
-        self._start = self._number = 0
+        self._database = database
+        self._kind = kind
+        self._start = 0
+        """The start number in the ids of its batches, 0 until `Front.start_of` has one."""
+        self._number = 0
+        """The number of the newest batch. It stays while that batch is repeated."""
         self._flight: _Flight | None = None
         self._linger = linger
         linger.senders.insert(0, self)  # before the tickets, so that a pop finds its push done
@@ -148,8 +161,9 @@ class RelayQueue(Lingering):
         self._served: set[ReplyQueue] = set()
         """The connections that began a cut batch. They go last, so that all take turns."""
         self._overtakers: set[ReplyQueue] = set()
-        """Those of a batch that has overtaken. They return behind the carryover, but stay before
-        commands that have come since: otherwise a stream of these could starve them."""
+        """The connections whose commands have overtaken slow scripts in the last batch. If that
+        batch is cut, their commands go behind the carryover. But they stay before the commands that
+        have come since, or a stream of new commands could starve them."""
         self._overtaking = Overtaking(_script_of, attrgetter("waiter.queue"))
         self._dropped: set[Sender] = set()
         """Waiters whose commands go into no further batch."""
@@ -175,7 +189,8 @@ class RelayQueue(Lingering):
 
     def has_put_off(self, from_s: float, until_s: float) -> bool:
         """Return whether a command that came in this period is carried over, and unanswered."""
-        runs, answer_s = self._flight and self._flight.runs, self._turn.answer_s
+        runs = self._flight and self._flight.runs
+        answer_s = self._turn.answer_s
         times_s = (it.waiter.deadline_s - answer_s for it in (*(runs or ()), *self._carryover))
         return any(from_s <= it <= until_s for it in times_s)
 
@@ -200,6 +215,8 @@ class RelayQueue(Lingering):
 
     def adopt(self, runs: list[Run], waited_s: float = 0.0) -> None:
         """Take over a connection's unanswered commands, which a fault has delayed by `waited_s`."""
+        if self._kind == WRITES:  # under a new number, a write could be executed twice
+            raise self._broken("only a queue of reads adopts commands")
         self._note_delay(waited_s)
         if self._flight is not None:  # they can time out only once that batch is stuck
             self._flight.alive_s = min(self._flight.alive_s, self._turn.now_s - self._delay_s)
@@ -249,7 +266,8 @@ class RelayQueue(Lingering):
 
     def _take(self) -> _Flight | None:
         """Return the next batch, None if no command can leave."""
-        now_s, count = self._turn.now_s, self.batch.count
+        now_s = self._turn.now_s
+        count = self.batch.count
         if not (self._carryover or self._dropped):
             self._served.clear()
             waiters, commands = self._take_batch()
@@ -284,7 +302,8 @@ class RelayQueue(Lingering):
     def _spill(self) -> None:
         """Move the parsers' batch to the carryover, and fail withdrawn and abandoned commands."""
         has_grown = self.batch.count > 0
-        runs, self._carryover = [*self._carryover, *carryover.runs_of(*self._take_batch())], []
+        runs = [*self._carryover, *carryover.runs_of(*self._take_batch())]
+        self._carryover = []
         ended = set()
         for run in runs:
             queue = run.waiter.queue
@@ -319,15 +338,18 @@ class RelayQueue(Lingering):
         if not self._start:
             return
         flight.attempts += 1
-        attempt, first = self._attempt(flight), flight.waiters[0]
-        commands, scripts = (b"", []) if flight.is_emptied else (flight.commands, flight.scripts)
+        attempt = self._attempt(flight)
+        first = flight.waiters[0]
+        commands = b"" if flight.is_emptied else flight.commands
+        scripts = [] if flight.is_emptied else flight.scripts
         if self._kind >= LONG_READS:
             flight.drop_pieces()
             if commands and type(first) is PendingReply and front.gets_pieces():
                 commands = relay_frames.PIECES[first.protocol] + commands
         size_bytes = len(commands) + (sum(map(len, scripts)) if scripts else 0)
         silent_s = limits.RELAY_SILENT_S + size_bytes / RELAY_BYTES_PER_S
-        flight.leader, flight.resend_s = leader, self._turn.now_s + silent_s
+        flight.leader = leader
+        flight.resend_s = self._turn.now_s + silent_s
         front.send(leader, attempt, commands, scripts)
 
     def _ask_for_piece(self, flight: _Flight) -> None:
@@ -349,7 +371,8 @@ class RelayQueue(Lingering):
 
     def tick(self) -> None:
         """Answer the commands that have waited too long, and repeat an unanswered batch."""
-        flight, now_s = self._flight, self._turn.now_s
+        flight = self._flight
+        now_s = self._turn.now_s
         if flight is not None:
             if flight.leader and now_s >= flight.resend_s:
                 self._route.redirect(0)
@@ -427,7 +450,8 @@ class RelayQueue(Lingering):
         """
         flight.alive_s = self._turn.now_s
         if not flight.is_emptied and self._is_abandoned(flight.waiters[0]):
-            flight.is_emptied, flight.leader = True, 0
+            flight.is_emptied = True
+            flight.leader = 0
             self._linger.touch()
 
     def _on_piece(self, flight: _Flight, data: bytes) -> None:
@@ -442,13 +466,15 @@ class RelayQueue(Lingering):
         pieces.add(piece)
         if left_bytes:
             silent_s = limits.RELAY_SILENT_S + len(piece) / RELAY_BYTES_PER_S
-            flight.wants_piece, flight.resend_s = True, self._turn.now_s + silent_s
+            flight.wants_piece = True
+            flight.resend_s = self._turn.now_s + silent_s
             self._linger.touch()
             self._on_long(flight)
             return
         self._note_slow(flight, 1)
         self._time(flight, 1, 0)
-        pending, flight.pieces = carryover.take_first(flight.split()), None
+        pending = carryover.take_first(flight.split())
+        flight.pieces = None
         self._finish(flight, [])
         self._served.add(replies)
         pieces.send(self._turn, partial(replies.send_before, pending), pending.fill)
@@ -460,7 +486,8 @@ class RelayQueue(Lingering):
 
     def _time(self, flight: _Flight, count: int, ridden: int) -> None:
         """Count the answered commands of a batch in the histograms; `ridden` of them are reads."""
-        duration_s, timings = self._turn.now_s - flight.began_s, self._turn.timings
+        duration_s = self._turn.now_s - flight.began_s
+        timings = self._turn.timings
         reads = ridden if self._kind == WRITES else count
         if reads:
             timings.front_reads.add(duration_s, reads)
@@ -509,6 +536,45 @@ class RelayQueue(Lingering):
         if own:
             self._carryover = [run for run in self._carryover if run.waiter.queue is not replies]
             self._front.for_long_reads(self._database).adopt(own)
+
+    # Invariants
+
+    def unanswered(self) -> list[PendingReply]:
+        """Return the pending replies that this queue has yet to answer, in the order of sending."""
+        waiters: list[Any] = [] if self._flight is None else [*self._flight.waiters]
+        waiters += [run.waiter for run in self._carryover]
+        waiters += self.batch.waiters
+        return [
+            it
+            for it in waiters
+            if isinstance(it, PendingReply) and it.data is None and it not in self._dropped
+        ]
+
+    def check_invariants(self) -> None:
+        """Raise InvariantViolation unless each command has its waiter. For tests."""
+        self._check_count("the next batch", self.batch.waiters, self.batch.count)
+        for waiter, commands in self._carryover:
+            self._check_count("a run of the carryover", [waiter], len(commands))
+        flight = self._flight
+        if flight is None:
+            return
+        self._check_count("the batch under way", flight.waiters, flight.count)
+        if not flight.count:
+            raise self._broken("the batch under way has no commands")
+        if flight.runs is not None and [run.waiter for run in flight.runs] != flight.waiters:
+            raise self._broken("the runs of the batch under way are not those of its waiters")
+        if flight.attempts and not self._start:
+            raise self._broken("a batch was sent without a start number")
+        if flight.wants_piece and flight.pieces is None:
+            raise self._broken("the next piece of a reply is wanted before the first one")
+
+    def _check_count(self, what: str, waiters: list[Any], count: int) -> None:
+        expected = sum([it.count for it in waiters])
+        if expected != count:
+            raise self._broken(f"{what} has {count} commands, but its waiters expect {expected}")
+
+    def _broken(self, what: str) -> InvariantViolation:
+        return InvariantViolation(f"relay: database {self._database}, kind {self._kind}: {what}")
 
 
 def _script_of(run: Run) -> bytes:

@@ -7,14 +7,15 @@ its answers through here, so that a front which is the leader itself makes a cal
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import islice
 from math import inf
 from random import Random
 from typing import Any
 
 from eraft import databases, features
-from eraft._impl import frames
+from eraft._impl import frames, resp
+from eraft.errors import InvariantViolation
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.peers.channel import Channel
 from eraft.node.relay import relay_frames
@@ -30,21 +31,18 @@ from eraft.node.relay.relay_frames import (
     AttemptId,
     Witness,
 )
-from eraft.node.relay.relay_queue import RelayQueue
+from eraft.node.relay.relay_queue import PendingScripts, RelayQueue
 from eraft.node.relay.starts import Start
 from eraft.node.routing.router import Router
 from eraft.node.session import slow_commands
-from eraft.node.session.reply_queue import ReplyQueue
+from eraft.node.session.reply_queue import PendingReply, ReplyQueue
 from eraft.node.turn import Turn
 from eraft.shardkv import transactions
 
 
 class Relays:
-    """The `Front` of all queues. `Service` sets the callbacks, and `BatchServer` sets `serve`."""
+    """The `Front` of all queues. `BatchServer` registers itself as `serve`."""
 
-    is_stalled: Callable[[ReplyQueue], bool]
-    """Returns whether the connection of these pending replies has no room for further ones."""
-    on_batch_drained: Callable[[], None]
     on_written: Callable[[int, bytes, int, list[Any], float], None] | None
     """Called with each answered batch of writes. Only `FrontNotes` sets it, during an upgrade."""
     serve: Callable[[int, AttemptId, int, bytes, list[bytes], Witness | None], None]
@@ -58,7 +56,13 @@ class Relays:
         authenticator: Authenticator,
         start: Start,
         random: Random,
+        *,
+        is_stalled: Callable[[ReplyQueue], bool],
+        on_batch_drained: Callable[[], None],
     ) -> None:
+        self.is_stalled = is_stalled
+        """Returns whether the connection of these pending replies has no room for further ones."""
+        self.on_batch_drained = on_batch_drained
         self.turn = turn
         self.channel = channel
         self._authenticator = authenticator
@@ -79,7 +83,8 @@ class Relays:
         by_kind = self._by_database[database]
         queue = by_kind.get(kind)
         if queue is None:
-            route, bucket = self._routes[database], databases.BUCKET_OF[database]
+            route = self._routes[database]
+            bucket = databases.BUCKET_OF[database]
             linger = self.linger_of(bucket) if kind == WRITES else Linger(self.turn)
             queue = self.queues[database, kind] = RelayQueue(self, route, database, kind, linger)
             by_kind[kind] = queue
@@ -201,3 +206,44 @@ class Relays:
         queue = self._by_database[database].get(kind)
         if queue is not None:
             queue.on_answer(start, number, attempt, answer, data)
+
+    def check_invariants(self, connections: Iterable[ReplyQueue]) -> None:
+        """Raise InvariantViolation unless relayed commands keep their order. For tests.
+
+        The unanswered commands of a connection are all in one queue, in the order of its requests.
+        Its `writing` keeps its later commands out of the other queues.
+        """
+        relayed: dict[object, list[tuple[PendingReply, int]]] = {}
+        for queue in self.queues.values():
+            queue.check_invariants()
+            for pending in queue.unanswered():
+                relayed.setdefault(pending.queue, []).append((pending, queue.mark))
+        for replies in connections:
+            if replies.writing and not replies.closed:
+                _check_connection(replies, relayed.get(replies, []))
+
+
+def _check_connection(replies: ReplyQueue, relayed: list[tuple[PendingReply, int]]) -> None:
+    """Check the relayed commands of a connection. Each comes with the mark of its queue."""
+    marks = dict(relayed)
+    is_relaying = 0 <= replies.writing - resp.RELAYED_WRITES < KINDS
+    requested: list[PendingReply] = []
+    for pending in replies.waiting:
+        if pending.data is not None:
+            continue
+        if pending in marks:
+            requested.append(pending)
+        elif is_relaying and not replies.has_large_reply and _waits_only_for_its_batch(pending):
+            raise InvariantViolation("relay: an unanswered command is in no queue")
+    if len({marks[it] for it in requested}) > 1:
+        raise InvariantViolation("relay: the commands of a connection are in two queues")
+    checked = set(requested)
+    if [pending for pending, _ in relayed if pending in checked] != requested:
+        raise InvariantViolation("relay: the commands of a connection have changed their order")
+
+
+def _waits_only_for_its_batch(pending: PendingReply) -> bool:
+    """Return False for a reply that may also wait for a ticket, an editor or a server command."""
+    if pending.editor is not None or type(pending) not in (PendingReply, PendingScripts):
+        return False
+    return pending.names is not None or pending is pending.queue.last_write

@@ -37,12 +37,12 @@ def merge(carryover: list[Run], is_optional: Callable[[Sender], bool]) -> None:
     for waiter, commands in reversed(carryover):
         if (client := session_of(waiter)) is None or waiter.queue in unreliable:
             continue
-        own = client.id, postponed(waiter, waiter.deadline_s)
+        own_deadline_s = postponed(waiter, waiter.deadline_s)
         is_closed = client.input_ended or waiter.queue.closed
         for index, command in reversed([*enumerate(commands)]):
             request = client.user, libraries.canonical(command)
-            sender, deadline_s = copies.setdefault(request, own)
-            is_repeated = is_closed and sender != client.id and deadline_s >= own[1]
+            sender, deadline_s = copies.setdefault(request, (client.id, own_deadline_s))
+            is_repeated = is_closed and sender != client.id and deadline_s >= own_deadline_s
             if is_repeated and client.id not in has_later_write and _is_push(command):
                 commands[index] = _MERGED
             elif command is not _MERGED:
@@ -50,6 +50,6 @@ def merge(carryover: list[Run], is_optional: Callable[[Sender], bool]) -> None:
 
 
 def _is_push(command: bytes) -> bool:
-    args = apply.read_command(command, 0)[0]
+    args, _ = apply.read_command(command, 0)
     is_unwatched = args[0] == transactions.EXEC and not args[2]
     return libraries.enqueues([*transactions.parts(args)] if is_unwatched else [args])

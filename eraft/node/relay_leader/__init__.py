@@ -9,4 +9,8 @@ logged_batch.py     a batch of writes, on its way through the log
 write_set_batch.py  a batch of writes that the leader has to execute first
 absent_keys.py      WATCH of an absent key, after a failover or a move
 context.py          the parts of the node that these use
+
+A front sends each *batch* of commands until it is answered, and each sending is an *attempt*.
+`eraft.node.relay.relay_frames` has the formats, and explains the answers, such as AGAIN and DONE. A
+`shard` is this node's replica of the database's group.
 """

@@ -28,7 +28,10 @@ def are_unchanged(shard: ShardReplica, data: WriteSet, bucket: int, watched: Wat
     At least one of the keys was absent. In place of a version, it has `~index` of its WATCH.
     """
     ownership = shard.state_machine.ownership
+    # The epoch is negative while a bucket is exported. So this means that WATCH ran at the source,
+    # during the move that has brought the bucket here.
     has_moved = 0 < ownership.epoch_of(bucket) == -watched.epoch
+    # The log cannot show a flush in the write set, or what happened during other moves.
     if data.cleared or not (has_moved or ownership.has_served_since(bucket, watched.epoch)):
         return False
     names = []
@@ -40,6 +43,8 @@ def are_unchanged(shard: ShardReplica, data: WriteSet, bucket: int, watched: Wat
             names.append(resp.encode_one(key, 2))
         elif has_moved:  # its version is of another log
             return False
+    # Search back to the oldest WATCH. After a move, that is an index of the source's log, and each
+    # chunk says at which such index it was read.
     since = min(~version for version in watched.versions.values() if version < 0)
     for index, payload in _newest_first(shard, limits.WATCH_SEARCH_BYTES // len(names)):
         if not has_moved and index <= since:
@@ -56,7 +61,8 @@ def are_unchanged(shard: ShardReplica, data: WriteSet, bucket: int, watched: Wat
 
 def _newest_first(shard: ShardReplica, left_bytes: int) -> Iterator[tuple[int, bytes]]:
     """Yield index and payload of the applied entries in memory, up to `left_bytes` of work."""
-    entries, budget = shard.entries, shard.turn.answer_budget
+    entries = shard.entries
+    budget = shard.turn.answer_budget
     for index in range(shard.applied, entries.first_index - 1, -1):
         payload = entries.payload(index) if entries.kind(index) == EntryKind.COMMANDS else b""
         left_bytes -= len(payload) + limits.COMMAND_WORK_BYTES

@@ -12,7 +12,7 @@ from functools import partial
 
 from eraft import databases, features, limits
 from eraft._impl import frames
-from eraft.errors import ProtocolError
+from eraft.errors import InvariantViolation, ProtocolError
 from eraft.node.admission.batch_admission import Admission
 from eraft.node.relay import relay_frames
 from eraft.node.relay.relay_frames import WRITES, Answer, AttemptId, Witness
@@ -30,7 +30,9 @@ class BatchServer:
         self._context = context
         self._router = context.server.router
         self._newest: dict[tuple[int, int, int], AttemptId] = {}
+        """By front, kind and database: the newest attempt that has come."""
         self._requests: dict[tuple[int, int, int], Request] = {}
+        """By the same keys. A request that is not closed will answer that newest attempt."""
         context.relays.serve = self._serve
         context.relays.channel.handlers[frames.RELAY] = self._on_frame
         context.relays.channel.handlers[frames.NEXT_PIECE] = self._on_next_piece
@@ -44,10 +46,27 @@ class BatchServer:
                 request.tick()
 
     def return_writes(self) -> None:
-        """Answer AGAIN to all batches of writes, whose clients may have given up; see `thawing`."""
+        """Answer AGAIN to all batches of writes, whose clients may have given up.
+
+        `thawing.py` calls this when the node has stood still.
+        """
         for request in list(self._requests.values()):
             if request.kind == WRITES:
                 request.answer(Answer.AGAIN)
+
+    def check_invariants(self) -> None:
+        """Raise InvariantViolation unless all work is for the newest attempts. For tests."""
+        for key, request in self._requests.items():
+            if request.closed:
+                continue
+            newest = self._newest[key]
+            _, _, start, number, _ = newest
+            is_same_batch = (start, number) == (request.start, request.batch_number)
+            if request.newest != newest or not is_same_batch:
+                raise InvariantViolation(
+                    f"relay: node {request.front} has sent {newest}, but the work on"
+                    f" {request.attempt} goes on, and would answer {request.newest}"
+                )
 
     def _on_frame(self, front: int, body: bytes) -> None:
         attempt, users, commands, texts, witness = relay_frames.decode_request(body)
@@ -71,6 +90,7 @@ class BatchServer:
         if shard is None or self._router.protocol < features.RELAY:
             leader = self._router.server_of(bucket, self._context.turn.now_s)
             self._context.relays.answer(front, attempt, Answer.AGAIN, b"%d" % leader)
+        # The disks are too full for any entry.
         elif kind == WRITES and (refusal := shard.refusal_of_all):
             refused = RefusedBatch(self._context, shard, front, attempt, commands)
             self._requests[key] = refused
@@ -126,8 +146,9 @@ class BatchServer:
         copy must not be older. `texts` are the scripts that the front has sent along.
         """
         shard = batch.shard
+        # The credit is None if the database has no size, and 0 if the batch has to wait.
         credit_bytes = shard.sizes.grant_credit(batch.bucket) if shard.sized else None
-        # It is admitted later as a whole, or its estimates would be outdated.
+        # A batch that waits is admitted only afterwards, or its estimates would be outdated.
         if shard.batch.full or (credit_bytes is not None and credit_bytes == 0):
             batch.wait_for_room(partial(self._write, batch, users, texts))
             return
@@ -138,6 +159,7 @@ class BatchServer:
         shard.loads.add(batch.bucket, admission.count, batch.turn.now_s)
         shard.proposing.proposed += admission.count
         is_fenced = shard.is_fenced(batch.bucket)
+        # Each write that a fence, a full disk or a full database refuses becomes its error.
         if is_fenced or shard.may_refuse(batch.bucket):
             admission.replace_refused(is_fenced)
         # Even a fenced batch is logged: an earlier attempt may have been executed before the fence.

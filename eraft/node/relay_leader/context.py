@@ -32,4 +32,5 @@ class LeaderContext:
         self.wait_for_batch = wait_for_batch
         self.large_replies = ReplyQueue(do_nothing, do_nothing, server.memory)
         """Large replies that wait for their fronts count as the memory of this stand-in client."""
+        # As with CLIENT NO-EVICT, the node never closes this client to free memory.
         self.large_replies.spared = True

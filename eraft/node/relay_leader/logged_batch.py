@@ -15,12 +15,15 @@ from eraft.node.relay.relay_frames import Answer
 from eraft.node.relay_leader.request import Request
 from eraft.shardkv import batches
 
-_BATCH, _DONE, _pack_id = batches.BATCH, Answer.DONE, batches.ID.pack
+_BATCH = batches.BATCH
+_DONE = Answer.DONE
+_pack_id = batches.ID.pack
 
 
 class LoggedBatch(Request):
     """The `Waiter` for a `_BATCH`, and the `ScriptOrigin` of a batch that needs a write set."""
 
+    # As a waiter, it gets the reply to one command: the `_BATCH`.
     count = 1
 
     @property

@@ -36,7 +36,7 @@ from eraft.shardkv.fiber import Steps
 from eraft.shardkv.reply_encoder import ReplyEncoder
 from eraft.shardkv.watching import Watched
 
-RELAY_PIECES_KEPT_S = 10.0  # for a front that does not ask for the next piece
+RELAY_PIECES_KEPT_S = 10.0  # a reply is dropped if its front asks for no piece for so long
 _KINDS: Final = (Kind.READ, Kind.KEYSPACE)
 _NO_WITNESS: Final = (-1, 0, 0)
 
@@ -53,15 +53,21 @@ class ReadBatch(Request):
 
     def begin(self, witness: Witness | None = None) -> None:
         """Ask for the read index, which the front's replica may confirm as a witness."""
-        self.after_writes = self.reads_large = self._is_sliced = False
-        self.barrier = self.now_ms = self._size_bytes = 0
+        self.after_writes = False
+        self.reads_large = False
+        self.barrier = 0
+        self.now_ms = 0
+        self._is_sliced = False
+        self._size_bytes = 0
         self._scanner = relayed.Scanner(
             all_commands(), self.tag, self.commands, limits.RELAY_INSPECTIONS
         )
+        # A batch of long reads may begin with `_PIECES`, which allows a reply in pieces.
         if self.kind >= relay_frames.LONG_READS:
             for protocol, command in relay_frames.PIECES.items():
                 if self.commands.startswith(command):
-                    self._protocol, self._scanner.offset = protocol, len(command)
+                    self._protocol = protocol
+                    self._scanner.offset = len(command)
         self._first_offset = self._scanner.offset
         self._parts: list[bytes] = []
         """The encoded replies so far."""
@@ -110,7 +116,9 @@ class ReadBatch(Request):
 
     def _read(self) -> Deferred | None:
         """Execute commands until the answer can be sent. If one has to wait, return the reason."""
-        shard, scanner, budget = self.shard, self._scanner, self.turn.read_budget
+        shard = self.shard
+        scanner = self._scanner
+        budget = self.turn.read_budget
         while True:
             work_bytes = scanner.answer_reads(
                 shard.rows,
@@ -128,7 +136,8 @@ class ReadBatch(Request):
             is_enough = scanner.count and self._size_bytes >= limits.REPLY_PIECE_BYTES
             if scanner.offset == len(self.commands) or is_enough:
                 return None
-            start, before_bytes = scanner.offset, shard.rows.work_bytes
+            start = scanner.offset
+            before_bytes = shard.rows.work_bytes
             args = batch_checks.read_next(scanner, self.commands)
             reply = self._probe(args[-1]) if args[0] == relay_frames.PROBE else self._execute(args)
             reading.charge(shard, before_bytes)
@@ -161,10 +170,13 @@ class ReadBatch(Request):
         return reply.encode() if isinstance(reply, Watched) else reply
 
     def _probe(self, command: bytes) -> Any:
+        """Answer a `_LOOK`: whether a blocking command would get something now."""
         return probes.probe(self.shard, probes.read_blocking(command, self.tag))
 
     def _finish(self) -> None:
-        count, parts, self._parts = self._scanner.count, self._parts, []
+        count = self._scanner.count
+        parts = self._parts
+        self._parts = []
         self.shard.loads.add(self.bucket, count, self.turn.now_s)
         self.answer(self._DONE, b"".join([b"*%d\r\n" % count, *parts]))
 
@@ -175,7 +187,8 @@ class ReadBatch(Request):
         elif self.kind == READS:
             self.answer(Answer.TOO_LONG)
         else:
-            self._is_sliced, owner = True, self.context.large_replies
+            self._is_sliced = True
+            owner = self.context.large_replies
             slices = partial(reading.in_slices, self.shard, self, owner, self._protocol)
             self.shard.long_reads.add(slices)
 
@@ -199,7 +212,8 @@ class ReadBatch(Request):
             self._send(Answer.PIECE, relay_frames.encode_piece(offset, left_bytes, piece))
 
     def serves(self, commands: bytes) -> bool:
-        return self._pieces is None and super().serves(commands)  # or a piece was lost: begin anew
+        # If the front asks again after the first piece, one was lost, and the read begins anew.
+        return self._pieces is None and super().serves(commands)
 
     def tick(self) -> None:
         """A finished reply stays valid under a new leader, and is kept until its deadline."""
@@ -220,9 +234,11 @@ class ReadBatch(Request):
     def begin_long(self, shard: ShardBase, encoder: ReplyEncoder | None) -> Steps:
         args = batch_checks.read_next(self._scanner, self.commands)
         self._scanner.offset = self._first_offset  # it may have to begin anew
-        state_machine, counts = shard.state_machine, self.turn.counts
+        state_machine = shard.state_machine
+        counts = self.turn.counts
         if args[0] in scan.OF_BUCKET:
-            chance, database = self.context.server.random.getrandbits(64), self.database
+            chance = self.context.server.random.getrandbits(64)
+            database = self.database
             return scan.execute_in_database(
                 args, state_machine, database, chance, encoder, self.now_ms
             )
@@ -245,6 +261,7 @@ class ReadBatch(Request):
 class RefusedBatch(ReadBatch):
     """A batch of writes while the disks are full. The reads that ride in it are answered."""
 
+    # The front learns that this batch is answered, but not in the log.
     _DONE = Answer.UNLOGGED
 
     def refuse(self, refusal: resp.ReplyError) -> None:
@@ -263,5 +280,6 @@ class RefusedBatch(ReadBatch):
         if args[0] in handlers.READS:
             return super()._execute(args)
         with suppress(InvariantViolation, RecursionError):  # nobody has checked this command
-            self.shard.host.disk_space.refused[urgency_and_role(args)[1]] += 1
+            _, role = urgency_and_role(args)
+            self.shard.host.disk_space.refused[role] += 1
         return self._refusal

@@ -16,7 +16,8 @@ from eraft.node.relay_leader.context import LeaderContext
 from eraft.node.session.reply_queue import log_exception
 from eraft.node.shards.shard_replica import ShardReplica
 
-_TAGS, _BUCKET_OF = databases.TAGS, databases.BUCKET_OF
+_TAGS = databases.TAGS
+_BUCKET_OF = databases.BUCKET_OF
 _DONE: Final = Answer.DONE
 _FAILED: Final = b"ERR the leader has refused the command as malformed: see its log"
 
@@ -36,8 +37,11 @@ class Request:
         self.shard = shard
         self.turn = turn = self.shard.turn
         self.front = front
-        self.attempt = self.newest = attempt
-        """Answers go to `newest`. If each attempt began anew, a long script would never end."""
+        self.attempt = attempt
+        """The attempt with which the work has begun."""
+        self.newest = attempt
+        """The attempt that gets the answer: that one, or a later attempt at the same batch. If each
+        attempt began anew, a long script would never end."""
         self.kind, self.database, self.start, self.batch_number, self.attempt_number = attempt
         self.commands = commands
         self.tag = _TAGS[self.database]
@@ -78,7 +82,8 @@ class Request:
         if not self.closed:
             self.closed = True
             if answer is not _DONE and self.newest is not self.attempt:
-                answer, data = Answer.AGAIN, b""
+                answer = Answer.AGAIN
+                data = b""
             self._send(answer, data)
 
     def tick(self) -> None:
@@ -87,6 +92,8 @@ class Request:
         if not self.is_led or (self.is_long and not is_reachable(self.front)):
             self.answer(Answer.AGAIN)
         elif self.turn.now_s - self._told_s >= limits.RELAY_BUSY_S:
+            # Either answer keeps the front from repeating the batch. BUSY also keeps its clients
+            # from timing out.
             is_busy = self.is_long or self.shard.progress_s > self._told_s
             self._told_s = self.turn.now_s
             self._send(Answer.BUSY if is_busy else Answer.WORKING, b"")
@@ -97,8 +104,9 @@ class Request:
         self.answer(Answer.REFUSED, _FAILED)
 
     def _send(self, answer: Answer, data: bytes) -> None:
-        shard, relays = self.shard, self.context.relays
-        # Only fronts without barriers read the index.
+        shard = self.shard
+        relays = self.context.relays
+        # Only fronts of a protocol without barriers need the index of the group's last events.
         tells_events = shard.rows.protocol < features.BARRIERS and self.kind == relay_frames.WRITES
         events_index = shard.ring.last_index if tells_events else 0
         relays.answer(self.front, self.newest, answer, data, shard.gid, events_index)

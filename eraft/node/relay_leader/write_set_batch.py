@@ -6,6 +6,9 @@ That calls `execute` as it makes the next entry, and the log gets only the write
 
 An aborted command leaves changes in the write set that no other command may see. So the answer ends
 there, and the front sends the remaining commands again.
+
+A command may be wrapped as `_AS user sha1s [serial] command`. That names the user for whom it runs,
+the scripts that it needs, and the serial number of the ticket that a script's pop takes.
 """
 
 from __future__ import annotations
@@ -41,7 +44,9 @@ from eraft.shardkv.watching import Watched, has_absent_key
 from eraft.shardkv.write_set import WriteSet
 from eraft.storage import overlay
 
-_AS, _EXEC, _TAKE = relay_frames.AS, transactions.EXEC, takes.TAKE
+_AS = relay_frames.AS
+_EXEC = transactions.EXEC
+_TAKE = takes.TAKE
 _SERIAL_AT: Final = relay_frames.SERIAL_AT
 _KINDS: Final = (Kind.READ, Kind.WRITE, Kind.SCRIPT, Kind.KEYSPACE, Kind.PUBLISH)
 _PREFETCHED_BYTES: Final = 64 * limits.KIB  # rows are prefetched only for so much of a batch
@@ -55,7 +60,8 @@ class WriteSetBatch(QueuedRequest):
     """The admitted commands of a batch; `texts` are those of scripts that this node may lack."""
 
     def __init__(self, batch: LoggedBatch, commands: list[list[bytes]], texts: list[bytes]) -> None:
-        context, now_s = batch.context, batch.turn.now_s
+        context = batch.context
+        now_s = batch.turn.now_s
         super().__init__(batch, batch.bucket, now_s + batch.turn.hold_s)
         self._batch = batch
         self._commands = commands
@@ -66,7 +72,8 @@ class WriteSetBatch(QueuedRequest):
         self._caller = Caller(context.server, context.monitors, session, batch.front, share)
         self._user: bytes | None = None
         """The name of the user for whom `_caller` acts at present."""
-        self._scripts, self._cache = context.server.scripts, context.server.scripts.cache
+        self._scripts = context.server.scripts
+        self._cache = context.server.scripts.cache
         self._texts = {Script.sha1_of(text): text for text in texts}
 
     @property
@@ -81,7 +88,8 @@ class WriteSetBatch(QueuedRequest):
         return [sha1 for sha1 in names if sha1 not in self._cache]
 
     def row_keys(self) -> list[bytes]:
-        commands, left_bytes = [], _PREFETCHED_BYTES
+        commands = []
+        left_bytes = _PREFETCHED_BYTES
         for args in self._commands:
             is_wrapped = args[0] == _AS
             commands.append(relay_frames.decode_command(args[-1]) if is_wrapped else args)
@@ -115,10 +123,16 @@ class WriteSetBatch(QueuedRequest):
         """
         replies: list[bytes] = []
         writes: list[bytes] = []
-        self.used_bytes = self.earlier_writes = self.earlier_work_bytes = 0
-        shard, turn, budget = self._batch.shard, self._batch.turn, self._batch.turn.answer_budget
-        rows, request = data.rows, WriteSetRequest(self._caller, self._commands[0])
-        stop_bytes, self._user = overlay.work_of(rows) + limits.APPLY_WORK_BYTES, None
+        self.used_bytes = 0
+        self.earlier_writes = 0
+        self.earlier_work_bytes = 0
+        shard = self._batch.shard
+        turn = self._batch.turn
+        budget = self._batch.turn.answer_budget
+        rows = data.rows
+        request = WriteSetRequest(self._caller, self._commands[0])
+        stop_bytes = overlay.work_of(rows) + limits.APPLY_WORK_BYTES
+        self._user = None
         for args in self._commands:
             try:
                 self._prepare(request, args, calls, data)
@@ -126,13 +140,17 @@ class WriteSetBatch(QueuedRequest):
                 if self.earlier_writes and data.cleared:
                     raise Retry  # a flush begins its own batch, so an archive can be cut before it
             except (Retry, Aborted) as end:
+                # The queue may run the first command again as a long one. In all other cases the
+                # answer ends here, and the front sends this command again.
                 if not replies and type(end) is TooLong:
                     raise
                 data.restore_absences()
                 is_dropped = True
                 break
             budget.left_bytes -= limits.PART_WORK_BYTES
-            reply, is_dropped = outcome.reply, outcome.drops_writes
+            reply = outcome.reply
+            is_dropped = outcome.drops_writes
+            # The script's pop has filled a ticket, which the front has to know.
             if outcome.command is not None and outcome.command[0] == _TAKE:
                 reply = relay_frames.with_ticket(reply)
             replies.append(reply)
@@ -140,8 +158,11 @@ class WriteSetBatch(QueuedRequest):
             self.used_bytes += len(reply) + len(writes[-1])
             is_large = self.used_bytes >= limits.RELAY_BATCH_BYTES
             is_enough = is_large or overlay.work_of(rows) >= stop_bytes
+            # `scripts_wait` says that scripts have used up their CPU time of this turn.
             if is_dropped or is_enough or self.is_long or turn.scripts_wait or budget.spent:
                 break
+            # Later commands must see the effect of the tickets that this one has woken. `serve`
+            # returns False if that is too much work.
             if len(replies) == len(self._commands) or (rows.signalled and not data.serve()):
                 break
             self.earlier_writes += calls.writes.count
@@ -156,14 +177,17 @@ class WriteSetBatch(QueuedRequest):
         request.take(self._unwrap(args, data), None)
         if len(args) == _SERIAL_AT + 2 and args[0] == _AS:
             request.ticket = self._batch.front, self._batch.start, int(args[_SERIAL_AT])
-        args, tag = request.args, self._batch.tag
+        args = request.args
+        tag = self._batch.tag
         calls.key = calls.tag = tag
+        # The log proves that the watched keys are unchanged, so the transaction runs without them.
         if args[0] == _EXEC and self._is_only_forgotten(args[2], calls, data):
             request.args = transactions.command(_EXEC, args[1], args[3], None)
 
     def encode(self, reply: Any, command: list[bytes] | None) -> bytes:
         encoded = reply_codec.encode(reply)
-        command_bytes = len(command[-1]) + len(command[-2]) if command else 0  # writes, kept reply
+        # The last two arguments of a logged command are its kept reply and its writes.
+        command_bytes = len(command[-1]) + len(command[-2]) if command else 0
         if self.used_bytes + len(encoded) + command_bytes > limits.RELAY_REPLIES_BYTES:
             raise Aborted(_TOO_LARGE if command else REPLY_TOO_LARGE)
         return encoded
@@ -179,14 +203,18 @@ class WriteSetBatch(QueuedRequest):
         """Return the command in an `_AS`, after loading its scripts and switching to its user."""
         if args[0] != _AS:
             return args
-        user, sha1s, command = args[1], args[2], args[-1]
+        user = args[1]
+        sha1s = args[2]
+        command = args[-1]
         for sha1 in self._uncached(sha1s):
+            # Compiling a script counts towards the turn's CPU time for scripts.
             if sha1 not in self._texts or (self._batch.turn.scripts_wait and not self.is_long):
                 raise Retry
             self._scripts.try_add(self._texts[sha1])
         if user != self._user:
             accounts = self._batch.context.server.authenticator.accounts
-            self._user, self._caller.session.account = user, accounts.get(user)
+            self._user = user
+            self._caller.session.account = accounts.get(user)
         args = relay_frames.decode_command(command)
         try:
             if args[0] not in SCRIPTS or len(args) < KEYS_AT:  # a script's calls are checked later
@@ -196,9 +224,11 @@ class WriteSetBatch(QueuedRequest):
         return args
 
     def logged(self, reply: bytes) -> Waiter:
+        """Return the waiter for a batch that goes into the log."""
         return self._batch
 
     def settled(self, reply: bytes) -> Read:
+        """Return the read that answers a batch which needs no entry."""
         return _Unlogged(self._batch, reply)
 
 

@@ -1,13 +1,20 @@
 """A group's replica on this node: Raft core, log, state machine, and pending requests.
 
-Start with `replica.py`, which ends with the hooks for the kinds of replicas.
-The kinds are `ShardReplica` and `HostedReplica` in `node/shards/`, and `MetaReplica` in
-`node/table/`. `replica_host.py` is all that a replica sees of its node.
+Start with `replica.py`, which ends with the hooks that each kind of replica overrides. The kinds
+are `ShardReplica` and `HostedReplica` in `node/shards/`, and `MetaReplica` in `node/table/`.
 
-The parts: `proposals.py` and `applying.py` for writes, `read_queue.py` for reads,
-`member_changes.py` and `group_members.py` for changes of the group, `install.py` for snapshots.
-`divergence.py` compares the replicas' states, and `isolation.py` takes a faulty replica out.
-`bulk.py` chooses connections, and `disk_space.py` says whether a group takes writes. `role_log.py`
-logs elections, and `skipping.py` entries that cannot be applied. `lease_switch.py` turns lease
-reads on and off. `snapshots/` transfers snapshots between nodes.
+replica_host.py    all that a replica sees of its node
+proposals.py       the proposed entries, and who waits for them
+applying.py        applies committed entries
+read_queue.py      the reads that wait for their read index
+fast_path.py       takes the most common Raft messages without a turn
+member_changes.py  proposes a change of the members, and `group_members.py` applies it
+snapshots/         transfers snapshots between nodes, and `install.py` switches to one
+divergence.py      compares the states of a group's replicas
+isolation.py       takes a faulty replica out of its group
+skipping.py        reports an entry that cannot be applied, and skips commands for an operator
+bulk.py            chooses the connection for an append
+disk_space.py      decides which writes a group takes while disks fill up
+lease_switch.py    turns lease reads on and off
+role_log.py        logs elections
 """

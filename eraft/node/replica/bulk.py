@@ -1,4 +1,9 @@
-"""Large appends, and all that follow them, take the bulk connection, to keep their order."""
+"""The choice of the connection for a leader's appends.
+
+Two nodes have a second connection, the bulk connection, so that large messages do not delay
+heartbeats. A large append takes that connection. So do the appends behind it, to keep their order.
+`Replica.send` asks `BulkAppends.takes` for each message.
+"""
 
 from collections.abc import Collection
 
@@ -10,14 +15,15 @@ from eraft.types import Message
 class BulkAppends:
     """One leader's appends on the bulk connections to its peers.
 
-    A small append must not overtake a big one on the other connection: it
-    would be refused and everything sent again. So later appends take the same connection until the
-    peer has answered it.
+    A small append must not overtake a large one. The follower would refuse it, and the leader would
+    send everything again. So later appends take the bulk connection too, until the peer has
+    answered the last of them.
     """
 
     def __init__(self) -> None:
         self.until: dict[int, int] = {}
-        """By peer: the index that its answers reach once it has the last of these appends."""
+        """By replica id: the first index of the last append on the bulk connection. An answer with
+        at least this index shows that the append has arrived."""
 
     def takes(self, message: Message) -> bool:
         """Return whether a message that is sent now takes the bulk connection."""
@@ -41,5 +47,5 @@ class BulkAppends:
             del self.until[replica_id]
 
     def forget(self, replica_id: int) -> None:
-        """Forget a peer to which the connections are gone, with all that was on its way."""
+        """Forget a peer whose connections have broken. The appends on their way to it are lost."""
         self.until.pop(replica_id, None)

@@ -1,4 +1,13 @@
-"""Space on the disks: which writes a group takes, by the free space of its nodes."""
+"""Space on the disks: which writes a group takes, by the free space of its nodes.
+
+A filling disk refuses writes step by step, by their `Urgency`: first new jobs, and last the writes
+that free space. Each urgency has a mark, which is the free space that it needs. The lowest mark is
+the reserve, below which the node is full and takes no entries. `DiskBudget` computes the marks in
+units that scale with the size of the disk.
+
+`Node` calls `measure`, and the nodes tell each other the result. A leader then asks `refusal` what
+its group as a whole has to refuse.
+"""
 
 from __future__ import annotations
 
@@ -24,10 +33,11 @@ _REFUSED: Final = {
     Urgency.EXCHANGE: "writes that add any data",
 }
 _RESUME_UNITS: Final = 4
-"""Hysteresis: refused writes resume only this far above their threshold."""
+"""Refused writes resume only this many units above their mark, so that they do not flap."""
 _SHADOW_UNITS: Final = 4
+"""The shadow pages of all replicas may take this many units."""
 _SMALL_UNITS: Final = 2
-"""A write of up to this size may take from the reserve."""
+"""A write of up to this many units may take space from the reserve."""
 
 
 class Role(StrEnum):
@@ -51,7 +61,7 @@ class Refusal(NamedTuple):
 
 
 class DiskSpace:
-    """Compares the free space with the marks of the budget; the nodes tell each other the result.
+    """This node's free space compared with the marks, and the same for the nodes of a group.
 
     A group takes a write while a quorum has room for its urgency, and the leader is not full.
     """
@@ -78,8 +88,11 @@ class DiskSpace:
 
         The reserve has to be free now. The other marks are compared with `room_bytes`.
         """
-        room_bytes, before = max(room_bytes, 1), self.refused_urgency
-        self.free_bytes, self.room_bytes = free_bytes, room_bytes
+        room_bytes = max(room_bytes, 1)
+        before = self.refused_urgency
+        self.free_bytes = free_bytes
+        self.room_bytes = room_bytes
+        # The mark of moves is the free space that a node needs to take buckets from other groups.
         mark_bytes = self.budget.move_mark_bytes
         self.low = self._below(room_bytes, mark_bytes) if room_bytes < mark_bytes else ""
         shortage = self._find_shortage(free_bytes, room_bytes)
@@ -91,6 +104,10 @@ class DiskSpace:
         return True
 
     def _find_shortage(self, free_bytes: int, room_bytes: int) -> Refusal | None:
+        """Return the refusal of the highest urgency for which this node has no room, if any.
+
+        DRAIN is the highest urgency, so its refusal means that of all writes.
+        """
         budget = self.budget
         if free_bytes < budget.reserve_bytes:
             return Refusal(Urgency.DRAIN, self._below(free_bytes, budget.reserve_bytes))
@@ -132,22 +149,28 @@ class DiskSpace:
         return max(free_bytes - self.budget.mark_bytes(Urgency.EXCHANGE), 0)
 
     def rejection_reason(self, replica: Replica) -> str:
-        """Return why the group that this replica leads takes no writes at all, "" if it does."""
+        """Return why the group that this replica leads takes no writes at all, or else ""."""
         return self.full or self._short_quorum(replica, Urgency.DRAIN)
 
     def room_for_pushes(self, log_bytes: int) -> int | None:
-        """Return how much more data fits, None if that is unknown. The log gives way to data."""
+        """Return how much more data fits before pushes are refused, None if that is unknown.
+
+        The log's space counts as free, because the log shrinks when data needs the room.
+        """
         if not self.room_bytes:
             return None
         return self.room_bytes + log_bytes - self.budget.mark_bytes(Urgency.PUSH)
 
     def room_for_caches(self, replica: Replica) -> float:
-        """Return the room that the fullest disk of a group has above the mark of moves."""
+        """Return the room that the fullest disk of a group has above the mark of moves.
+
+        A cache is a database that evicts keys to stay within its size.
+        """
         rooms = map(self.room_bytes_of, {self._node_id, *replica.members.nodes.values()})
         return max(min(filter(None, rooms), default=inf) - self.budget.move_mark_bytes, 0)
 
     def shortage_for_caches(self, replica: Replica) -> str:
-        """Return why the group led here takes no further data for caches, "" if it does."""
+        """Return why the group led here takes no further data for caches, or else ""."""
         mark_bytes = self.budget.move_mark_bytes
         return self.low or self._lost_quorum(
             replica, lambda it: 0 < self.room_bytes_of(it) < mark_bytes
@@ -169,7 +192,7 @@ class DiskSpace:
     def refusal_of_size(self, replica: Replica, size_bytes: int) -> Refusal | None:
         """Return a refusal unless a quorum has room for a large write above its reserve.
 
-        Without the reserve a node cannot compact, which is what frees deleted rows.
+        A node needs the reserve for compactions, and only those free the space of deleted rows.
         """
         if size_bytes <= _SMALL_UNITS * self.budget.unit_bytes:
             return None
@@ -186,11 +209,11 @@ class DiskSpace:
         return peer.stats.free_bytes if peer.connected else 0
 
     def _short_quorum(self, replica: Replica, urgency: Urgency) -> str:
-        """Return which disks leave no quorum with room for an urgency, "" if there is one."""
+        """Return why no quorum has room for an urgency, or "" if a quorum has."""
         return self._lost_quorum(replica, lambda it: self._refused_by(it) >= urgency)
 
     def _lost_quorum(self, replica: Replica, is_short: Callable[[int], bool]) -> str:
-        """Return the nodes that are short of room, "" if the reachable others are a quorum."""
+        """Return a text that names the short nodes, or "" if the reachable others are a quorum."""
         nodes = replica.members.nodes
         short = sorted(filter(is_short, nodes.values()))
         if not short:
@@ -206,7 +229,7 @@ class DiskSpace:
         return f"group {replica.gid} has no quorum with free disk space (too little: nodes {names})"
 
     def _refused_by(self, node_id: int) -> int:
-        """Return a node's `refused_urgency`. If it tells none, assume that of this node."""
+        """Return a node's `refused_urgency`. If it reports none, assume that of this node."""
         if node_id == self._node_id:
             return self.refused_urgency
         peer = self._peers[node_id]

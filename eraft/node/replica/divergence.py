@@ -18,6 +18,9 @@ Only applied entries count: it does not matter which leader proposed them, or
 whether others were overwritten. A digest that was noted before a restart is
 forgotten, and a replica that is down or lags reports nothing: a difference that
 was missed shows at the next check.
+
+Each replica has a `DigestChecks`. `Replica.tick` proposes the checks, and `applying.py` applies
+them.
 """
 
 from __future__ import annotations
@@ -33,8 +36,11 @@ from eraft.errors import Diverged, ProtocolError
 from eraft.raft.quorum import VoteResult, vote_result
 from eraft.types import ConfState
 
-CHECK_QUIET_INTERVALS = 60  # between two checks of an idle group
-DIGEST_DISPUTES = 3  # checks without a majority, while a missing replica may still decide
+# An idle group is checked only once in this many intervals.
+CHECK_QUIET_INTERVALS = 60
+# If digests differ, the leader waits for a missing replica that could still make a majority. After
+# this many checks without a verdict, it declares that there is no majority.
+DIGEST_DISPUTES = 3
 # Little-endian. A check's payload: u8 verdict, u64 index, u32 digest. A
 # report's body: u32 gid, u64 replica id, u64 index, u32 digest.
 _CHECK = struct.Struct("<BQI")
@@ -45,9 +51,9 @@ class Verdict(IntEnum):
     """The result of comparing the digests at an index."""
 
     NONE = 0
-    """Nothing: the first check of a leader, or too few replicas have reported."""
+    """There is no verdict: this is a leader's first check, or too few replicas have reported."""
     AGREED = 1
-    """A majority of the voters had this one."""
+    """A majority of the voters had the digest that the check names."""
     NO_MAJORITY = 2
     """No digest has a majority: nobody can tell which state is right."""
 
@@ -99,7 +105,8 @@ _OWN = re.compile(r"at entry (\d+) .*(?:the digest of its state is|the own one i
 def own_digest(why: str) -> tuple[int, int] | None:
     """Return the entry and the digest for which a replica was quarantined.
 
-    None if it was not compared. The log has only the text of `Diverged`, which therefore stays.
+    Return None if the reason `why` names no digest. The log stores only the text of `Diverged`, so
+    this has to parse it, and that text must not change.
     """
     found = _OWN.search(why)
     return (int(found[1]), int(found[2], 16)) if found else None
@@ -108,7 +115,7 @@ def own_digest(why: str) -> tuple[int, int] | None:
 class DigestChecks:
     """One replica's part in the checks of its group, as leader and as follower.
 
-    It holds one digest for each member at most: that of its last report.
+    It keeps only the last report of each member.
     """
 
     def __init__(self, gid: int, replica_id: int, interval_ticks: int) -> None:
@@ -118,15 +125,18 @@ class DigestChecks:
         self.noted = DigestReport(gid, replica_id, 0, 0)
         """This replica's digest at the last check since the start, index 0 before the first."""
         self._reports: dict[int, DigestReport] = {}
+        # Whether a report has come since `next_check` last compared the digests.
         self._news = False
         self._age_ticks = 0
+        # How many checks have found different digests, but no verdict, since the last agreement.
         self._disputes = 0
+        # The term in which this replica has proposed a check that is not applied yet; 0 if none.
         self._proposed_term = 0
 
     # As any replica
 
     def restart(self) -> None:
-        """Forget what was noted: the state is another one now."""
+        """Forget the noted digest, because a snapshot has replaced the state."""
         self.noted = DigestReport(self._gid, self._replica_id, 0, 0)
 
     def keep(self, replica_ids: Collection[int]) -> None:
@@ -139,10 +149,11 @@ class DigestChecks:
         self._age_ticks += 1
 
     def apply(self, index: int, payload: bytes, digest: int) -> DigestReport:
-        """Apply a CHECK entry where this replica has `digest`; return the report for the leader.
+        """Apply a CHECK entry with this replica's `digest`; return the report for the leader.
 
-        Raises `Diverged` if this replica has to stop; the entry counts as not applied then.
-        `ProtocolError` if it is malformed.
+        Raises:
+            Diverged: this replica has to stop. The entry then counts as not applied.
+            ProtocolError: the entry is malformed.
         """
         check = Check.decode(payload)
         noted = self.noted
@@ -184,10 +195,10 @@ class DigestChecks:
         return self._age_ticks >= self._interval_ticks
 
     def next_check(self, term: int, conf: ConfState, applied: int) -> bytes | None:
-        """Return the payload of the check to propose when one may be `due`, None if none is.
+        """Return the payload of the check to propose, or None if no check is needed after all.
 
-        Groups in which nothing has happened since all their members were
-        compared are checked much less often.
+        Call this only if `due`. A group is checked much less often if nothing has happened in it
+        since all its members were compared.
         """
         interval_over = self._interval_over
         self._news = False

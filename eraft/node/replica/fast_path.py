@@ -1,19 +1,24 @@
 """The fast path of Raft messages in a node: from a frame to the next log record, without a turn.
 
-`eraft.raft.fast_path` decides which messages take it. Both paths call the same rules, log the same
-items and send the same messages; `tests/node/replica/test_fast_path.py` compares them. These
-differences remain:
+In the steady state, nearly all messages are appends, heartbeats and their replies. The shell
+(`net/peers/peer_receiver.py`) offers a peer's frames to its `FastPath` first, and gives only the
+rest to the node.
+
+`eraft.raft.fast_path` decides which messages take the fast path. Both paths call the same rules,
+log the same items and send the same messages; `tests/node/replica/test_fast_path.py` compares them.
+These differences remain:
 
 * The record need not wait for a turn, and appends between two turns get an item each. Entries stay
   in one record with the commit index that came with them, so no crash separates the two.
 * The log writer may send an acknowledgement itself, and fast-path frames leave before the messages
   of a turn. Replies may overtake each other in Raft. Appends keep their order: see
   `Replica.replicate`.
-* The slow path drops an acknowledgement if its replica retires before the record is durable, the
-  fast path only until the record is made. The entries are durable either way: see `Batch.seal`.
-* A follower applies later: not before the next frame or tick after the append is durable, and then
-  within `limits.APPLY_DELAY_S`. A replica does not campaign while a committed change is not
-  applied.
+* The slow path drops an acknowledgement if its replica retires before the record is durable. The
+  fast path drops it only if the replica retires before the record is made. The entries are durable
+  either way: see `Batch.seal`.
+* A follower applies entries later. It waits for the next frame or tick after the append is durable,
+  and then applies within `limits.APPLY_DELAY_S`. That is safe, because a replica does not campaign
+  while a committed change of the members is not applied.
 * Frames may carry an older version of the config table. That only delays the peer's request for the
   table until the next announcement.
 * Frames for a node without a connection are dropped by the link, not by the outbox.
@@ -76,14 +81,17 @@ class FastPath:
             return body
         if taken == len(messages):
             return None
+        # The caller wants only the body, so cut off the frame's header and the byte of its kind.
         return frames.encode_messages(version, messages[taken:])[frames.FRAME_HEADER_BYTES + 1 :]
 
     def _step(self, message: Message) -> bool:
+        """Take a message as a follower, or else as the leader; False if it needs the slow path."""
         replica = self._replicas.get(message.gid)
         if replica is None:
             return False
         reply = fast_path.step_follower(replica.raft, self._node_id, message)
         if reply is None:
+            # While appends are on the bulk connection, the slow path has to see their answers.
             taken = (
                 replica.members.nodes.get(message.sender) == self._node_id
                 and not replica.bulk.until
@@ -95,6 +103,7 @@ class FastPath:
         frame = frames.encode_messages(self.version, [reply])
         if message.kind == APPEND:
             replica.log_entries(self._journal, message.index + 1, message.entries)
+            # The acknowledgement leaves only when the record with these entries is durable.
             self._journal.next.promises.append((replica, self._node_id, frame))
         else:
             replica.advance()

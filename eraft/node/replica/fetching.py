@@ -1,4 +1,9 @@
-"""Entries that are no longer in memory, read back from the log on disk."""
+"""Entries that are no longer in memory, read back from the log on disk.
+
+The Raft core keeps only the tail of the log in memory, and does no I/O. `Replica` calls `fetch`
+when the core asks for older entries for a follower that is behind. `applying.py` calls `read_entry`
+when this replica itself has yet to apply such an entry.
+"""
 
 from __future__ import annotations
 
@@ -22,9 +27,11 @@ def read_entry(log: WriteAheadLog, gid: int, index: int) -> tuple[int, int, byte
 
 def fetch(raft: RaftReplica, log: WriteAheadLog, wanted: Fetch) -> None:
     """Read the entries that the core wants for a follower that is behind."""
-    gid, first_index = raft.config.gid, wanted.first_index
+    gid = raft.config.gid
+    first_index = wanted.first_index
     try:
         prev_term = _term(log, gid, first_index - 1)
+        # The entries behind `base_index` are in memory, so the core sends those by itself.
         blob, _ = log.read(gid, first_index, raft.log.base_index, wanted.limit_bytes)
     except LogCompacted as error:
         logger.info("replica %d needs a snapshot: %s", wanted.replica_id, error)
@@ -35,4 +42,7 @@ def fetch(raft: RaftReplica, log: WriteAheadLog, wanted: Fetch) -> None:
 
 def _term(log: WriteAheadLog, gid: int, index: int) -> int:
     group = log.groups[gid]
-    return group.base_term if index == group.base_index else read_entry(log, gid, index)[0]
+    if index == group.base_index:
+        return group.base_term
+    term, _, _ = read_entry(log, gid, index)
+    return term

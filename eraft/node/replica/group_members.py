@@ -1,7 +1,8 @@
 """The members of a group: their nodes, and the entries that change them.
 
-The core knows replica ids only. The context of a `ConfChange` is the host's:
-JSON, `[[replica id, node id, store id], ...]`, of the replicas that it adds.
+The Raft core knows only replica ids. To send a message, a replica needs the node behind such an id.
+So each `ConfChange` carries the addresses of the replicas that it adds, in its context, which the
+core does not read. The context is JSON: `[[replica id, node id, store id], ...]`.
 """
 
 from __future__ import annotations
@@ -32,9 +33,9 @@ class Members:
         self._issued: dict[int, int] = {}
         """By replica id: the nodes of all replicas that the config table has, members or not."""
         self.removed = False
-        """Whether an applied entry has removed this replica. If it led then, it leaves only once
-        another replica leads: the others may not know that the entry is committed, and need its
-        vote to find out."""
+        """Whether an applied entry has removed this replica. If it was the leader then, it leaves
+        only once another replica leads. The others may not know that the entry is committed, and
+        need its vote to find out."""
         self.adopt(addresses)
 
     def adopt(self, addresses: tuple[ReplicaAddress, ...]) -> None:
@@ -87,7 +88,7 @@ def decode(context: bytes) -> tuple[ReplicaAddress, ...]:
 def added(payload: bytes) -> dict[int, ReplicaAddress]:
     """Return the addresses in a CONF_CHANGE entry by replica id; none if it is malformed.
 
-    As to the core, a malformed change is one that changes nothing.
+    The core, too, takes a malformed change for one that changes nothing.
     """
     try:
         addresses = decode(confchange.decode(payload).context)

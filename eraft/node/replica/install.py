@@ -1,4 +1,11 @@
-"""Installation of a snapshot: its validation, and the switch to its generation."""
+"""Installation of a snapshot: its validation, and the switch to its generation.
+
+A snapshot arrives in a new generation of rows, beside the replica's present one
+(`snapshots/receiving.py`). `Replica.install` then calls `check`, lets the Raft core restore the
+snapshot, and calls `begin`. With the core's next output, `persist` writes a log item that names the
+new generation. That item is the switch: after a crash before it, the replica still has its old
+state.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +22,11 @@ from eraft.types import GroupState, HardState
 
 @dataclass(slots=True, frozen=True)
 class _Switch:
-    """A snapshot that the core has taken over and that has to become the log's."""
+    """A snapshot that the core has restored, but that the log does not name yet."""
 
     sink: SnapshotSink
     replaced: list[int]
-    """The generations that count until then."""
+    """The old generations. They are deleted once the switch is durable."""
     on_durable: Callable[[], None]
 
 
@@ -41,7 +48,7 @@ class Installer:
         """Return the head and the rows of a complete snapshot.
 
         Raises:
-            ProtocolError: no group can have such a snapshot, or not this replica.
+            ProtocolError: the snapshot is inconsistent, or this replica is not among its members.
         """
         head = sink.head
         assert head is not None, "the sink is complete"
@@ -57,6 +64,8 @@ class Installer:
 
     def begin(self, sink: SnapshotSink, generation: int, on_durable: Callable[[], None]) -> None:
         """Note that the core has taken over the snapshot, in place of `generation`."""
+        # A second snapshot may come before the log names the first. It then replaces both
+        # generations.
         earlier = [] if self._switch is None else self._switch.replaced
         self._switch = _Switch(sink, [generation, *earlier], on_durable)
 

@@ -1,4 +1,12 @@
-"""Isolation of a replica from its group: quarantine, suspension, and setting it aside."""
+"""Isolation of a replica from its group: quarantine, suspension, and setting it aside.
+
+In all three cases, the replica no longer votes, serves or applies. They differ in how that ends:
+
+- A replica is quarantined if its state is wrong. The log records that, so it lasts until the
+  replica is replaced.
+- A replica is suspended if it cannot apply an entry. That lasts until the node starts again.
+- A replica is set aside so that an operator can recover its group from the data.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -12,6 +20,13 @@ from eraft.node.replica.replica_host import ReplicaHost
 from eraft.node.turn import LocalReplica
 from eraft.storage.items import group_state_item
 from eraft.types import GroupState, HardState, Message
+
+
+class CannotApply(Exception):
+    """This process cannot apply an entry, but another process or a later release may be able to.
+
+    The replica is suspended, even if it leads. The text gives the reason.
+    """
 
 
 class Isolated(LocalReplica, Protocol):
@@ -31,11 +46,14 @@ class Isolation:
     """Retires a replica that is still a member of its group. Its data stays on the disk."""
 
     def __init__(self, replica: Isolated, retire: Callable[[], None]) -> None:
-        self._replica, self._retire = replica, retire
-        self._host, self._raft, self._installer = replica.host, replica.raft, replica.installer
+        self._replica = replica
+        self._retire = retire
+        self._host = replica.host
+        self._raft = replica.raft
+        self._installer = replica.installer
 
     def quarantine(self, why: str, index: int, term: int) -> None:
-        """Take part in nothing until replaced: the entry at `index` shows a wrong state."""
+        """Take the replica out until it is replaced: the entry at `index` shows a wrong state."""
         # The quarantine is durable as soon as the node's next record is. Should a crash
         # come first, the next check finds the same.
         self._raft.broadcast_commit()  # the verdict is committed, and the others may not know yet
@@ -49,20 +67,20 @@ class Isolation:
         )
 
     def suspend(self, why: str) -> None:
-        """Take part in nothing until the node starts again."""
-        # For faults that a peer can cause, and errors in `apply` that a new version can
-        # correct: neither may stop the node, or take out the replica for good.
+        """Take the replica out until the node starts again."""
+        # This is for faults that a peer can cause, and for errors in `apply` that a new release can
+        # correct. Neither may stop the node, or take the replica out for good.
         self._take_out(Fault(f"{why} (until this node starts again)", Code.SUSPENDED))
 
     def set_aside(self, why: str) -> None:
-        """Take part in nothing, but keep all that this replica has, for a recovery of the group."""
+        """Take the replica out, but keep all that it has for a recovery of the group."""
         self._replica.process_ready()
         self._take_out(why)
 
     def _take_out(self, why: str) -> GroupState:
-        """Take part in nothing; return the state that this replica had, to the end of its log.
+        """Retire the replica; return the state that it had, up to the end of its log.
 
-        Nothing that is applied since the last rows were written is kept.
+        Changes that were applied since the rows were last written are dropped.
         """
         raft = self._raft
         raft.step_down("it is quarantined")

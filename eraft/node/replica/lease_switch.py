@@ -1,4 +1,10 @@
-"""The setting `lease-reads`, as it takes effect for the replicas of a node."""
+"""The setting `lease-reads`, as it takes effect for the replicas of a node.
+
+With leases, a follower promises its leader not to vote for another one for a while. A node that
+restarts has forgotten its promises, so it has to know whether it may have made any. The node
+therefore writes a row that says so, and enables leases only when that row is durable. `Node.tick`
+and `cluster_events.py` call `follow` with the setting.
+"""
 
 from collections.abc import Callable
 from typing import Final
@@ -9,14 +15,15 @@ from eraft.raft import Leasing
 from eraft.storage.replica_rows import ReplicaRows
 
 _NAME: Final = b"leases"
-"""The name of the node's own META row which says that it has had leases enabled. It stays."""
+"""The name of the node's META row which says that leases have been enabled. The row is never
+removed."""
 
 
 class LeaseSwitch:
-    """Enables leases only once the next start is sure to know of that.
+    """Enables leases only once the node's next start is sure to know of that.
 
-    The node's copy of the setting would not do: it counts before it is durable, and promises
-    outlast it.
+    The node's copy of the setting cannot replace the row. That copy takes effect before it is
+    durable, and a promise can outlast the moment at which the setting is turned off.
     """
 
     def __init__(
@@ -29,11 +36,12 @@ class LeaseSwitch:
         self._is_written = self.leasing.was_enabled
 
     def follow(self, wanted: bool) -> None:
-        """Enable or disable leases. Call again: enabling may have to wait for the store."""
+        """Enable or disable leases. Call this repeatedly, as enabling has to wait for the store."""
         self.leasing.enabled = wanted and self.leasing.was_enabled
         if wanted and not self._is_written:
             self._rows.set_meta(_NAME, b"1")
             self._writing.write(self._rows)
+            # If the store has not taken the row yet, the next call tries again.
             if not self._rows.pending:
                 self._is_written = True
                 self._flushing.call_flushed(self._on_flushed)

@@ -1,4 +1,8 @@
-"""Proposal of a membership change; `group_members.py` applies it."""
+"""Proposal of a change of a group's members.
+
+`placement/reconcile.py` calls `change_members` to bring a group in line with the config table.
+`group_members.py` applies the entry once it is committed.
+"""
 
 from collections.abc import Callable, Sequence
 
@@ -20,10 +24,10 @@ def change_members(
     """Propose a change of the members, as the group's leader.
 
     Args:
-        changes: The replicas to add, promote or remove; none leaves a joint configuration.
+        changes: The replicas to add, promote or remove. An empty list ends a joint configuration.
         addresses: The addresses of all replicas that are added.
-        on_done: Called with None once the change is applied here, or with an error:
-            its outcome is not known, or it was certainly not applied.
+        on_done: Called with None once the change is applied here. Otherwise it gets an error,
+            which says whether the change was not applied, or whether its outcome is unknown.
         transition: See `eraft.raft.confchange`.
 
     Raises:
@@ -35,6 +39,7 @@ def change_members(
     where = f"group {replica.gid}: replica {replica.replica_id}"
     if replica.retired or not replica.serving:
         raise NotLeader(f"{where} does not lead")
+    # A long script has reserved the index of the next entry.
     if replica.reserved:
         raise ConfChangeRefused(f"{where}: a long script runs")
     known = {it.replica_id for it in addresses} | replica.members.nodes.keys()

@@ -1,4 +1,17 @@
-"""The proposals of a replica, and their outcomes."""
+"""The proposals of a replica, and their outcomes.
+
+A proposal is an entry that this replica has appended as leader, together with its waiters. A waiter
+stands for `count` consecutive commands of the entry, and gets their replies. The pending reply of a
+client is such a waiter. A proposal ends in one of three ways:
+
+- Its entry is applied, and `applying.py` resolves the waiters.
+- Another leader's entry is committed at its index. The waiters get NOT_APPLIED, and may safely
+  repeat their writes.
+- A deadline passes, a snapshot covers the index, or the replica retires. The waiters get
+  OUTCOME_UNKNOWN.
+
+`postponed` adds the patience of a waiter's client to its deadline.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +32,8 @@ NOT_APPLIED = resp.ReplyError(b"TRYAGAIN The write was not executed, the leader 
 NEVER = float("inf")
 
 PROPOSED_S: Final = limits.ANSWER_DEADLINE_S - limits.HOLD_NO_LEADER_S
-"""The minimum time that a command has left when it is proposed; with less it is refused."""
+"""A command is proposed only if it has at least this long until its deadline. Otherwise it is
+refused."""
 
 Waiter: TypeAlias = pending_replies.Waiter
 
@@ -66,24 +80,25 @@ class Proposals:
 
     def __init__(self) -> None:
         self.pending: deque[Proposal] = deque()
-        """The proposals since this replica leads, in the order of their indexes."""
+        """The proposals of the present leadership, in the order of their indexes."""
         self.pending_bytes = 0
         self.deposed: dict[int, list[Proposal]] = {}
-        """By index: proposals of earlier leaderships, and one whose entry is applied in part."""
+        """By index: the proposals of earlier leaderships, and those from `put_back`."""
 
     def add(
         self, index: int, term: int, size_bytes: int, waiters: Sequence[Waiter], now_s: float
     ) -> None:
         """Remember the waiters of an entry that the replica has appended."""
-        size_bytes = min(size_bytes, limits.ENTRY_TARGET_BYTES)  # larger ones have their own limit
+        # A larger entry counts only with the usual size, because such entries have their own limit.
+        size_bytes = min(size_bytes, limits.ENTRY_TARGET_BYTES)
         self.pending.append(Proposal(index, term, size_bytes, now_s, waiters))
         self.pending_bytes += size_bytes
 
     def take(self, index: int, term: int) -> Proposal | None:
-        """Take out the proposal that became this entry; others of its index were not executed.
+        """Take out the proposal that became this entry, and fail any others with its index.
 
-        An old proposal can have the index of a new one, or a higher one, if it
-        was overwritten and no entry is committed there yet.
+        An old proposal can have the same index as a new one, or a higher index. That happens if its
+        entry was overwritten, and no entry is committed there yet.
         """
         found = None
         if self.pending:
@@ -107,7 +122,7 @@ class Proposals:
         self.deposed.setdefault(proposal.index, []).append(proposal)
 
     def depose(self) -> None:
-        """Cease to lead: entries that are pending may still be committed, or not."""
+        """Called when the replica ceases to lead. Its pending entries may still be committed."""
         for proposal in self.pending:
             if proposal.waiters:
                 self.deposed.setdefault(proposal.index, []).append(proposal)
@@ -130,9 +145,10 @@ class Proposals:
                 del self.deposed[index]
 
     def refuse_before(self, applied_term: int) -> None:
-        """Fail the proposals of earlier terms, which no log can have behind an applied entry.
+        """Fail the proposals whose term is older than that of the last applied entry.
 
-        In an idle group, their patient clients would wait long for an entry at their index.
+        Terms never decrease along a log, so these proposals can no longer be committed. In an idle
+        group, their patient clients would otherwise wait long for an entry at their index.
         """
         for index, deposed in sorted(self.deposed.items()):
             for proposal in deposed:
@@ -173,7 +189,7 @@ def _expire(proposal: Proposal, now_s: float) -> None:
 
 
 class OneReply:
-    """Waits for the reply to an entry that has a single one; changes of members have None."""
+    """The waiter for an entry with a single reply. For a change of members, that reply is None."""
 
     __slots__ = ("_on_error", "_on_reply", "count", "deadline_s")
 

@@ -1,4 +1,19 @@
-"""Queue of linearizable reads that wait for their read index, and until it is applied."""
+"""Queue of linearizable reads that wait for their read index, and until it is applied.
+
+`Replica.read` adds the reads. Each one passes these stages:
+
+behind_writes  earlier writes still wait for an entry (only for a read with `after_writes`)
+collecting     the read waits with others, so that one request for a read index serves them all
+_asked         the Raft core has been asked for the read index
+confirmed      the read index is known, but not applied yet
+deferred       the turn had no work left for the read (`deferred_reads.py`)
+
+A read's barrier is the index of the last write that it has to see. The read waits for that index
+too, if it is above the read index.
+
+A read's deadline is `Turn.answer_s` after its arrival, so the statistics compute its wait from that
+deadline. A deferred read is *parked* while threads fetch its rows from the disk.
+"""
 
 from __future__ import annotations
 
@@ -29,11 +44,7 @@ class Reader(LocalReplica, Protocol):
 
 
 class ReadQueue(base_classes.ReadsBase):
-    """The pending reads of a replica, by stage.
-
-    First they wait until earlier writes are in an entry, then for a read index, and once that is
-    confirmed until it is applied.
-    """
+    """The pending reads of a replica, by stage. The base class has `collecting`."""
 
     def __init__(self, replica: Reader) -> None:
         super().__init__()
@@ -42,12 +53,15 @@ class ReadQueue(base_classes.ReadsBase):
         self.confirmed: deque[tuple[int, list[Read]]] = deque()
         """Reads with their read index, in the order of the indexes."""
         self.deferred = DeferredReads()
-        self._small, self._large = self.deferred.small, self.deferred.large
-        self._replica, self._turn, self._raft = replica, replica.turn, replica.raft
+        self._small = self.deferred.small
+        self._large = self.deferred.large
+        self._replica = replica
+        self._turn = replica.turn
+        self._raft = replica.raft
         self._asked: dict[int, list[Read]] = {}
         """By read id: reads that have asked for their read index."""
         self._asked_s = 0.0
-        """When a read index was last asked for without waiting for others."""
+        """When the replica last asked for a read index."""
         self._leased_s = -inf
         """When a read was last tried under the lease."""
 
@@ -55,16 +69,18 @@ class ReadQueue(base_classes.ReadsBase):
         """Called with the first read for the next read index: serve it, or schedule the request."""
         if self._serve_leased():
             return
-        turn, until_s = self._turn, self._asked_s + limits.BATCH_LINGER_S
+        turn = self._turn
+        until_s = self._asked_s + limits.BATCH_LINGER_S
         if self._asked and turn.now_s < until_s:
             turn.linger(self._replica, until_s)
         else:
             turn.touch(self._replica)
 
     def _serve_leased(self) -> bool:
-        """Serve the only collected read without a turn, if a lease allows; return whether it is.
+        """Serve the only collected read at once, if a lease allows; return whether it is served.
 
-        Further reads that arrive at the same time are cheaper together.
+        Only one read is tried at each reading of the clock. Further reads that arrive at the same
+        time are cheaper to serve together.
         """
         turn = self._turn
         if not fast_path.may_read(self._raft) or self._leased_s == turn.now_s:
@@ -80,6 +96,9 @@ class ReadQueue(base_classes.ReadsBase):
 
         A request costs the nodes as much as dozens of reads, so reads are batched until the
         previous read index is confirmed and served. The linger time limits that wait.
+
+        `led` is whether the replica was the leader when it last handled the output of the Raft
+        core.
         """
         if not self._asked:
             self._ask(led)
@@ -92,7 +111,7 @@ class ReadQueue(base_classes.ReadsBase):
             self._raft.hurry_reads()
 
     def _ask(self, led: bool) -> None:
-        """Ask for a read index, as leader or as a follower that has stayed one in this turn."""
+        """Ask for a read index. If the role has changed in this turn, reroute the reads instead."""
         reads, self.collecting = self.collecting, []
         if self._replica.leading == led:
             self._asked_s = self._turn.now_s
@@ -106,8 +125,9 @@ class ReadQueue(base_classes.ReadsBase):
     def on_read_index(self, read_id: int, index: int) -> None:
         """Called when the read index of this read id is confirmed.
 
-        A read goes to its barrier at once. If it got there only when its read index is applied,
-        later reads of its client could be ahead of it, and see older values than it does.
+        A read with a higher barrier is queued for that barrier at once. If it moved there only when
+        its read index is applied, later reads of its client could get ahead of it, and see older
+        values than it does.
         """
         reads = self._asked.pop(read_id)
         behind: dict[int, list[Read]] = {}
@@ -119,7 +139,10 @@ class ReadQueue(base_classes.ReadsBase):
             self.confirm(barrier, later)
 
     def confirm(self, index: int, reads: list[Read]) -> None:
-        """Queue reads for when `index` is applied; a barrier can be far above later indexes."""
+        """Queue reads for when `index` is applied.
+
+        The queue is kept sorted, because a barrier in it can be far above later read indexes.
+        """
         confirmed = self.confirmed
         at = len(confirmed)
         while at and confirmed[at - 1][0] > index:
@@ -137,14 +160,16 @@ class ReadQueue(base_classes.ReadsBase):
 
     def serve_applied(self, applied: int) -> None:
         """Serve the reads whose read index is applied, within the work budget."""
-        confirmed, turn = self.confirmed, self._turn
+        confirmed = self.confirmed
+        turn = self._turn
         while confirmed and confirmed[0][0] <= applied:
             reads = confirmed.popleft()[1]
             if reads:
                 waited_s = turn.now_s + turn.answer_s - reads[0].deadline_s
                 turn.timings.reads.add(waited_s, len(reads))
             self._replica.serve_reads(reads)
-        self._ask_next()  # reads that follow these replies share it
+        # Clients answer these replies with new reads, which can then share the next read index.
+        self._ask_next()
         if self._small or self._large:
             self._serve_deferred()
 
@@ -174,7 +199,12 @@ class ReadQueue(base_classes.ReadsBase):
         _each(reads, self._serve_in_turn)
 
     def _serve_in_turn(self, read: Read) -> None:
-        deferred, client = self.deferred, read.client
+        """Serve a read now, or defer it: for the budget, or behind other reads.
+
+        A client whose last read was large is always deferred, so that small reads come first.
+        """
+        deferred = self.deferred
+        client = read.client
         if self._turn.read_budget.spent or client.reads_large or client in deferred:
             deferred.add(read)
         else:
@@ -205,7 +235,7 @@ class ReadQueue(base_classes.ReadsBase):
             self.reroute(reads)
 
     def on_refused(self) -> None:
-        """Called when the writes become no entry: other replicas serve the reads behind them."""
+        """Called when the waiting writes are refused. The reads behind them are routed again."""
         self.reroute(self.behind_writes)
 
     def reroute(self, reads: list[Read]) -> None:
@@ -215,7 +245,7 @@ class ReadQueue(base_classes.ReadsBase):
         _each(lost, lambda read: read.reroute())
 
     def expire_parked(self, deadline_s: float) -> None:
-        """Answer the parked reads up to this deadline: a prefetch may hang, or be dropped."""
+        """Expire the parked reads up to this deadline, as a prefetch may hang or be dropped."""
         _each(self.deferred.take_parked(deadline_s), lambda read: read.expire())
 
     def expire(self, now_s: float) -> None:

@@ -1,4 +1,9 @@
-"""The interface of reads to the replica that serves them."""
+"""The interface of a read to the replica that serves it.
+
+`Replica.read` takes any `Read`, and later calls `serve`, `reroute` or `expire` on it. The reads of
+client connections are in `clients/shard_reads.py`. The two classes at the end of this file are for
+reads that have no connection.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +28,9 @@ class ReadClient(Protocol):
 class Read(Protocol):
     """A request that waits until its read index is confirmed and applied.
 
-    It may read keys, the config table, or a program's own state machine.
-    With `after_writes` all writes that this replica has taken in so far have to
-    be applied first; `barrier` is then the index of the last one.
+    It may read keys, the config table, or a program's own state machine. With `after_writes`, all
+    writes that this replica has taken so far have to be applied first. The replica then sets
+    `barrier` to the index of the last of these writes.
     """
 
     after_writes: bool
@@ -45,11 +50,12 @@ class Read(Protocol):
     def expire(self) -> None:
         """Answer that the read was not executed, as its deadline has passed.
 
-        If it asked for a new read index, it could overtake the writes that it waited for.
+        The read must not ask for a new read index instead. It could then overtake the writes that
+        it has waited for.
         """
 
     def close_on_error(self, error: Exception) -> None:
-        """End the client because of an error in one of the above; raise one that stops the node."""
+        """End the client because of an error in a method above. Raise a fatal error again."""
 
 
 class LoneRead:

@@ -1,6 +1,15 @@
 """A group's replica on this node: Raft core, log, state machine, and pending requests.
 
-This is common to all groups. Each kind of replica adds its own commands and reads.
+The Raft core only decides. `Replica` feeds it with ticks and messages, and carries out its output:
+log items go to the node's journal, and messages to the outbox. The node calls `drain` in the first
+half of a turn, and `apply` in the second.
+
+This class is common to all groups. Each kind of replica is a subclass, which adds its own commands
+and reads through the hooks at the end of this file.
+
+A `Ready` is one batch of the core's output. Its *token* is a sequence number, by which the journal
+later tells the core that the write is durable. `turn.touch` schedules `drain` for a replica, and
+`turn.apply_later` schedules `apply`.
 """
 
 from __future__ import annotations
@@ -33,8 +42,11 @@ from eraft.storage.snapshots import SnapshotSink
 from eraft.storage.state_machine import StateMachine
 from eraft.types import GroupState, HardState, Message
 
+# With this many proposals that are not applied yet, the leader proposes no further entry.
 PROPOSALS_PENDING = 4 * 1024
-_HARD_STATE, _ENTRIES, _pack_hard_state = wal.HARD_STATE, wal.ENTRIES, HARD_STATE_LAYOUT.pack
+_HARD_STATE = wal.HARD_STATE
+_ENTRIES = wal.ENTRIES
+_pack_hard_state = HARD_STATE_LAYOUT.pack
 
 
 class Replica:
@@ -56,16 +68,19 @@ class Replica:
         state_machine: StateMachine,
     ) -> None:
         self.host = host
-        self.turn, self._journal, self._outbox = host.turn, host.journal, host.outbox
+        self.turn = host.turn
+        self._journal = host.journal
+        self._outbox = host.outbox
         self.gid = state.gid
         self.entries = entries
         self.rows = rows
         self.serving = False
         """Whether it answers as the leader: an entry of its term is applied."""
         self.led = False
-        """Whether it led after the last turn; in this one the core may have changed its role."""
+        """Whether it was the leader when the core's output was last handled. `leading` asks the
+        core itself, whose role may have changed since."""
         self.retired = False
-        """Whether it takes part in nothing any longer: quarantined, or removed from its group."""
+        """Whether it has stopped taking part, because it is isolated or removed from its group."""
         self.replica_id = state.replica_id
         self.state_machine = state_machine
         config = _raft_config(host, state)
@@ -74,13 +89,15 @@ class Replica:
         self.proposals = Proposals()
         self.applying = Applying(self)
         self.leader_known_s = host.turn.now_s
-        """When this replica knew a leader last."""
+        """The last time at which this replica knew a leader."""
         self.led_term = hard_state.term
-        """The term of the last known leader, or at the start; a later term means an election."""
+        """The term of the last known leader, or else the term at the start. A higher term in the
+        core means that an election is under way."""
         self.election_waits = False
         """Whether the next tick does not count for the election timeout."""
         self.reserved = False
-        """Whether the next entry is being made over several turns, so that no other may be."""
+        """Whether a long script has reserved the next entry, so that no other may be proposed."""
+        # Until this time, no request counts as late: see `extend_deadlines`.
         self._extended_until_s = 0.0
         self.proposer: Proposer | None = None
         """The batcher of writes, None if each write is an entry of its own."""
@@ -127,7 +144,7 @@ class Replica:
 
     @property
     def saturated(self) -> bool:
-        """Whether proposals have to wait because too many entries are unapplied, or `reserved`."""
+        """Whether proposals have to wait: too much is unapplied, or the next entry is reserved."""
         return (
             self.reserved
             or len(self.proposals.pending) >= PROPOSALS_PENDING
@@ -163,11 +180,14 @@ class Replica:
     # Inputs
 
     def tick(self) -> None:
-        """Advance the election and heartbeat timers, and the deadlines of what waits, by a tick."""
+        """Advance the core's timers by a tick, and expire the requests that are late."""
         if not self.election_waits:
             self.raft.tick()
         if self.raft.leader_id:
-            self.leader_known_s, self.led_term = self.turn.now_s, self.raft.term
+            self.leader_known_s = self.turn.now_s
+            self.led_term = self.raft.term
+        # A long command or script keeps the group busy, so the requests behind it must not time
+        # out.
         if self.rows.torn or self.reserved:
             self.extend_deadlines()
         if not self.has_extended_deadlines:
@@ -179,6 +199,7 @@ class Replica:
         if self.has_work:
             self.turn.touch(self)
         host = self.host
+        # A removed leader stays until another replica leads, because the others may need its vote.
         if self.members.removed and host.leader_of(self.gid) not in (0, host.node_id):
             self.leave()
 
@@ -187,6 +208,7 @@ class Replica:
         raft = self.raft
         if not self.checks.due(raft.term) or raft.transferee or self.saturated:
             return
+        # DRAIN is the highest urgency, so a check is logged as long as the disks take any entry.
         if self.host.write_refusal(self.gid, Urgency.DRAIN) is None:
             check = self.checks.next_check(raft.term, raft.conf, self.applied)
             if check is not None:
@@ -218,7 +240,7 @@ class Replica:
         looks_at_each = (
             self.led or self.applies_at_once or self.reads.is_ready() or self.overlay_full
         )
-        # Without a configuration it needs a snapshot, not entries.
+        # A replica without a configuration needs a snapshot, not entries.
         if not looks_at_each and self.raft.conf.voters:
             fast_path.enable_fast_path(self.raft, leader_node)
 
@@ -246,7 +268,11 @@ class Replica:
         self.reads.on_first()
 
     def read_witnessed(self, read: Read, replica_id: int, term: int) -> None:
-        """Serve a read that waits for no writes, without a round if this witness is enough."""
+        """Serve a read that waits for no writes, and that a follower has sent with its term.
+
+        That follower is a witness. If it makes a quorum with the leader, the read needs no round of
+        messages.
+        """
         index = 0 if self.retired else self.raft.witnessed_index(replica_id, term)
         if index:
             self.reads.confirm(index, [read])
@@ -259,7 +285,7 @@ class Replica:
         self.reads.serve(reads)
 
     def serve_at_once(self, read: Read) -> bool:
-        """Serve a read that needs no read index, if that is little work; return whether it is."""
+        """Serve a read that needs no read index, if that is little work; return True if served."""
         return False
 
     def serve_read(self, read: Read) -> None:
@@ -270,7 +296,11 @@ class Replica:
             self.read_behind_clock(read)
 
     def read_behind_clock(self, read: Read) -> None:
-        """Serve the read once the log's clock has passed the time of its first attempt."""
+        """Serve the read once the log's clock has passed the time of its first attempt.
+
+        The log's clock is the time of the last applied entry. A read must not treat a key as
+        expired before that clock does, or the key could reappear under the next leader.
+        """
         self.want_clock()
         read.after_writes = True
         self.read(read)
@@ -303,6 +333,8 @@ class Replica:
         raft = self.raft
         if self.led:
             self._take_reads()
+        # The core is quiet if it has no output except entries to apply. A follower for which nobody
+        # waits applies those after a delay, together with later ones.
         if not fast_path.is_quiet(raft):
             self.turn.touch(self)
         elif not raft.has_committed():
@@ -324,9 +356,12 @@ class Replica:
         """Propose the batched commands, and queue the core's log items and messages."""
         if self.retired:
             return
-        raft, journal, proposer = self.raft, self._journal, self.proposer
+        raft = self.raft
+        journal = self._journal
+        proposer = self.proposer
         raft.applies_soon = False
         if proposer is not None and proposer.is_waiting() and raft.takes_proposals:
+            # While the log writer is busy with a record, the batch goes on collecting commands.
             if journal.flight is not None:
                 journal.touch_idle(self)
             elif not (proposer.lingers() or self.saturated):
@@ -344,7 +379,9 @@ class Replica:
     def replicate(self, journal: Journal) -> None:
         """As leader, log and send the newest entries and begin a round of reads: the fast path."""
         outbox = self._outbox
-        if self.bulk.until or outbox.messages:  # an append among those would arrive after these
+        # Leave it to the slow path while appends are on the bulk connection or in the outbox. The
+        # new appends would overtake those.
+        if self.bulk.until or outbox.messages:
             return
         messages: list[Message] = []
         first_index, entries, _ = fast_path.lead(self.raft, messages)
@@ -358,7 +395,8 @@ class Replica:
 
     def log_entries(self, journal: Journal, first_index: int, entries: bytes) -> None:
         """Put entries of the fast path into the next record, with the hard state if it is new."""
-        raft, batch = self.raft, journal.next
+        raft = self.raft
+        batch = journal.next
         token, has_hard_state = fast_path.take_for_log(raft, first_index)
         if has_hard_state:
             state = _pack_hard_state(raft.term, raft.vote, raft.commit)
@@ -379,10 +417,11 @@ class Replica:
             if self.rows.partial or not self.overlay_full:
                 self.applying.advance()
             if not self.led and self.overlay_full:
+                # Node 0 turns the fast path off, so that each further append gets a turn.
                 fast_path.enable_fast_path(self.raft, 0)
         if self.raft.applied < self.applying.applied and not self.retired:
             self._report_applied()
-            # It may have been saturated, and applied entries may unblock the core.
+            # The applied entries may have ended a saturation, or unblocked the core.
             if not self.retired and (self.raft.has_ready() or self._has_next_entry()):
                 self.turn.touch(self)
         if self.reads.is_ready() and not self.rows.torn:
@@ -410,7 +449,8 @@ class Replica:
             self._handle(self.raft.ready())
 
     def _handle(self, ready: Ready) -> None:
-        host, journal = self.host, self._journal
+        host = self.host
+        journal = self._journal
         if ready.token:
             if ready.restored is not None:
                 assert ready.hard_state is not None, "it goes with the switch"
@@ -437,7 +477,9 @@ class Replica:
         for refusal in ready.refusals:
             self.role_log.on_refused(refusal)
         if ready.reads and not self.led:
-            fast_path.enable_fast_path(self.raft, 0)  # they wait for what the next appends commit
+            # The reads wait for entries that the next appends commit. So turn the fast path off, as
+            # it applies entries late.
+            fast_path.enable_fast_path(self.raft, 0)
         for read_id, index in ready.reads:
             self.reads.on_read_index(read_id, index)
         for read_id in ready.lost_reads:
@@ -480,7 +522,7 @@ class Replica:
         self.host.listener.on_removed(self.gid)
 
     def _retire(self) -> None:
-        """Take part in nothing any longer, and answer everything that waits."""
+        """Stop taking part in the group, and answer all requests that wait."""
         self.retired = self.applying.retired = True
         self.set_serving(False)
         self.reads.retire()
@@ -489,13 +531,13 @@ class Replica:
     # Snapshots
 
     def install(self, sink: SnapshotSink, on_durable: Callable[[], None]) -> bool:
-        """Take the snapshot, complete and flushed, in place of what is there.
+        """Replace the replica's state by a snapshot that is complete and flushed.
 
-        Return False if the replica has come as far by itself. `on_durable` is called
-        once the log names the new generation; only then the old one is deleted.
+        Return False if the replica has caught up by itself. `on_durable` is called once the log
+        names the new generation. Only then is the old generation deleted.
 
         Raises:
-            ProtocolError: no group can have such a snapshot, or not this replica.
+            ProtocolError: the snapshot is inconsistent, or this replica is not among its members.
         """
         head, rows = self.installer.check(sink)
         self.check_rows(rows)
@@ -504,7 +546,8 @@ class Replica:
         if not fresh:
             return False
         self.installer.begin(sink, self.rows.generation, on_durable)
-        self.rows, self.entries = rows, self.raft.log
+        self.rows = rows
+        self.entries = self.raft.log
         self.applying = Applying(self)
         self.bulk = BulkAppends()
         self.checks.restart()
@@ -550,6 +593,11 @@ class Replica:
     @property
     def clock_ms(self) -> int:
         """The clock of the state machine."""
+        return 0
+
+    @property
+    def clock_offset_ms(self) -> int:
+        """How far the group's clock is ahead of the wall clocks, 0 if it agrees with them."""
         return 0
 
     def want_clock(self) -> None:

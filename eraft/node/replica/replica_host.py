@@ -1,4 +1,8 @@
-"""The interface of a node to its replicas, which lie in the layer below it."""
+"""The interface of a node to its replicas.
+
+Replicas lie in a layer below the node, so they cannot import it. These protocols list all that they
+may use. `Node` is the `ReplicaHost`, and `replica_events.py` has the `ReplicaListener`.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,7 @@ from eraft.types import GroupState, HardState
 
 
 class StoredReplica(NamedTuple):
-    """What the log and the state store have of a replica, and what the node makes it from."""
+    """A replica's state in the log and in the state store. The node makes the replica from it."""
 
     state: GroupState
     hard_state: HardState
@@ -50,13 +54,13 @@ class ReplicaListener(Protocol):
         """Called when the leader has a snapshot for the replica."""
 
     def on_quarantined(self, state: GroupState) -> None:
-        """Called when a replica takes part in nothing any longer; `state` says why."""
+        """Called when a replica is quarantined, suspended or set aside; `state` says why."""
 
     def on_quarantine_logged(self, gid: int) -> None:
         """Called when the log says that the replica of a group is quarantined."""
 
     def forget(self, gid: int) -> None:
-        """Forget a group's replica, which takes part in nothing any longer."""
+        """Forget a group's replica, which no longer takes part."""
 
     def on_removed(self, gid: int) -> None:
         """Called when a replica has left its group for good."""
@@ -77,7 +81,7 @@ class ReplicaHost(Protocol):
     flushing: Flushing
     generations: Generations
     state_machine: StateMachineFactory | None
-    """Makes the state machines of data groups, None for shardkv's."""
+    """The factory of a program's own state machines. With None, data groups use shardkv."""
 
     @property
     def listener(self) -> ReplicaListener:
@@ -91,4 +95,4 @@ class ReplicaHost(Protocol):
         """Return the node that leads a group as far as this node knows, 0 if it knows none."""
 
     def write_refusal(self, gid: int, urgency: Urgency) -> resp.ReplyError | None:
-        """Return why the group led here takes no writes of this urgency now, None if it does."""
+        """Return the error if the group led here refuses writes of this urgency, else None."""

@@ -1,4 +1,9 @@
-"""Log lines about a replica's role, and about the votes and entries that it refuses."""
+"""Log lines about a replica's role, and about the votes and entries that it refuses.
+
+Each `Replica` has a `RoleLog`, and passes it the role changes and refusals that the Raft core
+reports. Routine and repeated events go to the DEBUG level. The node's status shows `rejection`, so
+that an operator can see why a group elects no leader.
+"""
 
 from __future__ import annotations
 
@@ -20,15 +25,17 @@ class RoleLog:
         self._raft = raft
         self._members = members
         self._refusals: set[tuple[int, Reason]] = set()
-        """The refusals that were logged since there was a leader."""
+        """The refusals that were logged since the group last had a leader."""
         self.rejection = ""
         """The text of the last refusal; "" while there is a leader."""
 
     def on_refused(self, refusal: Refusal) -> None:
-        """Log why a peer does not get what it wants, once until there is a leader again."""
-        raft, peer = self._raft, refusal.peer
+        """Log why a peer is refused. Until there is a leader, a repetition goes only to DEBUG."""
+        raft = self._raft
+        peer = refusal.peer
         known = (peer, refusal.why) in self._refusals
         self._refusals.add((peer, refusal.why))
+        # A refusal without a peer is the replica's own refusal to commit.
         who = f"node {self._members.node_of(peer) or '?'}" if peer else "to commit"
         about = f"entry {refusal.index} of " if refusal.index else ""
         text = f"refuses {who}: {refusal.why.value} ({about}term {refusal.term})"

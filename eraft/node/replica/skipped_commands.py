@@ -1,4 +1,9 @@
-"""The setting `skip_commands`: logged commands that an operator has replaced by an error."""
+"""The syntax of the setting `skip_commands`.
+
+If a logged command makes every replica fail, an operator can name it in this setting. The replicas
+then execute an error in its place (`skipping.py`). The setting is a list of GROUP:INDEX:NUMBER,
+separated by commas. The archive's tools take the same list.
+"""
 
 import re
 from typing import Final, NamedTuple

@@ -1,4 +1,10 @@
-"""Entries that a replica cannot apply: their report, and the commands that an operator skips."""
+"""Entries that a replica cannot apply: their report, and the commands that an operator skips.
+
+If a command fails on every replica, its group is stuck. `report` then logs the position of that
+command. The operator puts the position into `skip_commands`, and restarts the nodes. Each replica
+then applies the entry with an error in the place of that command. `applying.py` calls both steps,
+and docs/runbooks/stuck-group.md has the procedure.
+"""
 
 from __future__ import annotations
 
@@ -19,14 +25,16 @@ logger = logging.getLogger("eraft.replica")
 class Skipping:
     """The commands of one replica that the setting `skip_commands` names.
 
-    Only entries count that are in its log when it starts. With a later index the replica applies no
-    new entry: it could acknowledge the write at that index, and skip it after a crash.
+    The setting may name only entries that are in the log when the replica starts. If it names a
+    later index, the replica applies no new entry at all. It could otherwise acknowledge a write at
+    that index, and then skip that write after a crash.
     """
 
     def __init__(self, setting: str, gid: int, entries: entry_log.EntryLog, applied: int) -> None:
         self._gid = gid
         self._numbers: defaultdict[tuple[int, int], set[int]] = defaultdict(set)
-        """By index and term: an entry that was not committed may be replaced by another one."""
+        """The numbers of the commands to skip, by the index and term of their entry. The term
+        matters because an uncommitted entry may be replaced by another one."""
         self.logged_index = entries.last_index
         self.ahead = ""
         """Why the replica may apply no entry behind `logged_index`, "" if it may."""
@@ -57,7 +65,7 @@ class Skipping:
         return [(*entry, it) for entry, numbers in self._numbers.items() for it in sorted(numbers)]
 
     def on_durable(self) -> None:
-        """Called when no start will apply these entries again."""
+        """Called when the skips are durable, so that no restart applies these entries again."""
         logger.warning("group %d: skip_commands is done: remove it from this node", self._gid)
 
     def report(self, index: int, term: int, logged: bytes, failed_at: list[int]) -> None:
@@ -79,7 +87,7 @@ class Skipping:
 
 
 def warn_of_other_groups(setting: str, gids: Container[int]) -> None:
-    """Log the positions that are in none of the groups with which a node starts."""
+    """Warn of positions in groups of which this node has no replica when it starts."""
     for position in parse(setting):
         if position.gid not in gids:
             logger.warning(

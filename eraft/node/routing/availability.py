@@ -1,4 +1,10 @@
-"""The nodes that are of use to clients: whether this one is, and which others are alive."""
+"""Failure detection: whether this node is of use to clients, and which other nodes are up.
+
+A node has a *fault* if it is *cut off* from all data groups, or if it has *lost* a group whose
+leader other nodes still reach. In standalone mode, such a node refuses clients, so that they go to
+another node. With the setting `patience_s`, it first lets them wait that long. `Node.tick` updates
+the state from the announcements of the other nodes.
+"""
 
 from __future__ import annotations
 
@@ -30,17 +36,21 @@ class Availability:
         self.cut_off = False
         """Whether this node hears neither the leader nor a majority of any data group.
 
-        An election alone cuts no node off: no other node could serve either. But if it seems to
-        take very long, only the link to the leader may be broken."""
+        An election alone cuts no node off, because no other node could serve either. But a node
+        that has known no leader for limits.CUT_OFF_LEADER_S is cut off even if it hears a majority:
+        its links to the leaders may be the only broken ones.
+        """
         self.lost: list[int] = []
-        """The data groups whose leaders this node does not reach, if another node has long reached
-        more. A group without any leader is not lost: no other node could serve it either."""
+        """The data groups whose leaders this node does not reach, once another node has reached
+        more leaders for limits.LOST_LEADER_S. A group without any leader is not lost, because no
+        other node could serve it either.
+        """
         self.reach: Reach | None = None
-        """For the announcements; None before features.LINK_HEALTH."""
+        """The `Reach` that this node announces; None before features.LINK_HEALTH."""
         self.stopping = False
         """Whether this node has been told to stop."""
         self.fault_s = 0.0
-        """For how long it has had a `fault`, at the last tick."""
+        """For how long this node had had a `fault` at the last tick."""
         self._patience_s = patience_s
         self._turn = turn
         self._router = router
@@ -52,7 +62,9 @@ class Availability:
         self._led_s = turn.now_s
         """When a leader of a data group was last known, or none was needed."""
         self._level_s = turn.now_s
-        """When this node last reached as many leaders as all others, for several ticks."""
+        """The last time at which this node was *level*: it missed no leader, or no other node had
+        reached more leaders for several ticks.
+        """
         self._level_ticks = 0
         self._lost_ticks = 0
         self._sound_s = turn.now_s
@@ -77,9 +89,10 @@ class Availability:
 
     @property
     def has_given_up(self) -> bool:
-        """Whether it `refuses_clients`, and has no patience left for those that come anyway.
+        """Whether this node `refuses_clients`, and its patience is over or it is stopping.
 
-        Until then its ports stay open, as the pool of a client can grow at any time.
+        Until then its ports stay open, because a client's pool may need a new connection at any
+        time.
         """
         return self.refuses_clients and (self.stopping or self.fault_s >= self._patience_s)
 
@@ -90,7 +103,8 @@ class Availability:
         Unlike `cut_off`, this has no delay. A leader does not count by hearing itself: it steps
         down only some time after it has lost its followers.
         """
-        router, now_s = self._router, self._turn.now_s
+        router = self._router
+        now_s = self._turn.now_s
         if not router.table.opened or router.node_id in router.table.removed_nodes:
             return False
         others = self._links.heard()
@@ -122,14 +136,17 @@ class Availability:
 
     def tick(self) -> None:
         """Find out whether this node is cut off from all groups, or from some."""
-        router, links, now_s = self._router, self._links, self._turn.now_s
+        router = self._router
+        links = self._links
+        now_s = self._turn.now_s
         leaders = {gid: router.leader(gid, now_s) for gid in self._data_gids}
         missing = [gid for gid, it in leaders.items() if not it or it in links.broken]
         reach = Reach(links.unreached, links.announced_count, len(leaders) - len(missing))
         if router.table.protocol >= features.LINK_HEALTH and reach != self.reach:
             self.reach = reach
             self._gossip.announce_soon()
-        refused, had_given_up = self.refuses_clients, self.has_given_up
+        refused = self.refuses_clients
+        had_given_up = self.has_given_up
         self._find_cut_off(leaders)
         self._find_lost(missing, reach.leaders)
         if not (self.cut_off or self.lost):
@@ -143,18 +160,25 @@ class Availability:
             logger.info("this node accepts clients again")
 
     def _find_cut_off(self, leaders: dict[int, int]) -> None:
+        """Update `cut_off`. `leaders` has the node that leads each data group, or 0 for none."""
         now_s = self._turn.now_s
+        # Before the table is *opened* at the cluster's first set-up, no leader is needed.
         is_silent = self._router.table.opened and not any(leaders.values())
         if not is_silent:
             self._led_s = now_s
         elif now_s - self._led_s < limits.CUT_OFF_LEADER_S:
+            # So far this may be an election, which needs a majority of a group to be heard.
             heard = set(filter(self._hears, (self._router.node_id, *self._peers)))
             is_silent = not any(self._is_majority(gid, heard) for gid in leaders)
         self._silent_ticks = self._silent_ticks + 1 if is_silent else 0
         self.cut_off = self._silent_ticks >= limits.CUT_OFF_TICKS
 
     def _find_lost(self, missing: list[int], reached: int) -> None:
-        """Compare with the other nodes. Their counts drop for a moment at each transfer."""
+        """Update `lost`, by comparing the number of reached leaders with that of other nodes.
+
+        Their numbers drop for a moment at each leadership transfer. So this node counts as level
+        again only after several ticks.
+        """
         is_behind = bool(missing) and any(
             peer.reach and peer.reach.leaders > reached and self._links.hears(node_id)
             for node_id, peer in self._peers.items()
@@ -171,11 +195,13 @@ class Availability:
         return [gid for gid in self._router.table.groups if gid != METASERVER_GID]
 
     def _is_majority(self, gid: int, node_ids: set[int]) -> bool:
-        """Return whether these nodes have most voters of a group. The table only lists members."""
-        replica = self._router.groups.get(gid)
-        voters = (replica and replica.members.voter_nodes) or self._router.table.groups[
-            gid
-        ].node_ids
+        """Return whether these nodes have a majority of a group's voters.
+
+        Only a replica knows the voters. Without one here, all members in the config table count.
+        """
+        router = self._router
+        replica = router.groups.get(gid)
+        voters = (replica and replica.members.voter_nodes) or router.table.groups[gid].node_ids
         return 2 * len(node_ids.intersection(voters)) > len(voters)
 
     def _hears(self, node_id: int) -> bool:
@@ -183,4 +209,6 @@ class Availability:
             return True
         peer = self._peers.get(node_id)
         since_s = self._turn.now_s - limits.LEAD_STALE_S
+        # Right after this node's start, each peer counts as heard until it has had time to
+        # announce.
         return peer is not None and max(peer.heard_s, self._started_s) >= since_s

@@ -1,13 +1,14 @@
-"""The cluster topology for stock clients: CLUSTER SLOTS, SHARDS, NODES and INFO.
+"""The cluster topology that Redis Cluster clients see: CLUSTER SLOTS, SHARDS, NODES and INFO.
 
-Redis gives each node one role for all its slots, and clients rely on it (some keep the first role
-that they see). Here a node may lead one group and follow in another. It is shown as a master if it
-is the master of at least one group that owns buckets, otherwise as a replica. A master is never
-listed as a replica of others.
+Redis gives each node one role for all its slots, and clients rely on that: some keep the first role
+that they see. In eraft, a node may lead one group and follow in another. So a node is shown as a
+master if it is the master of at least one group that owns buckets, and otherwise as a replica. A
+master is never listed as a replica of other masters.
 
 A node that is known by a host name is shown as Redis shows it with `cluster-preferred-endpoint-type
-hostname`, except that the name is also where Redis has the IP address: that is for clients to
-resolve.
+hostname`. The name also stands where Redis has the IP address, and clients have to resolve it.
+
+`commands/cluster_subcommands.py` makes a `ClusterView` for each request.
 """
 
 import hashlib
@@ -43,7 +44,7 @@ class ClusterView:
         *,
         encrypted: bool = False,
     ) -> None:
-        """With `encrypted` it is for a client that speaks TLS."""
+        """With `encrypted`, the view is for a client that speaks TLS, and has the TLS ports."""
         self._encrypted = encrypted
         self._router = router
         self._table: ConfigTable = router.table
@@ -69,10 +70,11 @@ class ClusterView:
     def slots(self, *, demotes_masters: bool = False) -> list[Any]:
         """CLUSTER SLOTS: each range with its nodes, the master of its group first.
 
-        A client that `demotes_masters` takes a master for a replica in all its groups after a MOVED
-        to a replica of one range, and leaves it out of FLUSHALL and SCAN. So it sees the replicas
-        of a master of several groups only at the first bucket of each. That is enough to know all
-        nodes when the master dies.
+        `demotes_masters` works around some clients. When a MOVED sends such a client to a replica
+        of a range, it takes the range's old master for a replica in all groups, and leaves that
+        node out of FLUSHALL and SCAN. So if a node is the master of several groups, this client
+        sees their replicas only at the first bucket of each group. That is enough for it to know
+        all nodes when the master dies.
         """
         found = []
         groups_by_master = Counter(self._group_masters.values())
@@ -80,6 +82,7 @@ class ClusterView:
             nodes = [self._endpoint(node_id) for node_id in self._nodes(gid)]
             is_shared = groups_by_master[self._group_masters[gid]] > 1
             if demotes_masters and is_shared and len(nodes) > 1:
+                # From the bucket `alone` on, the range is listed with its master only.
                 alone = start
                 if start == self._owned[gid][0].start:
                     found.append([start, start, *nodes])
@@ -222,7 +225,8 @@ class ClusterView:
         masters = self._group_masters
         groups = self._table.groups
         followed = (gid for gid in masters if node_id in groups[gid].node_ids)
-        return masters.get(next(followed, next(iter(masters), 0)), 0)
+        first_gid = next(iter(masters), 0)
+        return masters.get(next(followed, first_gid), 0)
 
 
 def info_lines(fields: Mapping[str, object]) -> bytes:

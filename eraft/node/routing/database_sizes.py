@@ -1,4 +1,9 @@
-"""The number of keys in each database, which leaders count and announce."""
+"""The number of keys and of bytes in each database of standalone mode.
+
+Only the leader of a database's group counts them. It sends the numbers with its announcements, and
+every node remembers the last ones. So any node can answer INFO for all databases without asking
+their leaders.
+"""
 
 from __future__ import annotations
 
@@ -37,12 +42,13 @@ class DatabaseSizes:
         self._known.update((size.database, size) for size in sizes)
 
     def count_bytes(self) -> tuple[DatabaseBytes, ...]:
-        """Return how full the databases of `database-sizes` are that are led here."""
+        """Return the used bytes of the databases that are led here and in `database-sizes`."""
         led = [group for group in self._router.groups.values() if group.serving]
         used = tuple(
             DatabaseBytes(it.database, it.used_bytes)
             for group in led
             for bucket, it in group.sized.items()
+            # `REDIS_NAMES` has the policies of `database-sizes`, and not that of `cache-databases`.
             if group.ownership.served[bucket] and it.policy in REDIS_NAMES
         )
         self.note_bytes(used)
@@ -53,7 +59,7 @@ class DatabaseSizes:
         self._used_bytes.update(used)
 
     def used_bytes(self, database: int) -> int:
-        """Return how full a database of `database-sizes` is, 0 until its leader has told."""
+        """Return the used bytes of a database in `database-sizes`, 0 until its leader has told."""
         self.count_bytes()
         return self._used_bytes.get(database, 0)
 

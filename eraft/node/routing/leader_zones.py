@@ -1,10 +1,11 @@
 """The setting `leader-zones`: the nodes that are preferred as leaders and as Sentinel's master.
 
-Leaders and the master move to a better zone by one rule: the node there has to be *steady*. It is
-steady if it has not failed for limits.ZONE_STEADY_S. So a node that keeps failing attracts nothing.
+Leaders (`placement/leadership.py`) and the master (`master_choice.py`) move to a node in a better
+zone only if that node is *steady*. A node is steady if it has not failed for limits.ZONE_STEADY_S,
+so a node that keeps failing attracts nothing.
 
-A node cannot judge the others while it fails itself, as before its start. So it also takes a node
-for steady that has been sound for as long as itself.
+While this node fails itself, and before its start, it cannot judge the others. So another node also
+counts as steady if it has not failed since shortly after this node's own last failure.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ class LeaderZones:
         self._availability = availability
         self._setting = setting
         self._stall_s = stall_s
-        """The delay by which a leader would lose its groups."""
+        """A node that is delayed by more than this has failed, as it would lose its groups."""
         self._value = ""
         """The setting at the last tick. A new value forgives all failures."""
         self._ticked_s = turn.now_s
@@ -57,13 +58,15 @@ class LeaderZones:
         """By group: its last known leader."""
 
     def rank(self, node_id: int) -> int:
-        """Return the choice that has a node's zone: 0 is the first, and other zones come last."""
-        ranks, node = zone_choices.ranks(self._setting()), self._router.table.nodes.get(node_id)
+        """Return the rank of a node's zone in the setting: 0 is best, and unlisted is last."""
+        ranks = zone_choices.ranks(self._setting())
+        node = self._router.table.nodes.get(node_id)
         return ranks.get(node.zone if node else "", len(ranks))
 
     def tick(self) -> None:
         """Note the nodes that fail, and compare the others with this one."""
-        now_s, own_id = self._turn.now_s, self._router.node_id
+        now_s = self._turn.now_s
+        own_id = self._router.node_id
         has_stalled = now_s - self._ticked_s > self._stall_s
         self._ticked_s = now_s
         if (value := self._setting()) != self._value:
@@ -76,6 +79,8 @@ class LeaderZones:
         if has_stalled or not self._availability.is_in_touch:
             failing.add(own_id)
         self._failed_s |= dict.fromkeys(failing, now_s)
+        # A node is steady if it has not failed after `since_s`. Failures until shortly after this
+        # node's own last one do not count, as they may only reflect that one.
         as_long_s = self._failed_s.get(own_id, -inf) + limits.ZONE_CONTACT_S
         since_s = max(now_s - limits.ZONE_STEADY_S, as_long_s)
         steady = {it for it in self._peers if self._failed_s.get(it, -inf) <= since_s} - failing
@@ -96,9 +101,10 @@ class LeaderZones:
     def _deposed(self) -> set[int]:
         """Return the nodes that have just lost a group to a worse zone, which only a fault causes.
 
-        A stall between two announcements has no other sign.
+        This is the only sign of a short stall between two announcements.
         """
-        router, before = self._router, self._leaders
+        router = self._router
+        before = self._leaders
         self._leaders = {
             gid: router.leader(gid, self._turn.now_s) or before.get(gid, 0)
             for gid in router.table.groups

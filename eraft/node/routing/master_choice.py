@@ -1,18 +1,24 @@
-"""The agreement of the nodes on the master that they name as sentinels.
+"""The choice of the master that all nodes name to the clients of Redis Sentinel.
 
-Any node could be named, as each serves all keys. So the agreement needs no consensus, and works
-without the metaserver. The leader of database 0 saves most clients a hop. But a node stays the
-master while it is up: at a switch, clients such as go-redis close their connections and repeat the
-commands under way, which then take effect twice.
+In standalone mode, each node also acts as a sentinel. Any node could be the master, as each serves
+all keys. So the choice needs no consensus, and works without the metaserver. The leader of database
+0 is preferred, because that saves most clients a hop. But a node stays the master while it is up:
+at a switch, clients such as go-redis close their connections and repeat the commands under way,
+which then take effect twice.
 
-- The master announces a claim, with a term above all that it has heard. The newest claim wins, so a
-  master that returns causes no switch.
+`SentinelMaster` asks for the result. The nodes agree through their announcements, by these rules:
+
+- The master announces a *claim*, with a term above all that it has heard. These terms have nothing
+  to do with Raft's. The newest claim wins, so an old master that returns causes no switch.
 - Without a claim, each node chooses by itself. A node that chooses itself makes the next claim,
   unless the others reach a node that it does not: that one may be the master.
 - A node that is not in touch with a data group names no new master, and makes no new claim.
 - A node gives up its claim if it refuses clients, or has more broken links than another one.
 - Nodes in the best of the `leader-zones` are chosen first. A master gives up its claim for a node
   in a better zone only if that node is steady, see `LeaderZones`.
+
+A node's `Standing` is the part of its announcement that matters here: its claim, whether it refuses
+clients, and whether it is *unfit*, which means that another node has fewer broken links.
 """
 
 from __future__ import annotations
@@ -56,11 +62,11 @@ class MasterChoice:
         self._term = 0
         """The newest term that this node has heard of."""
         self._claimed_s = turn.now_s
-        """When there last was a claim, or could be none."""
+        """The last time at which a node that is up had a claim, or claims were not in use."""
 
     @property
     def announced(self) -> Standing | None:
-        """The standing of this node, if the cluster has a use for it."""
+        """The standing that this node announces; None in cluster mode or with an old protocol."""
         router = self._router
         return self.own if router.standalone and router.table.protocol >= features.CLAIMS else None
 
@@ -89,9 +95,9 @@ class MasterChoice:
         return master
 
     def _is_still_master(self) -> bool:
-        """Return whether the last master is sure to be the only one, while out of touch.
+        """Return whether the last named master is surely the only one, while out of touch.
 
-        So it is if the silent nodes are too few for a master of their own, as when one of two
+        That is so if the silent nodes are too few to have a master of their own, as when one of two
         replicas restarts. A client then waits at the master, instead of getting an error.
         """
         availability = self._availability
@@ -101,10 +107,11 @@ class MasterChoice:
         return self._named in self.up and bool(self.standing(self._named).claim)
 
     def is_confirmed(self, master: int, before: int) -> bool:
-        """Return whether other nodes bear out a switch from `before`, which is 0 if unknown.
+        """Return whether other nodes confirm a switch from `before` (0 if unknown) to `master`.
 
-        They do if the new master has made a claim, or if the old one is down for them too. Without
-        an old one, no node may be left that could have a claim of which this one has not heard.
+        They do if the new master has made a claim, or if the old one is down for them too. If the
+        old one is unknown, the state of every node must be known, as any of them could have a
+        claim.
         """
         if self.standing(master).claim:
             return True
@@ -117,13 +124,16 @@ class MasterChoice:
         if self.announced is None:
             self._claimed_s = self._turn.now_s
             return
-        up, refuses = self.up, self._availability.refuses_clients
+        up = self.up
+        refuses = self._availability.refuses_clients
         self._term = max([self._term, *(self.standing(it).claim for it in self._peers)])
         is_claimed = any(self.standing(it).claim for it in up)
         if is_claimed:
             self._claimed_s = self._turn.now_s
-        claim, is_unfit = 0, bool(self._links.better)
+        claim = 0
+        is_unfit = bool(self._links.better)
         if not (is_unfit or self._yields(up)) and self._choose(up) == self._router.node_id:
+            # If a claim exists, the choice of this node means that its own is the newest.
             claim = self.own.claim if is_claimed else self._next_claim()
         own = self.own._replace(claim=claim, refuses=refuses, is_unfit=is_unfit)
         if own != self.own:
@@ -140,17 +150,23 @@ class MasterChoice:
         return all(it in zones.better for it in fit if zones.rank(it) == best)
 
     def _is_known(self, node_id: int) -> bool:
-        """Return whether a node's state is no guess: it tells it, or no other node reaches it."""
+        """Return whether a node's state is known: this node hears it, or no other node does."""
         links = self._links
         is_own_word = node_id == self._router.node_id or node_id in links.heard()
         return is_own_word or node_id not in self._router.table.nodes or links.all_miss(node_id)
 
     def _choose(self, up: list[int]) -> int:
-        """Return the best node. Earlier choices may differ, so they do not count for long."""
+        """Return the best master among the nodes that are up, 0 if there is none.
+
+        The newest claim wins. Without a claim, the node that was named last is preferred, but only
+        for limits.SENTINEL_CLAIM_S, because the nodes may have named different ones.
+        """
         is_recent = self._turn.now_s - self._claimed_s < limits.SENTINEL_CLAIM_S
-        kept, leader = self._named if is_recent else 0, self._leader()
+        kept = self._named if is_recent else 0
+        leader = self._leader()
 
         def rank(node_id: int) -> tuple[int, ...]:
+            # The lowest rank wins. A claim makes it negative, and so beats all other criteria.
             told = self.standing(node_id)
             if told.claim:
                 return -told.claim, node_id
@@ -160,7 +176,10 @@ class MasterChoice:
         return min(up, key=rank, default=0)
 
     def _next_claim(self) -> int:
-        """Return the term of a new claim, 0 if it is too early. The first one is the leader's."""
+        """Return the term of a new claim, or 0 if it is too early for one.
+
+        The very first claim waits until database 0 has a leader, so that this leader gets it.
+        """
         is_informed = self._availability.is_in_touch and self._links.reaches_all_living()
         if not is_informed or not (self._term or self._leader()):
             return 0

@@ -1,7 +1,9 @@
-"""Changes of masters, and the connections whose clients may not know of them.
+"""Changes of masters in cluster mode, and the connections whose clients may have missed them.
 
-A client sends FLUSHALL or SCAN to each node that it takes for a master. These commands name no
-bucket, so no MOVED corrects its list. An error has to do that: see docs/internals/execution.md.
+A client sends FLUSHALL or SCAN to each node that it takes for a master. If its list of masters is
+outdated, it misses a group. These commands name no bucket, so no MOVED corrects the list. Instead,
+`clients/flushes.py` and `clients/cluster/keyspace_scans.py` answer with the error `CHANGED`, which
+makes the client read the slots again. See docs/internals/execution.md.
 """
 
 from __future__ import annotations
@@ -27,15 +29,15 @@ class Masters:
         """The ranges of the config table from which `_gids` follows."""
         self._gids: set[int] = set()
         self._masters: dict[int, int] = {}
-        """By group, at the last check."""
+        """By group: the node that was its master at the last check."""
         self._outdated: set[int] = set()
         """The connections that were open at the last change, and have not been told of it."""
 
     def check(self) -> None:
-        """Note a change after which a client could miss a group.
+        """Mark all connections as outdated after a change by which a client could miss a group.
 
-        The client does not ask a node that has become a master. And it may have asked the new
-        leader of a group already when it comes to the old one.
+        There are two such changes. If a node has become a master, the client does not ask it. If
+        this node has lost a group, the client may have asked the new leader before it took over.
         """
         router = self._router
         if router.standalone:
@@ -43,7 +45,8 @@ class Masters:
         if router.table.buckets is not self._buckets:
             self._buckets = router.table.buckets
             self._gids = {item.gid for item in router.table.buckets}
-        before, now = self._masters, {gid: router.master(gid) for gid in self._gids}
+        before = self._masters
+        now = {gid: router.master(gid) for gid in self._gids}
         self._masters = now
         if before and now != before:
             has_new_master = not {*now.values()} <= {*before.values()}

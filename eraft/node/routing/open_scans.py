@@ -1,8 +1,10 @@
-"""The groups of the SCANs that are under way at this node.
+"""The groups that each unfinished SCAN at this node has to cover, in cluster mode.
 
-A scan keeps its groups when they get other leaders: the client may be done with those nodes, or
-may never ask them. The cursor has no room for groups, and a client may send each call over another
-connection. So the node remembers the groups by the cursor.
+A client scans each master in turn. If a group gets another leader in the middle of a scan, this
+node has to continue scanning it, because the client may be done with the new leader's node, or may
+never ask it. The cursor has no room for the groups, and a client may send each call over another
+connection. So the node remembers the groups by the cursor. `clients/cluster/keyspace_scans.py`
+executes the scans.
 """
 
 from __future__ import annotations
@@ -11,14 +13,17 @@ from typing import NamedTuple
 
 from eraft import limits
 
-SHARED_S = 60.0  # an older scan counts as abandoned once another one comes to its cursor
+# Scans that get the same cursor within this time share their groups. An older scan counts as
+# abandoned.
+SHARED_S = 60.0
 
 
 class _Scans(NamedTuple):
-    """The scans that have got the same cursor. Each goes on with the groups of all."""
+    """The scans that have got the same cursor. Each continues with the groups of all of them."""
 
     gids: frozenset[int]
     number: int
+    """How many scans have this cursor."""
     answered_s: float
 
 

@@ -1,4 +1,8 @@
-"""The cache of MOVED replies, which the parsers send without asking the router again."""
+"""The cache of MOVED replies, which the parsers send without asking the router again.
+
+The slow path adds a bucket's reply when it first redirects a command. Later commands on that bucket
+are then redirected by the compiled parser alone. The cache is cleared when routing changes.
+"""
 
 from __future__ import annotations
 
@@ -28,12 +32,12 @@ class Redirects:
         self._replies[encrypted][bucket] = resp.encode_one(reply, 2)
 
     def clear(self) -> None:
-        """Ask the router again."""
+        """Empty the cache, so that the router is asked again."""
         for replies in self._replies.values():
             replies.clear()
 
     def check(self, now_s: float) -> None:
-        """Ask the router again if other nodes lead groups, or the config table has changed."""
+        """Empty the cache if a leader or the config table has changed."""
         if not any(self._replies.values()):
             return
         router = self._router

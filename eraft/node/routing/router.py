@@ -1,8 +1,13 @@
 """Routing: the node that serves a bucket (hash slot), or a MOVED redirection.
 
-The router only decides. It is told the config table and the leaders, looks at the applied state of
-the local groups, and returns a decision for one bucket. Time is monotonic seconds and always an
-argument.
+The router only decides. It is told the config table, and the *claims* by which other nodes announce
+that they lead a group. It also looks at the applied state of the groups on this node. In cluster
+mode, connections ask `route` for a `Decision` on the bucket of a command. Other parts of the node
+ask it for the `leader` of a group. Time is in monotonic seconds, and always an argument.
+
+A move (see `node/moves/`) is named by its *epoch*. At its end, the source *freezes* the buckets,
+and no group serves them until the target has *activated* them. Then they are GONE from the source.
+A config table is *opened* once the cluster has assigned its buckets.
 """
 
 import re
@@ -24,7 +29,7 @@ from eraft.types import BUCKETS, PROTOCOL, split_address
 NOT_SERVED = resp.ReplyError(b"CLUSTERDOWN Hash slot not served")
 TRY_AGAIN = resp.ReplyError(b"TRYAGAIN The slot is moving to another group")
 
-_SERVED_MASK = b"\0" + b"\xff" * 255
+_SERVED_MASK = b"\0" + b"\xff" * 255  # for `translate`: sets all bits of each byte that is not 0
 _NONE_RANGES = re.compile(b"%c+" % State.NONE)
 
 _FIRST_EPOCH = b"1"
@@ -87,11 +92,12 @@ class Router:
         self.node_id = node_id
         self.table = ConfigTable()
         self.protocol = PROTOCOL
-        """The version that the cluster uses. A node that has just started may not know it yet: then
-        its newest one, as routing decides."""
+        """The protocol version that the cluster uses. Until a new node has an opened table, it
+        assumes the newest version that it knows.
+        """
         self.groups: dict[int, ShardReplica] = {}
         self.leads: dict[int, LeadClaim] = {}
-        """By group; only claims from the nodes of its replicas."""
+        """By group: the newest claim to lead it. Only the nodes of its replicas can claim that."""
         self.activated: set[int] = set()
         """The epochs of open moves whose target serves the buckets, as its leader has said."""
         self._open: frozenset[int] = frozenset()
@@ -100,7 +106,7 @@ class Router:
         """The nodes to which the connection is gone."""
         self._owners = [UNOWNED] * BUCKETS
         self._ranges: dict[int, list[BucketRange]] | None = {}
-        """By group; None if it is not known yet for this version of the table."""
+        """By group: its ranges of buckets. None until `claim` computes them for this table."""
         self._group_nodes: dict[int, tuple[int, ...]] = {}
         """By group: the nodes of its replicas."""
         self._clients: dict[bool, dict[int, bytes]] = {False: {}, True: {}}
@@ -110,7 +116,8 @@ class Router:
 
     def set_table(self, table: ConfigTable) -> None:
         """Route by this version of the config table from now on."""
-        before, self.table = self.table, table
+        before = self.table
+        self.table = table
         self.protocol = table.protocol if table.opened else PROTOCOL
         if table.buckets is not before.buckets:
             for start, end, gid in differences(before.buckets, table.buckets):
@@ -151,7 +158,7 @@ class Router:
         if (
             known is None
             or term > known.term
-            or (term, node_id) == known[:2]
+            or (term == known.term and node_id == known.node_id)
             or now_s - known.heard_s > limits.LEAD_STALE_S
         ):
             self.leads[gid] = LeadClaim(term, node_id, now_s)
@@ -162,6 +169,8 @@ class Router:
         for gid, term in leads:
             claimed.add(gid)
             self.note_lead(gid, term, node_id, now_s)
+        # The node has withdrawn its other claims. They stay, as `master` needs the last known
+        # leader.
         for gid, known in self.leads.items():
             if known.node_id == node_id and gid not in claimed:
                 self.leads[gid] = known._replace(heard_s=_LONG_AGO_S)
@@ -212,10 +221,10 @@ class Router:
     def master(self, gid: int) -> int:
         """Return the node that clients see as the master of a group: its last known leader.
 
-        Without one it is the group's first replica. While the connection to that node is gone, it
-        is the node of another replica that can be reached, which holds commands until there is a
-        leader, or already knows a newer leader. Some clients look only once, right after their own
-        connection broke, and would otherwise stay with the dead node.
+        If no leader was ever known, that is the node of the group's first replica. While the
+        connection to the master is gone, another reachable node of the group stands in. That node
+        holds commands until there is a leader, or already knows the new one. Some clients ask only
+        once, right after their own connection broke, and would otherwise stay with the dead node.
         """
         node_ids = self._group_nodes[gid]
         group = self.groups.get(gid)
@@ -273,6 +282,7 @@ class Router:
         group = self.groups.get(self._owners[bucket])
         if group is not None and group.serving and group.ownership.served[bucket]:
             return group
+        # The config table lags behind a move, so another group here may serve the bucket already.
         for group in self.groups.values():
             if group.serving and group.ownership.served[bucket]:
                 return group
@@ -293,6 +303,8 @@ class Router:
         group = self.groups.get(owner)
         if group is None:
             return owner
+        # The owner's replica here may know more than the table. If the bucket has left in a move
+        # that the table has not closed yet, it is at `peer`, the target of that move.
         state, epoch, peer = group.ownership.within(bucket, bucket)[0][2:]
         left = state == State.GONE or (state == State.FROZEN and epoch in self.activated)
         if left and not self.closed(epoch):
@@ -309,10 +321,10 @@ class Router:
     # Ownership
 
     def claim(self, gid: int, ownership: Ownership) -> list[bytes] | None:
-        """Return the command by which a group takes the buckets that the opening assigned to it.
+        """Return the log command by which a group takes its first buckets, or None if it has all.
 
-        None once it has taken all of them. Buckets that it has ever had are not claimed again,
-        whoever owns them now.
+        These are the buckets that the config table assigned to it when the cluster was opened. The
+        group never claims a bucket that it has had before, whoever owns that bucket now.
         """
         states = ownership.states
         if self._ranges is None:
@@ -321,7 +333,8 @@ class Router:
                 self._ranges.setdefault(item.gid, []).append(item)
         ranges: list[bytes] = []
         for start, end, _ in self._ranges.get(gid, ()):
-            if states.find(State.NONE, start, end + 1) < 0:  # much faster than the loop, and usual
+            # Usually nothing is left to claim, and `find` shows that much faster than the loop.
+            if states.find(State.NONE, start, end + 1) < 0:
                 continue
             for match in _NONE_RANGES.finditer(states, start, end + 1):
                 ranges += b"%d" % match.start(), b"%d" % (match.end() - 1)
@@ -339,8 +352,8 @@ class Router:
         clear[number] = 0
         batches = admit.translate(clear)
         if admits and group.serving:
-            # All buckets at once, as digits of large numbers: a loop over scattered buckets would
-            # delay the node by milliseconds.
+            # This sets the bytes of all served buckets at once, by treating the tables as large
+            # integers. A loop over scattered buckets would delay the node by milliseconds.
             mask = int.from_bytes(group.ownership.open.translate(_SERVED_MASK), "big")
             others = int.from_bytes(batches, "big")
             mine = int.from_bytes(bytes((number,)) * BUCKETS, "big")

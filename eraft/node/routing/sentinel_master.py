@@ -1,7 +1,10 @@
-"""The master as Sentinel's clients are told of it: its address, and the events of a switch.
+"""The master as the clients of Redis Sentinel see it: its address, and the events of a switch.
+
+`MasterChoice` decides which node is the master. This module names it to clients, for the SENTINEL
+commands, and publishes `+switch-master` to this node's subscribers when it changes.
 
 Jedis listens at all nodes, and stays with the master of the last event. A node that is being cut
-off could not take an event back. So it answers a question with its own choice at once, but
+off could not take a wrong event back. So a node answers a question with its own choice at once, but
 publishes a switch only when other nodes confirm it.
 
 A partition can leave a data group on each side, and each side with a master. Neither side would
@@ -31,18 +34,23 @@ class SentinelMaster:
     """The master that this node names."""
 
     def __init__(
-        self, turn: Turn, router: Router, choice: MasterChoice, availability: Availability
+        self,
+        turn: Turn,
+        router: Router,
+        choice: MasterChoice,
+        availability: Availability,
+        announce: Callable[[bytes, Callable[[Session], bytes]], None],
     ) -> None:
-        self.announcers: list[Callable[[bytes, Callable[[Session], bytes]], None]] = []
-        """Each publishes on a channel, to some subscribers of this node."""
+        """`announce` publishes a message on a channel, to the subscribers of this node alone."""
+        self._announce_here = announce
         self.names: dict[bytes, None] = {}
-        """The names by which clients have asked for it, the most recent one last."""
+        """The names by which clients have asked for the master, the most recent one last."""
         self._turn = turn
         self._router = router
         self._choice = choice
         self._availability = availability
         self._told: dict[int, NodeAddress] = {}
-        """The last confirmed master, and then those that clients were told of since."""
+        """By node id: the last confirmed master, then those that were named to clients since."""
         self._owes_event = False
         """Whether a client has asked in vain before this node knew any master."""
         self._repeat_s = turn.now_s + limits.SENTINEL_REPEAT_S
@@ -54,7 +62,10 @@ class SentinelMaster:
 
     @property
     def shared_names(self) -> tuple[str, ...]:
-        """The names for the other nodes. Lettuce listens at all sentinels, but asks only one."""
+        """The master's names, which this node announces to the other nodes.
+
+        Lettuce asks only one sentinel, but listens at all. So all have to publish under its name.
+        """
         names = self.names if self._router.table.protocol >= features.MASTER_NAMES else ()
         shared = []
         for name in names:
@@ -63,13 +74,14 @@ class SentinelMaster:
         return tuple(shared)
 
     def learn(self, names: Iterable[str]) -> None:
-        """Take the names of another node, as far as they displace none."""
+        """Add the names that another node has announced, as far as there is room for them."""
         for name in names:
             if len(self.names) < limits.SENTINEL_NAMES:
                 self.names.setdefault(name.encode())
 
     def note_name(self, name: bytes) -> None:
         """Note a name under which clients expect to hear of events."""
+        # This moves the name to the end, so that the least recent one is dropped first.
         self.names[name] = self.names.pop(name, None)
         if len(self.names) > limits.SENTINEL_NAMES:
             del self.names[next(iter(self.names))]
@@ -79,10 +91,12 @@ class SentinelMaster:
         new = self._router.table.nodes.get(self._choice.name())
         if new is None:
             return None
+        # `old` is another node that clients may still take for the master.
         old = next((it for it in self._told.values() if it.node_id != new.node_id), None)
         is_news = old is not None or self._owes_event or not self._told
         if is_news and self._choice.is_confirmed(new.node_id, old.node_id if old else 0):
             if old is not None or self._owes_event:
+                # A client that has asked in vain gets a switch from the master to itself.
                 self._announce(old or new, new)
             self._told = {new.node_id: new}
             self._owes_event = False
@@ -92,7 +106,8 @@ class SentinelMaster:
         """Replace a master that is down, once a client has asked for one."""
         if not self.names:
             return
-        master, now_s = self.find(), self._turn.now_s
+        master = self.find()
+        now_s = self._turn.now_s
         is_own = master is not None and master.node_id == self._router.node_id
         has_claim = is_own and self._choice.own.claim
         if master is None or not (has_claim and self._availability.may_be_split):
@@ -112,7 +127,8 @@ class SentinelMaster:
 
     def _announce(self, old: NodeAddress, new: NodeAddress) -> None:
         if old is not new:
-            # Also if the claim of the next master is the first sign: node-redis hears only these.
+            # node-redis listens only to these two events. So they are published at every switch,
+            # even if this node has not seen the old master fail.
             self._publish(b"+sdown", partial(self._down, old, new, b""))
             quorum = b" #quorum %d/%d" % (self.quorum, self.quorum)
             self._publish(b"+odown", partial(self._down, old, new, quorum))
@@ -125,8 +141,7 @@ class SentinelMaster:
 
     def _publish(self, channel: bytes, message: Callable[[bytes, Session], bytes]) -> None:
         for name in self.names:
-            for announce in self.announcers:
-                announce(channel, partial(message, name))
+            self._announce_here(channel, partial(message, name))
 
     def _down(
         self, old: NodeAddress, new: NodeAddress, suffix: bytes, name: bytes, session: Session

@@ -1,4 +1,9 @@
-"""The function cache: the functions of the libraries that this node has a copy of."""
+"""The function cache, in which FCALL finds a function by its name.
+
+The metaserver stores the libraries of FUNCTION LOAD. Each node has a copy of them, which the
+`Authenticator` keeps together with the users. `Functions` builds its index anew whenever that copy
+has changed. The node's `Scripts` owns it.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +28,8 @@ class CachedFunction:
     name: bytes
     flags: frozenset[bytes]
     has_first_line: ClassVar[bool] = True
-    """As a `Script` may have one."""
+    """Every library begins with a `#!lua` line, so a function's flags always apply. A `Script` has
+    this field too."""
 
 
 class Functions:
@@ -52,6 +58,7 @@ class Functions:
 
 
 def _functions(record: LibraryRecord) -> Iterator[CachedFunction]:
+    # The metaserver stores bytes as text, with one Latin-1 character for each byte.
     library = Library.of(record.code.encode("latin-1"))
     for function in record.functions:
         flags = frozenset(flag.encode() for flag in function.flags)

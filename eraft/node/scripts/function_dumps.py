@@ -33,7 +33,8 @@ def load(payload: bytes) -> list[bytes]:
     if not dump_format.is_intact(payload):
         raise CommandError(_NOT_INTACT)
     sources = []
-    offset, left_bytes = 0, limits.LIBRARIES_SIZE_BYTES
+    offset = 0
+    left_bytes = limits.LIBRARIES_SIZE_BYTES
     while offset < len(payload) - dump_format.FOOTER_BYTES:
         if payload[offset : offset + 1] != _LIBRARY:
             raise CommandError(_NO_LIBRARY)

@@ -1,13 +1,18 @@
 """SCRIPT LOAD, FLUSH and KILL on all nodes, as a script may run on any of them.
 
+The node that gets such a command sends the others a frame with an action:
+
     SCRIPTS   u8 action, u64 request id, the text of a script to load
 
-Cluster clients load a script only at the leaders that they know, and then try EVALSHA only once.
-For them the other nodes CACHE a copy, and evict it before their own scripts. A flush has them
-UNCACHE only the copies from its node. A front that lacks a script gets a copy from the leader.
+LOAD, FLUSH and KILL have the receiver do the same as the command. Cluster clients need two more
+actions. They load a script only at the leaders that they know, and then try EVALSHA only once. So
+with CACHE, the other nodes keep a copy, which they evict before the scripts that were loaded there.
+After a flush, UNCACHE removes only the copies that came from the sending node. A front that lacks a
+script also gets a copy, from the leader.
 
-The sender waits for DONE from the nodes that are up, or for KILLED from those that had a script to
-stop. A node that misses a script answers NOSCRIPT, as Redis does after a restart.
+The sender waits for an answer from each node that is up. That is KILLED if the node had a script to
+stop, and otherwise DONE. A node that has missed a script later answers NOSCRIPT, as Redis does
+after a restart.
 """
 
 from __future__ import annotations
@@ -41,16 +46,17 @@ class ScriptBroadcast:
     def send(
         self, node_ids: set[int], action: int, source: bytes, on_done: Callable[[bool], None]
     ) -> None:
-        """Have these nodes take an action; `on_done` is called even if some are silent.
+        """Have these nodes take an action. `on_done` is called even if some are silent.
 
-        Its argument is whether one of them has stopped a script.
+        The argument of `on_done` is whether one of the nodes has stopped a script.
         """
         request_id = self.requests.begin(
             node_ids, limits.SCRIPT_BROADCAST_S, lambda killed: on_done(any(killed.values()))
         )
         frame = _encode(action, request_id, source)
         for node_id in sorted(node_ids):
-            self._outbox.send_bulk(node_id, frame)  # small ones too, to keep their order
+            # Small frames take the bulk connection too, so that all actions keep their order.
+            self._outbox.send_bulk(node_id, frame)
 
     def on_frame(self, node_id: int, body: bytes) -> None:
         """Called with the body of a SCRIPTS frame; ProtocolError if it is malformed."""

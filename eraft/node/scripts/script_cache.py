@@ -1,4 +1,9 @@
-"""The script cache for EVALSHA, and the Lua that runs scripts and functions."""
+"""The script cache for EVALSHA, and the Lua that runs scripts and functions.
+
+A node has one `Scripts`. The handlers of EVAL and SCRIPT add scripts to it, and
+`execution/invocation.py` finds them there. It also knows the long scripts, which run over several
+turns, so that SCRIPT KILL can stop them.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +24,7 @@ from eraft.shardkv.errors import Aborted, CommandError
 
 BY_TEXT: Final = frozenset((b"EVAL", b"EVAL_RO"))
 BY_SHA1: Final = frozenset((b"EVALSHA", b"EVALSHA_RO"))
-"""The commands that run a script, by their first argument."""
+"""The commands whose first argument is the text of a script, and those where it is a SHA1."""
 _NO_SCRIPT: Final = resp.ReplyError(b"NOSCRIPT No matching script. Please use EVAL.")
 
 
@@ -34,7 +39,10 @@ class LongRun:
 
 @dataclass(slots=True, eq=False)
 class DryRun:
-    """The dry run of a long script without keys. It may wait for others, and be begun anew."""
+    """The dry run of a long script that names no key; see `clients/cluster/keyless_scripts.py`.
+
+    It may have to wait for other dry runs, and be begun anew.
+    """
 
     is_killed: bool = False
 
@@ -42,37 +50,41 @@ class DryRun:
 class Scripts:
     """An LRU cache of the scripts that clients have sent to this node.
 
-    Other nodes know them by `script_broadcast.py`, or from the relay. Otherwise clients send a
-    script again, as after a restart of Redis. Functions are on all nodes.
+    Other nodes learn of a script by `script_broadcast.py`, or from the relay. If a node lacks a
+    script, the client sends it again, as after a restart of Redis. Functions are on all nodes.
     """
 
     def __init__(self, authenticator: Authenticator, turn: Turn, script_time_s: float) -> None:
         self.script_time_s = script_time_s
         self.dry_runs = LongReads(turn)
-        """The long scripts that have used no key so far."""
+        """The queue of the dry runs of long scripts, which have used no key so far."""
         self.killable_dry_runs: set[DryRun] = set()
         """The dry runs that run or wait, except for transactions without a script."""
         self.functions = Functions(authenticator)
         self.cache: dict[bytes, Script] = {}
         """By SHA1 in lower-case hexadecimal digits, the most recently used one last."""
         self._newest: Script | None = None
-        """That last one, if it is known."""
+        """The last script of `cache`, if it is known. Finding it needs no lookup."""
         self._turn = turn
         self.lua = Lua(turn.count_script)
         self._by_source: dict[bytes, Script] = {}
         self._loaded: set[bytes] = set()
-        """The SHA1 of the scripts from SCRIPT LOAD: clients count on them."""
+        """The SHA1s of the scripts from SCRIPT LOAD. Clients count on these, so they are evicted
+        last."""
         self._senders: dict[bytes, set[int]] = {}
-        """By SHA1, the nodes that a copy came from. A script that a client sent here is none."""
+        """By SHA1: the nodes from which a copy came. A script that a client has sent to this node
+        is no copy, and is not listed."""
         self._size_bytes = 0
+        # A `Pace` measures the CPU time of one long script, and stops it at its limit or when
+        # killed.
         self._long: dict[Pace, LongRun] = {}
-        """The oldest one first."""
+        """The long scripts that are running, the oldest first."""
 
     @contextmanager
     def running(
         self, pace: Pace, script: Script | CachedFunction, command: list[bytes]
     ) -> Iterator[None]:
-        """Let SCRIPT KILL and FUNCTION STATS find the long script of this block."""
+        """Let SCRIPT KILL and FUNCTION STATS find the long script of this `with` block."""
         self._long[pace] = LongRun(script, command, self._turn.now_s)
         try:
             yield
@@ -126,6 +138,7 @@ class Scripts:
     def add_copy(self, source: bytes, node_id: int) -> None:
         """Cache a script that another node has loaded; raises as `add`."""
         known = self._by_source.get(source)
+        # `senders` is None if a client has sent the script to this node. It then stays no copy.
         senders = set() if known is None else self._senders.get(known.sha1)
         script = self.add(source)
         if senders is not None:
@@ -158,7 +171,8 @@ class Scripts:
             self._remove(sha1)
 
     def _remove(self, sha1: bytes) -> None:
-        source, self._newest = self.cache.pop(sha1).source, None
+        source = self.cache.pop(sha1).source
+        self._newest = None
         self._loaded.discard(sha1)
         self._senders.pop(sha1, None)
         del self._by_source[source]
@@ -176,7 +190,7 @@ class Scripts:
 
     def get(self, sha1: bytes) -> Script | None:
         """Return the script with this SHA1, None if it is not cached. That counts as a use."""
-        if self._newest is not None and self._newest.sha1 == sha1:  # which needs no hash
+        if self._newest is not None and self._newest.sha1 == sha1:
             return self._newest
         script = self.cache.pop(sha1, None) or self.cache.pop(sha1.lower(), None)
         if script is not None:
@@ -196,7 +210,7 @@ class Scripts:
         """Return a function library in the form that the metaserver stores.
 
         Raises:
-            CommandError: it does not work.
+            CommandError: the library cannot be compiled or loaded.
         """
         try:
             library = Library.of(source)
@@ -211,5 +225,6 @@ class Scripts:
             )
             for it in sorted(functions, key=lambda it: it.name)
         )
-        name, code = library.name.decode("latin-1"), source.decode("latin-1")
+        name = library.name.decode("latin-1")
+        code = source.decode("latin-1")
         return LibraryRecord(name, code, tuple(records))

@@ -1,7 +1,8 @@
-"""The scripts and transactions that this node keeps stopping as their leader.
+"""The scripts and transactions that this node, as their leader, keeps aborting at a limit.
 
-Some libraries swallow the error and try again for ever, as Laravel does with too many due jobs. So
-the node's report names the key and the limit, for the status, the console and an alert.
+Some libraries swallow the error and try again for ever, as Laravel does with too many due jobs.
+Nobody would notice that. So `WriteSetRequest` notes each stop here, and the node's report names the
+key and the limit for the status, the console and an alert.
 """
 
 import logging
@@ -19,12 +20,13 @@ class StoppedScripts:
     def __init__(self, turn: Turn) -> None:
         self._turn = turn
         self._stops: dict[tuple[int, bytes], tuple[int, float, bytes]] = {}
-        """How often, when last, and why."""
+        """By database and key: the number of stops, the time of the last one, and its reason."""
 
     def note(self, database: int, key: bytes, reason: bytes) -> None:
         """Count a stop. Without room, forget the key that has the fewest."""
         stops = self._recent()
-        count = stops.pop((database, key), (0,))[0] + 1
+        count, _, _ = stops.pop((database, key), (0, 0.0, b""))
+        count += 1
         if len(stops) == limits.STOPPED_KEYS:
             del stops[min(stops, key=stops.__getitem__)]
         stops[database, key] = count, self._turn.now_s, reason
@@ -44,5 +46,9 @@ class StoppedScripts:
 
     def _recent(self) -> dict[tuple[int, bytes], tuple[int, float, bytes]]:
         since_s = self._turn.now_s - limits.STOP_REMEMBERED_S
-        self._stops = {name: it for name, it in self._stops.items() if it[1] > since_s}
+        self._stops = {
+            name: (count, last_s, reason)
+            for name, (count, last_s, reason) in self._stops.items()
+            if last_s > since_s
+        }
         return self._stops

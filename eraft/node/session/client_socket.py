@@ -1,4 +1,8 @@
-"""The socket of a client, as far as the node asks the shell about it."""
+"""The socket of a client, as far as the node asks the shell about it.
+
+The node has no sockets, but the verdict on a popped job depends on whether TCP has acknowledged the
+reply. So the shell puts a `ClientSocket` into each session, and `node/tickets/` asks it.
+"""
 
 from typing import Final, Protocol
 

@@ -1,4 +1,9 @@
-"""The reply to a long read, which counts as memory of clients from its first piece on."""
+"""The reply to a long read, which counts as memory of clients from its first piece on.
+
+Such a reply can be too large to encode or to send in one turn. So it is made in pieces, and leaves
+in pieces. `execution/reading.py` fills it from a local read, and `RelayQueue` from the frames of
+the leader.
+"""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from eraft import limits
 from eraft._impl import resp
 from eraft._shared import base_classes, pending_replies
-from eraft.errors import stops_node
+from eraft.errors import InvariantViolation, stops_node
 from eraft.node.session.session import Session
 from eraft.shardkv import internal_errors
 
@@ -83,6 +83,11 @@ class ReplyQueue(pending_replies.Queue):
     def unread_bytes(self) -> int:
         """The size of the replies that wait, here or in the shell."""
         return self.size_bytes + self.unsent_bytes
+
+    @property
+    def has_large_reply(self) -> bool:
+        """Whether a reply is being made or sent in pieces."""
+        return bool(self._coming_bytes or self.senders)
 
     def _on_large(self) -> None:
         self.count_memory(self.other_bytes)
@@ -170,7 +175,8 @@ class ReplyQueue(pending_replies.Queue):
         self.clear()
         self.settle_receipts(is_sent=False)
         self.on_output = self.on_large = self._on_aborted = self.on_watch_failed = do_nothing
-        self.on_error, self.on_exception = self._count_error, log_exception
+        self.on_error = self._count_error
+        self.on_exception = log_exception
 
 
 class ClientMemory(base_classes.MemoryBase):
@@ -191,6 +197,7 @@ class ClientMemory(base_classes.MemoryBase):
         """How much input of one client may wait."""
         self.output_limit_bytes = output_limit_bytes(limit_bytes)
         self.held_bytes = 0
+        """The sum of `_holders`."""
         self.full = False
         """Whether connections have to be evicted, as they hold too much together."""
         self.refused = False
@@ -198,7 +205,9 @@ class ClientMemory(base_classes.MemoryBase):
         self.on_evicted = on_evicted
         """Called when a connection ends because of what it holds."""
         self._holders: dict[ReplyQueue, int] = {}
+        """How much each counted connection holds. None of them is closed."""
         self._queue: dict[ReplyQueue, None] = {}
+        """The holders that wait for memory, in the order in which they began to."""
 
     @property
     def subscriber_bytes(self) -> float:
@@ -248,12 +257,9 @@ class ClientMemory(base_classes.MemoryBase):
         allowed_bytes = self.limit_bytes - self.limit_bytes // EVICTED_DIVISOR
         count = 0
         first = next(iter(self._queue), None)
-        # Connections in the queue may only be waiting for the node.
-        for _, _, holder in sorted(
-            ((holder not in self._queue, size, holder) for holder, size in self._holders.items()),
-            key=lambda it: it[:2],
-            reverse=True,
-        ):
+        # Connections in the queue go last, as they may only be waiting for the node.
+        ranks = {it: (it not in self._queue, size) for it, size in self._holders.items()}
+        for holder in sorted(ranks, key=ranks.__getitem__, reverse=True):
             if self.held_bytes <= allowed_bytes:
                 break
             if holder is first or holder.spared:
@@ -267,6 +273,16 @@ class ClientMemory(base_classes.MemoryBase):
             self.limit_bytes >> 20,
             count,
         )
+
+    def check_invariants(self) -> None:
+        """Raise InvariantViolation unless the memory of open connections adds up. For tests."""
+        held_bytes = sum([size for holder, size in self._holders.items() if not holder.closed])
+        if held_bytes != self.held_bytes:
+            raise InvariantViolation(
+                f"client memory: {held_bytes} bytes are held, but {self.held_bytes} are counted"
+            )
+        if not self._queue.keys() <= self._holders.keys():
+            raise InvariantViolation("client memory: a connection that holds nothing is queued")
 
 
 def output_limit_bytes(memory_bytes: int) -> int:

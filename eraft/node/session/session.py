@@ -1,4 +1,8 @@
-"""The session of a client connection: its user, its name, the protocol."""
+"""The session of a client connection: its user, its name, the protocol.
+
+Each connection has one `Session`. Server commands such as SELECT and CLIENT change it, and every
+other command reads it. The fields that the fast path reads are C fields of `SessionBase`.
+"""
 
 from dataclasses import dataclass, field
 from enum import Enum
@@ -160,7 +164,8 @@ class Session(base_classes.SessionBase):
 
     def unwatch(self) -> None:
         """Watch no keys any longer."""
-        self.watched, self.watch_failed = None, False
+        self.watched = None
+        self.watch_failed = False
 
     def watch(self, watched: Watched) -> None:
         """Watch more keys. One that is watched already keeps the version that it had then."""

@@ -1,4 +1,8 @@
-"""The entries of SLOWLOG for admitted commands, in the form that their clients know."""
+"""The entries of SLOWLOG for admitted commands, in the form that their clients know.
+
+By the time that a command is answered, it has its logged form: its keys have a tag, and it may be
+wrapped in an internal command. Replicas and the relay call this module to undo that.
+"""
 
 from collections import deque
 from collections.abc import Iterable, Iterator

@@ -22,7 +22,7 @@ class Tracker:
     reading: list[bytes] = field(default_factory=list)
     """The keys that its present command reads, until the reply has its place."""
     has_read: bool = False
-    """Whether there were any."""
+    """Whether `reading` had any keys when the last reply got its place."""
 
     @property
     def caches_next(self) -> bool:

@@ -1,4 +1,9 @@
-"""The queued commands of a transaction, from MULTI to EXEC."""
+"""The queued commands of a transaction, from MULTI to EXEC.
+
+MULTI puts a `Transaction` into the session. It checks each command as it comes, and collects the
+commands as an entry has them. At EXEC it tells how they can be executed: as one read, as one logged
+command, or only on the leader's write set.
+"""
 
 from __future__ import annotations
 
@@ -48,14 +53,15 @@ class Transaction:
         self.account = account
         """The user who was allowed to call all queued commands."""
         self.origin = origin
-        """That of a client with NOLOOP: then `commands` has two more, and so has the reply."""
+        """The `Tracker.origin` of a client with NOLOOP, otherwise 0. With an origin, `commands` has
+        an `_ORIGIN` at each end, and the reply has two more items."""
         self.is_implicit = is_implicit
         """Whether the client has sent only one command, and expects the reply to that."""
         self.deferred: list[tuple[int, CommandSpec, list[bytes]]] = []
-        """The server commands with their positions, which placeholders have in `batch`."""
+        """The server commands, each with the position of its placeholder in `batch`."""
         self._deferred_bytes = 0
         self.changes_functions = False
-        """Whether one of those does."""
+        """Whether one of the server commands changes the libraries of functions."""
         self.refused = False
         """Whether one of the commands was refused, so that none is executed."""
         self.batch = resp.WriteBatch(b"", limits.TRANSACTION_BYTES)
@@ -64,7 +70,10 @@ class Transaction:
         """The name and the first argument of each command that runs a script."""
         self.cheap = True
         """Whether all queued commands are bounded, and only write their own arguments."""
-        self._writes = self._scans = self.has_token = False
+        self.has_token = False
+        """Whether the first command is ERAFT.ONCE."""
+        self._writes = False
+        self._scans = False
         self._messages = 0
         self._key: bytes | None = None
         """The first key that `add` has seen."""
@@ -95,8 +104,10 @@ class Transaction:
         self._buckets.add(bucket)
         for name in names:
             is_write = ALL_COMMANDS[name].kind is Kind.WRITE
-            self._writes |= is_write
-            self.cheap &= is_write and BOUNDED.get(name) is True
+            if is_write:
+                self._writes = True
+            if not (is_write and BOUNDED.get(name) is True):
+                self.cheap = False
 
     def add(
         self, spec: CommandSpec, args: list[bytes], tag: bytes = b"", sender: Sequence[bytes] = ()
@@ -169,7 +180,8 @@ class Transaction:
             self._make_room(args)
             self.batch.add(_PLACEHOLDER)
         self.deferred.append((position, spec, args))
-        self.changes_functions |= spec.name.startswith(b"FUNCTION|") and "write" in spec.flags
+        if spec.name.startswith(b"FUNCTION|") and "write" in spec.flags:
+            self.changes_functions = True
         self._deferred_bytes += sum(len(arg) + _ARGUMENT_BYTES for arg in args)
 
     def _make_room(self, args: list[bytes]) -> None:

@@ -1,10 +1,13 @@
 """Forwarding of a program's proposals from a follower to the leader of their group.
 
+With the library, a program may propose on any node: `Forwarding.request` takes its payload.
+
 The follower sends a payload once. The leader answers with the index and term of the entry that it
-has appended, or with a refusal. The follower then waits for that index like a deposed leader: if
-the committed entry has that term, its own state machine makes the reply, which therefore needs no
-encoding. An entry of another term means *not applied*, as does a refusal. Silence means *outcome
-unknown*. A connection delivers a frame at most once, so no payload is applied twice.
+has appended, or with a refusal. The follower then waits for that index as a deposed leader would.
+If the committed entry has that term, the follower's own state machine makes the reply, which
+therefore needs no encoding. An entry of another term means *not applied*, as does a refusal.
+Silence means *outcome unknown*. A connection delivers a frame at most once, so no payload is
+applied twice.
 
 Numbers are little-endian:
 
@@ -78,13 +81,14 @@ class Forwarding:
         if not replica.following:
             replica.request(payload, on_reply, on_error)
             return
-        host, leader = self._host, replica.leader_node
+        host = self._host
+        leader = replica.leader_node
         address = host.table.nodes.get(leader)
         if address is None or address.protocol < features.FORWARDING:
             raise not_leader(host, replica.gid)
         if len(self._sent) >= PROPOSALS_PENDING or self._sent_bytes >= limits.UNAPPLIED_BYTES:
             raise Overloaded(f"group {replica.gid}: too much is on its way to leaders")
-        # Random, so that no answer to an earlier process of this node fits.
+        # The id is random, so that an answer to an earlier process of this node cannot match it.
         request_id = host.random.getrandbits(64)
         waiter = OneReply(on_reply, on_error, host.turn.now_s)
         self._sent[request_id] = _Sent(leader, replica, len(payload), waiter, on_error)
@@ -137,4 +141,5 @@ class Forwarding:
             answer = _FORWARDED.pack(request_id, code, 0, 0) + f"{leader}\0{error}".encode()
         else:
             answer = _FORWARDED.pack(request_id, _APPENDED, index, replica.raft.term)
-        self._channel.send(node_id, frames.FORWARDED, answer)  # ahead of the entry's append
+        # This answer leaves before the append with the entry, so the follower is waiting by then.
+        self._channel.send(node_id, frames.FORWARDED, answer)

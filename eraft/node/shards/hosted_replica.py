@@ -1,11 +1,17 @@
-"""The replica of a data group whose state machine is the user's own, and its requests."""
+"""The replica of a data group whose state machine is the user's own, and its requests.
+
+A program that embeds eraft as a library (`eraft/host.py`) gets this kind of replica in place of a
+`ShardReplica`. Its payloads are opaque bytes, and its replies are Python objects that never leave
+the process. `forwarding.py` brings the proposals of followers to the leader.
+"""
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from typing import Any, cast
 
-from eraft.errors import InvariantViolation, NotApplied, NotLeader, Overloaded, stops_node
+from eraft.errors import NotApplied, NotLeader, Overloaded, stops_node
 from eraft.node.replica.proposals import OUTCOME_UNKNOWN, OneReply, Proposal
 from eraft.node.replica.read_request import LoneRead
 from eraft.node.replica.replica import Replica
@@ -15,8 +21,14 @@ from eraft.shardkv.urgency import Urgency
 from eraft.storage import hosted_rows
 from eraft.storage.state_machine import StateMachineFactory
 
+logger = logging.getLogger("eraft.replica")
+
 OnReply = Callable[[Any], None]
 OnError = Callable[[Exception], None]
+
+
+class MissingReply(str):
+    """A stand-in for a reply that `apply` has failed to make. Its text says what went wrong."""
 
 
 def not_leader(host: ReplicaHost, gid: int) -> NotLeader:
@@ -28,10 +40,11 @@ def not_leader(host: ReplicaHost, gid: int) -> NotLeader:
         )
     address = host.table.nodes.get(host.leader_of(gid))
     leader = "" if address is None or address.node_id == host.node_id else address.client
-    return NotLeader(
-        f"node {host.node_id} does not lead group {gid}; its leader is {leader or 'not known'}",
-        leader,
-    )
+    text = f"node {host.node_id} does not lead group {gid}; its leader is {leader or 'not known'}"
+    quarantined = [str(it) for it, peer in sorted(host.peers.items()) if peer.quarantined]
+    if quarantined and not leader:
+        text += f", and node {', '.join(quarantined)} is quarantined: its log says why"
+    return NotLeader(text, leader)
 
 
 class HostedReplica(Replica):
@@ -43,11 +56,15 @@ class HostedReplica(Replica):
         super().__init__(host, *stored, factory(stored.state.gid, stored.rows))
         self._factory = factory
         self._awaited: dict[int, int] = {}
-        """By node: its last forwarded entry that is applied here, until it has been told so."""
+        """By node id: the index of an applied entry that the node waits for, as after it has
+        forwarded a proposal. The item is removed once the node has been told of the commit."""
 
     @property
     def applies_at_once(self) -> bool:  # type: ignore[override]
-        """Whether the program waits for an entry that another replica commits."""
+        """Whether the program waits for an entry that another replica commits.
+
+        Forwarded proposals wait in `deposed`, like those of a leader that has lost its role.
+        """
         return bool(self.proposals.deposed)
 
     def request(self, payload: bytes, on_reply: OnReply, on_error: OnError) -> int:
@@ -76,6 +93,12 @@ class HostedReplica(Replica):
         index = self.request(payload, on_reply, lambda _: None)
         return index
 
+    def tell_all_followers(self) -> None:
+        """As leader, let each follower know of the applied entries as soon as it has them."""
+        others = {*self.members.nodes.values()} - {self.host.node_id}
+        self._awaited = dict.fromkeys(others, self.applied)
+        self._tell_commit()
+
     def on_applied(self) -> None:
         if self._awaited:
             self._tell_commit()
@@ -86,19 +109,24 @@ class HostedReplica(Replica):
         super().advance()
 
     def _tell_commit(self) -> None:
-        """Spare followers the wait for the next heartbeat, once they have their entries.
+        """Tell waiting followers of the commit, so that they need not wait for the next heartbeat.
 
-        A heartbeat tells a follower no commit index beyond the entries that it has acknowledged.
+        That has to wait until a follower has acknowledged its entry, because a heartbeat carries no
+        commit index beyond the acknowledged entries.
         """
-        nodes, peers = self.members.nodes, self.host.peers
+        nodes = self.members.nodes
+        peers = self.host.peers
         matched = {nodes.get(it.replica_id): it.match_index for it in self.raft.status().peers}
+        is_due = False
         for node_id, index in [*self._awaited.items()]:
             if node_id not in matched or not peers[node_id].connected:
                 del self._awaited[node_id]
             elif matched[node_id] >= index:
                 del self._awaited[node_id]
-                self.raft.broadcast_commit()
-                self.turn.touch(self)
+                is_due = True
+        if is_due:
+            self.raft.broadcast_commit()
+            self.turn.touch(self)
 
     def await_entry(self, index: int, term: int, waiter: OneReply) -> None:
         """Answer a waiter once an entry is committed at the index of its forwarded proposal."""
@@ -108,15 +136,24 @@ class HostedReplica(Replica):
         proposal = Proposal(index, term, 0, self.turn.now_s, [waiter])
         proposal.deadline_s = waiter.deadline_s
         self.proposals.put_back(proposal)
+        # Node 0 turns the fast path of appends off, because that path applies entries late.
         fast_path.enable_fast_path(self.raft, 0)
         self.advance()
 
     def resolve(self, proposal: Proposal, replies: list[Any]) -> None:
+        """Hand the entry's reply to its waiter.
+
+        If `apply` has made no reply or several, the waiter gets a `MissingReply`. Replies never
+        leave this process, so the mistake does not affect the replicated state.
+        """
         if len(replies) != 1:
-            raise InvariantViolation(
-                f"group {self.gid}: every entry has one reply, apply made {len(replies)} to that"
-                f" of index {proposal.index}"
+            text = (
+                f"group {self.gid}: entry {proposal.index} is applied, but `apply` has appended"
+                f" {len(replies)} replies. It must call `replies.append` exactly once on every"
+                " path, and its return value is ignored"
             )
+            logger.error("%s", text)
+            replies = [MissingReply(text)]
         proposal.resolve(replies)
 
     def on_rows_replaced(self) -> None:
@@ -124,7 +161,7 @@ class HostedReplica(Replica):
 
 
 class HostedRead(LoneRead):
-    """Calls a function with rows at least as new as the group's were at the request."""
+    """A linearizable read of a program: it calls a function with the state machine and its rows."""
 
     __slots__ = ("_function", "_on_error", "_on_reply", "_replica")
 

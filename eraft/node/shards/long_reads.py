@@ -1,4 +1,8 @@
-"""Queue of the reads that take several turns, such as HGETALL of a large hash."""
+"""Queue of the reads that take several turns, such as HGETALL of a large hash.
+
+A long read takes memory and keeps a snapshot of the store, so only a few run at a time. Each data
+group has a `LongReads`. The script cache has another one, for the dry runs of long scripts.
+"""
 
 from collections import deque
 from collections.abc import Callable, Generator
@@ -14,10 +18,11 @@ Begin: TypeAlias = Callable[[], Generator[None, None, None]]
 
 
 class LongReads:
-    """Runs limits.LONG_READS of them at a time, in the order of their arrival.
+    """Runs limits.LONG_READS reads at a time, in the order of their arrival.
 
-    A read that would have to wait gets a trial of limits.TRIAL_SLICES first. If that is not enough,
-    it is dropped, and begins anew when its turn comes. So SCAN never waits for huge reads.
+    A read that would have to wait gets a trial of limits.TRIAL_SLICES slices first. If that is not
+    enough, the read is dropped, and begins anew when its turn comes. So a read of moderate length,
+    such as SCAN, never waits for huge ones.
     """
 
     def __init__(self, turn: Turn) -> None:
@@ -29,6 +34,7 @@ class LongReads:
         (self._trials if self._whole.are_busy else self._whole).add(begin)
 
     def _try(self, begin: Begin) -> Generator[None, None, None]:
+        """Run the trial of a read. If that does not finish it, queue the read for a whole run."""
         done = 0
         with closing(begin()) as slices:
             for _ in islice(slices, limits.TRIAL_SLICES):

@@ -1,8 +1,12 @@
 """Long scripts: scripts and transactions that run over several turns, in a fiber.
 
-A long script has an entry for itself, whose index and time it knows from its start: SPOP, XADD and
-the versions of keys depend on them. The group makes no other entry meanwhile, so the rows stay as
-they are. Its heartbeats and reads go on, and its writes wait without a deadline.
+A script that proves too much for one turn is dropped by the `ScriptQueue`. `Proposing` then starts
+it again as a `LongScript`.
+
+A long script has an entry for itself. It knows the index and the time of that entry from its start,
+because SPOP, XADD and the versions of keys depend on them. The group makes no other entry
+meanwhile, so the rows stay as they are. The group's heartbeats and reads go on, and its writes wait
+without a deadline.
 """
 
 from __future__ import annotations
@@ -37,9 +41,14 @@ class LongCalls(ScriptCalls):
     def paced(
         self, data: WriteSet | None, yield_turn: YieldTurn, script_s: float
     ) -> Iterator[None]:
-        """Let the scripts and commands of this block, on a write set, yield to the event loop."""
+        """Let the scripts and commands in this `with` block yield to the event loop.
+
+        The `Pace` counts their CPU time, yields at the end of each slice, and stops them after
+        `script_s`. Each write extends that limit.
+        """
         pace = self.pace = Pace(yield_turn, script_s, lambda: self.writes.count)
-        self.lua, self.left_s = Lua(pace=pace), inf
+        self.lua = Lua(pace=pace)
+        self.left_s = inf
         if data is not None:
             data.limit_work(limits.APPLY_WORK_BYTES, pace.end_slice)
         with closing(self.lua):
@@ -71,7 +80,8 @@ class LongScript:
         self._queue = queue
         self._script = script
         self._propose = propose
-        self._term, self._index = shard.raft.term, shard.entries.last_index + 1
+        self._term = shard.raft.term
+        self._index = shard.entries.last_index + 1
         self._data = new_write_set(shard.rows, self._index, clock_ms)
         epoch_of = shard.state_machine.ownership.epoch_of
         self._calls = LongCalls(self._data, script.bucket, epoch_of)
@@ -92,13 +102,14 @@ class LongScript:
         return leads and is_next and is_wanted
 
     def _slices(self) -> Generator[None, None, Outcome | None]:
-        """Return None if the run has become invalid."""
+        """Run the script, one slice at each step; return None if the run has become invalid."""
         try:
             outcome = yield from while_wanted(self._run, lambda: self._is_valid)
         except Exception as error:
             self._script.client.close_on_error(error)
             return None
-        while self._is_valid and not self._shard.proposes:  # a transfer of leadership may fail
+        # Wait out a transfer of the leadership. If that fails, the writes can still be proposed.
+        while self._is_valid and not self._shard.proposes:
             yield
         return outcome if self._is_valid else None
 
@@ -107,12 +118,22 @@ class LongScript:
             return self._script.execute(self._calls, self._data)
 
     def _end(self, outcome: Outcome | None) -> None:
-        shard, queue, script, data = self._shard, self._queue, self._script, self._data
-        shard.reserved, queue.long = False, None
+        """Free the reserved entry, and propose the script's writes.
+
+        Without an outcome, the run has become invalid. The script then runs again, or is routed
+        again if this replica no longer serves.
+        """
+        shard = self._shard
+        queue = self._queue
+        script = self._script
+        data = self._data
+        shard.reserved = False
+        queue.long = None
         shard.extend_deadlines()
         shard.turn.touch(shard)
         if outcome is not None:
             written = resp.WriteBatch(shard.rows.data_prefix, limits.ENTRY_TARGET_BYTES)
+            # `conclude` resumes the client. Its next reads have to wait for the script's entry.
             queue.running = True
             queue.conclude(script, self._calls, outcome, data, written, self._index)
             queue.running = False

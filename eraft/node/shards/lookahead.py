@@ -1,4 +1,9 @@
-"""Prefetching of the rows that committed entries will read when they are applied."""
+"""Prefetching of the rows that committed entries will read when they are applied.
+
+On a slow disk, applying would stall the event loop at each row that is not in memory. So `Applying`
+first calls `Lookahead.advance`, which finds the keys of the next entries and has threads read their
+rows. An entry is applied once its rows have arrived.
+"""
 
 from __future__ import annotations
 
@@ -16,14 +21,15 @@ from eraft.node.replica.replica import Replica
 from eraft.raft.kinds import COMMANDS
 from eraft.shardkv.keys_read import keys_read
 
-LOOKAHEAD_COMMANDS = 1024  # and keys, that a replica scans in a turn: takes 2 ms
+# A replica scans this many commands and keys in one turn, which takes 2 ms.
+LOOKAHEAD_COMMANDS = 1024
 
 
 class Lookahead:
     """Scans the entries ahead of the applied index, for one generation of a replica's rows.
 
-    It only decides when an entry is applied. If it overlooks a row, the event loop reads that from
-    the disk.
+    The scan decides only when an entry is applied, not what it does. If the scan overlooks a row,
+    the event loop reads that row from the disk.
     """
 
     def __init__(self, replica: Replica, prefetching: Prefetching, settings: Authenticator) -> None:
@@ -36,28 +42,39 @@ class Lookahead:
         self._commands: Iterator[list[bytes]] | None = None
         """The keys of the remaining commands of the next entry, if its scan has begun."""
         self._waiting: deque[tuple[int, Prefetch]] = deque()
-        """Prefetches in the order of their entries, each with the index."""
+        """The prefetches under way, each behind the index of its entry, in the order of the
+        entries."""
 
     def advance(self, applied: int, committed: int) -> int:
         """Scan for a turn; return the last index up to which no entry waits for its rows."""
         waiting = self._waiting
-        while waiting and (waiting[0][0] <= applied or not waiting[0][1].left):
+        while waiting:
+            index, prefetch = waiting[0]
+            if index > applied and prefetch.left:
+                break
             waiting.popleft()
         if self._scanned < applied:
-            self._scanned, self._commands = applied, None
+            self._scanned = applied
+            self._commands = None
         self._scan(committed)
-        return min(waiting[0][0] - 1, self._scanned) if waiting else self._scanned
+        if not waiting:
+            return self._scanned
+        index, _ = waiting[0]
+        return min(index - 1, self._scanned)
 
     def _scan(self, committed: int) -> None:
         """Prefetch the rows of the next commands, unless enough are under way."""
-        replica, rows = self._replica, self._rows
-        left, left_bytes = LOOKAHEAD_COMMANDS, limits.APPLY_SLICE_BYTES
+        replica = self._replica
+        rows = self._rows
+        left = LOOKAHEAD_COMMANDS
+        left_bytes = limits.APPLY_SLICE_BYTES
         ahead = sum(prefetch.left for _, prefetch in self._waiting)
         while self._scanned < committed and ahead < limits.LOOKAHEAD_ROWS:
             if left <= 0 or left_bytes <= 0:
                 replica.turn.touch(replica)
                 return
-            index, keys = self._scanned + 1, []
+            index = self._scanned + 1
+            keys = []
             if self._commands is None:
                 _, kind, payload = replica.applying.entry(index)
                 left_bytes -= len(payload)
@@ -68,7 +85,8 @@ class Lookahead:
                 if left <= 0:
                     break
             else:
-                self._scanned, self._commands = index, None
+                self._scanned = index
+                self._commands = None
                 left -= 1
             cold = cold_keys(rows, [codec.data_key(rows.data_prefix, key) for key in keys])
             if cold:
@@ -76,6 +94,7 @@ class Lookahead:
                 self._prefetch(index, cold)
 
     def _sized_tags(self) -> tuple[bytes, ...]:
+        """Return the tags of the databases with a size limit. Their writes need the old rows."""
         settings = self._settings.copy
         declared = database_sizes.declared(settings.database_sizes, settings.cache_databases)
         return tuple(databases.TAGS[it] for it in declared)
@@ -95,6 +114,11 @@ class Lookahead:
 def _keys_by_command(
     kind: int, payload: bytes, answers: bool, measured: tuple[bytes, ...]
 ) -> Iterator[list[bytes]]:
+    """Yield the keys that each command of an entry reads.
+
+    `answers` says whether this replica makes the replies, for which it reads more. `measured` has
+    the tags of the databases with a size limit.
+    """
     offset = apply.COMMANDS_OFFSET
     try:
         while kind == COMMANDS and offset < len(payload):

@@ -1,13 +1,15 @@
 """Overtaking: short requests pass the slow scripts of other connections.
 
-A leader cuts a batch once its scripts have used up a turn. If many workers each wait with a script
-that fills a turn, as in a burst of due jobs, a request behind them would wait for all of them. So a
-queue learns from each cut which scripts are slow, and leaves their calls out of every other batch.
+A leader cuts a batch, which means that it ends the batch early, once its scripts have used up a
+turn. Many workers may each wait with a script that fills a turn, as in a burst of due jobs. A
+request behind them would have to wait for them all. So a queue learns from each cut which scripts
+are slow, and leaves their calls out of every second batch.
 
-No request passes one of its own connection. The batches in between take all requests in their
-order, so no stream of short ones can starve a script. A wrong guess only costs an extra batch.
+No request passes an earlier one of its own connection. The batches in between take all requests in
+their order, so a stream of short requests cannot starve a script. A wrong guess only costs an extra
+batch.
 
-Connections wait in a `RelayQueue` in standalone mode, and in the `ScriptQueue` in cluster mode.
+The `RelayQueue` uses this in standalone mode, and the `ScriptQueue` in cluster mode.
 """
 
 from collections.abc import Callable
@@ -30,14 +32,19 @@ class Overtaking(Generic[T]):
         self._script_of = script_of
         self._connection_of = connection_of
         self._slow: set[bytes] = set()
-        """Each is forgotten once no call of it waits."""
+        """The scripts that count as slow. A script is forgotten once no call of it waits."""
         self._is_due = False
+        """Whether the next batch may leave the slow scripts behind."""
         self._is_overtaking = False
         """Whether the last batch has left slow scripts behind."""
 
     def on_cut(self, last: T, done: int, left: int) -> None:
-        """Called when a batch has ended with the request `last`, after `done` requests."""
+        """Called when a batch was cut behind the request `last`.
+
+        The batch has executed `done` requests, and `left` ones still wait.
+        """
         self._is_due = not self._is_overtaking
+        # The script counts as slow if the waiting requests would fill several more such batches.
         if left >= limits.BACKLOG_BATCHES * done and (script := self._script_of(last)):
             self._slow.add(script)
 

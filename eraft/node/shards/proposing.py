@@ -1,4 +1,13 @@
-"""Batching of a data group's writes into entries, and its leader's maintenance commands."""
+"""Batching of a data group's writes into entries, and its leader's maintenance commands.
+
+`Replica.drain` asks the leader's `Proposing` whether anything waits, and whether that should linger
+for more commands. Otherwise it calls `propose`. An entry begins with the writes of the scripts that
+have just run. The write batch follows, with a ration of expensive writes at its end.
+
+At each tick, `maintain` adds the commands that no client sends, such as the removal of expired
+keys. A write is outdated if it was admitted before its bucket moved to another group. A move waits
+until such writes are applied, and thereby rejected.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +27,10 @@ from eraft.node.shards.shard_base import NoReply, ShardBase
 from eraft.node.sizes.sized_databases import SizedDatabases
 from eraft.shardkv import eviction, group_config, idempotency
 
-EXPIRE_AT_ONCE = 64  # expired keys in an entry: takes each replica less than 1 ms
-UNHURRIED_S = 0.001  # for which a command that nobody waits for lingers
+# An entry usually removes at most this many expired keys, which takes each replica less than 1 ms.
+EXPIRE_AT_ONCE = 64
+# A command that nobody waits for lingers this long for a second command.
+UNHURRIED_S = 0.001
 
 
 class Proposing(Proposer):
@@ -37,7 +48,7 @@ class Proposing(Proposer):
         self.maintenance = Maintenance(0, shard)
         """The waiter for commands that no client waits for."""
         self.proposed = 0
-        """How many commands of others were proposed since the last tick."""
+        """How many commands were proposed since the last tick, not counting maintenance."""
         self.next_is_outdated = False
         """Whether the next entry may have commands for buckets that this group has given away."""
         self.outdated_index = 0
@@ -49,7 +60,9 @@ class Proposing(Proposer):
         """Whether scripts have left no room for expensive writes in their last entry."""
 
     def is_waiting(self) -> bool:
-        batch, expensive, scripts = self.replica.batch, self.expensive, self.scripts
+        batch = self.replica.batch
+        expensive = self.expensive
+        scripts = self.scripts
         return bool(
             batch.count
             or (expensive.waiting and expensive.ready)
@@ -65,15 +78,20 @@ class Proposing(Proposer):
     def _lingers_for_half(self) -> bool:
         """Return whether the next entry lingers for more commands, while others are in flight.
 
-        An entry costs the nodes as much as dozens of commands. So the next one waits until it has
-        half of all outstanding commands. Their arrival drains the replica again.
+        An entry costs the nodes as much as dozens of commands. So the next entry waits until it has
+        half of all outstanding commands. When the batch reaches that size, it has the replica
+        drained again.
         """
-        replica, turn = self.replica, self.replica.turn
-        proposals, batch = replica.proposals, replica.batch
+        replica = self.replica
+        turn = self.replica.turn
+        proposals = replica.proposals
+        batch = replica.batch
         if self.scripts.waiting:
             if not self.scripts.ready:  # called again when an entry is applied
                 return True
-            if turn.scripts_wait:  # they run in the next turn, and share the others' entry
+            # If scripts have used up their CPU time for this turn, the waiting ones run in the next
+            # turn, and share their entry with the other writes.
+            if turn.scripts_wait:
                 turn.touch(replica)
             return bool(turn.scripts_wait)
         if (
@@ -83,8 +101,11 @@ class Proposing(Proposer):
             or (self.expensive.waiting and self.expensive.ready)
         ):
             return False
-        enough_bytes = limits.ENTRY_SIZE_BYTES  # while there are two, the next one waits for them
+        # While two or more entries are in flight, the next one waits for them, whatever its size.
+        enough_bytes = limits.ENTRY_SIZE_BYTES
         if len(proposals.pending) == 1:
+            # The batch has half of all commands once it is about as large as the entry in flight.
+            # COMMANDS_OFFSET is the size of the timestamp with which a payload begins.
             enough_bytes = proposals.pending_bytes - 2 * apply.COMMANDS_OFFSET + 1
             if batch.size_bytes >= enough_bytes:
                 return False
@@ -93,12 +114,14 @@ class Proposing(Proposer):
         return True
 
     def linger_for_next(self) -> None:
-        """Let the only command of the write batch linger for another one: it is in no hurry."""
+        """Let the only command of the write batch linger for a second one, as it is not urgent."""
         self._unhurried_until_s = self.replica.turn.now_s + UNHURRIED_S
 
     def _lingers_for_share(self) -> bool:
         """Return whether the next entry lingers, for a second command or for its group's share."""
-        replica, turn, batch = self.replica, self.replica.turn, self.replica.batch
+        replica = self.replica
+        turn = self.replica.turn
+        batch = self.replica.batch
         is_unhurried = batch.count == 1 and turn.now_s < self._unhurried_until_s
         is_shared = self.pacing.share > 1 and self.commit_s <= limits.BATCH_COMMIT_S
         if not (is_unhurried or is_shared):
@@ -107,6 +130,7 @@ class Proposing(Proposer):
             return False
         if not is_unhurried:
             return self.pacing.lingers(batch, bool(replica.proposals.pending))
+        # The next command that joins the batch has the replica drained again.
         batch.rearm(0)
         turn.linger(replica, self._unhurried_until_s)
         return True
@@ -120,6 +144,7 @@ class Proposing(Proposer):
         written = None
         if self.scripts.waiting and self.scripts.ready:
             written = self.run_scripts(clock_ms)
+            # A long script has reserved the next entry, and proposes it by itself when it ends.
             if self.scripts.long is not None:
                 self._release_reads()
                 return
@@ -133,7 +158,9 @@ class Proposing(Proposer):
         if not batch.count and written is None:
             self._release_reads()
             return
-        full, count, self._unhurried_until_s = batch.full, batch.count, 0.0
+        full = batch.full
+        count = batch.count
+        self._unhurried_until_s = 0.0
         self.pacing.on_entry(batch, self.commit_s)
         waiters = batch.take_waiters()
         payload = batch.take(clock_ms)
@@ -149,7 +176,8 @@ class Proposing(Proposer):
         if replica.reads.behind_writes:
             replica.reads.on_proposed(index)
         if self.next_is_outdated:
-            self.next_is_outdated, self.outdated_index = self.expensive.outdated, index
+            self.next_is_outdated = self.expensive.outdated
+            self.outdated_index = index
         if expensive:
             self.expensive.on_proposed(index)
         if full:
@@ -158,6 +186,7 @@ class Proposing(Proposer):
     def run_scripts(self, clock_ms: int) -> resp.WriteBatch | None:
         """Run the scripts that are ready. Return their writes, if any."""
         shard = self.replica
+        # Scripts and expensive writes take turns, so that scripts cannot fill every entry.
         if self._expensive_first and self.expensive.ready:
             self._expensive_first = False
             shard.turn.touch(shard)
@@ -174,16 +203,18 @@ class Proposing(Proposer):
 
     def _propose_alone(self, written: resp.WriteBatch, clock_ms: int) -> None:
         """Propose the writes of scripts, if there are any, with the time at which they ran."""
-        replica, count = self.replica, written.count
+        replica = self.replica
+        count = written.count
         if count:
-            waiters, payload = written.take_waiters(), written.take(clock_ms)
+            waiters = written.take_waiters()
+            payload = written.take(clock_ms)
             replica.loads.on_entry(payload, count, replica.turn.now_s)
             self.proposed += count
             replica.propose(payload, waiters)
         self._release_reads()
 
     def _release_reads(self) -> None:
-        """Let the reads that came while scripts ran go on, unless they may follow other writes."""
+        """Release the reads that came while scripts ran, unless writes still wait in the batch."""
         if not self.replica.batch.count:
             self.replica.reads.on_proposed(self.replica.entries.last_index)
 
@@ -204,7 +235,8 @@ class Proposing(Proposer):
 
     def expire(self, error: resp.ReplyError) -> None:
         """Refuse commands that have waited too long to be answered in time."""
-        batch, now_s = self.replica.batch, self.replica.turn.now_s
+        batch = self.replica.batch
+        now_s = self.replica.turn.now_s
         deadline_s = batch.deadline_s
         if deadline_s - now_s < PROPOSED_S and any(
             postponed(it, deadline_s) - now_s < PROPOSED_S for it in batch.waiters
@@ -215,7 +247,8 @@ class Proposing(Proposer):
 
     def refuse_batch(self, error: resp.ReplyError) -> None:
         """Refuse the write batch: it was never proposed, so it is certainly not executed."""
-        shard, batch = self.replica, self.replica.batch
+        shard = self.replica
+        batch = self.replica.batch
         full = batch.full
         waiters = batch.take_waiters()
         batch.clear()
@@ -230,8 +263,13 @@ class Proposing(Proposer):
     def maintain(self) -> None:
         """At a tick, log the settings, claim buckets, and remove expired keys and garbage.
 
-        If more keys are written than EXPIRE_BATCH allows, as many may be removed. Otherwise
-        expired ones would pile up. Pages count too, as a script or a batch makes many collections.
+        A tick may remove limits.EXPIRE_BATCH expired keys, or as many as commands were proposed
+        since the last tick, if that is more. Otherwise expired keys would pile up. New pages raise
+        the limit too, because one script or relayed batch can make many collections.
+
+        A new group *claims* the buckets that the config table has given it, by a command in its
+        log. `unmeasured` has the collections whose largest element may have gone, and has to be
+        found anew.
         """
         shard = self.replica
         self._removals = max(self.proposed, shard.rows.new_pages, limits.EXPIRE_BATCH)
@@ -240,7 +278,8 @@ class Proposing(Proposer):
         shard.state_machine.unmeasured.tick()
         if not self.maintenance.waiting:
             claim = shard.host.claim(shard.gid, shard.state_machine.ownership)
-            protocol, budget_bytes = shard.host.table.protocol, _wanted_budget_bytes(shard)
+            protocol = shard.host.table.protocol
+            budget_bytes = _wanted_budget_bytes(shard)
             config = group_config.due(shard.rows, protocol, budget_bytes, _wanted_returns(shard))
             if claim is not None:
                 self._add([*config, claim])
@@ -263,9 +302,10 @@ class Proposing(Proposer):
             self._clean_up()
 
     def _clean_up(self) -> None:
-        """Propose a few removals, sweeps, measures and evictions; more follow after those.
+        """Propose a few removals, sweeps, measurements and evictions.
 
-        All at once would delay the commands of clients, while nobody waits for these.
+        More follow when these are applied. All at once would delay the commands of clients, and
+        nobody waits for this work.
         """
         shard = self.replica
         limit = min(self._removals, max(EXPIRE_AT_ONCE, self._removals // 8))
@@ -279,9 +319,11 @@ class Proposing(Proposer):
         self._add(commands)
 
     def _add(self, commands: list[list[bytes]]) -> None:
-        batch, count = self.replica.batch, 0
+        batch = self.replica.batch
+        count = 0
         for command in commands:
-            if self.replica.batch_overfull:  # keys can be long: the rest at the next tick
+            # Keys can be long. The remaining commands come again at the next tick.
+            if self.replica.batch_overfull:
                 break
             batch.add(command)
             count += 1
@@ -292,7 +334,10 @@ class Proposing(Proposer):
 
 
 class Maintenance(NoReply):
-    """Waits for a leader's maintenance commands. Each expired key has the reply 1."""
+    """The waiter for a leader's maintenance commands. It counts expired and evicted keys.
+
+    The removal of an expired key has the reply 1.
+    """
 
     __slots__ = ("_host",)
 
@@ -309,22 +354,27 @@ class Maintenance(NoReply):
 
 
 def _wanted_returns(shard: ShardBase) -> int:
-    """Return the `max_returns` that a leader wants for its group."""
+    """Return the `max_returns` that a leader wants for its group.
+
+    That setting limits how often a job returns to its queue before it is set aside. While this
+    node's copy of the settings may be outdated (`behind`), the group keeps its value.
+    """
     authenticator = shard.host.authenticator
     if authenticator.behind:
         return shard.rows.max_returns
-    # With `never`, a front confirms a task before its worker can note it. The group must not take
-    # that for a consumer without notes.
+    # With `never`, a front confirms a task before its worker can write a note for it. The group
+    # must not conclude from this that the worker writes no notes.
     return 0 if authenticator.copy.redeliver is Redeliver.NEVER else authenticator.copy.max_returns
 
 
 def _wanted_budget_bytes(shard: ShardBase) -> int:
     """Return the memory budget that a leader wants for its group: see `shardkv.types.budget`.
 
-    That is its setting, or less if the disk of a member could not take such a write. The share of
-    the disk is rounded down to a power of two, so that it seldom changes.
+    That is the leader's setting, or less if the disk of a member could not take so large a write.
+    The share of the disk is rounded down to a power of two, so that it seldom changes.
     """
-    host, memory_bytes = shard.host, shard.command_memory_bytes
+    host = shard.host
+    memory_bytes = shard.command_memory_bytes
     measured = map(host.disk_space.room_bytes_of, {host.node_id, *shard.members.nodes.values()})
     free_bytes = min(filter(None, measured), default=None)
     if free_bytes is None:

@@ -1,4 +1,17 @@
-"""The commands that a script calls."""
+"""The commands that a script calls with `redis.call`.
+
+The leader runs a script on a write set, and logs only its writes. `ScriptCalls` checks each command
+of the script, executes it on the write set, and collects the writes for the log. The base class
+executes the most common commands with compiled handlers. It passes any other command to
+`call_declared`, which uses the Python function from the command table.
+
+`ScriptQueue` makes one `ScriptCalls` for all scripts of an entry. Transactions that need a write
+set use it too (`execution/transaction_calls.py`).
+
+`tag` is the prefix of the database's keys in standalone mode, and empty in cluster mode. `bucket`
+is -1 until a script that names no key has used one. `KEYLESS` has the few commands without keys,
+such as PING, that need neither the node nor any rows.
+"""
 
 from collections.abc import Callable
 from typing import Any, Final, Protocol
@@ -30,7 +43,8 @@ from eraft.shardkv.watching import changed, watched_keys
 from eraft.shardkv.write_set import WriteSet
 from eraft.types import PROTOCOL
 
-CALL_WORK_BYTES = 64 * limits.KIB  # of a command that is left to its declared function
+# A command without a compiled handler counts as this much work, besides the rows that it uses.
+CALL_WORK_BYTES = 64 * limits.KIB
 _UNKNOWN: Final = b"Unknown Redis command called from script: '%b'"
 _ARITY: Final = error(b"Wrong number of args calling Redis command from script")
 _REFUSED: Final = b"This Redis command is not allowed from script"
@@ -52,7 +66,7 @@ _FOUND: Final = b"its bucket is known"
 
 
 class TooLong(Aborted):
-    """The end of a script or transaction that may succeed as a long one."""
+    """Ends a script or transaction that is too much for a turn, but may succeed as a long one."""
 
 
 class Caller(Protocol):
@@ -65,24 +79,30 @@ class Caller(Protocol):
 
 
 class ScriptCalls(fast_calls.CallsBase):
-    """Executes the commands of a script, and keeps its writes for the log; then those of the next.
+    """Executes the commands of one script after another, and keeps the present script's writes.
 
-    An error that Redis would give too is the reply to its command. A limit that only eraft has
-    raises `Aborted`, which no script can catch: none is written to expect it. But scripts do try
-    commands that a server may lack or refuse, and go on without them. So such a refusal is a reply,
-    and `check_reply` looks at how the script has ended.
+    A command can fail in three ways:
+
+    - An error that Redis would give too is the reply to the command.
+    - A limit that only eraft has raises `Aborted`. No script can catch that, because none is
+      written to expect it.
+    - A command that only eraft refuses gets an error reply, because scripts do try commands that a
+      server may lack, and go on without them. If the script ends with that error, `check_reply`
+      aborts it after all.
     """
 
     caller: Caller
-    """Each request sets it."""
+    """The user of the present request. Each request sets this."""
 
     def __init__(
         self, data: WriteSet | None, bucket: int, epoch_of: Callable[[int], int], now_ms: int = 0
     ) -> None:
-        """Prepare a script that may use the keys of one bucket; the last move of each had an epoch.
+        """Prepare for a script that may use the keys of one bucket.
 
-        Without `data` nothing is executed: that only finds the bucket of a script that names none,
-        and the first key aborts it. `now_ms` is the time then.
+        `epoch_of` returns the epoch of a bucket's last move, which WATCH compares.
+
+        Without `data`, this is a dry run, which only finds the bucket of a script that names no
+        key. Nothing is executed, and the first key aborts the script. `now_ms` is its time.
         """
         self.now_ms = now_ms if data is None else data.now_ms
         self.protocol = PROTOCOL
@@ -103,7 +123,7 @@ class ScriptCalls(fast_calls.CallsBase):
         self.has_events = False
         """Whether `writes` has a message or a flush, which count even if no row has changed."""
         self.origin = 0
-        """That of the writes, if their transaction has one."""
+        """The client that has made the writes, if their transaction names one; otherwise 0."""
         self.left_s = limits.TRANSACTION_SCRIPTS_S
         """CPU time that all scripts of the request may still take."""
         self.work_limit_bytes = limits.TRANSACTION_WORK_BYTES
@@ -114,7 +134,8 @@ class ScriptCalls(fast_calls.CallsBase):
         """The texts of the errors that the present script would not have got from Redis."""
         if (data := self._data) is not None and self.fast is not None:
             data.limit_work(limits.TRANSACTION_WORK_BYTES)
-            data.absences, self.fast.left_bytes = {}, data.fast_bytes
+            data.absences = {}
+            self.fast.left_bytes = data.fast_bytes
 
     def call_declared(self, args: list[bytes]) -> Any:
         """Return the reply to a command that is left to its declared function."""
@@ -128,7 +149,7 @@ class ScriptCalls(fast_calls.CallsBase):
             return _unless_limit(refusal.reply)
 
     def check_reply(self, reply: Any) -> None:
-        """Called when a script has ended; Aborted if its error is a refusal that only eraft has."""
+        """Raise Aborted if a script has ended with a refusal that Redis would not have given."""
         refusals, self.refusals = self.refusals, []
         if type(reply) is resp.ReplyError:
             for text in refusals:
@@ -136,7 +157,7 @@ class ScriptCalls(fast_calls.CallsBase):
                     raise Aborted(text)
 
     def _refuse(self, text: bytes) -> CommandError:
-        """Return the error for a command that Redis would execute."""
+        """Return the error for a command that Redis would execute, and note it in `refusals`."""
         self.refusals.append(text)
         return CommandError(error(text))
 
@@ -194,10 +215,11 @@ class ScriptCalls(fast_calls.CallsBase):
         try:
             spec = validation.lookup(args, self.protocol)
         except CommandError as refusal:
+            # A refusal names a command only if that exists, so the number of arguments is wrong.
             if refusal.command:
                 raise CommandError(_ARITY) from None
             name = _name(args)
-            if name.upper() in ALL_COMMANDS:  # it waits for the upgrade
+            if name.upper() in ALL_COMMANDS:  # the cluster's protocol is too old for it
                 raise self._refuse(refusal.reply.removeprefix(b"ERR ")) from None
             if _is_of_redis(name):
                 raise self._refuse(_UNKNOWN % name + b", which eraft does not have") from None
@@ -222,9 +244,12 @@ class ScriptCalls(fast_calls.CallsBase):
             if not self.writes.count:  # a key may still follow, and decide on the bucket
                 self._add_write(args)
             return self.caller.count_receivers(pubsub.Scope.CHANNEL, args[1])
+        # A dry run ends at its first command on keys. The caller then looks at `bucket`.
         if data is None:
             raise Aborted(_FOUND if self.bucket >= 0 else _NO_BUCKET % spec.name)
         try:
+            # Charge this command, and the work of the compiled handlers since the last such
+            # command. They count their work down in `left_bytes`, which is filled up again here.
             data.work(CALL_WORK_BYTES + data.fast_bytes - data.fast.left_bytes)
             data.fast.left_bytes = data.fast_bytes
             if self.protocol < features.LONG_SCRIPTS and self.work_bytes > self.work_limit_bytes:
@@ -237,8 +262,10 @@ class ScriptCalls(fast_calls.CallsBase):
             raise TooLong(_TOO_MUCH % limits.TRANSACTION_WORK_BYTES) from None
         self.work_bytes += data.work_bytes - before_bytes
         self._check_writes()
+        # The changed rows exceed the commands that made them by the values that were copied.
         if data.size_bytes - self.writes.size_bytes > data.copy_limit_bytes:
-            raise TooLong(EXCEEDED)  # other scripts may have a share in that
+            # Earlier scripts may have filled the write set. A long script gets one for itself.
+            raise TooLong(EXCEEDED)
         return _unless_limit(reply)
 
     def _execute(self, data: WriteSet, spec: CommandSpec, args: list[bytes]) -> Any:
@@ -264,6 +291,7 @@ class ScriptCalls(fast_calls.CallsBase):
         return reply
 
     def _publish(self, spec: CommandSpec, args: list[bytes]) -> int:
+        # A logged message needs a key, which ties it to the script's bucket.
         key = self.tag or pubsub.key_in(self.bucket)
         self.key = self.key or key
         return self.add_message(pubsub.logged(spec, args, key, self.caller.count_receivers))
@@ -273,6 +301,7 @@ class ScriptCalls(fast_calls.CallsBase):
         self.has_events = True
         self._add_write(logged)
         self._check_writes()
+        # The last argument is the number of receivers.
         return int(logged[-1])
 
     def _add_write(self, args: list[bytes]) -> None:
@@ -290,7 +319,11 @@ class ScriptCalls(fast_calls.CallsBase):
 
 
 def _existing(data: WriteSet, keys: list[bytes]) -> list[bytes]:
-    """Return the keys that exist. The others would only fill the entry: five of BullMQ's six."""
+    """Return the keys of a deletion that exist.
+
+    The others would only fill the entry. For example, five of the six keys that BullMQ deletes do
+    not exist.
+    """
     prefix = data.prefix
     return [key for key in to_read(data, keys) if data.head(codec.data_key(prefix, key))]
 

@@ -1,11 +1,19 @@
 """Queue of scripts, which the leader runs while it makes the group's next entry.
 
-A script runs on the rows that the entry finds, and the entry gets its writes. So all
-earlier entries have to be applied: the next one waits for that as soon as there is a script.
+A script has to see exactly the rows that its entry will find, because the entry gets only the
+script's writes. So all earlier entries have to be applied first. As soon as a script waits here,
+the next entry waits for that. `Proposing` then calls `take`.
 
-Until then its writes are only in a write set, and its reply is known before anything is logged. So
-a script can end without any effect. Transactions and requests with an idempotency token come here
-too if they need that. One that is too much for a turn runs again: see `long_scripts.py`.
+A script writes only to a write set, and its reply is known before anything is logged. So a script
+can end without any effect. Transactions and requests with an idempotency token come here too if
+they need that. A request that is too much for a turn runs again: see `long_scripts.py`.
+
+Each transport has its own `QueuedRequest`: one script of a connection in
+`clients/cluster/script_commands.py`, and a whole relayed batch in
+`relay_leader/write_set_batch.py`.
+
+A *long* script is such a second run, which takes several turns. `Turn.scripts_wait` is true once
+scripts have used up their CPU time for the turn.
 """
 
 from __future__ import annotations
@@ -26,7 +34,8 @@ from eraft.node.shards.shard_base import TICK, NoReply, ShardBase
 from eraft.shardkv import idempotency
 from eraft.shardkv.write_set import WriteSet, new_write_set
 
-SCRIPT_WORK_BYTES = 64 * limits.KIB  # cost of a script, without that of its commands
+# Each script counts as this much work, besides that of its commands.
+SCRIPT_WORK_BYTES = 64 * limits.KIB
 
 
 class Outcome:
@@ -35,7 +44,8 @@ class Outcome:
     def __init__(
         self, reply: bytes, command: list[bytes] | None = None, drops_writes: bool = False
     ) -> None:
-        self.reply, self.command = reply, command
+        self.reply = reply
+        self.command = command
         self.drops_writes = drops_writes
         """Whether the write set may have writes that are not logged."""
 
@@ -45,51 +55,51 @@ class Retry(Exception):
 
 
 class ScriptOrigin(Protocol):
-    """The connection or the relayed batch that a script came from."""
+    """The origin of a script: its connection, or its relayed batch."""
 
     closed: bool
 
     def on_script_run(self) -> None:
-        """Called when its script has run. Its next one may come into the same entry."""
+        """Called when the script has run. The origin's next script may join the same entry."""
 
     def route_held(self) -> None:
         """Route the command that is held again: this group cannot execute it."""
 
     def close_on_error(self, error: Exception) -> None:
-        """End it because of an error in its script."""
+        """End the origin because of an error in its script."""
 
 
 class Timed(Protocol):
-    """The request of a client of this node."""
+    """A request of one of this node's own clients, which may belong in the SLOWLOG."""
 
     def note_if_slow(self) -> None:
-        """Add it to the SLOWLOG if it has taken long."""
+        """Add the request to the SLOWLOG if it has taken long."""
 
 
 class QueuedRequest:
-    """Requests of one origin that wait for the write set of an entry."""
+    """An item of the queue: one request, or a batch of requests from the same origin."""
 
     def __init__(self, client: ScriptOrigin, bucket: int, deadline_s: float) -> None:
         self.client = client
         self.bucket = bucket
         self.deadline_s = deadline_s
-        """When it has waited for too long."""
+        """When the item has waited for too long."""
         self.used_bytes = 0
-        """The size of the writes and replies of its requests before the present one."""
+        """In a batch: the size of the writes and replies of the requests before the present one."""
         self.earlier_writes = self.earlier_work_bytes = 0
-        """How many writes these have made, and their `ScriptCalls.work_bytes`."""
+        """How many writes those requests have made, and their `ScriptCalls.work_bytes`."""
         self.is_long = False
-        """Whether it has proved too much for a turn."""
+        """Whether the item has proved to be too much for a turn."""
         self.timed: Timed | None = None
-        """Its request once that has run, unless a front has relayed it."""
+        """The request once it has run; None if a front has relayed it, and times it by itself."""
 
     @property
     def script(self) -> bytes:
-        """Its script's SHA1, text or name. A relayed batch has none: its front sets the order."""
+        """The script's SHA1, text or name, for overtaking. A batch has none: its front sorts it."""
         return b""
 
     def execute(self, calls: ScriptCalls, data: WriteSet) -> Outcome:
-        """Run it; TooLong if it has to run again as a long one."""
+        """Run the item; raise TooLong if it has to run again as a long script."""
         raise NotImplementedError
 
     def row_keys(self) -> list[bytes]:
@@ -101,11 +111,11 @@ class QueuedRequest:
         raise NotImplementedError
 
     def logged(self, reply: bytes) -> Waiter:
-        """Return the waiter for its command in the log."""
+        """Return the waiter for the item's command in the log."""
         raise NotImplementedError
 
     def settled(self, reply: bytes) -> Read:
-        """Return the read that answers it, as it has nothing for the log."""
+        """Return the read that answers the item when it has nothing for the log."""
         raise NotImplementedError
 
 
@@ -122,7 +132,8 @@ class ScriptQueue:
         self._has_backlog = False
         """Whether the last entry has left scripts waiting. If not, none has to be overtaken."""
         self.running = False
-        """Whether scripts run for the next entry: their clients' next commands come behind it."""
+        """Whether scripts are running for the next entry. Commands that their clients send
+        meanwhile come behind them in that entry."""
         self.runs = 0
         """How often scripts have run for an entry."""
         self.long: QueuedRequest | None = None
@@ -133,6 +144,7 @@ class ScriptQueue:
     def add(self, script: QueuedRequest) -> None:
         """Queue a script; its connection resumes once it has run, or is routed again."""
         shard = self._shard
+        # While reads have to wait for the disk, threads fetch the script's rows first.
         if shard.read_times.slow:
             is_parked = partial(self._parked.__contains__, script)
             if shard.prefetch(script.row_keys(), is_parked, partial(self._unpark, script)):
@@ -147,7 +159,7 @@ class ScriptQueue:
         self._shard.turn.touch(self._shard)
 
     def end_prefetches(self) -> None:
-        """Let no script wait for its rows any longer. Each tick does so, as threads may hang."""
+        """End the wait of all parked scripts. Each tick calls this, as a prefetch may hang."""
         for script in list(self._parked):
             self._unpark(script)
 
@@ -164,9 +176,11 @@ class ScriptQueue:
         They see each other's writes, and run before all other commands of the entry. If a long
         script is next, `batch` stays empty, and the caller has to run `long`.
         """
-        shard, turn = self._shard, self._shard.turn
+        shard = self._shard
+        turn = self._shard.turn
         budget = turn.answer_budget
-        if budget.spent or turn.scripts_wait:  # a write set costs as much as a script
+        # Do not make a write set in vain: it costs as much as a script.
+        if budget.spent or turn.scripts_wait:
             turn.touch(shard)
             return
         data = new_write_set(shard.rows, index, clock_ms)
@@ -176,18 +190,23 @@ class ScriptQueue:
         usable = True
         last = None
         done = 0
-        self.running, self.runs = True, self.runs + 1
+        self.running = True
+        self.runs = self.runs + 1
         while self.waiting:
             script = self.waiting.popleft()
             if script.client.closed:
                 continue
             has_room = not (batch.full or shard.batch_overfull or budget.spent or turn.scripts_wait)
+            # `serve` lets the blocked commands take what the last script has pushed, as they will
+            # on the replicas. It returns False if that is too much for this write set.
             if not (usable and has_room and data.serve()) or (script.is_long and batch.count):
                 later.append(script)
+            # The bucket has moved away, or is fenced for a restore.
             elif not shard.ownership.open[script.bucket]:
                 script.client.route_held()
             elif script.is_long:
-                self.long, usable = script, False
+                self.long = script
+                usable = False
             else:
                 last = script
                 done += 1
@@ -199,7 +218,8 @@ class ScriptQueue:
             self._overtaking.on_cut(last, done, len(later))
         if overtaken:
             later.extendleft(reversed(overtaken))
-        self.waiting, self.running = later, False
+        self.waiting = later
+        self.running = False
         self._has_backlog = bool(later)
         if later:
             turn.touch(shard)
@@ -234,7 +254,9 @@ class ScriptQueue:
         return self.conclude(script, calls, outcome, data, batch, index)
 
     def run_again(self, script: QueuedRequest, data: WriteSet) -> None:
-        """Drop a run of a script with its write set. The next one comes behind the write batch."""
+        """Drop a script's run and its write set. It runs again behind the waiting write batch."""
+        # The dropped run must not count as a change of the absent keys that its transaction
+        # watches.
         data.restore_absences()
         script.is_long = False
         self.waiting.appendleft(script)
@@ -248,9 +270,16 @@ class ScriptQueue:
         batch: resp.WriteBatch,
         index: int,
     ) -> bool:
-        """Put the writes of a script that has run into `batch`; return as `_run` does."""
-        shard, client = self._shard, script.client
-        reply, command, is_dropped = outcome.reply, outcome.command, outcome.drops_writes
+        """Put the writes of a script that has run into `batch`, or answer it like a read.
+
+        Return False if the write set has writes of the script that are not logged. No further
+        script may use that write set.
+        """
+        shard = self._shard
+        client = script.client
+        reply = outcome.reply
+        command = outcome.command
+        is_dropped = outcome.drops_writes
         writes = script.earlier_writes + calls.writes.count
         work_bytes = script.earlier_work_bytes + calls.work_bytes
         work_bytes += writes * limits.COMMAND_WORK_BYTES
@@ -261,6 +290,8 @@ class ScriptQueue:
             and command
             and not (is_dropped and command[0] == idempotency.ONCE)
         ):
+            # The costs of later writes depend on these large values, which the rows do not show
+            # yet.
             for row_key in data.large:
                 self._expensive.expect(row_key, data.size_of(row_key), index)
         if command is not None:
@@ -273,10 +304,13 @@ class ScriptQueue:
             if script.timed is not None:
                 script.timed.note_if_slow()
             if data.expired_ms > shard.clock_ms and not batch.count:
-                batch.add(TICK)  # so that the key is expired on all replicas, and for later leaders
+                # The script has seen a key as expired. An entry with a later time makes sure that
+                # the key is expired on all replicas, and for later leaders.
+                batch.add(TICK)
                 batch.enqueue(NoReply(1, shard.turn.now_s))
             read = script.settled(reply)
-            read.barrier = index if batch.count else 0  # it may have seen writes of this entry
+            # The script may have seen the writes of earlier scripts in this entry.
+            read.barrier = index if batch.count else 0
             shard.read(read)
         client.on_script_run()
         return not (is_dropped and writes)

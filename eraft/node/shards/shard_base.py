@@ -1,4 +1,9 @@
-"""The base of a data group's replica, for its reads and writes: keys, write batch and clock."""
+"""The base class of a data group's replica: its state machine, write batch and clock.
+
+`ShardReplica` owns the queues of scripts and expensive writes, and those queues need the replica in
+turn. They import `ShardBase`, which has only the part that they use. So the imports form no cycle.
+Reads use this class too.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +18,6 @@ from eraft.jobs.declaration import KeyPattern
 from eraft.jobs.libraries import PATTERNS
 from eraft.node.auth.authenticator import Authenticator
 from eraft.node.disk.prefetching import Prefetching
-from eraft.node.peers.clocks import Span, agreed_by
 from eraft.node.peers.gossip import GroupTime
 from eraft.node.prefetches import Prefetch, cold_keys
 from eraft.node.replica.disk_space import DiskSpace, Refusal
@@ -22,9 +26,9 @@ from eraft.node.replica.replica import Replica
 from eraft.node.replica.replica_host import ReplicaHost, ReplicaListener, StoredReplica
 from eraft.node.shards.bucket_loads import Loads
 from eraft.node.shards.event_ring import EventRing
-from eraft.node.shards.group_clock import GroupClock
 from eraft.node.shards.long_reads import LongReads
 from eraft.node.shards.lookahead import Lookahead
+from eraft.node.shards.replica_clock import ReplicaClock
 from eraft.node.turn import Job
 from eraft.shardkv.notifications import Notifier, names_of
 from eraft.shardkv.ownership import Ownership
@@ -35,12 +39,14 @@ from eraft.shardkv.urgency import Urgency
 from eraft.storage.matched_keys import MatchedKeys
 from eraft.storage.replica_rows import ReplicaRows
 
-KEYS_LOADED_WORK_BYTES = 3 * limits.MIB  # of loading limits.KEYS_LOADED keys
+# The work that it counts as to load limits.KEYS_LOADED keys into the key index.
+KEYS_LOADED_WORK_BYTES = 3 * limits.MIB
+# A command that does nothing. Its entry brings the log's clock forward.
 TICK = (b"_TICK",)
 
 
 class ShardListener(ReplicaListener, Protocol):
-    """The additional events of the replica of a data group."""
+    """The events of a data group's replica, in addition to those of every replica."""
 
     def on_batch_replaced(self, gid: int) -> None:
         """Called when the replica has another write batch, which takes the commands from now on."""
@@ -61,11 +67,11 @@ class ShardListener(ReplicaListener, Protocol):
         """Called when the replica has ceased to serve, before it refuses the writes that wait."""
 
     def on_move_due(self) -> None:
-        """Called when the group has applied what one of its moves waits for."""
+        """Called when the group has applied the entry that one of its moves waits for."""
 
 
 class ShardHost(ReplicaHost, Protocol):
-    """The additional interface of a node to the replica of a data group."""
+    """What a data group's replica sees of its node, in addition to `ReplicaHost`."""
 
     authenticator: Authenticator
     counters: Counter[str]
@@ -92,7 +98,7 @@ class ShardBase(Replica):
         super().__init__(host, *stored, _state_machine_of(rows))
         self.ownership = self.reads.ownership = self.state_machine.ownership
         self.batch = self._new_batch()
-        self._clock = GroupClock(self.turn.now_s)
+        self._clock = ReplicaClock(self)
         self.refusal: Refusal | None = None
         """The writes for which the disks are too full, None if there is room for all."""
         self.read_times = rows.store.read_times
@@ -135,21 +141,26 @@ class ShardBase(Replica):
 
     def sync_notifier(self) -> None:
         """Record the keyspace notifications that the setting of the cluster asks for."""
-        rows, flags = self.rows, self.host.authenticator.copy.notifications
+        rows = self.rows
+        flags = self.host.authenticator.copy.notifications
         if flags == self._notify_flags:
             return
         self._notify_flags = flags
         rows.notifier = Notifier(rows, flags) if names_of(flags) else None
-        # The leader may have begun at an earlier entry, so this ring cannot stand in for its one.
+        # The leader may have begun to record notifications at an earlier entry. So this follower's
+        # ring cannot stand in for the leader's up to here.
         if rows.notifier is not None and not self.serving:
-            self.ring.base_index = rows.applied()[0] + rows.partial
+            self.ring.base_index = rows.applied()[0]
+            # The next entry is applied in part, so some of its notifications are missing too.
+            if rows.partial:
+                self.ring.base_index += 1
 
     def _retire(self) -> None:
         super()._retire()
         self.state_machine.close()
 
     def has_given_up(self, rows: ReplicaRows) -> bool:
-        """Return whether rows that this replica had are replaced, or it is retired."""
+        """Return whether a snapshot has replaced these rows, or the replica is retired."""
         return self.retired or self.rows is not rows
 
     @property
@@ -158,21 +169,24 @@ class ShardBase(Replica):
         return self.host.options.command_memory_bytes or limits.GATHERED_BYTES
 
     def _equip_applying(self) -> None:
+        """Connect `applying` to the present state machine and rows, as again after a snapshot."""
         self.applying.execute_fast_path = self.state_machine.execute_fast_path
         self.state_machine.read_budget_bytes = self.command_memory_bytes
         lookahead = Lookahead(self, self.host.prefetching, self.host.authenticator)
         self.applying.look_ahead = lookahead.advance
 
     def _load_keys(self) -> None:
-        """Fill the index of the keys, some in each turn, unless it knows all already.
+        """Fill the key index from the store, some keys in each turn, unless it is complete.
 
-        Until then SETs with a time to live may have to look into the store.
+        Until it is, a SET with a time to live may have to look into the store.
         """
-        rows, budget = self.rows, self.turn.answer_budget
+        rows = self.rows
+        budget = self.turn.answer_budget
 
+        # The cursor is the position up to which the index is loaded, and None once it is complete.
         def slices() -> Generator[None, None, None]:
             while rows.key_index.cursor is not None:
-                if not budget.spent:  # by other groups that do the same
+                if not budget.spent:  # other groups may be loading their keys too
                     rows.load_keys(limits.KEYS_LOADED)
                     budget.left_bytes -= KEYS_LOADED_WORK_BYTES
                 yield
@@ -181,6 +195,7 @@ class ShardBase(Replica):
             self.turn.start(Job(slices(), lambda _: None, partial(self.has_given_up, rows)))
 
     def _new_batch(self) -> resp.WriteBatch:
+        """Return an empty write batch, which has the replica drained when it gets a waiter."""
         on_waiter = partial(self.host.journal.touch_idle, self)
         return resp.WriteBatch(self.rows.data_prefix, limits.ENTRY_TARGET_BYTES, on_waiter)
 
@@ -204,13 +219,16 @@ class ShardBase(Replica):
 
     @property
     def batch_overfull(self) -> bool:
-        """Whether the batch needs an entry of its own: it takes rejected writes even if full."""
+        """Whether the batch is so large that it needs an entry of its own.
+
+        That can happen because even a full batch takes the writes that other groups have rejected.
+        """
         return self.batch.size_bytes > 2 * limits.ENTRY_TARGET_BYTES
 
     def await_abandoned(self) -> None:
         """Add a waiter for commands that an error has left in the write batch without one.
 
-        Otherwise other clients would get their replies.
+        Replies go to the waiters by position, so the next client would otherwise get theirs.
         """
         abandoned = self.batch.count - sum(waiter.count for waiter in self.batch.waiters)
         if abandoned:
@@ -219,7 +237,7 @@ class ShardBase(Replica):
     def add(self, args: list[bytes], waiter: Waiter, weight_bytes: int = 0) -> None:
         """Append one command, in the form that the log keeps, to the write batch.
 
-        `weight_bytes` is its cost for each replica, if that may be more than its size.
+        `weight_bytes` is the command's cost for each replica, if that may be more than its size.
         """
         self.batch.add(args)
         self.batch.charge(weight_bytes // limits.COPIES_PER_BYTE)
@@ -238,39 +256,28 @@ class ShardBase(Replica):
 
     @property
     def clock_offset_ms(self) -> int:
-        """How far the group's clock is ahead of the wall clocks, 0 if it agrees with them."""
-        now_ms, (earliest_ms, latest_ms) = self.now_ms, self._wall_span()
-        offset_ms = now_ms - min(max(now_ms, earliest_ms), latest_ms)
-        return offset_ms if self._clock.is_set and abs(offset_ms) > limits.CLOCKS_AGREE_MS else 0
+        return self._clock.offset_ms
 
     @property
     def group_time(self) -> GroupTime:
-        return GroupTime(self.gid, self.now_ms, self._clock.is_set)
+        return self._clock.announced
 
     def on_group_time(self, node_id: int, told: GroupTime) -> None:
-        if node_id == self.leader_node or not self._clock.is_set:
-            self._clock.follow(told.clock_ms, told.is_set, self.turn.now_s)
+        self._clock.on_announced(node_id, told)
 
     def pass_time(self, clock_ms: int) -> None:
         """As leader, let the group's time be at least `clock_ms`."""
         self._clock.lead(clock_ms, self.turn.now_s)
 
-    def _steer_clock(self) -> None:
-        if self._clock.due(self.turn.now_s):
-            self._clock.steer(self._wall_span(), self.turn.now_s)
-
-    def _wall_span(self) -> Span:
-        turn, host, nodes = self.turn, self.host, {*self.members.nodes.values()}
-        return agreed_by(nodes, host.peers, host.node_id, turn.wall_ms, turn.now_s)
-
     def want_clock(self) -> None:
+        """Make sure that an entry follows, whose timestamp brings the log's clock forward."""
         if not self.batch.count:
             self.batch.add(TICK)
             self.batch.enqueue(NoReply(1, self.turn.now_s))
 
 
 class NoReply:
-    """Commands that no client waits for; `waiting` says whether they are still under way."""
+    """The waiter for commands without a client. `waiting` says if they are still under way."""
 
     __slots__ = ("count", "deadline_s", "waiting")
 
@@ -288,7 +295,8 @@ class NoReply:
 
 def matched_keys(prefix: bytes, patterns: tuple[KeyPattern, ...]) -> MatchedKeys:
     """Return a collector of the row keys with a prefix that may reveal job queues."""
-    # Paged strings have the same name as plain ones, which come first and are meant.
+    # Paged strings have the same type name as ordinary ones. The patterns mean ordinary strings,
+    # which come first in TYPES, and so win in the reversed order.
     numbers = {it.name.decode(): number for number, it in reversed(TYPES.items())}
     return MatchedKeys(
         prefix, ((numbers[it.type], it.text, it.anywhere, it.transient) for it in patterns)

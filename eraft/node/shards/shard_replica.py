@@ -1,4 +1,13 @@
-"""A data group's replica: its reads, its role, and its replies."""
+"""The replica of a data group that serves Redis commands: its reads, its role and its replies.
+
+`ShardReplica` completes `ShardBase` with the leader's queues, which `proposing.py` turns into
+entries. It overrides the hooks of `Replica` to apply an entry over several turns, to serve small
+reads in compiled code, and to pass on writes whose bucket has moved away. It also tells a busy
+group from a broken one: while the group makes progress, its requests do not time out.
+
+The *log's clock* is the time of the last applied entry, by which keys expire. A command's deadline
+is `Turn.answer_s` after its arrival, so the statistics compute its wait from that deadline.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +15,6 @@ from typing import Any
 
 from eraft import databases, features, limits
 from eraft._impl import apply, connection_input, hashing, resp
-from eraft.node.peers.clocks import UNKNOWN
 from eraft.node.replica.proposals import CLUSTER_DOWN, NEVER, NOT_APPLIED, Proposal
 from eraft.node.replica.read_request import Read
 from eraft.node.replica.replica_host import StoredReplica
@@ -30,16 +38,20 @@ class ShardReplica(ShardBase):
     def __init__(self, host: ShardHost, stored: StoredReplica) -> None:
         super().__init__(host, stored)
         self.proposer = self.proposing = Proposing(self, self._clock)
-        self.expensive, self.scripts = self.proposing.expensive, self.proposing.scripts
+        self.expensive = self.proposing.expensive
+        self.scripts = self.proposing.scripts
         self.sizes = self.proposing.sizes
         self.sized = self.sizes.by_bucket
         """The databases that have a size. Compiled code looks here for each batch."""
         self.confirmed_s = -NEVER
-        """When the last applied entry of this replica was proposed: no other one led before."""
+        """When the last answered entry of this replica was proposed. Its commit proves that no
+        other replica had become the leader by then."""
+        # The last version of the group's buckets that `on_applied` has seen, and the applied index
+        # at the last tick.
         self._ownership = self._applied_at_tick = -1
         self._overloaded_until_s = -NEVER
         self.progress_s = -NEVER
-        """When it was last seen to work off queues as leader."""
+        """When the leader was last seen to work off its queues."""
         self._progress = (0, 0, 0)
         self.wake_at = NEVER
         """The applied index at which a move can resume."""
@@ -48,14 +60,17 @@ class ShardReplica(ShardBase):
 
     def tick(self) -> None:
         self._slow_reads.tick()
+        # The sweeper deletes the expiry index entries of buckets that have moved away.
         self.state_machine.sweeper.advance()
+        # The parser asks the batch which values may be large, as it must not admit their copies.
         self.batch.large_rows = self.rows.large_rows
         self.batch.may_be_paged = self.expensive.may_be_paged
+        # These two formats of the store are used only once no node can go back to an older release.
         self.rows.late_expiries = self.host.table.protocol >= features.LATE_EXPIRY_INDEX
         self.rows.may_stage = self.host.table.protocol >= features.STAGED_ROWS
         self.sizes.tick()
         if self.serving:
-            self._steer_clock()
+            self._clock.on_leader_tick()
             self.proposing.maintain()
             self.scripts.end_prefetches()
             self._probe_disk()
@@ -79,7 +94,9 @@ class ShardReplica(ShardBase):
         if refusal is None and self.sized:
             refusal = self.sizes.refusal_of(args)
         if refusal is not None and args[0] == idempotency.ONCE and self._has_executed(args):
-            return None  # the refusal would tell its client that it has had no effect
+            # The request has already taken effect, but a refusal would tell its client the
+            # opposite.
+            return None
         return refusal
 
     def _has_executed(self, request: list[bytes]) -> bool:
@@ -89,16 +106,19 @@ class ShardReplica(ShardBase):
         return self.state_machine.tokens.find(name, self.clock_ms) is not None
 
     def _note_progress(self) -> None:
-        before, reads = self._progress, self.reads
+        """Note the time if the leader has applied entries, served reads or run scripts."""
+        before = self._progress
+        reads = self.reads
         self._progress = self.applied, reads.deferred.served, self.scripts.runs
         has_queues = self.batching or self.proposals or reads.deferred
-        # Reads go on while the disks of the followers hang, but then writes are not just slow.
+        # Reads go on even while the disks of the followers hang. So progress counts only if the
+        # oldest proposal has not waited for too long.
         if has_queues and self._progress != before and self._oldest_wait_s < limits.OVERLOAD_S:
             self.progress_s = self.turn.now_s
 
     @property
     def is_busy(self) -> bool:
-        """Whether it works off queues as leader. Then no command is late: its turn will come."""
+        """Whether the leader works off its queues. No command is late then: its turn will come."""
         return self.serving and self.turn.now_s < self.progress_s + self.turn.answer_s
 
     @property
@@ -109,9 +129,12 @@ class ShardReplica(ShardBase):
     def _is_overloaded(self) -> bool:
         """Return whether an entry is late although a majority has answered since it was proposed.
 
-        Then disks or stores are busy, and its outcome is about to be known.
+        In that case, disks or stores are merely busy, and the entry's outcome will soon be known.
         """
-        raft, waited_s = self.raft, self._oldest_wait_s
+        raft = self.raft
+        waited_s = self._oldest_wait_s
+        # A peer is `active` if it has answered since the last check for a quorum. So if the entry
+        # is older than an election timeout, that answer has come after the proposal.
         if not (raft.config.election_ticks + 1) * limits.TICK_S < waited_s < limits.OVERLOAD_S:
             return False
         heard = {it.replica_id: it.active for it in raft.status().peers} | {raft.replica_id: True}
@@ -127,7 +150,10 @@ class ShardReplica(ShardBase):
         return self.has_long_work or self.turn.now_s < self._overloaded_until_s
 
     def _probe_disk(self) -> None:
-        """Log an entry while a committed one waits for its rows: an idle log shows no stall."""
+        """Log an entry while a committed one waits for its rows.
+
+        The node notices a hanging disk by a sync that does not finish, so the log must not be idle.
+        """
         is_stuck = self._applied_at_tick == self.applied < self.raft.commit
         self._applied_at_tick = self.applied
         if is_stuck and self.read_times.slow and not (self.host.journal.busy_s or self.refusal):
@@ -135,6 +161,7 @@ class ShardReplica(ShardBase):
 
     def expire(self) -> None:
         if self.is_busy:
+            # Only a read that waits for a prefetch can be late now, because the prefetch may hang.
             self.reads.expire_parked(self.turn.now_s - limits.OVERLOAD_S)
             return
         self.proposing.expire(CLUSTER_DOWN)
@@ -145,7 +172,7 @@ class ShardReplica(ShardBase):
     # Reads
 
     def serve_reads(self, reads: list[Read]) -> None:
-        """Serve reads as every replica does, but those that are little work in one call."""
+        """Serve the small reads in one compiled call, and the others as any replica does."""
         others = self._serve_small(reads)
         self._count_reads(reads, others)
         if others:
@@ -162,7 +189,8 @@ class ShardReplica(ShardBase):
         """Serve the reads that are little work and wait for nothing; return the others."""
         if not self.serving:
             return reads
-        state_machine, turn = self.state_machine, self.turn
+        state_machine = self.state_machine
+        turn = self.turn
         return connection_input.serve(
             reads,
             self.applying.applied,
@@ -175,15 +203,20 @@ class ShardReplica(ShardBase):
 
     def _count_reads(self, reads: list[Read], others: list[Read]) -> None:
         """Count reads in the statistics; `others` are those of them that are not small."""
-        turn, count = self.turn, len(reads)
+        turn = self.turn
+        count = len(reads)
         waited_s = turn.now_s + turn.answer_s - reads[0].deadline_s if reads else 0
         if waited_s >= turn.slow_s:
             self._slow_reads.note(reads)
         self.loads.on_reads(reads, turn.now_s)
         if self.host.table.mode == databases.STANDALONE:
             for read in others:
-                count -= not isinstance(read, connection_input.PendingRead)
-            turn.timings.front_reads.add(waited_s, count)  # the direct reads
+                # mypy believes that no `Read` is a `PendingRead`, but `FastPathReads` is both.
+                if not isinstance(read, connection_input.PendingRead):  # type: ignore[unreachable]
+                    count -= 1
+            # In standalone mode, the remaining reads are those that clients of this node have sent
+            # straight to its replica, past the relay.
+            turn.timings.front_reads.add(waited_s, count)
 
     def read_behind_clock(self, read: Any) -> None:
         if self.leading:
@@ -191,6 +224,8 @@ class ShardReplica(ShardBase):
             super().read_behind_clock(read)
         else:
             raft = self.raft
+            # Only the leader can advance the log's clock. A READ_INDEX without a context asks it to
+            # do so: see `step`.
             self.send(Message(READ_INDEX, self.gid, raft.replica_id, raft.leader_id, raft.term))
             read.reroute()
 
@@ -207,12 +242,10 @@ class ShardReplica(ShardBase):
     # Roles and ownership
 
     def on_serving_changed(self) -> None:
+        self._clock.on_serving_changed()
         if self.serving:
             self.loads = Loads(self.turn.now_s)
-            self._clock.lead(self.state_machine.clock_ms, self.turn.now_s)
-            self._steer_clock()
         else:
-            self._clock.steer(UNKNOWN, self.turn.now_s)  # it may be long until a node leads
             self.host.listener.on_deposed(self.gid)
             self.proposing.refuse_batch(NOT_APPLIED)
             self.expensive.refuse(NOT_APPLIED)
@@ -231,6 +264,8 @@ class ShardReplica(ShardBase):
             self._ownership = self.ownership.version
             self.proposing.on_ownership_changed()
             self.host.listener.on_ownership_changed(self.gid)
+            # `changed` lists the changed keys for CLIENT TRACKING, and is None if nobody tracks
+            # any.
             if self.rows.changed is not None:  # keys may change in another group from now on
                 self.rows.changed.append(EVERYTHING)
         if self.rows.changed:
@@ -259,6 +294,8 @@ class ShardReplica(ShardBase):
             self.scripts.on_answered()
         if self.rows.changed:
             self.on_keys_changed()
+        # A command whose bucket has moved away has the reply `NotOwned`. Usually the entry has
+        # none.
         if self.state_machine.not_owned is None:
             proposal.resolve(replies)
             return
@@ -272,10 +309,13 @@ class ShardReplica(ShardBase):
             start = end
 
     def _note_slow_writes(self, proposal: Proposal, duration_s: float) -> None:
-        index, entries, waiters = proposal.index, self.entries, proposal.waiters
+        index = proposal.index
+        entries = self.entries
+        waiters = proposal.waiters
         if index < entries.first_index or not any(map(session_of, waiters)):
             return  # it may be a change of members: no client waits for that
         commands = transactions.split(entries.payload(index)[apply.COMMANDS_OFFSET :])
-        scripts = self.scripts.timed  # the entry has their writes, not their texts
+        # The entry has only the writes of these scripts. `on_answered` notes their own commands.
+        scripts = self.scripts.timed
         writes = (it for it in slow_commands.by_waiter(waiters, commands) if it[0] not in scripts)
         slow_commands.note_all(self.turn, duration_s, writes)

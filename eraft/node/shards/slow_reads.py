@@ -1,4 +1,9 @@
-"""The entries of SLOWLOG for reads that have waited long for their read index."""
+"""The entries of SLOWLOG for reads that have waited long for their read index.
+
+`ShardReplica` calls `note` when it serves reads that have waited longer than the SLOWLOG's
+threshold. A read may come here several times, because a postponed read asks for a new read index.
+It gets only one entry all the same.
+"""
 
 from __future__ import annotations
 
@@ -11,18 +16,20 @@ from eraft.node.turn import Turn
 
 
 class SlowReads:
-    """Notes each read of this node's clients once, although it may ask for several read indexes."""
+    """Adds each slow read of this node's clients to the SLOWLOG, but only once."""
 
     def __init__(self, turn: Turn) -> None:
         self._turn = turn
         self._noted: set[Any] = set()
-        """The reads that may come again."""
+        """The reads that have their entry, but are not answered yet, and so may come again."""
 
     def note(self, reads: list[Read]) -> None:
-        """Add the slow ones of these reads to the SLOWLOG, the last ones if it lacks room."""
-        turn, room = self._turn, self._turn.timings.slow.room
+        """Add the slow ones of these reads to the SLOWLOG; only the last, if it lacks room."""
+        turn = self._turn
+        room = self._turn.timings.slow.room
         own: list[Any] = [it for it in reads if hasattr(it, "for_slowlog")]
         for read in own[max(len(own) - room, 0) :]:
+            # A read's deadline is `answer_s` after its arrival, so this is the time since then.
             waited_s = turn.now_s + turn.answer_s - read.deadline_s
             if waited_s >= turn.slow_s and read not in self._noted:
                 self._noted.add(read)

@@ -1,13 +1,17 @@
 """A database that evicts keys to keep its size.
 
-The leader chooses the victims in *rounds*, and `Proposing` logs them as `_DISCARD`. Meanwhile the
-writers may fill the cache up to a *ceiling*, a little above its size, and there they wait. The
-cache is full, and refuses them, if nothing is left to evict or if they have waited for too long.
+The leader chooses the keys to evict, the *victims*, in *rounds*, and `Proposing` logs them as
+`_DISCARD`. Meanwhile, writers may fill the cache up to a *ceiling* a little above its size, and
+there they wait. The cache refuses them if nothing is left to evict, or if they have waited for too
+long. `SizedDatabases` runs the rounds, and `sized_database.py` explains measures and credit.
 
 Two more rules keep a cache from costing a job in another database:
 
 - The caches together are never larger than the room that the fullest disk still has for jobs.
 - While the disks are short all the same, a cache takes no write that adds data.
+
+A large collection has its elements in pages. After its eviction these are garbage, and count as
+used until the leader has swept them.
 """
 
 from __future__ import annotations
@@ -35,11 +39,11 @@ class Cache(SizedDatabase):
     """A database with the policy `allkeys` or `volatile`."""
 
     _RESERVES: ClassVar[Mapping[Urgency, float]] = {Urgency.EXCHANGE: 0.20}
-    """A cache should have no queue. If it has one all the same, its workers can finish jobs."""
+    """A cache should hold no queue. If it does, this reserve lets the workers finish their jobs."""
     _EXHAUSTED: ClassVar[str] = (
         "no key with a TTL is left to evict: set TTLs, delete keys, or raise `database-sizes`"
     )
-    """The error for a cache that has nothing more to evict. With `allkeys` there always is."""
+    """The error for a cache with nothing left to evict, which cannot happen with `allkeys`."""
     _LAGGING: ClassVar[str] = "its evictions lag behind: write more slowly, or raise its size"
 
     def __init__(self, shard: ShardBase, database: int, declared: Size) -> None:
@@ -48,10 +52,11 @@ class Cache(SizedDatabase):
         self._disk_refusal: resp.ReplyError | None = None
         """The error while the disks are too full for caches."""
         self._ceiling_bytes = inf
-        """If the cache is far above its size, the ceiling sinks with it."""
+        """The size at which writers wait. If the cache is far too large, this sinks with it."""
         self._unswept_bytes: int | None = None
-        """The size of the victims whose pages may still count, as they await their sweep. None
-        until this leader's first round."""
+        """The size of evicted collections whose pages may still count as used, because they are not
+        swept yet. None until this leader's first round.
+        """
         self._lagging_s = 0.0
         """For how long the rounds have not got the cache below its ceiling."""
         self._round_s = -inf
@@ -66,6 +71,7 @@ class Cache(SizedDatabase):
     def _has_candidates(self) -> bool:
         """Return whether a round can find a key that the policy may evict."""
         index = self._rows.key_index
+        # The key index does not cover all keys yet, so its counts prove nothing.
         if index.cursor is not None:
             return True
         keys, expiring = index.sizes(self.bucket)
@@ -98,12 +104,19 @@ class Cache(SizedDatabase):
         return victims
 
     def _may_log_evictions(self) -> bool:
-        """A leader whose settings are outdated could evict from a database that is no cache now."""
+        """Return whether the protocol has evictions, and this node's settings are current.
+
+        With outdated settings, a leader could evict from a database that is no longer a cache.
+        """
         is_current = not self._shard.host.authenticator.behind
         return is_current and self._rows.protocol >= features.CACHES
 
     def _note_lag(self) -> None:
-        """Count at most two ticks for a round: a node or a disk that stalls delays all alike."""
+        """Add up the time for which the cache has stayed above its ceiling.
+
+        A round counts as two ticks at most: if the node or its disk stalls, the evictions are not
+        to blame.
+        """
         now_s = self._shard.turn.now_s
         round_s = min(now_s - self._round_s, 2 * limits.TICK_S)
         self._round_s = now_s
@@ -116,12 +129,15 @@ class Cache(SizedDatabase):
         if not self._has_garbage:
             self._unswept_bytes = 0
             return excess_bytes
-        if self._unswept_bytes is None:  # all of the excess may be the victims of an earlier leader
+        # An earlier leader may already have evicted all of the excess.
+        if self._unswept_bytes is None:
             self._unswept_bytes = max(excess_bytes, 0)
+        # The sweep will free the garbage, so that much needs no further victims.
         return excess_bytes - max(self._unswept_bytes, self._slack_bytes)
 
     @property
     def _has_garbage(self) -> bool:
+        # The last of the measured ranges is that of the garbage.
         return self._rows.has_pages and self._rows.size_of(self.ranges[-1]) > 0
 
     @property
@@ -141,16 +157,23 @@ class Cache(SizedDatabase):
         self._lagging_s = 0.0
 
     def _judge(self) -> tuple[int, float]:
+        """Move the ceiling; return the highest refused urgency (0 for none), and the credit.
+
+        With (0, 0), nothing is refused, but writers wait. The base class decides only if the cache
+        cannot evict, or has lagged for too long. It then treats the size as a quota.
+        """
         if not self._shard.serving:
             self._forget_rounds()
             return 0, 0
         used_bytes = self.used_bytes
         if used_bytes > self.allowed_bytes and self._is_exhausted():
-            if used_bytes <= self.declared_bytes:  # only the disks object, and they have their rule
+            # The cache exceeds only its share of the disks. `_disk_refusal` handles short disks.
+            if used_bytes <= self.declared_bytes:
                 self._forget_rounds()
             self._reason = self._EXHAUSTED
             return super()._judge()
-        # Above the usual ceiling, writers get half of what has been freed. So the cache shrinks.
+        # While the cache is above the usual ceiling, writers get only half of the space that
+        # evictions have freed. So the cache shrinks.
         halfway_bytes = (self._ceiling_bytes + used_bytes) / 2
         lowered_bytes = min(self._ceiling_bytes, halfway_bytes, used_bytes + self._slack_bytes)
         self._ceiling_bytes = max(lowered_bytes, self.allowed_bytes + self._slack_bytes)
@@ -173,6 +196,7 @@ class Cache(SizedDatabase):
         return super().refusal_of(args)
 
     def _passes_short_disks(self, args: list[bytes]) -> bool:
+        """Return whether a write is taken although the disks are short, as a worker's is."""
         _, role = urgency_and_role(args)
         return role is Role.WORKER
 

@@ -1,8 +1,16 @@
-"""The search for the job queues in a database of `cache-databases`, whose keys must stay.
+"""The search for job queues in a database of `cache-databases`, whose keys must not be evicted.
 
-The samples behind `eraft queues` have bounded work and room, so they can miss a queue among many.
-An eviction must not rest on that. So a cache examines every key of its own that has a library's
-pattern: the stored ones by a scan, and later ones as they are written.
+The *samples* behind `eraft queues` have bounded work and memory, so they can miss a queue among
+many. An eviction must not rely on them. So a `SparingCache` also *examines* each of its keys that
+matches a pattern of a job library, to learn which queue the key belongs to. It finds the stored
+keys by a scan, and later keys as they are written.
+
+The search runs as a background job, and starts afresh in each *period*, so that it forgets the
+queues that are gone.
+
+A *home-made* queue is one of no known library (`UNKNOWN`). The *sources* of a queue are the keys
+that hold its jobs. A *start* is a prefix of keys. An index is always one of the group's log, and
+each row has the index of its last write.
 """
 
 from collections.abc import Callable, Generator, Iterable
@@ -26,7 +34,9 @@ _UNEXAMINED: Final = -1
 _OF_STRINGS: Final = frozenset(("string", "bitmap", "hyperloglog", "generic"))
 """The groups of commands that cannot add a job to a collection."""
 _PATTERNS: Final = tuple(it for it in libraries.PATTERNS if it.text)
-"""The others match each list, sorted set or stream. These stay anyway, and may be millions."""
+"""The patterns of the keys to examine. A pattern without text is left out: it matches every list,
+sorted set or stream. Those keys are never evicted anyway, and there may be millions of them.
+"""
 
 
 class _LibraryKeys(NamedTuple):
@@ -37,9 +47,15 @@ class _LibraryKeys(NamedTuple):
 
     @classmethod
     def of(cls, queues: list[QueueId]) -> Self:
-        """A list on which clients merely block is left out: it may be the signal of a lock."""
+        """Return the keys of these queues.
+
+        A list on which clients merely block is left out, as it may be the signal of a lock.
+        """
+        # A home-made queue is REGISTERED if a set of queues names it, as in Resque and RQ.
         own = [it for it in queues if it.library != UNKNOWN or it.variant == REGISTERED]
-        if len(own) >= limits.CACHE_QUEUES:  # the search has stopped, so there may be others
+        # The search has stopped at its limit, so any key may belong to a queue that it has not
+        # found.
+        if len(own) >= limits.CACHE_QUEUES:
             return cls(frozenset(), (b"",))
         sources = (it.key for queue in own for it in libraries.layout_of(queue).sources)
         starts = {it for of in own for it in libraries.LIBRARIES[of.library].key_starts(of)}
@@ -54,24 +70,33 @@ class QueueSearch:
     """The search for the queues of one cache, and its results."""
 
     def __init__(self, shard: ShardBase, database: int) -> None:
-        self._shard, self._rows, self._tag = shard, shard.rows, databases.TAGS[database]
+        self._shard = shard
+        self._rows = shard.rows
+        self._tag = databases.TAGS[database]
         self._database = database
         self._bucket = bucket = databases.BUCKET_OF[database]
         self._start, self._end = layout.bucket_range(
             shard.rows.generation, layout.DATA, bucket, bucket
         )
+        # The replica's rows add to `matched` each written key that fits one of the patterns.
         self.matched = matched_keys(self._start, _PATTERNS)
-        self.has_any = self.is_searching = False
+        self.has_any = False
+        """Whether the database is known to have a queue."""
+        self.is_searching = False
         self.examined_index = _UNEXAMINED
         """A key that was written after this entry may belong to a queue not found yet."""
         self._required_index = 0
-        """The entry that has ended a move or a restore, if that may have brought a queue along."""
+        """The index that the search has to reach, because a move or a restore has ended there and
+        may have brought a queue along.
+        """
         self._is_whole = False
+        """The last result of `check_whole`."""
         self._missed_index: float = _UNEXAMINED
         """The next scan examines the keys written after this entry. `inf` if none is needed."""
         self._scan_index = inf
         """The same for the scan that is under way."""
-        self._cursor, self._scan_patterns = self._end, _PATTERNS
+        self._cursor = self._end
+        self._scan_patterns = _PATTERNS
         self._unexamined: list[bytes] = []
         self._sampled: set[QueueId] = set()
         self._found: set[QueueId] = set()
@@ -81,7 +106,7 @@ class QueueSearch:
         self._spared_strings: tuple[bytes, ...] = ()
         """The starts of the strings that must stay."""
         self._library_keys: _LibraryKeys | None = None
-        """None if they have to be listed anew."""
+        """The keys of the known queues, None if they have to be computed again."""
 
     @property
     def are_known(self) -> bool:
@@ -97,7 +122,8 @@ class QueueSearch:
     def is_of_library(self, args: list[bytes]) -> bool:
         """Return whether a write is one of a job library, which a full cache has to take."""
         writes = library_writes(args)
-        # The urgency of a small command is no proof: its library has gone only by a key's shape.
+        # `Urgency.COMMAND` does not prove that the write is a library's, because it follows from
+        # the shape of a key alone.
         is_declared = libraries.urgency_of(writes) not in (None, Urgency.COMMAND)
         if is_declared or libraries.enqueues(writes):
             return True
@@ -122,7 +148,10 @@ class QueueSearch:
         return [*self._sampled | self._found | self._found_before]
 
     def check_whole(self) -> bool:
-        """Return whether all keys are here. Before that, no library may recognise its queue."""
+        """Return whether the database is complete: no move, restore or import is filling it.
+
+        While some keys of a queue are missing, its library may not recognise the queue.
+        """
         shard = self._shard
         is_whole = shard.serves(self._bucket) and not (
             shard.host.authenticator.only or shard.state_machine.is_replayed(self._bucket)
@@ -135,22 +164,26 @@ class QueueSearch:
         return is_whole
 
     def note_sampled(self, queues: Iterable[QueueId]) -> None:
-        """Spare the queues of the samples too, which also go by workers and by names."""
+        """Also spare the queues of the samples, which can find a queue by its workers or name."""
         self._sampled = set(queues)
         self._spare()
 
     def _spare(self) -> None:
+        """Update the keys that must stay, after the known queues have changed."""
         queues = self._queues
         self._library_keys = None
+        # At the limit, some queues are unknown. The empty prefix then spares all strings.
         starts = libraries.string_starts(queues) if len(queues) < limits.CACHE_QUEUES else {b""}
-        self.has_any, self._spared_strings = bool(queues), tuple(self._tag + it for it in starts)
+        self.has_any = bool(queues)
+        self._spared_strings = tuple(self._tag + it for it in starts)
 
     def search(
         self, queues_of: Callable[[bytes], list[QueueId]], index: int
     ) -> Generator[None, None, None]:
-        """Examine the keys up to an entry.
+        """Examine the keys that were written up to the entry `index`, a slice in each turn.
 
-        A search that meets a match of an incomplete database ends, and the next one resumes it.
+        If a key matches while the database is incomplete, this search ends, and the next one
+        resumes it.
         """
         self.is_searching = True
         self._begin()
@@ -173,27 +206,35 @@ class QueueSearch:
         return has_keys and len(self._found) < limits.CACHE_QUEUES
 
     def _begin(self) -> None:
+        """Prepare a search: begin a new period if one is due, and a scan if keys were missed."""
         now_s = self._shard.turn.now_s
         if not self._has_work and now_s - self._period_s >= limits.QUEUE_KEPT_S / 2:
-            self._period_s, self._found_before, self._found = now_s, self._found, set()
+            self._period_s = now_s
+            self._found_before = self._found
+            self._found = set()
+            # Scan all keys again, to learn which of the known queues still exist.
             if self._found_before:
                 self._missed_index = _UNEXAMINED
         self._take_matches()
         if self._missed_index < inf:
             self._scan_index = min(self._scan_index, self._missed_index)
-            self._cursor, self._scan_patterns, self._missed_index = self._start, _PATTERNS, inf
+            self._cursor = self._start
+            self._scan_patterns = _PATTERNS
+            self._missed_index = inf
 
     def _take_matches(self) -> None:
         """Queue the new matches. If there are too many, a scan has to find them again."""
         self.matched.note(self._rows.rows)
         has_room = len(self._unexamined) < limits.KEYS_MATCHED
         if self.matched.is_full or not has_room:
-            index = self.examined_index if self._is_whole else _UNEXAMINED  # old rows may arrive
+            # An incomplete database may still receive old rows, so its scan has to examine all.
+            index = self.examined_index if self._is_whole else _UNEXAMINED
             self._missed_index = min(self._missed_index, index)
         if has_room:
             self._unexamined += self.matched.take()
 
     def _examine(self, queues_of: Callable[[bytes], list[QueueId]]) -> None:
+        """Take one key that has matched, and add the queues that it belongs to."""
         queues = queues_of(self._unexamined.pop()[layout.NAME_OFFSET + len(self._tag) :])
         if not self._found.issuperset(queues):
             self._found.update(queues)
@@ -205,22 +246,27 @@ class QueueSearch:
             keys, rows, _, pause = row_slices.take(
                 scan, limits.KEYS_MATCHED, limits.ROWS_FETCHED_BYTES
             )
+        # Continue where the scan has paused, or else right behind its last key.
         self._cursor = pause or (keys[-1] + b"\0" if keys else self._end)
         scanned = matched_keys(self._start, self._scan_patterns)
         by_key = dict(zip(keys, rows, strict=True))
         scanned.note({**by_key})
+        # The second field of a row's header is the index of its last write.
         new = [it for it in scanned.take() if codec.decode_header(by_key[it])[1] > self._scan_index]
         if self._cursor == self._end:
             self._end_scan()
         self._unexamined += new
 
     def _end_scan(self) -> None:
-        """Follow the jobs that have moved to a key that the scan had passed.
+        """End a scan, and queue the keys that were written while it ran.
 
-        If such matches were dropped, one more scan finds their queues by keys that do not move.
+        A job may have moved to a key that the scan had already passed. If too many keys were
+        written to keep them all, one more scan finds their queues by the *anchors*, the keys that
+        do not move.
         """
         self._take_matches()
         if self._missed_index < inf and self._scan_patterns is _PATTERNS:
-            self._cursor, self._scan_patterns = self._start, libraries.ANCHORS
+            self._cursor = self._start
+            self._scan_patterns = libraries.ANCHORS
         else:
             self._scan_index = inf

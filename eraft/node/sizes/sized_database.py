@@ -1,11 +1,18 @@
-"""A database with a size: its measure, the credit of its writers, and their refusal.
+"""A database with a size limit: its measure, the credit of its writers, and their refusal.
 
-An exact measure has to visit all unwritten rows, so it is too dear for each batch of writes.
-Instead, each measure grants a *credit*: the bytes that are admitted until the next one. The credit
-only decides when to measure. A refusal always goes by a measure.
+To *measure* the database exactly, the leader has to visit all rows that are not in the store yet.
+That is too expensive for each batch of writes. Instead, each measure grants a *credit*, which is
+the number of bytes that are admitted until the next measure. The credit only decides when to
+measure. A refusal is always based on a measure.
 
 A full database refuses writes by their urgency, as a full disk does. Producers are refused at the
-size itself. The others may use a *reserve* above it, so that workers can finish their jobs.
+size itself. More urgent writes may use a *reserve* above it, so that workers can finish their jobs.
+The size at which an urgency is refused is its *mark*.
+
+`SizedDatabases` makes these objects and calls them. `Cache` adds evictions.
+
+The urgencies rise from PUSH (a producer's push) over COMMAND, TRANSACTION and EXCHANGE (a worker
+that finishes a job) to DRAIN, which adds nothing and is never refused here.
 """
 
 from __future__ import annotations
@@ -33,12 +40,15 @@ _MIN_CREDIT_SHARE: Final = 1 / 64
 _MIN_CREDIT_BYTES: Final = 256 * limits.KIB
 """A credit is at least the smaller of these two, or each write would need a measure."""
 _PRESUMED_RESERVE: Final = 0.17
-"""After a restart or a move, an excess up to this share counts as reserve that was granted before.
-It lies above the mark of transactions, so that no runaway writer gets more at each restart, and
-below that of workers, so that they always have some room."""
+"""After a restart or a move, an excess up to this share of the size counts as reserve that was
+granted before. The share lies above the mark of transactions, so that a runaway writer does not get
+more room at each restart. It lies below the mark of workers, so that they always have some room.
+"""
 _NEAR_BYTES: Final = 64 * limits.MIB
 _FAR_TICKS: Final = 20
-"""A leader measures at each tick if a database is so near its size, and else after so many."""
+"""A leader measures in each tick while a database is within `_NEAR_BYTES` of its size. Otherwise a
+replica measures every `_FAR_TICKS` ticks.
+"""
 
 
 class Batch(Protocol):
@@ -75,12 +85,15 @@ class SizedDatabase:
         rows = shard.rows
         kinds = layout.DATA, layout.PAGE, layout.GARBAGE
         spans = (layout.bucket_range(rows.generation, it, self.bucket, self.bucket) for it in kinds)
+        # The size is that of three ranges of rows: keys, pages of collections, and garbage.
         self.ranges = [RangeSize(rows.store, it) for it in spans]
         self._shard = shard
         self._rows = rows
         self._full_bytes = inf
-        """Where the reserve begins. That is the size, unless the database was already larger when
-        it got that size. Without a reserve above its backlog, workers could never drain it."""
+        """The size at which the reserve begins. That is the declared size, unless the database was
+        already larger when it got that size. Then the reserve lies above its backlog, because
+        workers could otherwise never drain it.
+        """
         self._deserves_reserve = False
         """Whether a new size, a restore or an import has come since the reserve was placed."""
         self._credit_bytes = 0.0
@@ -91,7 +104,7 @@ class SizedDatabase:
         self._measured_overlay_bytes = 0
         self._unmeasured_ticks = 0
         self._spare_rows = 0
-        """The unwritten rows that may be visited in this tick only to end a refusal sooner."""
+        """The budget of this tick, in rows, for extra measures that may end a refusal sooner."""
 
     # Measures
 
@@ -114,6 +127,7 @@ class SizedDatabase:
         """Find the exact size, decide which writes are refused, and renew the credit."""
         self._unmeasured_ticks = 0
         if not self._shard.ownership.served[self.bucket]:
+            # Another group has this database.
             self._suspend()
             self._deserves_reserve = False
             self._credit_bytes = 0
@@ -133,7 +147,9 @@ class SizedDatabase:
         self._credit_bytes = credit_bytes - sum(self._in_flight.values()) if is_leader else 0
 
     def _place_reserve(self) -> None:
-        """Let the reserve sink with the database, down to its size."""
+        """Set `_full_bytes`. It sinks as the database shrinks, down to the declared size."""
+        # `inf` means that the reserve has no place yet. It then begins at the present size, unless
+        # the excess is presumed to be a reserve from before a restart or a move.
         is_within = self.used_bytes <= (1 + _PRESUMED_RESERVE) * self.declared_bytes
         if self._full_bytes == inf and is_within and not self._deserves_reserve:
             self._full_bytes = self.declared_bytes
@@ -141,6 +157,8 @@ class SizedDatabase:
         self._full_bytes = max(min(self._full_bytes, self.used_bytes), self.declared_bytes)
 
     def _count_used(self) -> None:
+        """Update `used_bytes`, unless no entry was applied since the last exact count."""
+        # No count is exact while the ranges are being scanned, or an entry is partly applied.
         index = self._shard.applied if self._is_loaded and not self._rows.partial else -1
         if index < 0 or index != self._measured_index:
             self.used_bytes = sum(map(self._rows.size_of, self.ranges))
@@ -162,6 +180,7 @@ class SizedDatabase:
     def _is_being_filled(self) -> bool:
         """Return whether a restore or a live import is under way, which has to bring all keys."""
         shard = self._shard
+        # `only` is set during the restore of a whole backup. `is_replayed` covers one database.
         return bool(shard.host.authenticator.only) or shard.state_machine.is_replayed(self.bucket)
 
     def _suspend(self) -> None:
@@ -207,6 +226,7 @@ class SizedDatabase:
         if self._credit_bytes <= 0:
             return 0
         credit_bytes = max(self._credit_bytes, self._min_credit_bytes)
+        # The result is at least 1, because 0 would make the batch wait.
         return int(min(credit_bytes, limits.EXPENSIVE_WRITE_BYTES)) or 1
 
     def book(self, batch: Batch, size_bytes: int) -> None:
@@ -216,7 +236,11 @@ class SizedDatabase:
 
     @property
     def may_refuse(self) -> bool:
-        """Whether `refusal_of` has to see each write: all are suspect, or one is very large."""
+        """Whether `refusal_of` has to see each write.
+
+        That is so if the database refuses some urgencies, or if a very large write has overdrawn
+        the credit.
+        """
         return bool(self.refused_urgency) or self._credit_bytes < -self._min_credit_bytes
 
     def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:
@@ -245,10 +269,14 @@ class SizedDatabase:
         if size_bytes <= self._min_credit_bytes or not self._is_enforced():
             return True
         self._count_used()
+        # A SET frees the old value of its key, so only the difference counts.
         replaced = {it[1] for _, it in writes_in(args) if it[0] in _REPLACING}
         growth_bytes = size_bytes - sum(map(self._row_bytes, replaced))
         return self.used_bytes + growth_bytes <= self._mark_bytes(urgency) + self._min_credit_bytes
 
     def _row_bytes(self, key: bytes) -> int:
         head = self._rows.head(codec.data_key(self._rows.data_prefix, key))
-        return 0 if head is None else head[1]
+        if head is None:
+            return 0
+        _, size_bytes = head
+        return size_bytes

@@ -1,7 +1,14 @@
-"""The databases of one replica that have a size, as the settings declare them.
+"""The databases of one replica that have a size limit, as the cluster's settings declare them.
 
-Every replica measures them, so that a new leader can enforce their sizes at once. It has all that
-are declared, because any of them may move to its group.
+`shards/proposing.py` owns a `SizedDatabases` for each replica. It holds one object for each such
+database, of the class for its policy, and passes the admission of writes on to that object. For the
+leader, it also collects the evictions that go into the next entry.
+
+Every replica measures the databases, so that a new leader can enforce their sizes at once. A
+replica has objects for all declared databases, because any of them may move to its group.
+
+The *credit* of a database is the number of bytes that are admitted until its next measure (see
+`sized_database.py`). A *round* is one search of a cache for *victims*, the keys to evict.
 """
 
 from __future__ import annotations
@@ -41,7 +48,7 @@ class _NextEntry(NamedTuple):
 
     @property
     def closed(self) -> bool:
-        """If all of its writes were refused, that entry may never come."""
+        """Whether the entry is applied, or will never come because all its writes were refused."""
         shard = self.shard
         return shard.applied >= self.entry_index or not (shard.batching or shard.proposals)
 
@@ -53,15 +60,17 @@ class SizedDatabases:
         self.by_bucket: dict[int, SizedDatabase] = {}
         """The replica keeps this dictionary too, so it is changed in place."""
         self.sparing: list[SparingCache] = []
-        """Those of `cache-databases`."""
+        """The caches of the setting `cache-databases`."""
         self.due = False
-        """Whether the leader has to call `take` as soon as its last maintenance is applied."""
+        """Whether the leader has to call `take` as soon as it has applied the last commands that it
+        has logged by itself, such as earlier evictions.
+        """
         self._shard = shard
         self._rows = shard.rows
         self._declared: dict[int, Size] = {}
         self._caches: deque[Cache] = deque()
         self._is_following = False
-        """Whether a further size is one that an operator has just set, and no stored one."""
+        """Whether the stored settings have been read. Any later size is a change by an operator."""
         self._is_changed = False
         self._is_loading = False
         self._has_waiters = False
@@ -92,8 +101,10 @@ class SizedDatabases:
 
     def follow_settings(self) -> None:
         """Make the databases those of the node's settings, on the replica's present rows."""
-        host, rows = self._shard.host, self._shard.rows
+        host = self._shard.host
+        rows = self._shard.rows
         if rows is not self._rows:
+            # A snapshot has replaced the rows, so all databases have to be measured anew.
             self._rows = rows
             self._is_loading = False
             self._is_following = False
@@ -107,13 +118,15 @@ class SizedDatabases:
         self._is_following = True
 
     def _declare(self, declared: dict[int, Size]) -> None:
+        """Keep one object for each declared database. A change of policy makes a new one."""
         before = self.by_bucket.copy()
         self.by_bucket.clear()
         for database, size in declared.items():
             sized = before.get(databases.BUCKET_OF[database])
             if sized is None or sized.policy is not size.policy:
                 successor = _CLASSES[size.policy](self._shard, database, size)
-                if sized is not None:  # a new scan would suspend the size
+                # Keep the measured ranges, as the size would not be enforced during a new scan.
+                if sized is not None:
                     successor.ranges = sized.ranges
                 sized = successor
             if self._is_following and size != self._declared.get(database):
@@ -123,6 +136,7 @@ class SizedDatabases:
         self._declared = declared
         self._caches = deque(it for it in self.by_bucket.values() if isinstance(it, Cache))
         self.sparing = [it for it in self._caches if isinstance(it, SparingCache)]
+        # From now on, each write to the rows updates these sizes, and notes keys of job queues.
         self._rows.sizes = [it for sized in self.by_bucket.values() for it in sized.ranges]
         self._rows.matched_in_caches = [it.queues.matched for it in self.sparing]
 
@@ -147,7 +161,8 @@ class SizedDatabases:
         self.follow_settings()  # a client may have raised the size since the last tick
         sized = self.by_bucket.get(bucket)
         if sized is None or not self._shard.ownership.served[bucket]:
-            return None  # if the database has moved, the log rejects the batch, and tells its front
+            # If the database has moved, the log rejects the batch, and its front is told.
+            return None
         credit_bytes = sized.grant_credit()
         if not credit_bytes:
             self.due = self._has_waiters = True
@@ -170,7 +185,7 @@ class SizedDatabases:
         return sized.refusal_of(args) if sized is not None and sized.may_refuse else None
 
     def _next_round(self) -> list[Candidate]:
-        """Return the victims of the next cache that has any. More would delay the entry."""
+        """Return the victims of the next cache that has any. Several would delay the entry."""
         for _ in range(len(self._caches)):
             self._caches.rotate(-1)
             if victims := self._caches[0].evict():
@@ -186,6 +201,7 @@ class SizedDatabases:
         victims = self._next_round()
         self.due = bool(victims)
         self._resume_waiters()
+        # With the version, the command spares a key that a client writes before the eviction.
         return [[DISCARD, it.row_key[layout.NAME_OFFSET :], b"%d" % it.version] for it in victims]
 
     def _resume_waiters(self) -> None:

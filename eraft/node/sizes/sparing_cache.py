@@ -1,8 +1,14 @@
 """The policy of the setting `cache-databases`: a cache that spares whatever may be a job.
 
-It has to guess, so nothing recommends it. But its users rely on what it has always spared, and
-INFO tells their job libraries `noeviction`. It evicts no list, sorted set or stream, no key that
-the search for queues has yet to see, and beside a queue only strings that are not the queue's.
+This policy has to guess which keys are jobs, so eraft does not recommend it. But its users rely on
+what it has always spared, and INFO tells their job libraries `noeviction`.
+
+It never evicts a list, a sorted set or a stream, nor a key that the search for queues
+(`queue_search.py`) has yet to see. If the database has a queue, it evicts only strings that do not
+belong to that queue. `monitoring/queues/queue_sampler.py` starts the searches.
+
+A *round* is one search of the cache for *victims*, the keys to evict (see `cache.py`). The
+*samples* are the queues that the monitoring has found.
 """
 
 from __future__ import annotations
@@ -37,9 +43,9 @@ class SparingCache(Cache):
         super().__init__(shard, database, declared)
         self.queues = QueueSearch(shard, database)
         self._cleared = 0
+        """The candidates since the last search that could be evicted."""
         self._uncleared = 0
-        """The candidates that the rounds have met since the last search: those that it has
-        cleared for eviction, and those that were written after it."""
+        """The candidates since the last search that had to stay, as they were written after it."""
 
     def tick(self) -> None:
         if not self._rows.partial:
@@ -78,6 +84,7 @@ class SparingCache(Cache):
             return False
         if self.queues.may_own(candidate.row_key[layout.NAME_OFFSET :], is_string(candidate.flags)):
             return False
+        # The key was written after the last search, so it may belong to a queue not found yet.
         if candidate.version > self.queues.examined_index:
             self._uncleared += 1
             return False
@@ -85,7 +92,8 @@ class SparingCache(Cache):
         return True
 
     def _is_enforced(self) -> bool:
-        """Before the first search, it can neither evict nor tell the writes of a queue."""
+        """Return whether the size holds now. It does not before the first search for queues."""
+        # The check is skipped while an entry is partly applied.
         is_whole = self._rows.partial or self.queues.check_whole()
         return is_whole and self.queues.are_known and super()._is_enforced()
 
@@ -93,7 +101,10 @@ class SparingCache(Cache):
         return not self._victims.is_in_vain
 
     def _is_exhausted(self) -> bool:
-        """A long run of spared keys only pauses the rounds. A whole lap shows that none is left."""
+        """Return whether a whole lap over the keys has found no victim.
+
+        A long run of spared keys is not enough: it only pauses the rounds.
+        """
         return self._victims.has_lapped and not (self._has_garbage or self.awaits_search)
 
     def refusal_of(self, args: list[bytes]) -> resp.ReplyError | None:

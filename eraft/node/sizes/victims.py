@@ -1,7 +1,9 @@
 """The choice of the keys that a cache evicts: roughly those with the oldest writes.
 
-The leader walks around the database in the order of the keys' checksums, and takes the oldest
-quarter of each sample. A row has the index of its last write, so reads need no bookkeeping.
+The leader *walks* over the database's rows in the order of the store, which is that of the keys'
+checksums, and starts again at the end. It collects the keys that may be evicted into *samples*, and
+takes the oldest quarter of each sample as *victims*. Each row has the log index of its last write,
+so reads need no bookkeeping. `Cache.evict` calls `take` once in each round.
 """
 
 from collections import deque
@@ -17,19 +19,22 @@ from eraft.storage.replica_rows import ReplicaRows
 
 _ROWS_PER_VICTIM: Final = 4
 _SAMPLE_ROWS: Final = 64
+"""A sample has this many candidates, of which one in `_ROWS_PER_VICTIM` is evicted."""
 _SAMPLE_BYTES: Final = 4 * limits.MIB
-"""A sample of large values ends early, as the scan has to read them."""
+"""A sample ends early at this size, because the scan has to read the large values."""
 _ROUND_ROWS: Final = 2048
 _ROUND_PAUSES: Final = 4
-"""A round reads at most so many rows, or until its scan has paused so often: about 10 ms."""
+"""A round ends after `_ROUND_ROWS` rows, or after this many pauses of its scan: about 10 ms."""
 _SPARSE_ROWS: Final = 128
-"""With more rows than this for each candidate, writers cannot wait until a sample is complete."""
+"""If a round reads more rows than this for each candidate, it chooses from an incomplete sample.
+Writers could not wait for a complete one.
+"""
 _ROWS_PER_PAGE: Final = 4
-"""A page has to be decoded, so it counts as so many rows of a round."""
+"""A page has to be decoded, so it counts as this many rows of a round."""
 _SAMPLED_LEAVES: Final = 8
-"""A few leaves tell the size of a victim that has no long values."""
+"""The max number of leaves that are read to estimate the size of a collection."""
 _SEARCHED_LEAVES: Final = 256
-"""Any leaf may have a long value that outweighs all the rest."""
+"""The same for a collection with long values, of which one may outweigh all the rest."""
 
 
 class Candidate(NamedTuple):
@@ -54,8 +59,10 @@ class Victims:
         """The victims whose sizes still lack their pages."""
         self._chosen: deque[Candidate] = deque()
         self._round_rows = 0
-        self._spared = self._laps = 0
-        """The keys that must stay, and the ends of the database, since the last other key."""
+        self._spared = 0
+        """How many keys the walk has met since the last one that may be evicted."""
+        self._laps = 0
+        """How often the walk has reached the end of the database since that key."""
 
     @property
     def is_in_vain(self) -> bool:
@@ -65,6 +72,7 @@ class Victims:
     @property
     def has_lapped(self) -> bool:
         """Whether the walk has met all keys since the last one that may go."""
+        # The first lap began in the middle of the database, so only the second is complete.
         return self._laps > 1
 
     def try_again(self) -> None:
@@ -84,12 +92,16 @@ class Victims:
         return victims
 
     def _walk(self, missing_bytes: int, is_evictable: Callable[[Candidate], bool]) -> None:
-        pauses = self._round_rows = 0
+        """Walk on from the cursor, until the victims free so much or the round is over."""
+        pauses = 0
+        self._round_rows = 0
         missing_bytes -= self._measure()
         sample_bytes = sum(it.size_bytes for it in self._sample)
         with closing(self._rows.sliced_scan(self._cursor, self._end, verify=False)) as scan:
             for key, row in scan:
-                pauses += row is None
+                # A key without a row is a point at which the scan offers to pause.
+                if row is None:
+                    pauses += 1
                 if missing_bytes <= 0 or pauses == _ROUND_PAUSES or self._round_rows >= _ROUND_ROWS:
                     self._cursor = key
                     break
@@ -105,21 +117,26 @@ class Victims:
                     sample_bytes += found.size_bytes
                     is_large = sample_bytes >= _SAMPLE_BYTES
                     if len(self._sample) >= (_ROWS_PER_VICTIM if is_large else _SAMPLE_ROWS):
-                        missing_bytes, sample_bytes = missing_bytes - self._choose(), 0
+                        missing_bytes = missing_bytes - self._choose()
+                        sample_bytes = 0
             else:
-                self._cursor, self._laps = self._start, self._laps + 1
+                # The walk has reached the end of the database.
+                self._cursor = self._start
+                self._laps = self._laps + 1
                 self._choose()
         if self._round_rows > _SPARSE_ROWS * len(self._sample) and not self._chosen:
             self._choose()
 
     def _choose(self) -> int:
         """End the sample, and `_measure` its victims."""
-        sample, self._sample = sorted(self._sample), []
+        sample = sorted(self._sample)
+        self._sample = []
+        # Take the oldest quarter, rounded up.
         self._unmeasured += sample[: -(-len(sample) // _ROWS_PER_VICTIM)]
         return self._measure()
 
     def _measure(self) -> int:
-        """Add their pages to as many victims as the round allows; return the size of these."""
+        """Add the size of their pages to as many victims as the round allows; return their size."""
         size_bytes = 0
         while self._unmeasured and self._round_rows <= _ROUND_ROWS:
             self._chosen.append(self._with_pages(self._unmeasured.popleft()))
@@ -127,11 +144,15 @@ class Victims:
         return size_bytes
 
     def _with_pages(self, victim: Candidate) -> Candidate:
+        """Return a victim with the estimated size of its pages added, if it has any."""
         head = self._rows.head(victim.row_key) if victim.flags & layout.PAGED else None
-        if head is not None and head[0][0] & layout.PAGED:  # the key may have changed since
+        if head is None:
+            return victim
+        row, _ = head
+        if row[0] & layout.PAGED:  # the key may have changed since the walk met it
             pages = tree.Pages(self._rows, victim.row_key, self._rows.add_work)
             with suppress(tree.DamagedTree):
-                largest_bytes, _, root = tree.decode_root(codec.decode_row(head[0])[2])
+                largest_bytes, _, root = tree.decode_root(codec.decode_row(row)[2])
                 max_leaves = _SEARCHED_LEAVES if largest_bytes else _SAMPLED_LEAVES
                 below_bytes = sum(self._sizes_below(pages, root, max_leaves, largest_bytes))
                 return victim._replace(size_bytes=victim.size_bytes + below_bytes)
@@ -140,22 +161,28 @@ class Victims:
     def _sizes_below(
         self, pages: tree.Pages, page: bytes, max_leaves: int, largest_bytes: int
     ) -> tuple[int, int]:
-        """Return the size of the pages and that of the long values below a page.
+        """Estimate the size of the pages, and that of the long values, below a page.
 
-        Unread pages count as the read ones, and each of their elements as the largest value. A size
-        that is too high only delays the next victims until the sweep; a low one empties the cache.
+        Only some pages are read. Each other page counts as large as those, and each of its elements
+        as the largest value. The estimate errs high on purpose: a size that is too high only delays
+        the next victims until the sweep, while one that is too low would empty the cache.
         """
         self._round_rows += _ROWS_PER_PAGE
         height, items = tree.decode_page(page)
         if not height:
             return 0, sum(tree.LONG.unpack(it.value)[1] for it in items if it.is_long)
         children = [tree.CHILD.unpack(it.value) for it in items]
+        # Take evenly spaced children, at most `max_leaves`. Each is a page number and the count of
+        # the elements below it.
         sample = children[:: -(-len(children) // max_leaves)]
         unread = sum(count for _, count in children) - sum(count for _, count in sample)
-        pages_bytes, values_bytes = 0, unread * largest_bytes
+        pages_bytes = 0
+        values_bytes = unread * largest_bytes
         for number, _ in sample:
             child = pages.read(number)
-            below = self._sizes_below(pages, child, max_leaves // len(sample), largest_bytes)
-            pages_bytes += len(child) + below[0]
-            values_bytes += below[1]
+            below_pages_bytes, below_values_bytes = self._sizes_below(
+                pages, child, max_leaves // len(sample), largest_bytes
+            )
+            pages_bytes += len(child) + below_pages_bytes
+            values_bytes += below_values_bytes
         return pages_bytes * len(children) // len(sample), values_bytes

@@ -1,8 +1,13 @@
-"""How far the cluster's archive has come, as its archiver tells each node with ARCHIVED.
+"""The progress of the cluster's archive, as this node knows it.
 
-The nodes compute the lag themselves, so they notice an archiver that has died. They also notice
-one that is older than the cluster: those of 0.18.0 and 0.24.0 silently go on without the records
-that they cannot read.
+The archiver (`eraft archive run`) regularly sends each node a *note* with the admin command
+ARCHIVED. The note says up to which time the archive is complete. Each node computes the lag from
+that by itself, so it also notices an archiver that has died. `Catalog` holds the `ArchiveNote`.
+
+A node also notices an archiver that runs an older release than the cluster. That matters because
+the archivers of 0.18.0 and 0.24.0 silently skip the records that they cannot read.
+
+A *gap* is a period that cannot be restored from the archive.
 """
 
 from __future__ import annotations
@@ -21,7 +26,9 @@ logger = logging.getLogger("eraft.node")
 _ROW: Final = b"archive"
 _IDENTITY_ROW: Final = b"archive identity"
 KEPT_MS: Final = 3600 * 1000
-"""A note is flushed this often. After a restart the archiver corrects it within a second."""
+"""A note is stored only when the archive has advanced this far since the last stored one, or has a
+new gap. After a restart of the node, the archiver sends a fresh note within a second.
+"""
 
 
 class Release(NamedTuple):
@@ -32,7 +39,7 @@ class Release(NamedTuple):
     version: str
 
 
-# These two do not introduce themselves with ARCHIVER. Only the later one tells an identity.
+# These two releases do not send ARCHIVER. Only the later one sends an identity with ARCHIVED.
 _WITHOUT_IDENTITY: Final = Release(features.ARCHIVES, "0.18.0")
 _WITH_IDENTITY: Final = Release(features.ARCHIVED_REPLICAS, "0.24.0 or earlier")
 
@@ -45,7 +52,7 @@ class ArchiveNote:
     ) -> None:
         """`protocol` returns the version of formats and protocols that the cluster uses."""
         self.archived_ms, self.gap_ms = map(int, (rows.meta(_ROW) or b"0 0").split())
-        """The moment up to which the store has all groups, and the end of the last gap."""
+        """The time up to which the archive has all groups, and the end of its last gap."""
         self.identity = [*map(int, (rows.meta(_IDENTITY_ROW) or b"").split())]
         """Hashes of the archive's URL and name, by which an archiver notices a wrong store."""
         self._rows = rows
@@ -53,10 +60,11 @@ class ArchiveNote:
         self._flush = flush
         self._protocol = protocol
         self._kept = self.archived_ms, self.gap_ms
-        self._archiver, self._heard_s = 0, -inf
+        self._archiver = 0
+        self._heard_s = -inf
         self._began_s = turn.now_s
         self._release: Release | None = None
-        """That of the last archiver since this node's start."""
+        """The release of the archiver that sent the last note; None if none has since the start."""
         self._was_outdated = False
 
     @property
@@ -86,13 +94,17 @@ class ArchiveNote:
         *identity: int,
         release: Release | None = None,
     ) -> None:
-        """Keep a note; with `archived_ms` 0, forget that there is an archive.
+        """Record a note. If `archived_ms` is 0, forget that there is an archive.
 
-        `archiver` is 0 if another tool sends the note, and `release` None if it has named none.
+        `archiver` is the archiver's id, or 0 if another tool sends the note. `release` is None if
+        the sender has not sent ARCHIVER.
         """
-        self.archived_ms, self.gap_ms = archived_ms, gap_ms
-        self._archiver, self._heard_s = archiver, self._turn.now_s
-        if abs(archived_ms - self._kept[0]) >= KEPT_MS or gap_ms != self._kept[1]:
+        self.archived_ms = archived_ms
+        self.gap_ms = gap_ms
+        self._archiver = archiver
+        self._heard_s = self._turn.now_s
+        kept_archived_ms, kept_gap_ms = self._kept
+        if abs(archived_ms - kept_archived_ms) >= KEPT_MS or gap_ms != kept_gap_ms:
             self._kept = archived_ms, gap_ms
             self._rows.set_meta(_ROW, b"%d %d" % self._kept)
             self._flush()
@@ -100,6 +112,7 @@ class ArchiveNote:
             self.identity = [*identity]
             self._rows.set_meta(_IDENTITY_ROW, b" ".join(b"%d" % it for it in identity))
             self._flush()
+        # An archiver that has not told its release is one of the two old ones.
         unnamed = _WITH_IDENTITY if self.identity else _WITHOUT_IDENTITY
         self._release = (release or unnamed) if archiver else None
         if self.is_outdated and not self._was_outdated:
@@ -110,7 +123,8 @@ class ArchiveNote:
         """Return the JSON of the archive's state, None without an archive."""
         if not self.archived_ms:
             return None
-        turn, is_heard = self._turn, self._heard_s > -inf
+        turn = self._turn
+        is_heard = self._heard_s > -inf
         return {
             "archived_ms": self.archived_ms,
             "identity": self.identity,

@@ -1,4 +1,13 @@
-"""The node's copy of the config table: its versions, and the node's registration."""
+"""The node's copy of the config table, and the node's registration in that table.
+
+New versions come from the metaserver's replica on this node (`adopt`), from other nodes
+(`on_update`), or from an operator (`import_update`). `Catalog` stores them, and then passes the
+newest one to `on_table`, so that the node acts on it. A version with other members is first flushed
+to the state store. A version that only moves buckets takes effect at once, and is written to the
+write-ahead log a little later, which is cheaper.
+
+The catalog's rows also keep the time of the last backup, and the progress of the archive.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +26,7 @@ from eraft.metaserver.operations import Register
 from eraft.metaserver.table import ConfigTable
 from eraft.metaserver.version_chain import VersionChain, follow
 from eraft.node.disk.flushing import Flushing
+from eraft.node.observers import Observers
 from eraft.node.peers.gossip import Gossip
 from eraft.node.replica.replica_host import ReplicaHost
 from eraft.node.table.archive_note import ArchiveNote
@@ -27,14 +37,17 @@ from eraft.types import PROTOCOL, NodeAddress
 
 logger = logging.getLogger("eraft.table")
 
-TABLE_KEPT_S = 0.1  # after which each node has logged a version that only moves buckets
+# A version that only moves buckets is written to the write-ahead log. These two bound how often
+# that happens: the min pause between two such writes, and their max rate.
+TABLE_KEPT_S = 0.1
 TABLE_KEPT_BYTES_PER_S = 1 * limits.MIB
-REGISTER_AGAIN_S = 5.0  # after a refusal, which also takes an entry in the metaserver's log
+# The pause after a refused registration. Each attempt takes an entry in the metaserver's log.
+REGISTER_AGAIN_S = 5.0
 _BACKUP_ROW = b"backup"
 
 
 def known(table: ConfigTable) -> ConfigTable:
-    """Return a version of the table; TooOld if the cluster uses what this program does not know."""
+    """Return the table; TooOld if its protocol version is newer than this program supports."""
     if table.protocol > PROTOCOL:
         raise TooOld(
             f"the cluster uses version {table.protocol} of formats and protocols, but this eraft"
@@ -44,12 +57,15 @@ def known(table: ConfigTable) -> ConfigTable:
 
 
 class Catalog:
-    """The versions that this node knows, kept in rows of its own.
+    """The versions of the config table that this node knows, stored in rows of their own.
 
-    Any copy of a version is as good as any other: they are committed. Every frame
-    tells the sender's version, and a node that is behind asks the sender for the
-    difference. The node acts on a version with other members once it is durable here, so no
-    crash leads back to an older one, by which it might let in a wiped node that it has refused.
+    All versions are committed, so a node may take them from any other node. Raft frames and
+    announcements carry the sender's version, and a node that is behind asks the sender for the
+    difference.
+
+    The node acts on a version with other members only once that version is durable here. Otherwise
+    a crash could take it back to an older one, which might admit a wiped node that it has already
+    refused.
     """
 
     def __init__(
@@ -62,24 +78,25 @@ class Catalog:
         gossip: Gossip,
         flushing: Flushing,
         meta: MetaClient,
+        observers: Observers,
     ) -> None:
         """`on_table` is called with each version that the node has to act on."""
         self.rows = rows
         self.chain = VersionChain(rows)
         self._journal = host.journal
+        # The write-ahead log may have a newer version than the rows: see `_keep`.
         logged = b"" if self._journal.quarantined else self._journal.log.node
         if logged and (table := ConfigTable.from_json(logged)).version > (self.chain.newest or 0):
             self.chain.append(table, None)
         self.newest = known(self.chain.latest() or bootstrap)
         """The newest version that this node knows."""
         self.table = self.newest
-        """The version that it acts on."""
+        """The version that this node acts on. It lags behind `newest` during a flush."""
         self.recent = deque([self.newest], limits.CONSOLE_VERSIONS)
         """The last versions, the newest last, as far as this node has seen them."""
         self.refusal = ""
         """Why the metaserver did not take this node's last registration, "" if it did."""
-        self.on_shut_out: Callable[[str], None] = lambda why: None
-        """Called if the metaserver will never register this node, which thus can never serve."""
+        self._observers = observers
         self._copy = "", -inf
         """The peer address at which a copy of this node has last registered, and when."""
         self.archive = ArchiveNote(rows, host.turn, self.flush_soon, lambda: self.table.protocol)
@@ -95,11 +112,11 @@ class Catalog:
         self._flushed: ConfigTable | None = self.newest
         """The last version that needs no further flush."""
         self._members_durable = True
-        """Whether no version has come with other members since the last finished flush."""
+        """Whether the members in the newest version are the same as in the last flushed one."""
         self._to_log: ConfigTable | None = None
         """The newest version, if it is neither flushed nor logged."""
         self._log_s = host.turn.now_s
-        """No version is logged before."""
+        """The earliest time at which the next version may be logged."""
         self._logged = bool(logged)
         """Whether the log has a version."""
         self._registering = False
@@ -117,7 +134,7 @@ class Catalog:
             self._flush()
 
     def tick(self) -> None:
-        """Flush and register again if that had to wait."""
+        """Flush, log and register, if any of these had to wait."""
         self._flush()
         self._keep()
         self._register()
@@ -146,6 +163,7 @@ class Catalog:
 
     def on_update(self, node_id: int, body: bytes) -> None:
         """Called with the versions that another node sent."""
+        # The request is answered, so the node may be asked again at once.
         self._peers[node_id].asked_s = -1.0
         self._take(follow(self.newest, body))
 
@@ -194,9 +212,11 @@ class Catalog:
     # Known and active versions
 
     def _append(self, table: ConfigTable, before: ConfigTable | None) -> None:
+        """Store a newer version, as a difference to `before` if the chain ends with that one."""
         if before is not None and self.chain.newest != before.version:
             before = None
         self.chain.append(table, before)
+        # This raises TooOld if the node's release cannot follow the cluster's protocol.
         known(table)
         self._notice_copy(table)
         self._members_durable = self._members_durable and table.same_members(self.newest)
@@ -206,9 +226,10 @@ class Catalog:
         logger.info("config table updated to version %d", table.version)
 
     def _flush(self) -> None:
-        """Flush the newest version, and then act on it; try again later if the store stalls.
+        """Flush the newest version, and then act on it. If the store stalls, `tick` retries.
 
-        Versions that only move buckets are many, and need no flush: a crash may lose them.
+        Versions that only move buckets are frequent, and the node acts on them without a flush. It
+        does no harm if a crash loses them here.
         """
         table = self.newest
         if table is self._flushed:
@@ -223,15 +244,17 @@ class Catalog:
             self._flushing.call_flushed(lambda: self._on_flushed(table))
 
     def _keep(self) -> None:
-        """Log a version that is not flushed: after a crash this copy may be the last one."""
+        """Log the newest version if it is not flushed: after a crash, no other copy may exist."""
         if self._to_log is None or self._turn.now_s < self._log_s:
             return
-        table, self._to_log = self._to_log.to_json(), None
+        table = self._to_log.to_json()
+        self._to_log = None
         self._log(table)
         pause_s = max(TABLE_KEPT_S, len(table) / TABLE_KEPT_BYTES_PER_S)
         self._log_s = self._turn.now_s + pause_s
 
     def _log(self, table: bytes) -> None:
+        """Write a version in JSON to the write-ahead log. With b"", remove the logged one."""
         if not self._journal.quarantined:
             self._logged = bool(table)
             self._journal.persist(node_item(table))
@@ -241,7 +264,8 @@ class Catalog:
         if self._members_durable:
             self._to_log = None
             if self._logged:
-                self._log(b"")  # each segment of the log would repeat it
+                # Remove the logged version, or each new segment of the log would repeat it.
+                self._log(b"")
         self._act_on(table)
 
     def _act_on(self, table: ConfigTable) -> None:
@@ -253,7 +277,7 @@ class Catalog:
 
     @property
     def copy_warning(self) -> str:
-        """The warning of a copy of this node that runs, "" if none has registered lately."""
+        """The warning that a copy of this node is running; "" if none has registered lately."""
         where, seen_s = self._copy
         if self._turn.now_s - seen_s > limits.COPY_WARN_S:
             return ""
@@ -277,8 +301,9 @@ class Catalog:
 
     @property
     def _was_registered(self) -> bool:
-        """Whether it serves under an earlier registration, or has done so until its removal."""
-        own, table = self._address, self.newest
+        """Whether the table has this node with its store, or has removed this node."""
+        own = self._address
+        table = self.newest
         if (registered := table.nodes.get(own.node_id)) is None:
             return own.node_id in table.removed_nodes
         return registered.store_id == own.store_id
@@ -290,8 +315,10 @@ class Catalog:
             return
         if self._turn.now_s < self._register_s:
             return
-        self._registering, operation = True, Register(address)
-        if flaw := operation.flaw:  # another node would close the connection
+        self._registering = True
+        operation = Register(address)
+        # A flawed request is not sent, because the receiving node would close the connection.
+        if flaw := operation.flaw:
             self._on_registered({"error": flaw, "final": True})
         else:
             self._meta.request(operation, self._on_registered)
@@ -301,8 +328,10 @@ class Catalog:
         refusal = str(answer.get("error", ""))
         if refusal:
             self._register_s = self._turn.now_s + REGISTER_AGAIN_S
+        # `final` means that no later attempt can succeed. A node that was registered before keeps
+        # running all the same.
         if answer.get("final") and not self._was_registered:
-            self.on_shut_out(refusal)
+            self._observers.on_shut_out(refusal)
         elif refusal and refusal != self.refusal:
             logger.error("this node is not registered yet: %s", refusal)
         self.refusal = refusal

@@ -1,9 +1,14 @@
 """The digest by which the members of a new cluster confirm that they know each other's stores.
 
-A node admits any store under a node id for which its config table has none. Such a node and an
-emptied one could form a majority, and create the groups a second time. So `MemberSetup` creates
-the first group only when all members announce the same digest, each of a durable table. A version
-would not do: until then an emptied member can split the metaserver, and so its versions.
+A *store* is a node's data directory, which gets a new id whenever it is formatted. As long as a
+node's config table has no store id for a member, the node admits that member with any store. Such a
+node and a member whose directory was emptied could form a majority, and create the groups a second
+time.
+
+So each member announces a digest of the store ids in its durable table, and `MemberSetup` creates
+the first group only when all digests are equal. Comparing the versions of the tables would not be
+enough: until then, an emptied member can split the metaserver, and both parts would use the same
+version numbers.
 """
 
 from hashlib import sha256
@@ -18,7 +23,11 @@ def is_new(table: ConfigTable) -> bool:
 
 
 def stores_digest(table: ConfigTable) -> str:
-    """Return the digest of a new cluster's stores, "" until all nodes are known to read it."""
+    """Return the digest of a new cluster's stores.
+
+    The result is "" if the cluster is not new, if a node has not registered its store yet, or if a
+    node runs a release that cannot read the digest.
+    """
     nodes = table.nodes.values()
     if not is_new(table) or any(
         not it.store_id or it.protocol < features.KNOWN_STORES for it in nodes

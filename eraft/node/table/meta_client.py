@@ -1,7 +1,9 @@
-"""This node as a client of the metaserver: requests with an id, resent until they are answered.
+"""This node as a client of the metaserver.
 
-A request id makes an operation take effect once, however often it is sent,
-so that every silence is simply a reason to send it again.
+Any part of the node that changes or queries the metaserver's state calls `MetaClient.request`. The
+client sends the operation to the metaserver's leader, and repeats it until it gets an answer or its
+deadline passes. Repeating is safe, because each request has an id, and the metaserver executes an
+id only once.
 """
 
 from __future__ import annotations
@@ -15,12 +17,13 @@ from eraft import limits, schema
 from eraft._impl import frames
 from eraft.metaserver import operations
 from eraft.metaserver.operation_kinds import Operation, Reading
+from eraft.node.observers import Observers
 from eraft.node.peers.outbox import Outbox
 from eraft.node.routing.router import Router
 from eraft.node.turn import Turn
 from eraft.types import METASERVER_GID
 
-META_RESEND_S = 0.3
+META_RESEND_S = 0.3  # the time after which an unanswered request is sent again
 Answer = dict[str, Any]
 OnAnswer = Callable[[Answer], None]
 """Gets {"ok": ...} or {"error": text}."""
@@ -50,20 +53,30 @@ class MetaClient:
     """The requests of this node that the metaserver has not answered yet."""
 
     def __init__(
-        self, turn: Turn, router: Router, outbox: Outbox, random: Random, handle: Handle
+        self,
+        turn: Turn,
+        router: Router,
+        outbox: Outbox,
+        random: Random,
+        handle: Handle,
+        *,
+        on_copy: OnAnswer,
+        observers: Observers,
     ) -> None:
-        """`handle` takes requests while the metaserver's leader is on this node."""
+        """Make the client of a node.
+
+        `handle` takes the requests while the metaserver's leader is on this node. `on_copy` gets
+        the answers to `ask_for_copy`.
+        """
         self._turn = turn
         self._router = router
         self._outbox = outbox
         self._handle = handle
         self._requests: dict[str, _Request] = {}
-        self.on_report: Callable[[int, Answer], None] = lambda node_id, report: None
-        """Called with the report of another node."""
-        self.on_copy: OnAnswer = lambda answer: None
-        """Called with the answer to `ask_for_copy`."""
+        self._on_copy = on_copy
+        self._observers = observers
         self.leader_known_s = turn.now_s
-        """When this node knew the metaserver's leader last."""
+        """The last time at which this node knew a leader of the metaserver."""
         self._prefix = f"{router.node_id}-{random.getrandbits(48):012x}"
         self._count = 0
 
@@ -87,7 +100,8 @@ class MetaClient:
         self._count += 1
         request_id = f"{self._prefix}-{self._count}"
         body = operations.encode(request_id, operation, self._turn.wall_ms)
-        if len(body) > operation.max_bytes:  # other nodes would end the connection
+        # The receiving node would close the connection on a larger request.
+        if len(body) > operation.max_bytes:
             limit = f"at most {operation.max_bytes}"
             on_answer({"error": f"the request to the metaserver has {len(body)} bytes, {limit}"})
             return
@@ -103,7 +117,7 @@ class MetaClient:
         self.tick()
 
     def ask_for_copy(self, node_id: int) -> None:
-        """Ask a node for its copy of the users, once. Of older releases only the leader answers."""
+        """Ask a node once for its copy of the users. In older releases only the leader answers."""
         body = operations.encode(COPY_ID, operations.ReadUsers(), self._turn.wall_ms)
         self._outbox.send_frame(node_id, frames.encode_frame(frames.META_REQUEST, body))
 
@@ -115,6 +129,7 @@ class MetaClient:
         for request_id, request in list(self._requests.items()):
             if request.deadline_s <= now_s or request.gone():
                 del self._requests[request_id]
+                # A change may have taken effect without an answer. A query has no effect.
                 request.on_answer({"error": _SILENT if request.reads else NO_METASERVER})
             elif request.send_s <= now_s:
                 request.send_s = now_s + META_RESEND_S
@@ -133,9 +148,9 @@ class MetaClient:
         request_id = schema.name(fields["request_id"], f"{where}: request_id", minimum=1)
         answer = schema.mapping(fields["answer"], f"{where}: answer")
         if request_id == REPORT_ID:
-            self.on_report(node_id, answer)
+            self._observers.on_report(node_id, answer)
         elif request_id == COPY_ID:
-            self.on_copy(answer)
+            self._on_copy(answer)
         else:
             self._settle(request_id, answer)
 

@@ -1,4 +1,10 @@
-"""The metaserver's replica on this node, and how its operations are answered."""
+"""The metaserver's replica on this node.
+
+While it leads, `Node.request_meta` passes it the requests of all nodes. It answers a query after a
+read index, and proposes any other operation unless it has to refuse it. Whether it leads or not, it
+hands each applied version of the config table to the `Catalog`, and the users to the
+`Authenticator`.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +30,7 @@ from eraft.node.table.meta_client import OnAnswer
 from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
-RETRY = {"retry": True}
+RETRY = {"retry": True}  # the answer that makes `MetaClient` send the request again
 
 
 def answer(reply: Reply) -> dict[str, Any]:
@@ -33,7 +39,7 @@ def answer(reply: Reply) -> dict[str, Any]:
 
 
 class MetaReplica(Replica):
-    """Proposes each operation as an entry of its own; they are few."""
+    """A replica of the metaserver. Operations are rare, so each gets an entry of its own."""
 
     state_machine: MetaStateMachine
     applies_at_once = True  # the whole cluster acts on the config table
@@ -64,15 +70,19 @@ class MetaReplica(Replica):
         except ProtocolError as error:
             on_answer({"error": str(error)})
             return
-        request_id, operation = request.request_id, request.operation
+        request_id = request.request_id
+        operation = request.operation
         if not self.serving or not self.proposes or self.saturated:
             on_answer(RETRY)
         elif isinstance(operation, Reading):
             read = partial(self._query, operation)
             self.read(AnsweredRead(self.turn, read, on_answer, rerouted=RETRY, expired=RETRY))
         elif (seen := requests.RequestLog(self.rows).find(request_id, operation)) is not None:
-            on_answer(answer(seen))  # sent again, and perhaps by one that no answer reaches
+            # The request is a repetition. It gets no further entry, because a sender that no answer
+            # reaches would repeat it many times.
+            on_answer(answer(seen))
         elif why := self._final_refusal(operation):
+            # `final` tells the node that it need not try to register again.
             on_answer({"error": why, "final": True})
         elif why := self._refusal(operation):
             on_answer({"error": why})
@@ -111,6 +121,7 @@ class MetaReplica(Replica):
         return ""
 
     def check_row(self, key: bytes, row: bytes) -> None:
+        """Validate one row of a received snapshot."""
         version_chain.check_row(key, row)
         requests.check_row(key, row)
         if key == bytes((layout.META,)) + USERS:
@@ -130,6 +141,7 @@ class MetaReplica(Replica):
         self.on_applied()
 
     def on_applied(self) -> None:
+        """Pass the new versions of the table and the new users on to the node's copies."""
         self._note()
         if self._newer:
             newer, self._newer = self._newer, []
@@ -140,6 +152,7 @@ class MetaReplica(Replica):
             self._authenticator.learn(Accounts.from_json(users))
 
     def _note(self) -> None:
+        """Queue the version of the table for the catalog, if the last entries have changed it."""
         table = self.state_machine.table(self.rows)
         if table is not self._table:
             self._table = table

@@ -15,4 +15,9 @@ ticket_server.py   the leader's side: it logs the messages of fronts
 deliveries.py      the leader sends the replies of filled tickets
 evictions.py       the leader takes the tickets of silent fronts back
 ticket_frames.py   the frames
+
+These modules share some words. A *call* is the encoded command of a ticket. A front gives each
+ticket a *serial* number. It sends *messages* to the leader, and gets *notices* back. Their *head*
+names the bucket, the front, its start, the number of the message, and the front's count of
+evictions. A reply is *held* if it has a task of Celery whose note the group awaits.
 """

@@ -25,6 +25,7 @@ from typing import Any, Protocol
 
 from eraft import features, limits
 from eraft._impl import reply_codec, resp
+from eraft.errors import InvariantViolation
 from eraft.node.relay.leader_route import LeaderRoute
 from eraft.node.relay.linger import Linger, Lingering
 from eraft.node.replica.proposals import CLUSTER_DOWN, OUTCOME_UNKNOWN
@@ -32,17 +33,21 @@ from eraft.node.routing.router import Router
 from eraft.node.session.reply_queue import do_nothing
 from eraft.node.tickets import ticket_frames
 from eraft.node.tickets.graces import Graces, Recipient, Verdict
-from eraft.node.tickets.ticket_frames import Head, Notice, Outcome, TicketChannel
+from eraft.node.tickets.ticket_frames import HeadFields, Notice, Outcome, TicketChannel
 from eraft.node.turn import Turn
 from eraft.shardkv.errors import parse_int
 from eraft.shardkv.tickets import calls
-from eraft.shardkv.tickets.messages import RETURN, Cause
+from eraft.shardkv.tickets.messages import FIRST_RESERVED, RETURN, Cause, split_cause
+from eraft.shardkv.tickets.ticket_table import TicketTable
 
 MESSAGE_KEYS = 2048  # max keys of a message's new tickets; the leader checks so many in 10 ms
 MESSAGE_SERIALS = 4096  # max tickets that a message takes from each of `done`, `back` and `leave`
 _SMALLEST_CALL_KEYS = 8  # a ticket counts as at least so many keys, for its fixed cost
-_ANSWER, _OUTCOMES = Notice.ANSWER, Notice.OUTCOMES
-_FILLED, _HELD, _UNHELD = Outcome.FILLED, Outcome.HELD, Outcome.UNHELD
+_ANSWER = Notice.ANSWER
+_OUTCOMES = Notice.OUTCOMES
+_FILLED = Outcome.FILLED
+_HELD = Outcome.HELD
+_UNHELD = Outcome.UNHELD
 _DONE = Verdict.DONE
 _CAUSES = {Verdict.UNREAD: Cause.UNREAD, Verdict.UNNOTED: Cause.UNNOTED}
 
@@ -104,11 +109,15 @@ class Claim:
     def __init__(
         self, session: BucketSession, claimant: Claimant, serial: int, call: bytes, asked_s: float
     ) -> None:
-        self.session, self.claimant, self.serial = session, claimant, serial
-        self.call, self.asked_s = call, asked_s
+        self.session = session
+        self.claimant = claimant
+        self.serial = serial
+        self.call = call
+        self.asked_s = asked_s
         self.is_leaving = False
         self.is_doubted = False
-        """Whether the ticket may have been evicted. After it has left, its claimant asks again."""
+        """Whether the ticket may have been evicted. It is then leaving, and once it has left, its
+        claimant asks again."""
         self.outcome = _FILLED
         """How the leader has sent its reply, once that has come."""
         self.reply_bytes = 0
@@ -149,6 +158,7 @@ class _Next:
 
     def __init__(self) -> None:
         self.new: dict[int, Claim] = {}
+        """By serial number: the claims whose tickets no message has asked for."""
         self.done: list[int] = []
         self.back: list[int] = []
         self.leave: list[int] = []
@@ -163,15 +173,22 @@ class BucketSession(Lingering):
     """A front's tickets in one bucket.
 
     It lives until the node stops, because the numbers of its messages must rise.
+
+    Each ticket is in exactly one stage: it has a claim, or its reply has a grace, or a message
+    reports it as `done` or `back`. A ticket in no stage would keep its element for ever, and one in
+    two stages could be both delivered and returned.
     """
 
     def __init__(self, host: SessionHost, bucket: int, linger: Linger) -> None:
-        self._host, self._graces = host, host.graces
+        self._host = host
+        self._graces = host.graces
         self._linger = linger
         linger.senders.append(self)
-        self._turn, self._router, self._channel = host.turn, host.router, host.channel
+        self._turn = host.turn
+        self._router = host.router
+        self._channel = host.channel
         self.is_ticking = False
-        """Whether `Front` gives this session ticks."""
+        """Whether `Front` gives this session ticks. It does at least while it `needs_ticks`."""
         self.bucket = bucket
         self.delayed_s = -inf
         """When a long command was last known to delay its message."""
@@ -180,19 +197,25 @@ class BucketSession(Lingering):
         self._claims: dict[int, Claim] = {}
         """By serial number, oldest first."""
         self._unleased: dict[int, Any] = {}
-        """By serial number: the replies that wait until the lease is renewed."""
+        """By serial number: the replies that wait until the lease is renewed. Each has a claim."""
         self.confirming: dict[int, tuple[Claimant, Any, int]] = {}
-        """The replies that wait for the answer to their `done`, with the count of evictions."""
+        """By serial number: the claimant and the reply that wait for the answer to their `done`,
+        with the count of evictions when that was reported."""
         self._unconfirmed = 0
         """How many replies have a grace."""
         self._next = _Next()
         self._flight: _Flight | None = None
         self._start = 0
         """This node's start number, 0 until it is durable."""
-        self._number = self._evictions = 0
-        self._sent_s = self.answered_s = -inf
-        """When the last message began, and when the newest message or local entry began that the
-        group has answered. The lease counts from `answered_s`."""
+        self._number = 0
+        """The number of the newest message. It stays while that message is repeated."""
+        self._evictions = 0
+        """The highest count of this front's evictions that a leader has told."""
+        self._sent_s = -inf
+        """When the newest message began."""
+        self.answered_s = -inf
+        """When the newest message or local entry began that the group has answered. The lease
+        counts from then."""
         self._local_leadership: object = None
         """The group and the term in which this node serves the bucket, None if it does not. It
         also changes with each fence, as that evicts even the leader's own tickets."""
@@ -280,6 +303,7 @@ class BucketSession(Lingering):
         if verdict is _DONE:
             self._next.done.append(serial)
         elif self._router.protocol >= features.COUNTED_RETURNS:
+            # The bit of a cause makes the group count this return against the job.
             self._next.back.append(serial | _CAUSES.get(verdict, 0))
         else:
             self._next.back.append(serial)
@@ -298,7 +322,8 @@ class BucketSession(Lingering):
                 return
             self._flight = self._take()
             self._sent_s = now_s
-        flight, leader = self._flight, self._route.find()
+        flight = self._flight
+        leader = self._route.find()
         if not leader or (leader == flight.leader and now_s < flight.resend_s):
             return
         self._start = self._start or self._host.start_number()
@@ -306,12 +331,14 @@ class BucketSession(Lingering):
             return
         head = self.bucket, self._router.node_id, self._start, self._number, flight.evictions
         args = ticket_frames.command(head, flight.new, flight.done, flight.back, flight.leave)
-        flight.leader, flight.resend_s = leader, now_s + limits.RELAY_SILENT_S
+        flight.leader = leader
+        flight.resend_s = now_s + limits.RELAY_SILENT_S
         self._channel.send(leader, head, args)
 
     def _take(self) -> _Flight:
         """Return the next message. Tickets beyond its limits stay for the one after it."""
-        flight, lists = _Flight(self._evictions, self._turn.now_s), self._next
+        flight = _Flight(self._evictions, self._turn.now_s)
+        lists = self._next
         flight.done, lists.done = _split(lists.done)
         flight.back, lists.back = _split(lists.back)
         flight.leave, lists.leave = _split(lists.leave)
@@ -326,7 +353,8 @@ class BucketSession(Lingering):
                 flight.leave.append(claim.serial)
         for serial, _ in flight.new:
             del lists.new[serial]
-        lists.is_due, self._number = False, self._number + 1
+        lists.is_due = False
+        self._number = self._number + 1
         return flight
 
     def want_message(self) -> None:
@@ -341,9 +369,11 @@ class BucketSession(Lingering):
 
     def tick(self) -> None:
         """Repeat the message or send a heartbeat, and fail the claims that have waited too long."""
-        flight, now_s = self._flight, self._turn.now_s
+        flight = self._flight
+        now_s = self._turn.now_s
         if flight is not None:
             if flight.leader and now_s >= flight.resend_s:
+                # The leader is silent, so stop preferring the node that a redirect has named.
                 self._route.redirect(0)
             if self.is_stuck:
                 self._fail(self._find_late(flight), CLUSTER_DOWN)
@@ -391,7 +421,8 @@ class BucketSession(Lingering):
     def _revalidate(self, claims: list[Claim]) -> None:
         """Let these tickets leave, so that each claimant gets its reply or asks again."""
         for claim in claims:
-            claim.is_doubted, claim.is_leaving = True, False  # an earlier answer is outdated
+            claim.is_doubted = True
+            claim.is_leaving = False  # it leaves anew, as the answer to an earlier `leave` is stale
             self.leave(claim)
 
     def _fail(self, claims: list[Claim], error: resp.ReplyError) -> None:
@@ -401,9 +432,10 @@ class BucketSession(Lingering):
 
     # From the leader
 
-    def on_notice(self, node_id: int, notice: Notice, head: Head, content: Any) -> None:
+    def on_notice(self, node_id: int, notice: Notice, head: HeadFields, content: Any) -> None:
         """Called with a notice for this start; ProtocolError if a reply or a call is malformed."""
-        flight, (_, _, _, number, evictions) = self._flight, head
+        flight = self._flight
+        _, _, _, number, evictions = head
         if notice is _OUTCOMES:
             self._on_outcomes(node_id, evictions, content)
         elif flight is None or number != self._number:
@@ -418,6 +450,7 @@ class BucketSession(Lingering):
             # Repeats of the message must lack the refused calls: `back` cannot undo an XREADGROUP.
             flight.new = []
             self._fail(refused, resp.ReplyError(content))
+        # The notice is a REDIRECT.
         elif node_id == flight.leader:
             flight.leader = 0
             self._route.redirect(parse_int(content) or 0)
@@ -428,18 +461,23 @@ class BucketSession(Lingering):
         `numbers` has the count of evictions before the message, and then the serial numbers of the
         tickets that could not leave because they are filled.
         """
-        self._flight, self.answered_s = None, max(self.answered_s, flight.began_s)
+        self._flight = None
+        self.answered_s = max(self.answered_s, flight.began_s)
         self._note_evictions(evictions)
         evictions_before = numbers[0]
         kept = set(numbers[1:]) if flight.leave else ()
         for serial in flight.leave:
             if serial not in kept and (claim := self._claims.pop(serial, None)) is not None:
                 self._unleased.pop(serial, None)
-                (claim.claimant.on_gone if claim.is_doubted else claim.claimant.on_left)()
+                if claim.is_doubted:
+                    claim.claimant.on_gone()
+                else:
+                    claim.claimant.on_left()
         for serial in flight.done if self.confirming else ():
             if serial in self.confirming:
                 claimant, reply, evictions_then = self.confirming.pop(serial)
                 # Deliver unless an eviction may have returned the element before `done` came.
+                # Only an eviction of that kind adds RETURN to the count.
                 if evictions_before // RETURN == evictions_then // RETURN:
                     self._fill(claimant, reply, do_nothing)
                 elif claimant.is_move:  # `done` has deleted its ticket, undone or not
@@ -470,6 +508,7 @@ class BucketSession(Lingering):
         self._note_evictions(evictions)
         router = self._router
         if node_id == router.node_id and (shard := router.leader_here(self.bucket)):
+            # Any answered entry of this node proves that it still led then, which renews the lease.
             self.answered_s = max(self.answered_s, shard.confirmed_s)
         confirms_first = self._host.confirms_first()
         for serial, outcome, body in outcomes:
@@ -482,13 +521,16 @@ class BucketSession(Lingering):
             elif outcome is Outcome.ENDED:
                 claim.claimant.unblock(resp.ReplyError(body))
             else:
+                # The outcome is AGAIN, and the body is the call with which to ask again.
                 calls.check(body, self.bucket)
                 self.cancel(claim)
-                claim.claimant.on_gone(calls.split(body)[1])
+                _, args = calls.split(body)
+                claim.claimant.on_gone(args)
 
     def _deliver(self, claim: Claim, reply: Any, confirms_first: bool) -> None:
         """Send a reply and begin its grace, unless it has to wait for the lease or for `done`."""
-        claimant, serial = claim.claimant, claim.serial
+        claimant = claim.claimant
+        serial = claim.serial
         if not claimant.takes_reply():
             return
         if self._turn.now_s - self.answered_s >= limits.TICKET_LEASE_S and claimant.takes_elements:
@@ -505,14 +547,72 @@ class BucketSession(Lingering):
             grace = self._graces.begin(self, serial, claimant, reply, claim.reply_bytes)
             if claim.outcome is _HELD:
                 grace.is_held = True
+            # A group that looks for Celery's notes would have answered HELD or UNHELD.
             elif claim.outcome is _FILLED:
                 self._graces.expect_legacy_note(grace, claimant, reply)
             self._fill(claimant, reply, grace.on_receipt)
 
     def _fill(self, claimant: Claimant, reply: Any, receipt: Receipt) -> None:
+        # The next message may linger for this client's next pop.
         if claimant.is_prompt:
             self._linger.on_answered(1)
         claimant.on_filled(reply, receipt)
+
+    # Invariants
+
+    def check_invariants(self) -> None:
+        """Raise InvariantViolation unless each ticket is in one stage. For tests."""
+        graced = self._graced()
+        reported = self._reported()
+        stages = [*self._claims, *graced, *reported]
+        if len(set(stages)) != len(stages):
+            raise self._broken(f"a ticket is in two stages: {sorted(stages)}")
+        if len(graced) != self._unconfirmed:
+            raise self._broken(f"{len(graced)} graces are open, but {self._unconfirmed} counted")
+        if stray := {*self._next.new, *self._unleased} - self._claims.keys():
+            raise self._broken(f"{stray} are to be asked for or delivered, but have no claims")
+        if stray := self.confirming.keys() - reported:
+            raise self._broken(f"the replies of {stray} wait for a `done` that is not sent")
+        for claim in self._claims.values():
+            if claim.is_doubted and not claim.is_leaving:
+                raise self._broken(f"ticket {claim.serial} may be evicted, but does not leave")
+        if self.needs_ticks and not self.is_ticking:
+            raise self._broken("the session has to send, but gets no ticks")
+
+    def check_against(self, table: TicketTable) -> None:
+        """Raise InvariantViolation unless the group has this session's tickets. For tests.
+
+        The two agree only while no message is under way, and the table is as the front knows it.
+        """
+        node_id = self._router.node_id
+        if self._flight is not None or not self._start:
+            return
+        start, number, evictions, _ = table.records.session(self.bucket, node_id)
+        if (start, number, evictions) != (self._start, self._number, self._evictions):
+            return
+        # A script's ticket is left out: it exists before its front hears of it.
+        tickets = table.of_fronts.get((self.bucket, node_id), {})
+        stored = {serial for serial in tickets if serial < FIRST_RESERVED}
+        if unknown := stored - {*self._claims, *self._graced(), *self._reported()}:
+            raise self._broken(f"the group keeps {unknown}, which the front has forgotten")
+        for serial, claim in self._claims.items():
+            is_expected = not (claim.is_doubted or serial in self._next.new)
+            if is_expected and serial < FIRST_RESERVED and serial not in stored:
+                raise self._broken(f"a client waits for ticket {serial}, which the group lacks")
+
+    def _graced(self) -> list[int]:
+        return [it.serial for it in self._graces if it.session is self]
+
+    def _reported(self) -> list[int]:
+        """Return the serial numbers in `done` and `back`, of the next message and the present."""
+        numbers = self._next.done + self._next.back
+        if self._flight is not None:
+            numbers += self._flight.done + self._flight.back
+        return [serial for serial, _ in map(split_cause, numbers)]
+
+    def _broken(self, what: str) -> InvariantViolation:
+        where = f"node {self._router.node_id}, bucket {self.bucket}"
+        return InvariantViolation(f"tickets of a front: {where}: {what}")
 
 
 def _split(serials: list[int]) -> tuple[list[int], list[int]]:

@@ -59,23 +59,30 @@ class Evictions:
 
     def check(self) -> None:
         """Log the evictions that are due."""
-        shard, now_s = self._shard, self._shard.turn.now_s
-        passed_s, self._checked_s = min(now_s - self._checked_s, 2 * CHECK_S), now_s
+        shard = self._shard
+        now_s = self._shard.turn.now_s
+        # A time in which this node has stood still does not count as silence.
+        passed_s = min(now_s - self._checked_s, 2 * CHECK_S)
+        self._checked_s = now_s
+        # No message could be logged during a long command, or while the disks are full.
         if shard.has_long_work or shard.rows.torn or shard.refusal_of_all:
             return
-        table, node_id = shard.state_machine.tickets, shard.host.node_id
+        table = shard.state_machine.tickets
+        node_id = shard.host.node_id
         before, self._silences = self._silences, {}
         for front in table.of_fronts:
             bucket, node = front
             session = table.records.session(bucket, node)
             if node == node_id and self._is_own(bucket, session.start):
                 continue
-            silence, message = before.get(front), (session.start, session.number)
+            silence = before.get(front)
+            message = (session.start, session.number)
             if silence is None or silence.message != message:
                 silence = _Silence(message)
             elif front not in self._logging:
                 silence.duration_s += passed_s
             self._silences[front] = silence
+            # Only one `_EVICT` is under way for each session.
             if not (silence.eviction and silence.eviction.waiting) and not shard.batch_overfull:
                 self._evict_if_due(Head(bucket, node, *message, session.evictions), silence)
 

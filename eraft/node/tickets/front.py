@@ -11,13 +11,13 @@ from collections.abc import Callable
 from itertools import count
 from typing import Any
 
+from eraft.errors import InvariantViolation
 from eraft.node.relay.relays import Relays
 from eraft.node.routing.router import Router
 from eraft.node.tickets.bucket_session import BucketSession, Claim, Claimant
 from eraft.node.tickets.graces import Graces
-from eraft.node.tickets.ticket_frames import Head, Notice, TicketChannel
-
-FIRST_RESERVED = 1 << 62  # of the serial numbers for scripts; sessions count their own from 1
+from eraft.node.tickets.ticket_frames import HeadFields, Notice, TicketChannel
+from eraft.shardkv.tickets.messages import FIRST_RESERVED
 
 
 class Front:
@@ -41,8 +41,9 @@ class Front:
         self._start = relays.start
         self._reserved = count(FIRST_RESERVED)
         self._active: dict[BucketSession, None] = {}
-        """The sessions that have tickets or messages."""
+        """All sessions that have tickets or messages, and perhaps some that had until lately."""
         self._ticking: dict[BucketSession, None] = {}
+        """The active sessions whose `is_ticking` is set."""
         self.channel.on_notice = self._on_notice
 
     @property
@@ -85,6 +86,7 @@ class Front:
     def start_number(self) -> int:
         """Return the number of this start, 0 while it is not durable."""
         if not self._start.number:
+            # Have the number made durable. The sessions send their messages once it is.
             self._start.count(self.route_again)
         return self._start.number
 
@@ -115,7 +117,18 @@ class Front:
         for session in self._active:
             session.on_ownership_changed()
 
-    def _on_notice(self, node_id: int, notice: Notice, head: Head, content: Any) -> None:
+    def check_invariants(self) -> None:
+        """Raise InvariantViolation unless the graces and all sessions are sound. For tests."""
+        self.graces.check_invariants()
+        for bucket, session in self.sessions.items():
+            if session.is_ticking != (session in self._ticking):
+                raise InvariantViolation(f"tickets of a front: bucket {bucket} has wrong ticks")
+            if session in self._active:
+                session.check_invariants()
+            elif session.has_tickets or session.is_sending or session.is_ticking:
+                raise InvariantViolation(f"tickets of a front: bucket {bucket} is not active")
+
+    def _on_notice(self, node_id: int, notice: Notice, head: HeadFields, content: Any) -> None:
         bucket, _, start, _, _ = head
         if start == self._start.number and (session := self.sessions.get(bucket)) is not None:
             session.on_notice(node_id, notice, head, content)

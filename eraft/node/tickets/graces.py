@@ -16,13 +16,15 @@ and ignores the return of a task that has its note.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from enum import Enum, auto
+from itertools import chain
 from math import inf
 from typing import Any, Final, Protocol
 
 from eraft import limits
 from eraft._impl import celery_messages, resp
+from eraft.errors import InvariantViolation
 from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.tickets.evidence import Evidence
 from eraft.node.turn import Turn
@@ -84,7 +86,9 @@ class Grace:
         self, graces: Graces, session: TicketSession, serial: int, claimant: Recipient, reply: Any
     ) -> None:
         self._graces = graces
-        self.session, self.serial, self._client_id = session, serial, claimant.client_id
+        self.session = session
+        self.serial = serial
+        self._client_id = claimant.client_id
         self.client = self._graces.clients[self._client_id].session
         self.database = self.client.database
         self.has_elements = claimant.takes_elements and _has_elements(reply)
@@ -122,7 +126,8 @@ class Grace:
         if self._is_closed:
             return
         if is_sent:
-            self.began_s, self.end_bytes = self._graces.turn.now_s, self.client.socket.written_bytes
+            self.began_s = self._graces.turn.now_s
+            self.end_bytes = self.client.socket.written_bytes
         else:
             self.is_dropped = True
             self._graces.decide(self)
@@ -145,7 +150,7 @@ class Grace:
 
 
 class Graces:
-    """The replies that are not confirmed yet.
+    """The replies that are not confirmed yet. Each grace is here once, until it is closed.
 
     `judge` gives the verdict on one of them, and `expect_note` is `FrontNotes.expect`.
     """
@@ -167,7 +172,8 @@ class Graces:
         self._open: dict[int, Grace] = {}
         """By the id of the client: its newest grace."""
         self._followed: dict[int, deque[Grace]] = {}
-        """By the id of the client: earlier graces that wait for TCP's ACK, oldest first."""
+        """By the id of the client: earlier graces that wait for TCP's ACK, oldest first. The client
+        has popped again after each of them. None of these queues is empty."""
 
     def __len__(self) -> int:
         return len(self._open) + sum(map(len, self._followed.values()))
@@ -184,6 +190,7 @@ class Graces:
             # a delayed acknowledgement, so its job would return for ever.
             grace.client.has_popped = True
             grace.client.socket.prompt_acknowledgement()
+        # For a large reply, the verdict has to know whether the worker has begun to read it.
         if reply_bytes >= limits.COUNTED_JOB_BYTES:
             waiting_bytes = self.clients[client_id].replies.unread_bytes
             grace.start_bytes = grace.client.socket.written_bytes + waiting_bytes
@@ -213,6 +220,7 @@ class Graces:
             return
         self._confirm_arrived(client_id)
         grace.followed_s = self.turn.now_s
+        # After a timeout or a refusal the worker may have dropped its job, so a verdict is needed.
         if self.turn.now_s >= grace.due_s or self.refused_s >= grace.began_s:
             self.decide(grace)
         elif grace.has_arrived():
@@ -266,6 +274,19 @@ class Graces:
         verdict = self._judge(grace)
         if verdict is not Verdict.WAIT:
             grace.close(verdict)
+
+    def __iter__(self) -> Iterator[Grace]:
+        return chain(self._open.values(), *self._followed.values())
+
+    def check_invariants(self) -> None:
+        """Raise InvariantViolation unless each grace is where a pop would seek it. For tests."""
+        for client_id, grace in self._open.items():
+            if grace.client.id != client_id or grace.followed_s < inf:
+                raise InvariantViolation(f"graces: client {client_id} has the wrong newest one")
+        for client_id, graces in self._followed.items():
+            are_followed = [it.client.id == client_id and it.followed_s < inf for it in graces]
+            if not (graces and all(are_followed)):
+                raise InvariantViolation(f"graces: client {client_id} has the wrong earlier ones")
 
 
 def _has_elements(reply: Any) -> bool:

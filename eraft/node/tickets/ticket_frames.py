@@ -24,14 +24,19 @@ from eraft.shardkv.tickets import calls, messages
 from eraft.shardkv.tickets.messages import CALLS_AT, HEAD, NEW, SERIAL_BYTES, TICKETS, Cause
 from eraft.types import BUCKETS
 
-Head: TypeAlias = tuple[int, int, int, int, int]
-"""Bucket, node, start, number and evictions. The named `messages.Head` is too slow to make."""
+HeadFields: TypeAlias = tuple[int, int, int, int, int]
+"""The fields of a `messages.Head` as a plain tuple: bucket, node, start, number and evictions.
+
+Each job needs several heads, and a named tuple is slow to make. Readers unpack it into names.
+"""
 
 _NOTICE: Final = struct.Struct(">B" + HEAD.format[1:])
 _SERIAL: Final = struct.Struct(">Q")
 OUTCOME: Final = struct.Struct(">QBI")
 _pack_head = HEAD.pack
-_pack_outcome, _unpack_outcome, _OUTCOME_BYTES = OUTCOME.pack, OUTCOME.unpack_from, OUTCOME.size
+_pack_outcome = OUTCOME.pack
+_unpack_outcome = OUTCOME.unpack_from
+_OUTCOME_BYTES = OUTCOME.size
 
 
 class Notice(IntEnum):
@@ -67,7 +72,8 @@ class Outcome(IntEnum):
 
 _NOTICES: Final = tuple(Notice)
 _OUTCOMES: Final = tuple(Outcome)
-_ANSWER, _DELIVERY = Notice.ANSWER, Notice.OUTCOMES
+_ANSWER = Notice.ANSWER
+_DELIVERY = Notice.OUTCOMES
 
 
 class TicketChannel:
@@ -77,9 +83,9 @@ class TicketChannel:
     numbers with their outcome and data. Other notices have bytes.
     """
 
-    on_message: Callable[[Head, list[bytes]], None]
+    on_message: Callable[[HeadFields, list[bytes]], None]
     """Called at the leader, with the head and the arguments of a `_TICKETS`."""
-    on_notice: Callable[[int, Notice, Head, Any], None]
+    on_notice: Callable[[int, Notice, HeadFields, Any], None]
     """Called at the front, with the leader's node id, the notice, its head and its content."""
 
     def __init__(self, channel: Channel) -> None:
@@ -87,14 +93,14 @@ class TicketChannel:
         channel.handlers[frames.TICKETS] = self._on_message_frame
         channel.handlers[frames.TICKETED] = self._on_notice_frame
 
-    def send(self, leader: int, head: Head, args: list[bytes]) -> None:
+    def send(self, leader: int, head: HeadFields, args: list[bytes]) -> None:
         """Send a `_TICKETS` that has this head."""
         if leader == self._channel.node_id:
             self._deliver(head, args)
         else:
             self._channel.send(leader, frames.TICKETS, resp.encode_command(args))
 
-    def notify(self, notice: Notice, head: Head, content: Any) -> None:
+    def notify(self, notice: Notice, head: HeadFields, content: Any) -> None:
         """Send a notice to the front that the head names."""
         _, front, _, _, _ = head
         if front == self._channel.node_id:
@@ -111,14 +117,17 @@ class TicketChannel:
         args = relay_frames.decode_command(body)
         if not _is_message(args):
             raise ProtocolError(f"tickets: this {args[0][:20]!r} is malformed")
-        head = bucket, node, start, number, _ = HEAD.unpack(args[1])
+        head = HEAD.unpack(args[1])
+        bucket, node, start, number, _ = head
         if node != front or bucket >= BUCKETS or not (start and number):
             raise ProtocolError(f"tickets: node {front} has sent {messages.Head(*head)}")
         self._deliver(head, args)
 
-    def _deliver(self, head: Head, args: list[bytes]) -> None:
-        for call in args[CALLS_AT:]:  # also this node's own: a wrong one would stop all replicas
-            calls.check(call, head[0])
+    def _deliver(self, head: HeadFields, args: list[bytes]) -> None:
+        bucket, _, _, _, _ = head
+        # This node's own calls are checked too, because a wrong one would stop all replicas.
+        for call in args[CALLS_AT:]:
+            calls.check(call, bucket)
         self.on_message(head, args)
 
     def _on_notice_frame(self, node_id: int, body: bytes) -> None:
@@ -136,7 +145,7 @@ class TicketChannel:
 
 
 def command(
-    head: Head,
+    head: HeadFields,
     new: Sequence[tuple[int, bytes]],
     done: Sequence[int],
     back: Sequence[int],
@@ -145,6 +154,7 @@ def command(
     """Return the `_TICKETS` for the fields of a message. Equal calls are sent once."""
     indexes: dict[bytes, int] = {}
     fields = []
+    # Each new ticket is its serial number, and the index of its call among the distinct calls.
     for serial, call in new:
         fields.append(serial)
         fields.append(indexes.setdefault(call, len(indexes)))
@@ -182,7 +192,8 @@ def _is_message(args: list[bytes]) -> bool:
 
 
 def _decode_outcomes(data: bytes) -> list[tuple[int, Outcome, bytes]]:
-    outcomes, end = [], 0
+    outcomes = []
+    end = 0
     while end < len(data):
         if (start := end + _OUTCOME_BYTES) > len(data):
             raise ProtocolError(f"tickets: an outcome at byte {end} of {len(data)}")

@@ -20,7 +20,7 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.tickets import ticket_frames
 from eraft.node.tickets.deliveries import Deliveries
 from eraft.node.tickets.evictions import Evictions
-from eraft.node.tickets.ticket_frames import Head, Notice, TicketChannel
+from eraft.node.tickets.ticket_frames import HeadFields, Notice, TicketChannel
 from eraft.node.turn import Turn
 from eraft.shardkv.tickets import calls
 from eraft.shardkv.tickets.messages import BACK_AT, CALLS_AT, LEAVE_AT, Answer, Cause
@@ -38,7 +38,9 @@ class _Led:
     """A group whose replica here is `serving`."""
 
     def __init__(self, shard: ShardReplica, deliveries: Deliveries, evictions: Evictions) -> None:
-        self.shard, self.deliveries, self.evictions = shard, deliveries, evictions
+        self.shard = shard
+        self.deliveries = deliveries
+        self.evictions = evictions
 
 
 class TicketServer:
@@ -73,9 +75,9 @@ class TicketServer:
     def count(self) -> TicketCounts:
         """Return the statistics of tickets in the groups that this node leads."""
         counts = [it.shard.state_machine.tickets.count() for it in self._led.values()]
-        return TicketCounts(
-            sum([it[0] for it in counts]), sum([it[1] for it in counts]), self._returned
-        )
+        all_waiting = sum([waiting for waiting, _ in counts])
+        all_filled = sum([filled for _, filled in counts])
+        return TicketCounts(all_waiting, all_filled, self._returned)
 
     def on_ownership_changed(self, shard: ShardReplica) -> None:
         """Called when a replica may have begun or ceased to serve, or has other buckets."""
@@ -94,7 +96,8 @@ class TicketServer:
 
     def on_applied(self, shard: ShardReplica) -> None:
         """Called when entries have filled tickets, or have returned elements."""
-        table, led = shard.state_machine.tickets, self._led.get(shard.gid)
+        table = shard.state_machine.tickets
+        led = self._led.get(shard.gid)
         if led is None:
             table.filled.clear()
         else:
@@ -113,18 +116,26 @@ class TicketServer:
             led.deliveries.tick()
             led.evictions.tick()
 
-    def redirect(self, head: Head) -> None:
+    def check_invariants(self) -> None:
+        """Raise InvariantViolation unless each group delivers its filled tickets. For tests."""
+        for led in self._led.values():
+            if led.shard.serving:
+                led.deliveries.check_invariants()
+
+    def redirect(self, head: HeadFields) -> None:
         """Let a front find out by another attempt whether its message was executed."""
         bucket, _, _, _, _ = head
         leader = self._router.server_of(bucket, self.turn.now_s)
         self.channel.notify(Notice.REDIRECT, head, b"%d" % leader)
 
-    def _on_message(self, head: Head, args: list[bytes]) -> None:
+    def _on_message(self, head: HeadFields, args: list[bytes]) -> None:
         bucket, front, _, _, _ = head
-        shard, before = self._router.leader_here(bucket), self.requests.get((bucket, front))
+        shard = self._router.leader_here(bucket)
+        before = self.requests.get((bucket, front))
         if shard is None or self._router.protocol < features.TICKETS:
             self.redirect(head)
             return
+        # A repeated message joins the request that is under way, if the same leadership has that.
         if before is None or before.head < head or not before.shard.serves_in(before.term):
             request = self.requests[bucket, front] = Request(self, shard, head, args)
             request.resume()
@@ -145,13 +156,15 @@ def _log_dead_job(job: DeadJob) -> None:
 class Request:
     """A message on its way through the log, and the waiter for its `_TICKETS`."""
 
+    # As a waiter, it gets the reply to one command: the `_TICKETS`.
     count = 1
 
     def __init__(
-        self, server: TicketServer, shard: ShardReplica, head: Head, args: list[bytes]
+        self, server: TicketServer, shard: ShardReplica, head: HeadFields, args: list[bytes]
     ) -> None:
-        self.head, self._key = head, head[:2]
-        """`_key` is the bucket and the front."""
+        bucket, front, _, _, _ = head
+        self.head = head
+        self._key = bucket, front
         self.deadline_s = 0.0
         self._server = server
         self.shard = shard
@@ -160,9 +173,12 @@ class Request:
 
     def resume(self) -> None:
         """Add the message to the write batch, once there is room."""
-        server, shard, args = self._server, self.shard, self._args
+        server = self._server
+        shard = self.shard
+        args = self._args
         if not shard.serves_in(self.term):
             self._redirect()
+        # The disks are too full for any entry.
         elif refusal := shard.refusal_of_all:
             self._close()
             server.channel.notify(Notice.REFUSED, self.head, bytes(refusal))
@@ -170,6 +186,7 @@ class Request:
             server.wait_for_batch(self, True)
         else:
             bucket, _ = self._key
+            # The disks or the database are so full that some writes are refused.
             if shard.may_refuse(bucket):
                 args[CALLS_AT:] = map(self._unless_refused, args[CALLS_AT:])
                 if shard.refused_urgency(bucket) >= Urgency.EXCHANGE:
@@ -185,7 +202,8 @@ class Request:
 
         Then no client gains from an early entry, so the message may linger for the next push.
         """
-        rows, new = self.shard.rows, self._args[CALLS_AT:]
+        rows = self.shard.rows
+        new = self._args[CALLS_AT:]
         if not 0 < len(new) <= LINGERING_CALLS or self._args[LEAVE_AT] or rows.partial:
             return False
         table = self.shard.state_machine.tickets

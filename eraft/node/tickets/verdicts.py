@@ -87,9 +87,11 @@ class Verdicts:
         """Return the verdict on a reply. After WAIT, each tick has to ask again."""
         if not grace.has_elements:
             return Verdict.DONE
-        now_s, has_hung_up = self._turn.now_s, grace.hung_up_s > -inf
+        now_s = self._turn.now_s
+        has_hung_up = grace.hung_up_s > -inf
         evidence = grace.evidence = grace.evidence or Evidence(now_s)
         is_followed = grace.followed_s < inf
+        # Failures after the worker's next pop cannot have cost it this job.
         if now_s <= grace.followed_s and self._may_have_turned_away(grace, evidence):
             if grace.is_sent:
                 return Verdict.BACK
@@ -105,6 +107,7 @@ class Verdicts:
         has_arrived = self._has_arrived(grace, evidence)
         is_silent = now_s - evidence.progress_s >= limits.TICKET_UNACKNOWLEDGED_S
         if not has_arrived and (has_hung_up or is_silent or self._availability.stopping):
+            # Reset the connection, so that the job cannot arrive after it has returned.
             verdict = self._on_undelivered(grace, evidence)
             grace.client.socket.reset()
             return verdict
@@ -114,7 +117,9 @@ class Verdicts:
             evidence.awaits_note = True
             return self._by_note(grace)
         # The worker has had no whole grace in which to begin its job.
-        grace.began_s, evidence.is_late, evidence.probe = now_s, not has_arrived, None
+        grace.began_s = now_s
+        evidence.is_late = not has_arrived
+        evidence.probe = None
         return Verdict.WAIT
 
     def _on_undelivered(self, grace: Grace, evidence: Evidence) -> Verdict:
@@ -140,7 +145,8 @@ class Verdicts:
         grace.due_s = grace.began_s + limits.TICKET_NOTE_S
         if grace.hung_up_s == -inf and self._turn.now_s < grace.due_s:
             return Verdict.WAIT
-        self._notice_freeze()  # a hang-up can be the first event after one
+        self._notice_freeze()  # a hang-up can come before the first tick after a freeze
+        # If this node has stood still meanwhile, the missing note is not the worker's fault.
         return Verdict.BACK if self._thawed_s >= grace.began_s else Verdict.UNNOTED
 
     def _may_have_turned_away(self, grace: Grace, evidence: Evidence) -> bool:
@@ -148,7 +154,8 @@ class Verdicts:
 
         A long command is no stall, unless the worker hangs up meanwhile: it may have timed out.
         """
-        began_s, client = grace.began_s, grace.client
+        began_s = grace.began_s
+        client = grace.client
         since_s = max(began_s, evidence.excused_s)
         stalled_s = max(self._turn.now_s - since_s, grace.hung_up_s - began_s)
         has_stalled = stalled_s >= limits.TICKET_STALL_S and not evidence.awaits_note
@@ -169,7 +176,8 @@ class Verdicts:
             return True
         acknowledged_bytes = grace.client.socket.count_acknowledged()
         if acknowledged_bytes > evidence.acknowledged_bytes:
-            evidence.acknowledged_bytes, evidence.progress_s = acknowledged_bytes, self._turn.now_s
+            evidence.acknowledged_bytes = acknowledged_bytes
+            evidence.progress_s = self._turn.now_s
         has_arrived = grace.ends_within(acknowledged_bytes)
         evidence.is_late = evidence.is_late or not has_arrived
         return has_arrived
@@ -180,7 +188,9 @@ class Verdicts:
         An idle group shows no fault, and a node that was frozen has not read the commands yet. So
         the front first sends a message, and waits for its answer.
         """
-        now_s, session, client = self._turn.now_s, grace.session, grace.client
+        now_s = self._turn.now_s
+        session = grace.session
+        client = grace.client
         if self._pause.stops(write=True):  # CLIENT PAUSE holds commands where no probe sees them
             evidence.probe = None
             return False
@@ -192,13 +202,16 @@ class Verdicts:
             busy_since_s = min((it.busy_since_s for it in queues), default=inf)
             delayed_s = max((it.delayed_s for it in queues), default=-inf)
         else:
-            busy_since_s, delayed_s = self._undecided_since_s(session.bucket), -inf
+            busy_since_s = self._undecided_since_s(session.bucket)
+            delayed_s = -inf
         evidence.excused_s = max(evidence.excused_s, session.delayed_s, delayed_s)
         if session.answered_s < probe.asked_s or self._has_starved(grace.began_s, probe.asked_s):
             return False
         probe.awaited_s = min(probe.awaited_s, now_s)
+        # Each time that all batches which began by `awaited_s` have ended, count down one.
         while probe.batches and busy_since_s > probe.awaited_s:
-            probe.batches, probe.awaited_s = probe.batches - 1, now_s
+            probe.batches = probe.batches - 1
+            probe.awaited_s = now_s
         # Behind long pipelines, which the leader cuts, a command can take more batches.
         from_s = grace.began_s - _ROUNDING_S
         return not (probe.batches or any(it.has_put_off(from_s, probe.awaited_s) for it in queues))

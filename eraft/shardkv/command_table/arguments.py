@@ -1,4 +1,8 @@
-"""Readers of the arguments that several command groups have; they raise Redis's errors."""
+"""Parsers for arguments that several files of `commands/` share. They raise Redis's errors.
+
+The file also has common values for the *facts* of a declaration, its keyword arguments: see
+`CommandSpec`.
+"""
 
 from collections.abc import Callable
 from typing import Final, NamedTuple, TypeAlias
@@ -18,7 +22,7 @@ from eraft.shardkv.errors import (
 from eraft.shardkv.glob_patterns import Pattern
 
 Elements: TypeAlias = Callable[[list[bytes]], int]
-"""The fact `elements` of a declaration."""
+"""A function for `CommandSpec.elements`: it returns how many elements a command may take."""
 
 _CURSOR_CHARS: Final = 20
 _NOT_POSITIVE: Final = b"value is out of range, must be positive"
@@ -35,7 +39,7 @@ def all_elements(_args: list[bytes]) -> int:
 
 
 def counted_at(index: int) -> Elements:
-    """Return the `Elements` of a command that may have a count there, and otherwise takes one."""
+    """Return the `Elements` of a command with an optional count at `index`, by default 1."""
     return lambda args: max(abs(parse_int(args[index]) or 0), 1) if len(args) > index else 1
 
 
@@ -45,12 +49,19 @@ def counted_by_option(args: list[bytes]) -> int:
 
 
 def scanned_elements(args: list[bytes]) -> int:
-    """The `Elements` of HSCAN and its kin."""
+    """The `Elements` of HSCAN and its kin.
+
+    With options, COUNT may have its maximum. Without any, the largest reply is a small collection
+    that is returned whole.
+    """
     return limits.SCAN_COUNT if len(args) > 3 else limits.SMALL_INTEGER_SET
 
 
 def new_form(is_new: Callable[[list[bytes]], bool]) -> Callable[[list[bytes], int], None]:
-    """Return the fact `check_protocol` of a command that older nodes refuse in some forms."""
+    """Return a `check_protocol` for a command that has gained a form in features.REDIS_7_4.
+
+    `is_new` tells whether arguments have that form, which nodes of older releases would refuse.
+    """
 
     def check(args: list[bytes], protocol: int) -> None:
         if protocol < features.REDIS_7_4 and is_new(args):
@@ -60,7 +71,7 @@ def new_form(is_new: Callable[[list[bytes]], bool]) -> Callable[[list[bytes], in
 
 
 def in_range(text: bytes, low: int, high: int = INT64_MAX, problem: bytes = b"") -> int:
-    """Read an integer within bounds; any error has the text `problem`, if there is one."""
+    """Read an integer from `low` to `high`. If `problem` is given, it is the text of any error."""
     number = parse_int(text) if problem else to_int(text)
     if number is None or not low <= number <= high:
         problem = problem or b"value is out of range, value must between %d and %d" % (low, high)
@@ -74,21 +85,22 @@ def not_negative(text: bytes) -> int:
 
 
 def random_count(args: list[bytes], word: bytes = b"") -> tuple[int, bool]:
-    """Read the count of SRANDMEMBER and its kin, and whether their `word` follows it."""
+    """Read the count of SRANDMEMBER and its kin, and whether `word` (as WITHVALUES) follows it."""
     count = in_range(args[2], INT64_MIN + 1)
     if len(args) == 3:
         return count, False
     if [arg.upper() for arg in args[3:]] != [word]:
         raise CommandError(SYNTAX_ERROR)
+    # With values the reply is twice as long, and Redis refuses a count that would overflow.
     if abs(count) > INT64_MAX // 2:
         raise CommandError(error(b"value is out of range"))
     return count, True
 
 
 def ranks_between(start: int, stop: int, length: int) -> tuple[int, int]:
-    """Return the first rank and the number of those from `start` to `stop`, both included.
+    """Return the first rank and the length of the range from `start` to `stop`, both included.
 
-    Negative ones count from the end.
+    As in LRANGE, a negative index counts from the end of a collection of `length` elements.
     """
     start = max(start + length, 0) if start < 0 else start
     stop = stop + length if stop < 0 else min(stop, length - 1)
@@ -111,7 +123,7 @@ class Pop(NamedTuple):
 
     @classmethod
     def read(cls, args: list[bytes], ends: tuple[bytes, bytes]) -> "Pop":
-        """Read `<START|END> [COUNT count]`, whose words are the `ends`."""
+        """Read `<LEFT|RIGHT> [COUNT count]`. `ends` has the two words, as LEFT and RIGHT."""
         if not args or args[0].upper() not in ends:
             raise CommandError(SYNTAX_ERROR)
         count = 1
@@ -160,7 +172,10 @@ def scan_cursor(text: bytes) -> int:
 
 def scan_options(args: list[bytes], flag: bytes | None = None) -> tuple[Pattern, int, bool]:
     """Read `[MATCH pattern] [COUNT count]` of HSCAN and its kin, and whether a `flag` is given."""
-    pattern, count, has_flag, rest = b"*", 10, False, iter(args[3:])
+    pattern = b"*"
+    count = 10
+    has_flag = False
+    rest = iter(args[3:])
     for word in map(bytes.upper, rest):
         if word == flag:
             has_flag = True
@@ -176,4 +191,4 @@ def scan_options(args: list[bytes], flag: bytes | None = None) -> tuple[Pattern,
 RANDOM_ELEMENTS: Final = {"tips": "nondeterministic_output", "raw": True, "elements": counted_at(2)}
 """The facts that HRANDFIELD, SRANDMEMBER and ZRANDMEMBER are declared with."""
 SCANNED_ELEMENTS: Final = {**RANDOM_ELEMENTS, "elements": scanned_elements}
-"""Those of HSCAN, SSCAN and ZSCAN."""
+"""The facts that HSCAN, SSCAN and ZSCAN are declared with."""

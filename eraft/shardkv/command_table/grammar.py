@@ -14,13 +14,16 @@ function that executes it. A line that breaks one of these rules is refused:
 - `[a b ...]` repeats the arguments before it. The function gets one list, of tuples if there are
   several. A list takes all that the arguments behind it leave, unless `numkeys` counts it.
 - Options stand together in brackets, and come in any order. Those between bars exclude each other.
-  The function gets an option with one value under the name of that value, others under their word.
-- A keyword such as STREAMS ends the options. Keys can follow options only behind a keyword, and so
-  can several lists, which then have the same length.
+  The function gets each as a keyword argument. If the option has one value, the keyword is the name
+  of that value. Otherwise it is the option's own word.
+- A keyword such as STREAMS ends the options. Keys may follow options only after such a keyword.
+  Several lists may follow it too, and then have the same length.
 - Any other brackets end the line and have no keys. The function gets that rest as one list.
 
 Many commands of Redis have a syntax beyond that, or look at their key between two arguments. Their
 line is a `RawSyntax`, and their function reads the arguments by itself.
+
+Keys are *movable* if their positions depend on other arguments, as in Redis's COMMAND.
 """
 
 import re
@@ -51,8 +54,10 @@ Values: TypeAlias = tuple[list[Any], dict[str, Any]]
 TOO_FEW_KEYS: Final = error(b"Number of keys can't be greater than number of args")
 _NO_KEYS: Final = error(b"numkeys should be greater than 0")
 _CODES: Final = {"int": b"i", "offset": b"o", "bit": b"b", "wanted": b"b", "number": b"f"}
-"""By kind of argument: one of `FastSyntax` whose texts are all valid. The `number` of blocking
-commands is stricter, but the parser admits none of those."""
+"""For each kind of argument, the letter by which the compiled parser knows it (see `FastSyntax`).
+The parser accepts only valid texts for it. The exception is the `number` of blocking commands,
+which is stricter than its letter, but the parser admits no blocking command. There are three more
+letters: `k` is a key, `t` a time, and `v` any value."""
 _WORD: Final = "[A-Z][A-Z0-9_.-]*"
 _ARGUMENT: Final = "[a-z][a-z0-9_-]*(:[a-z]+)?"
 _OPTION: Final = f"{_WORD}( {_ARGUMENT})*"
@@ -63,7 +68,10 @@ def split(text: str, at: str = " ") -> list[str]:
     parts = [""]
     depth = 0
     for char in text:
-        depth += (char in "[<") - (char in "]>")
+        if char in "[<":
+            depth += 1
+        elif char in "]>":
+            depth -= 1
         if char == at and not depth:
             parts.append("")
         else:
@@ -132,7 +140,7 @@ class Syntax:
     def __init__(self, line: str, kinds: Mapping[str, Reader], parsed: bool = True) -> None:
         """Read a line; `kinds` are the kinds of arguments that it may have beside `KINDS`.
 
-        A command that parses its own arguments is not `parsed`: its line gives only name and arity.
+        With `parsed` False, the line gives only name and arity: the command reads its arguments.
 
         Raises:
             ValueError: the line breaks a rule of the grammar.
@@ -141,7 +149,7 @@ class Syntax:
         self._kinds = {**KINDS, **kinds}
         tokens = split(line)
         self.skipped = 2 if tokens[1:] and re.fullmatch(_WORD, tokens[1]) else 1
-        """The number of arguments that are the name."""
+        """How many leading arguments form the name: 2 for a subcommand, otherwise 1."""
         self.name = "|".join(tokens[: self.skipped]).encode()
         """In upper case; a subcommand's is `CONTAINER|SUBCOMMAND`."""
         required = sum(token[0] not in "[." for token in tokens)
@@ -153,14 +161,14 @@ class Syntax:
         self.options_at = required
         """No option comes before this index."""
         self.open = False
-        """Whether the function gets the rest as a list of texts."""
+        """Whether the line ends with other brackets. The function gets that rest as a list."""
         self._parts: list[Argument | _List | _Options] = []
         for index in range(self.skipped, len(tokens) if parsed else 0):
             self._add(tokens, index)
         self._check_order()
         last = self._parts[-1] if self._parts else None
         self.repeated = len(last.arguments) if isinstance(last, _List) else 0
-        """So many of the last arguments may come again and again."""
+        """The number of arguments at the end of the line that may repeat together."""
         self.regular = all(isinstance(part, Argument) for part in self._parts[:-1]) and not (
             (isinstance(last, _List) and last.counted) or (isinstance(last, _Options) and last.end)
         )
@@ -178,7 +186,12 @@ class Syntax:
             raise ValueError(f"{self.line}: {problem}")
 
     def _add(self, tokens: list[str], index: int) -> None:
-        token, parts = tokens[index], self._parts
+        """Add one token: an argument, the keyword after options, a repetition, or options.
+
+        Any other token is the rest in brackets that ends the line.
+        """
+        token = tokens[index]
+        parts = self._parts
         self._require(not self.open, f"{token} follows arguments that may be missing")
         if re.fullmatch(rf"{_ARGUMENT}|<{_WORD}(\|{_WORD})+>", token):
             self.arguments.append(self._argument(token))
@@ -192,7 +205,8 @@ class Syntax:
             repeated = self.arguments[-len(names) :]
             self._require(not any(it.is_key for it in repeated[1:]), f"{token} has a later key")
             counted = before[-len(names) - 1] == "numkeys"
-            parts[-len(names) - counted :] = [_List(repeated, counted)]
+            replaced = len(names) + 1 if counted else len(names)  # the list includes `numkeys`
+            parts[-replaced:] = [_List(repeated, counted)]
         elif re.fullmatch(rf"\[{_OPTION}(\|{_OPTION})*\]", token):
             if parts[-1:] != [_Options()]:
                 self._require(not self.options, "the options do not stand together")
@@ -207,6 +221,7 @@ class Syntax:
             self._require(token[0] == "[" and fixed and not keys, f"cannot read {token}")
 
     def _argument(self, text: str) -> Argument:
+        """Return the argument for `name:kind`. The kinds of times are in `Time.reader`."""
         name, _, kind = text.partition(":")
         if (
             name in UNITS
@@ -230,7 +245,8 @@ class Syntax:
 
     def _check_order(self) -> None:
         """Refuse a line in which the end of a list or of the options is ambiguous."""
-        options, unbounded = None, False
+        options = None
+        unbounded = False
         for part in self._parts:
             if isinstance(part, _Options):
                 self._require(not unbounded, "options follow a list without numkeys")
@@ -246,16 +262,20 @@ class Syntax:
                 unbounded = not part.counted
 
     def _key_range(self) -> tuple[int, int, int]:
+        """Return first key, last key and step; all 0 if the keys are not at fixed positions."""
         keys = [index for index, part in enumerate(self._parts) if _is_key(part)]
+        # The parts with keys have to be adjacent.
         if not keys or keys[-1] - keys[0] >= len(keys):
             return 0, 0, 0
-        first, last = keys[0] + self.skipped, self._parts[keys[-1]]
+        first = keys[0] + self.skipped
+        last = self._parts[keys[-1]]
         fixed = [isinstance(part, Argument) for part in self._parts]
         if all(fixed[: keys[-1] + 1]):
             return first, keys[-1] + self.skipped, 1
         if isinstance(last, _List) and not last.counted and fixed.count(False) == 1:
             step = len(last.arguments)
             if step == 1 or len(keys) == 1:
+                # A list of keys has no fixed end, so the last key counts from the end.
                 return first, keys[-1] - len(fixed), step
         return 0, 0, 0
 
@@ -281,11 +301,12 @@ class Syntax:
 
         Raises:
             CommandError: the command is not well-formed. As in Redis, the leftmost error counts,
-                but times in options come last.
+                except that the time in an option is checked after all options.
         """
         values: list[Any] = []
         options: dict[str, Any] = {}
-        index, count = self.skipped, len(args)
+        index = self.skipped
+        count = len(args)
         for part in self._parts:
             if type(part) is Argument:
                 if index == count:
@@ -298,7 +319,7 @@ class Syntax:
                 values.append(value)
                 index += 1
             elif type(part) is _List:
-                start = index + part.counted
+                start = index + 1 if part.counted else index
                 index = self._end_of(part, args, start)
                 values.append(_read_list(part.arguments, args[start:index], prefix))
             elif type(part) is _Options and (index < count or part.end):
@@ -320,6 +341,7 @@ class Syntax:
             if count * width > left:
                 raise CommandError(TOO_FEW_KEYS)
             return start + count * width
+        # Leave one argument for each later part, and share the rest equally with later lists.
         for later in reversed(self._parts):
             if later is part:
                 break
@@ -346,7 +368,9 @@ class Syntax:
                 raise CommandError(SYNTAX_ERROR)
             value: Any = True
             if option.keyword == "time":
-                value, read_time = args[start], option.values[0].read
+                # Keep the text: it is checked only after all options.
+                value = args[start]
+                read_time = option.values[0].read
             elif option.values:
                 (value,) = _read_list(option.values, args[start:index], None)
             found[option.keyword] = value
@@ -362,11 +386,14 @@ class Syntax:
 
 
 class RawSyntax(Syntax):
-    """The syntax of a command whose function gets its key, and then all arguments as sent.
+    """The syntax of a command whose function reads its own arguments.
 
-    The key is the first argument behind the name. A command with other keys has `find_keys`, which
-    raises CommandError if it cannot tell them, and its function gets the list of them. The line
-    counts a choice as one argument: where that is too few, the `arity` is given.
+    The function gets its key, and then all arguments as they were sent. The key is the first
+    argument after the name. A command with other keys has `find_keys`, and its function gets the
+    list of them. `find_keys` raises CommandError if it cannot tell them.
+
+    The arity follows from the line, where `<A b|C d>` counts as one argument. If that is too few,
+    the declaration gives `arity`.
     """
 
     def __init__(self, line: str, find_keys: FindKeys | None, arity: int = 0) -> None:
@@ -378,6 +405,7 @@ class RawSyntax(Syntax):
         self.has_keys = True
         if find_keys is None:
             self.key_range = self.skipped, self.skipped, 1
+            # Tell the compiled parser that a variable arity allows any further arguments.
             self.repeated = int(self.arity < 0 and bool(others))
             self.open = self.arity < 0 and not others
         else:

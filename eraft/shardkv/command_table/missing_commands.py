@@ -1,6 +1,7 @@
-"""The commands of Redis and Valkey that eraft does not have, each with the way out.
+"""The commands of Redis and Valkey that eraft does not have, each with advice on what to do.
 
-An error names the way out behind Redis's words for an unknown command, which clients look for.
+`validation.py` appends the advice to Redis's error for an unknown command. Redis's own words stay
+in front, because clients look for them.
 """
 
 from typing import Final
@@ -58,4 +59,4 @@ MISSING: Final = (
 WAY_OUT: Final = {
     name.encode(): way_out.encode() for names, way_out in MISSING for name in names.split()
 }
-"""By the full name of a command, in upper case."""
+"""The advice for each command, by its full name in upper case."""

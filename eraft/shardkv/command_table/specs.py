@@ -1,9 +1,13 @@
 """The command table: the declaration of each command.
 
-A `CommandGroup` has the commands of one file. Each of them is declared directly above the function
-that executes it, by one line of syntax as in `grammar.py` and a few facts. COMMAND, the permissions
-of users, the checks before a command is logged, the parser's table of fast-path commands, the cost
-of writes and `docs/reference/commands.md` follow from that.
+Each command is declared by a decorator on the function that executes it. The decorators are methods
+of a `CommandGroup`, which holds what the commands of one file have in common. A declaration has one
+line of syntax (see `grammar.py`), and keyword arguments that are called its *facts*. Most facts
+become the fields of its `CommandSpec`.
+
+Much follows from the declarations: COMMAND, the permissions of users, the checks before a command
+is logged, the parser's table of fast-path commands, the cost of writes, and
+`docs/reference/commands.md`.
 """
 
 from collections.abc import Callable, Mapping
@@ -18,8 +22,8 @@ from eraft.shardkv.command_table.grammar import FindKeys, RawSyntax, Reader, Syn
 
 F = TypeVar("F", bound=Callable[..., Any])
 KeyUse: TypeAlias = tuple[str, ...]
-"""The effect on a key, in Redis's terms: RO reads, RW changes, OW overwrites whatever there was, RM
-removes. With `access` it tells something of the value."""
+"""The effect of a command on a key, as the flags of Redis's key specifications. RO reads, RW
+changes, OW overwrites and RM removes. `access` means that the reply depends on the value."""
 Check: TypeAlias = Callable[[list[bytes]], None]
 """Raises CommandError if a command must not be executed as it was sent."""
 
@@ -27,7 +31,7 @@ Check: TypeAlias = Callable[[list[bytes]], None]
 class Kind(Enum):
     """The part of eraft that executes a command."""
 
-    # Dispatch needs the hash for each command, and that of Enum is interpreted.
+    # Dispatch hashes a Kind for each command, and Enum's own hash is slow Python code.
     __hash__ = object.__hash__
 
     LOCAL = "local"
@@ -39,7 +43,7 @@ class Kind(Enum):
     SCRIPT = "script"
     """The leader of the group that owns the bucket of its keys, as it makes the next entry."""
     ONCE = "once"
-    """As the commands that it contains, unless they were executed before."""
+    """The parts that execute the commands within it, unless its token shows that they have run."""
     KEYSPACE = "keyspace"
     """All groups that this node leads; through their logs if it has the flag `write`."""
     PUBLISH = "publish"
@@ -55,8 +59,8 @@ class CommandSpec:
     syntax: Syntax
     kind: Kind
     function: Callable[..., Any]
-    """Gets the keys of its group and the arguments as `Syntax.read` returns them. That of a server
-    command gets the node, the connection and the arguments as they were sent."""
+    """Executes the command. It gets a view of the keys, and the arguments from `Syntax.read`. The
+    function of a server command gets the node, the connection and the arguments as sent."""
     group: str
     since: str
     summary: str
@@ -68,36 +72,37 @@ class CommandSpec:
     key_uses: tuple[KeyUse, KeyUse] = ((), ())
     """The command's effect on the first key, and on all others."""
     lesser_use: KeyUse = ()
-    """The command's effect without the options in `copies`, if that is another one."""
+    """The command's effect on its keys if it lacks the options in `copies`; empty if the same."""
     copies: bool | frozenset[bytes] = False
-    """Whether a write reads or copies the whole old values of its keys, or the options with which
-    it does."""
+    """Whether a write reads or copies the whole old values of its keys. If it does so only with
+    certain options, as SET with GET, this is the set of those options."""
     in_place: bool = False
-    """Whether it reads and copies only a page of a paged string."""
+    """Whether it reads and copies only one page of a *paged* string, a large one that is a tree."""
     reaches: Callable[..., int] | None = None
-    """Returns how large the value becomes at least, from the function's arguments. Only needed if
-    a short command can make a large value other than by a copy."""
+    """Returns the size that the value will at least have, from the function's arguments. Only a
+    short command that can make a large value without a copy needs it, as SETRANGE."""
     work: Callable[..., int] | None = None
-    """Returns what the command costs beside copying, in bytes, from the size of the old value and
-    the function's arguments."""
+    """Returns the CPU time that the command needs beside copying, from the size of the old value
+    and the function's arguments. Like all work, that time is expressed in bytes."""
     elements: Callable[[list[bytes]], int] | None = None
     """Returns how many elements of collections the command can return or gather, from its
-    arguments. Only needed if that is any: see `arguments.py`."""
+    arguments. None if it returns no elements. `arguments.py` has the common functions."""
     key_patterns: Callable[[list[bytes]], list[bytes]] | None = None
     """Returns the patterns by which the command reads keys that it does not name."""
     check: Check | None = None
-    """Looks at a command before it is read, for errors with words of their own. It may replace an
-    argument by the form that is logged."""
+    """Runs before the arguments are read, to raise errors that only this command has. It may also
+    replace an argument by the form that is logged."""
     check_protocol: Callable[[list[bytes], int], None] | None = None
     """Raises CommandError if these arguments need a newer version than the cluster uses. The fast
     path skips it from the version that `is_whole_in` names."""
     skippable_check: bool = False
-    """Whether `check` passes all that the fast path admits: integers of at most 18 digits, and at
-    most one option. Any other check keeps the command on the slow path."""
+    """Whether the fast path may skip `check`, because it accepts all that the fast path admits:
+    integers of at most 18 digits, and at most one option. Any other check forces the slow path."""
     shape: ReplyShape | None = None
     """How compiled code makes the reply to a read from the row of its key."""
     needs_full_view: bool = False
-    """Whether it reads or replaces a whole value of any type, which the compiled view cannot."""
+    """Whether it reads or replaces a whole value of any type. Then compiled code must not call its
+    function, because the reduced view of the keys that it passes cannot do that."""
     sharded: bool = False
     """Whether its channels belong to buckets, as keys do."""
     protocol: int = 1
@@ -110,7 +115,8 @@ class CommandSpec:
     """Exact number of arguments, names included; negative: at least that many."""
 
     def __post_init__(self) -> None:
-        self.name, self.arity = self.syntax.name, self.syntax.arity
+        self.name = self.syntax.name
+        self.arity = self.syntax.arity
 
     @property
     def contains(self) -> bool:
@@ -119,7 +125,7 @@ class CommandSpec:
 
     @property
     def on_collections(self) -> bool:
-        """Whether it takes elements from its keys, or adds some, and never whole values."""
+        """Whether it reads or adds single elements of its keys, and never whole values."""
         return self.elements is not None or self.group in _COLLECTION_GROUPS
 
     @property
@@ -159,7 +165,10 @@ class CommandSpec:
         return self.syntax.key_range[2]
 
     def is_whole_in(self, protocol: int) -> bool:
-        """Return whether a cluster with this version has all forms of the command."""
+        """Return whether a cluster with this version has all forms of the command.
+
+        All forms that `check_protocol` can refuse have come by features.REDIS_7_4.
+        """
         has_forms = self.check_protocol is None or protocol >= features.REDIS_7_4
         return self.protocol <= protocol and has_forms
 
@@ -192,7 +201,7 @@ ALL_COMMANDS: Final[dict[bytes, CommandSpec]] = {}
 """All commands and subcommands by their full names."""
 
 INTERNAL: Final[dict[bytes, CommandSpec]] = {}
-"""Commands that eraft makes of clients' requests. Clients cannot call them, nor need know them."""
+"""The commands that eraft wraps around clients' requests, as `_EXEC`. Clients cannot call them."""
 
 _COLLECTION_GROUPS: Final = frozenset(("hash", "list", "set", "sorted-set", "stream", "geo"))
 _CONTAINERS: Final[set[bytes]] = set()
@@ -245,7 +254,7 @@ class CommandGroup:
         return self._declare(Kind.READ, "readonly", line, since, summary, **facts)
 
     def look(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
-        """Declare a command that looks at keys, but is not one of the reads for Redis."""
+        """Declare a command that reads keys, but lacks Redis's flag `readonly`, as WATCH."""
         return self._declare(Kind.READ, "", line, since, summary, use="RO", **facts)
 
     def write(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
@@ -327,6 +336,11 @@ class CommandGroup:
         arity: int = 0,
         **facts: Any,
     ) -> Callable[[F], F]:
+        """Return the decorator that adds a command to the table.
+
+        `use` has the `KeyUse` of the first key and, after a comma, that of the others. `raw`,
+        `keys` and `arity` are for a `RawSyntax`. The other facts are fields of `CommandSpec`.
+        """
         if raw or keys is not None:
             syntax: Syntax = RawSyntax(line, keys, arity)
         else:
@@ -360,14 +374,18 @@ class CommandGroup:
 
 
 class CollectionCommands(CommandGroup):
-    """The commands on one type of collections. A new one declares its own `protocol`."""
+    """The commands on one type of collections, with the facts that these have by default.
+
+    A command that is newer than features.COLLECTIONS has to declare its own `protocol`.
+    """
 
     def read(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
         facts = {"protocol": features.COLLECTIONS, "shape": ReplyShape.CALL, **facts}
         return super().read(line, since, summary, **facts)
 
     def write(self, line: str, since: str, summary: str, **facts: Any) -> Callable[[F], F]:
-        # The parser has to look at the size of the elements that a write returns.
+        # A write that returns elements counts as copying, so that the parser admits it only if its
+        # key has no large element.
         facts = {"protocol": features.COLLECTIONS, "copies": "elements" in facts, **facts}
         return super().write(line, since, summary, **facts)
 

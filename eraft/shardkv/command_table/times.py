@@ -1,4 +1,8 @@
-"""Arguments that say when a key expires."""
+"""The arguments that say when a key expires, such as the seconds of EXPIRE or of SET's EX.
+
+`grammar.py` reads them into a `Time`. A relative time becomes an expiry time only when the command
+is executed, by the log's clock: the highest timestamp of the applied entries.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
@@ -35,8 +39,8 @@ class Time(NamedTuple):
     def reader(unit: Unit, command: bytes, kind: str) -> Callable[[bytes], "Time | LateTime"]:
         """Return the function that reads a time argument.
 
-        Without a kind it has to be positive. `any` also allows 0 and times in the past, and `late`
-        leaves all checks to the function of the command.
+        `kind` is the suffix of the argument in the syntax line. Without one, the time has to be
+        positive. `any` also allows 0 and negative times. `late` defers all checks: see `LateTime`.
         """
 
         def read(text: bytes) -> Time:
@@ -44,7 +48,7 @@ class Time(NamedTuple):
             time = Time(amount * unit.scale, unit.relative, command)
             if (amount <= 0 and kind != "any") or not time.amount_ms >= INT64_MIN:
                 raise time.invalid()
-            time.expiry_ms(0)
+            time.expiry_ms(0)  # raises if it overflows even without the clock
             return time
 
         return (lambda text: LateTime(text, read)) if kind == "late" else read
@@ -66,7 +70,7 @@ class Time(NamedTuple):
 
 
 class LateTime(NamedTuple):
-    """A time that is only checked if it matters."""
+    """A time whose text is checked only when it is used. GETEX ignores it for a missing key."""
 
     text: bytes
     read: Callable[[bytes], Time]

@@ -1,7 +1,8 @@
-"""The checks of a command before it is routed: is it known and well-formed, and for which bucket.
+"""Validation of a client's command before it is routed: its name, its arguments and its bucket.
 
-Only well-formed commands reach the log. Errors that depend on values or on the entry's time are
-replies at apply. All errors have Redis's words.
+The node calls `lookup` and then `admit` for each command on the slow path, so only well-formed
+commands reach the log. Errors that depend on values, or on the entry's time, arise only when the
+command is applied. All errors use Redis's words.
 """
 
 from collections.abc import Iterator
@@ -25,6 +26,7 @@ from eraft.shardkv.errors import (
 )
 from eraft.types import PROTOCOL
 
+# `handlers` is imported for its effect: it declares the commands on keys.
 __all__ = [
     "CROSSSLOT",
     "CommandError",
@@ -40,7 +42,10 @@ __all__ = [
     "lookup",
 ]
 
-_KEYSPACE, _SCRIPT, _WRITE = Kind.KEYSPACE, Kind.SCRIPT, Kind.WRITE  # members are slow to look up
+# The members of an enum are slow to look up.
+_KEYSPACE = Kind.KEYSPACE
+_SCRIPT = Kind.SCRIPT
+_WRITE = Kind.WRITE
 _SCRIPT_KEYS = 3
 """Where the keys of a script begin."""
 _NEGATIVE = error(b"Number of keys can't be negative")
@@ -114,14 +119,16 @@ def check_keys(spec: CommandSpec, args: list[bytes], tag: bytes = b"") -> None:
 
 
 def check_arguments(spec: CommandSpec, args: list[bytes]) -> list[bytes]:
-    """Do the rest of `admit`. In a transaction its errors answer this command alone."""
+    """Do the rest of `admit`. In a transaction, an error here fails only this command."""
     try:
         if spec.check is not None:
             spec.check(args)
+        # The result is dropped: this call is only there to raise errors of syntax.
         spec.syntax.read(args)
     except internal_errors.BUGS as bug:
         raise CommandError(internal_errors.report(spec.name, bug)) from None
     if spec.kind is _KEYSPACE and "write" in spec.flags:
+        # This is a flush. Its declared function returns the command to be logged.
         logged: list[bytes] = spec.function()
         return logged
     return args if args[0] == spec.name else [spec.name, *args[1:]]
@@ -144,7 +151,7 @@ def count_script_keys(args: list[bytes]) -> int:
     """Return the number of keys that a command gives to its script.
 
     Raises:
-        CommandError: it is none, or larger than the number of arguments.
+        CommandError: it is no integer, is negative, or exceeds the number of arguments.
     """
     count = to_int(args[_SCRIPT_KEYS - 1])
     if count > len(args) - _SCRIPT_KEYS:
@@ -178,6 +185,7 @@ def check_key_list(keys: list[bytes], tag: bytes = b"") -> None:
         raise CommandError(_TOO_MANY_KEYS)
     if len(tag) + max(map(len, keys)) > limits.KEY_SIZE_BYTES:
         raise CommandError(_KEY_TOO_LARGE)
+    # With a tag, all keys are in the one bucket of their database.
     if len(keys) > 1 and not tag:
         check_bucket(keys)
 

@@ -1,4 +1,10 @@
-"""BITOP, which combines the bits of whole strings. Zeros follow those that are shorter."""
+"""BITOP, which combines the bits of whole strings. Shorter strings are padded with zeros.
+
+Plain strings are combined at once. If any input is paged, the result is paged too, and is computed
+in slices.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from collections.abc import Callable
 from functools import partial
@@ -27,9 +33,11 @@ def _without(value: bytes, other: bytes) -> bytes:
 
 
 def _in_one(values: list[bytes]) -> bytes:
+    """Return the bits that are set in exactly one of the values."""
     once = twice = b""
     for value in sorted(values, key=len):  # so that a long one is not copied again and again
-        once, twice = _or([once, value]), _or([twice, _and([once, value])])
+        twice = _or([twice, _and([once, value])])
+        once = _or([once, value])
     return _xor([once, twice])
 
 
@@ -90,6 +98,7 @@ def bitop(data: Data, operation: bytes, destkey: bytes, keys: list[bytes]) -> Re
         return _store(data, destkey, combine([plain.get(key, b"") for key in keys]))
     stored = PagedString.replace(data, destkey).notifying(b"set")
     size_bytes = max(size for _, size in heads.values())
+    # The slices of all keys are in memory together, so they get shorter with more keys.
     step = min(SLICE_BYTES, max(limits.BITOP_BYTES // len(keys), 1))
 
     def slice_of(key: bytes, start: int) -> bytes:
@@ -100,6 +109,7 @@ def bitop(data: Data, operation: bytes, destkey: bytes, keys: list[bytes]) -> Re
 
     for start in range(0, size_bytes, step):
         part = combine([slice_of(key, start) for key in to_read(data, keys)])
+        # A paged string need not store zeros. The last slice is always written, to set the length.
         if start + step >= size_bytes or part != bytes(len(part)):
             stored.write(start, part)
     return size_bytes

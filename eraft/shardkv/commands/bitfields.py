@@ -1,4 +1,9 @@
-"""BITFIELD, which reads and changes integers of any width within a string value."""
+"""BITFIELD and BITFIELD_RO, which read and change integers of any width within a string.
+
+A `Patch` is an offset with the new bytes from there on.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 import re
 from bisect import bisect_right
@@ -19,7 +24,8 @@ _NO_OVERFLOW = error(b"Invalid OVERFLOW type specified")
 _ONLY_GET = error(b"BITFIELD_RO only supports the GET subcommand")
 _TOO_MANY = limit_error(b"more operations than BITFIELD may have (%d)" % limits.BITFIELD_OPERATIONS)
 _ENCODING: Final = re.compile(rb"([iu])([1-9][0-9]?)")
-_GET_ARGS, _CHANGE_ARGS = 3, 4
+_GET_ARGS = 3
+_CHANGE_ARGS = 4
 
 bitfield = CommandGroup("bitmap", "bitmap")
 
@@ -29,21 +35,21 @@ class Field(NamedTuple):
 
     signed: bool
     numbers: int
-    """How many different numbers it can be."""
+    """The number of values that it can hold: 2 ** width."""
     first: int
-    """The first byte that has a part of it."""
+    """The offset of the first byte that has a part of it."""
     end: int
-    """The first byte behind it."""
+    """The offset of the first byte after it."""
     behind: int
-    """So many bits of its last byte do not belong to it."""
+    """The number of bits in its last byte that come after it."""
 
     def wrapped(self, number: int) -> int:
-        """Return what its bits keep of a number."""
+        """Return a number wrapped around to the range of this field."""
         number %= self.numbers
         return number - self.numbers if self.signed and 2 * number >= self.numbers else number
 
     def fitted(self, number: int, overflow: bytes) -> int | None:
-        """Return the number for it that OVERFLOW chooses, None if it is to stay as it is."""
+        """Return what to store for a number under an OVERFLOW rule, None to store nothing."""
         kept = self.wrapped(number)
         if kept == number or overflow == b"WRAP":
             return kept
@@ -67,7 +73,7 @@ class Operation(NamedTuple):
         word, field, amount, overflow = self
         pos = slice(field.first - start, field.end - start)
         size_bytes = field.end - field.first
-        # Zeros follow the value.
+        # The field may reach beyond the end of the value, where it reads zeros.
         number = int.from_bytes(part[pos].ljust(size_bytes, b"\0"), "big")
         old = field.wrapped(number >> field.behind)
         if word == b"GET":
@@ -79,6 +85,8 @@ class Operation(NamedTuple):
         new = field.fitted(amount, overflow)
         if new is None:
             return None
+        # Replace the field's bits within its bytes. The modulo gives the unsigned form of each
+        # value.
         number += new % field.numbers - old % field.numbers << field.behind
         part[pos] = number.to_bytes(size_bytes, "big")
         return old if word == b"SET" else new
@@ -89,7 +97,8 @@ def _field(encoding: bytes, offset: bytes) -> Field:
     found = _ENCODING.fullmatch(encoding)
     if found is None or int(found[2]) > (64 if found[1] == b"i" else 63):
         raise CommandError(_NO_ENCODING)
-    width, first = int(found[2]), bit_offset(offset.removeprefix(b"#"))
+    width = int(found[2])
+    first = bit_offset(offset.removeprefix(b"#"))
     if offset.startswith(b"#"):
         first = bit_offset(b"%d" % (first * width))
     end = first + width
@@ -97,11 +106,13 @@ def _field(encoding: bytes, offset: bytes) -> Field:
 
 
 def _operations(args: list[bytes]) -> list[Operation]:
-    """Return what the arguments behind the key stand for."""
+    """Parse the arguments after the key into operations."""
     found: list[Operation] = []
-    overflow, pos = b"WRAP", 0
+    overflow = b"WRAP"
+    pos = 0
     while pos < len(args):
-        word, left = args[pos].upper(), len(args) - pos
+        word = args[pos].upper()
+        left = len(args) - pos
         if word == b"OVERFLOW" and left > 1:
             overflow = args[pos + 1].upper()
             if overflow not in (b"WRAP", b"SAT", b"FAIL"):
@@ -111,7 +122,8 @@ def _operations(args: list[bytes]) -> list[Operation]:
             found.append(Operation(word, _field(*args[pos + 1 : pos + 3])))
             pos += _GET_ARGS
         elif word in (b"SET", b"INCRBY") and left >= _CHANGE_ARGS:
-            field, amount = _field(*args[pos + 1 : pos + 3]), to_int(args[pos + 3])
+            field = _field(*args[pos + 1 : pos + 3])
+            amount = to_int(args[pos + 3])
             found.append(Operation(word, field, amount, overflow))
             pos += _CHANGE_ARGS
         else:
@@ -125,14 +137,15 @@ def _check(args: list[bytes]) -> None:
 
 
 def _reach(operations: list[Operation]) -> int:
-    """Return the size that a value has at least afterwards, 0 if nothing changes it."""
+    """Return the size that the value has at least after the operations; 0 if they only read."""
     return max((it.field.end for it in operations if it.word != b"GET"), default=0)
 
 
 def _spans(operations: list[Operation], row_bytes: int) -> dict[int, int]:
-    """Return the ends of the parts that operations touch, by their starts.
+    """Return the parts of the value that the operations touch, as a map from start to end.
 
-    A plain string of `row_bytes` has no gap, as each read would copy all of it.
+    `row_bytes` is the size of a plain string, and 0 for a paged one. Within a plain string, all
+    parts are joined into one, because reading each part would copy the whole row.
     """
     spans: dict[int, int] = {}
     start = end = -1
@@ -140,7 +153,8 @@ def _spans(operations: list[Operation], row_bytes: int) -> dict[int, int]:
         if not spans:
             start = first
         elif first > max(end, row_bytes):
-            spans[start], start = max(end, row_bytes), first
+            spans[start] = max(end, row_bytes)
+            start = first
         spans[start] = end = max(end, behind)
     return spans
 
@@ -150,8 +164,10 @@ def _run(
 ) -> tuple[list[Reply], list[Patch], bool]:
     """Return the replies to operations, the parts of the new value, and whether it differs."""
     spans = _spans(operations, 0 if head is None or is_paged(view, key, head) else head[1])
-    starts, size_bytes = list(spans), _reach(operations)
+    starts = list(spans)
+    size_bytes = _reach(operations)
     old = [view.part(key, *it) if head and it[0] < head[1] else b"" for it in spans.items()]
+    # Pad the parts with zeros, as far as a write extends the value.
     parts = [
         bytearray(part).ljust(min(spans[start], size_bytes) - start, b"\0")
         for start, part in zip(starts, old, strict=True)
@@ -177,7 +193,8 @@ def bitfield_ro(view: View, key: bytes, args: list[bytes]) -> Reply:
     operations = _operations(args)
     if _reach(operations):
         return _ONLY_GET
-    return _run(view, key, view.string_head(key), operations)[0]
+    replies, _, _ = _run(view, key, view.string_head(key), operations)
+    return replies
 
 
 @bitfield.write(
@@ -204,5 +221,6 @@ def bitfield_and_change(data: Data, key: bytes, args: list[bytes]) -> Reply:
     head = data.string_head(key)
     replies, patches, changes = _run(data, key, head, operations)
     if size_bytes:
+        # Some operation is a SET or an INCRBY.
         write_bits(data, key, head, patches, changes)
     return replies

@@ -1,4 +1,9 @@
-"""Commands on the bits of string values. Bit 0 is the highest one of the first byte."""
+"""Commands on the bits of string values. Bit 0 is the highest one of the first byte.
+
+A `Patch` is an offset with the new bytes from there on.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from typing import Final
 
@@ -19,14 +24,15 @@ from eraft.shardkv.types.strings import Patch, is_paged, max_size_bytes, overwri
 
 NO_OFFSET: Final = error(b"bit offset is not an integer or out of range")
 OFFSET_TOO_LARGE: Final = limit_error(NO_OFFSET.removeprefix(b"ERR "))
+"""The same text for an offset that Redis would accept, but that is beyond eraft's limit."""
 _NO_BIT = error(b"bit is not an integer or out of range")
 _NO_WANTED_BIT = error(b"The bit argument must be 1 or 0.")
 _BITS = 1 << 32
-"""In the largest value of Redis. Behind the end of a value, GETBIT answers 0 for so many."""
+"""The number of bits in the largest value of Redis. Every valid offset is below it."""
 SLICE_BYTES: Final = 256 * limits.KIB
-"""Of a paged string, that is in memory at a time."""
+"""A command holds this much of a paged string in memory at a time."""
 _PIECE_BYTES = 16 * limits.KIB
-"""Looked at in one step to find a bit."""
+"""BITPOS searches this many bytes in one step."""
 
 
 def bit_offset(text: bytes) -> int:
@@ -51,7 +57,10 @@ def _wanted_bit(text: bytes) -> int:
 
 
 def write_bits(data: Data, key: bytes, head: Head, patches: list[Patch], changes: bool) -> None:
-    """Write parts of a string. If that `changes` nothing, older replicas still write the row."""
+    """Write parts of a string, if that `changes` it.
+
+    Before features.PAGED_STRINGS, the row is written even without a change, as older replicas do.
+    """
     if changes or data.protocol < features.PAGED_STRINGS:
         overwrite(data, key, head, patches, b"setbit" if changes else b"")
 
@@ -87,7 +96,8 @@ def getbit(view: View, key: bytes, offset: int) -> Reply:
 def setbit(data: Data, key: bytes, offset: int, bit: int) -> Reply:
     if offset // 8 >= max_size_bytes(data):
         return OFFSET_TOO_LARGE
-    head, mask = data.string_head(key), _mask(offset)
+    head = data.string_head(key)
+    mask = _mask(offset)
     old = _byte(data, key, head, offset)
     new = old | mask if bit else old & ~mask
     changes = head is None or head[1] <= offset // 8 or new != old
@@ -143,18 +153,21 @@ def bitcount(view: View, key: bytes, args: list[bytes]) -> Reply:
     start, end = map(to_int, args[:2] or (b"0", b"-1"))
     if end < start < 0:
         return 0
-    first, last = _range(head[1], start, end, _unit(args[2:]))
+    _, size_bytes = head
+    first, last = _range(size_bytes, start, end, _unit(args[2:]))
     if first > last:
         return 0
-    count, stop = 0, last // 8 + 1
-    step = SLICE_BYTES if is_paged(view, key, head) else head[1]
+    count = 0
+    stop = last // 8 + 1
+    # A plain string is read at once, because reading any part of it reads its whole row.
+    step = SLICE_BYTES if is_paged(view, key, head) else size_bytes
     for pos in range(first // 8, stop, step):
         part = view.part(key, pos, min(pos + step, stop))
         view.pause()
         count += bulk_ops.count_bits(part)
         if pos == first // 8:
-            count -= (part[0] >> 8 - first % 8).bit_count()
-    return count - (part[-1] & 0x7F >> last % 8).bit_count()
+            count -= (part[0] >> 8 - first % 8).bit_count()  # the bits before `first`
+    return count - (part[-1] & 0x7F >> last % 8).bit_count()  # the bits after `last`
 
 
 @bitmap.read(
@@ -164,15 +177,17 @@ def bitcount(view: View, key: bytes, args: list[bytes]) -> Reply:
     shape=ReplyShape.CALL,
 )
 def bitpos(view: View, key: bytes, bit: int, args: list[bytes]) -> Reply:
-    """Without `end`, zeros follow the value."""
+    """Without `end`, the value counts as followed by zeros, so a search for 0 always succeeds."""
     head = view.string_head(key)
     if head is None:
         return -1 if bit else 0
     if len(args) > 3:
         return SYNTAX_ERROR
-    start, unit = to_int(args[0]) if args else 0, _unit(args[2:])
+    start = to_int(args[0]) if args else 0
+    unit = _unit(args[2:])
     end = to_int(args[1]) if len(args) > 1 else -1
-    first, last = _range(head[1], start, end, unit)
+    _, size_bytes = head
+    first, last = _range(size_bytes, start, end, unit)
     if first > last:
         return -1
     found = _find_bit(view, key, bit, first, last)
@@ -188,9 +203,11 @@ def _find_bit(view: View, key: bytes, bit: int, first: int, last: int) -> int:
         view.pause()
         if piece == others[: len(piece)]:
             continue
+        # The XOR leaves a 1 wherever the piece has the wanted bit.
         found = int.from_bytes(piece, "big") ^ int.from_bytes(others[: len(piece)], "big")
         end = (pos + len(piece)) * 8
         behind = max(end - 1 - last, 0)
+        # Keep only the bits from `first` to `last`.
         found = (found & (1 << end - max(first, pos * 8)) - 1) >> behind << behind
         if found:
             return end - found.bit_length()

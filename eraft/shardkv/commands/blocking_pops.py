@@ -1,7 +1,10 @@
 """Blocking pops of lists and sorted sets.
 
-These functions never block: without an element they answer null, as a transaction needs it. A
-connection waits until one of them would get something: see `eraft.shardkv.waits`.
+These functions never block. Without an element they answer null, as the commands do within a
+transaction. The waiting happens elsewhere: the node runs such a function once it would get
+something, as `eraft.shardkv.waits` tells.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
 """
 
 from typing import Final
@@ -26,6 +29,7 @@ def to_timeout_ms(text: bytes) -> int:
     number = longdouble.parse(text)
     if number is None:
         raise CommandError(_NO_TIMEOUT)
+    # The number of seconds is `mantissa * 2**exponent`.
     mantissa, exponent = number
     timeout_ms = -(-1000 * mantissa << max(exponent, 0) >> max(-exponent, 0))  # rounded up
     if not 0 <= timeout_ms <= INT64_MAX:
@@ -52,7 +56,10 @@ _POP_MANY = {
 
 def _pop_element(data: Data, keys: list[bytes], *, left: bool) -> resp.Reply:
     reply = lists.pop_first(data, keys, Pop(left, 1))
-    return reply if reply is resp.NO_ARRAY else [reply[0], *reply[1]]
+    if reply is resp.NO_ARRAY:
+        return reply
+    name, elements = reply
+    return [name, *elements]
 
 
 @list_.write("BLPOP key [key ...] timeout:number", "2.0.0", "LPOP that waits for a list", **_POP)
@@ -72,11 +79,15 @@ def brpop(data: Data, keys: list[bytes], _timeout_ms: int) -> resp.Reply:
     **_POP_MANY,
 )
 def blmpop(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
-    return lists.pop_first(data, keys, read_pop(args, lists.ENDS)[0])
+    pop, _ = read_pop(args, lists.ENDS)
+    return lists.pop_first(data, keys, pop)
 
 
 def read_pop(args: list[bytes], ends: tuple[bytes, bytes]) -> tuple[Pop, int]:
-    """Read the arguments of BLMPOP or BZMPOP behind the keys, and then the timeout."""
+    """Read the arguments of BLMPOP or BZMPOP behind the keys, and then the timeout.
+
+    `args[2]` is `numkeys`, which was checked when the keys were found.
+    """
     return Pop.read(args[3 + int(args[2]) :], ends), to_timeout_ms(args[1])
 
 
@@ -118,7 +129,10 @@ def brpoplpush(data: Data, source: bytes, destination: bytes, _timeout_ms: int) 
 
 def _pop_member(data: Data, keys: list[bytes], *, lowest: bool) -> resp.Reply:
     reply = sorted_sets.pop_first(data, keys, Pop(lowest, 1))
-    return reply if reply is resp.NO_ARRAY else [reply[0], *reply[1][0]]
+    if reply is resp.NO_ARRAY:
+        return reply
+    name, members = reply
+    return [name, *members[0]]
 
 
 @sorted_set.write(
@@ -150,4 +164,5 @@ def bzpopmax(data: Data, keys: list[bytes], _timeout_ms: int) -> resp.Reply:
     **_POP_MANY,
 )
 def bzmpop(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
-    return sorted_sets.pop_first(data, keys, read_pop(args, sorted_sets.ENDS)[0])
+    pop, _ = read_pop(args, sorted_sets.ENDS)
+    return sorted_sets.pop_first(data, keys, pop)

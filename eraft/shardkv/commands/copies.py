@@ -1,4 +1,13 @@
-"""Keys as they are in backups."""
+"""ERAFT.RESTORE and ERAFT.FILL, by which restores, imports and moves recreate keys.
+
+ERAFT.RESTORE sets a key to a stored row (see `types/row_commands.py`). ERAFT.FILL builds a
+collection piece by piece (see `types/pieces.py`).
+
+A *piece* is one ERAFT.FILL command. Its `offset` is the number of elements in the earlier pieces,
+and the `form` of its type adds its elements to the collection.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from eraft import features
 from eraft._impl import resp
@@ -14,7 +23,8 @@ from eraft.shardkv.types.keyspace import Data, Reply
 generic = CommandGroup("generic", "keyspace")
 
 _PIECE_PAGES = 64 * 1024
-"""More than any piece of a backup changes: a restore works with every budget. Logs depend on it."""
+"""ERAFT.FILL may change this many pages before the memory budget is checked. No piece of a backup
+needs more, so a restore works with every budget. Logs depend on it."""
 
 
 def _check_row(args: list[bytes]) -> None:
@@ -67,6 +77,7 @@ def fill(data: Data, key: bytes, args: list[bytes]) -> Reply:
     except ProtocolError as problem:
         return error(str(problem).encode())
     count = form.count(found)
+    # The fields of a hash begin to expire only with the last piece.
     form.end_piece(found, is_last=piece.end != pieces.MORE)
     found.notifying(b"restore")
     if piece.end != pieces.MORE:
@@ -82,7 +93,8 @@ def expire(data: Data, key: bytes, collection: Collection, expiry_ms: int) -> No
         root.expiry_ms = expiry_ms
         collection.touch()
         return
-    data.end_command(succeeded=False)
+    data.end_command(succeeded=False)  # drops the changes to the collection
+    # `old_expiry_ms` is None only if the key did not exist before. It is 0 for a key without a TTL.
     if root.old_expiry_ms is not None:
         data.remove(key, root.old_expiry_ms)
         data.notify(b"del", key)

@@ -1,4 +1,10 @@
-"""DUMP and RESTORE, which exchange values with any Redis or Valkey."""
+"""DUMP and RESTORE, which exchange values with any Redis or Valkey. `rdb/` has the format.
+
+A *payload* is the serialized value. Its first byte is its RDB type, and its footer has a version
+and a checksum. The *form* of a type converts between a collection and its elements.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from eraft import features, limits
 from eraft._impl import resp
@@ -16,7 +22,8 @@ from eraft.shardkv.types.elements import FORMS
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.value_types import NOT_YET_MS, STRING, WRONG_TYPE, TreeType
 
-DUMP_WORK_PER_BYTE = 4  # of the payload of DUMP or RESTORE, for its checksum
+# The work that is charged for each byte of a payload, for its checksum.
+DUMP_WORK_PER_BYTE = 4
 _BUSY_KEY = resp.ReplyError(b"BUSYKEY Target key name already exists.")
 _NO_TTL = error(b"Invalid TTL value, must be >= 0")
 _NO_IDLE_TIME = error(b"Invalid IDLETIME value, must be >= 0")
@@ -28,8 +35,9 @@ _UNKNOWN_TYPE = limit_error(
 )
 _ONLY_STRINGS = limit_error(b"eraft restores only strings until `eraft upgrade finish`")
 _OTHER_TYPES = range(1, 22)
-"""The first byte of payloads from Redis 7.0 that are no strings."""
+"""The first bytes of the payloads from Redis 7.0 that hold no string."""
 _NEWER_OTHER_TYPES = range(1, 256)
+"""The same for payloads of newer versions, which may have any type."""
 
 
 def _idle_time(text: bytes) -> int:
@@ -52,9 +60,9 @@ generic = CommandGroup(
 
 
 def _check_protocol(args: list[bytes], protocol: int) -> None:
-    """Refuse a collection while a replica may be of a release that takes it for damaged.
+    """Refuse a payload that a replica of an older release would take for damaged.
 
-    No such release has logged one either, so its entries keep their effect.
+    Those releases never logged such a payload either, so their entries keep their effect.
     """
     payload = args[3]
     if protocol < features.COLLECTIONS and encoding_of(payload) and dump_format.is_intact(payload):
@@ -64,11 +72,14 @@ def _check_protocol(args: list[bytes], protocol: int) -> None:
 
 
 def _admit_payload(args: list[bytes]) -> None:
-    """Refuse unknown types, and replace a newer payload in `args` by its 7.0 form.
+    """Refuse unknown types, and give a payload of a newer version the version of Redis 7.0.
 
-    All releases have to give a logged RESTORE the same effect. So the log gets no payload of which
-    a later release could make another type of value, and `restore` keeps refusing newer versions.
-    Only a type that Redis 7.2 lacks keeps its version, which says whose type it is.
+    All releases have to give a logged RESTORE the same effect. So the log must get no payload that
+    this release refuses and a later one might accept. For the same reason, the version is replaced
+    here, in `args`, and `restore` goes on refusing newer versions.
+
+    Only a payload of a type that Redis 7.2 lacks keeps its version. The version tells whether the
+    type is that of Redis or of Valkey.
     """
     payload = args[3]
     if newer_encoding(payload):
@@ -105,14 +116,18 @@ def dump(view: View, key: bytes) -> Reply:
     else:
         form = FORMS[value_type]
         found = form.kind.open(view, key)
-        elements, earliest_ms = within_reply(view, form.read(found)), found.root.field_expiry_ms
+        elements = within_reply(view, form.read(found))
+        earliest_ms = found.root.field_expiry_ms
         if not earliest_ms:
+            # Older releases write listpacks as Redis 7 does, and all replicas have to answer alike.
             is_older = view.protocol < features.REDIS_7_4
             payload = dump_collections.dump(value_type, elements, as_redis_7=is_older)
         elif found:
+            # A hash that is being restored has NOT_YET_MS in place of its earliest time. The
+            # payload then gets 1, which is before all times.
             payload = dump_collections.dump_expiring(elements, earliest_ms % NOT_YET_MS or 1)
         else:
-            return None
+            return None  # all fields have expired
     view.add_work(len(payload) * DUMP_WORK_PER_BYTE)
     return payload
 
@@ -172,6 +187,7 @@ def restore(
     else:
         store(data, key, value, expiry_ms, head)
         if 0 < expiry_ms <= data.clock_ms:
+            # The time has passed, so `store` has only deleted the old key.
             names = [] if head is None else [b"del"]
         for name in names:
             data.notify(name, key)

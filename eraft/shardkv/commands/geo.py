@@ -1,4 +1,10 @@
-"""Commands on places: the members of a sorted set, whose scores are as in `geohashes.py`."""
+"""The GEO commands. A *place* is a member of a sorted set whose score encodes a point.
+
+`types/geohashes.py` has the geometry. All searches share `_Search`, which reads their arguments,
+scans the score ranges that cover the area, and returns or stores the places within it.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -57,7 +63,8 @@ def _point_of(found: SortedSet, member: bytes) -> Point | None:
     **_FACTS,
 )
 def geoadd(data: Data, key: bytes, args: list[bytes]) -> Reply:
-    options, start = set(), 2
+    options = set()
+    start = 2
     while start < len(args) and (word := args[start].upper()) in (b"NX", b"XX", b"CH"):
         options.add(word)
         start += 1
@@ -113,7 +120,7 @@ class _Place(NamedTuple):
 
     distance: float
     number: int
-    """Rises in the order in which they are found."""
+    """Counts the places in the order in which they are found. It breaks ties in a sort."""
     member: bytes
     score: float
 
@@ -127,7 +134,7 @@ class _Search:
     unit_m: float = 1.0
     origin: bytes = b""
     shape: bytes = b""
-    """The options that have given the center, and the size."""
+    """The words of the options that gave the center and the size, as FROMMEMBER and BYBOX."""
     details: frozenset[bytes] = frozenset()
     order: bytes = b""
     max_count: int | None = None
@@ -138,20 +145,25 @@ class _Search:
     @classmethod
     def of_radius(cls, view: View, key: bytes, args: list[bytes], *, may_store: bool) -> Self:
         """Read GEORADIUS or GEORADIUSBYMEMBER."""
-        search, start = cls(SortedSet.open(view, key)), _options_at(args)
+        search = cls(SortedSet.open(view, key))
+        start = _options_at(args)
         search._read_origin(b"FROMMEMBER" if start == 5 else b"FROMLONLAT", args[2:])
+        # The options begin at 6 for GEORADIUS, and at 5 for GEORADIUSBYMEMBER. The latter does not
+        # check its radius if the key is missing.
         if start == 6 or search.found:
             search._read_shape(b"BYRADIUS", args[start - 2 :])
-        search._read_options(args[start:], dict.fromkeys(_STORES * may_store, 1))
+        search._read_options(args[start:], dict.fromkeys(_STORES, 1) if may_store else {})
         search._check_details(b"STORE option in GEORADIUS")
         return search
 
     @classmethod
     def of_shape(cls, view: View, key: bytes, args: list[bytes], *, stores: bool) -> Self:
         """Read GEOSEARCH or GEOSEARCHSTORE."""
-        search = cls(SortedSet.open(view, key), stores=b"STORE" * stores)
+        search = cls(SortedSet.open(view, key), stores=b"STORE" if stores else b"")
         options = {b"FROMMEMBER": 1, b"FROMLONLAT": 2, b"BYRADIUS": 2, b"BYBOX": 3}
-        search._read_options(args[2 + stores :], options | {b"STOREDIST": 0} if stores else options)
+        if stores:
+            options[b"STOREDIST"] = 0
+        search._read_options(args[3:] if stores else args[2:], options)
         search._check_details(b"GEOSEARCHSTORE")
         if not (search.origin and search.shape):
             choice = b"BYRADIUS and BYBOX" if search.origin else b"FROMMEMBER or FROMLONLAT"
@@ -161,7 +173,7 @@ class _Search:
         return search
 
     def _read_options(self, args: list[bytes], own: dict[bytes, int]) -> None:
-        """`own` has the options that only this syntax has, with the number of their values."""
+        """Read options. `own` has those of only this syntax, each with its number of values."""
         widths = dict.fromkeys((*_DETAILS, b"ANY", b"ASC", b"DESC"), 0) | {b"COUNT": 1} | own
         rest = paced(self.found.view, args)
         for word in map(bytes.upper, rest):
@@ -203,7 +215,8 @@ class _Search:
     def _read_shape(self, word: bytes, values: list[bytes]) -> None:
         if self.shape not in (b"", word):
             raise CommandError(SYNTAX_ERROR)
-        self.shape, is_box = word, word == b"BYBOX"
+        self.shape = word
+        is_box = word == b"BYBOX"
         names = (b"width", b"height") if is_box else (b"radius",)
         sizes = [
             to_score(text, error(b"need numeric " + it))
@@ -212,6 +225,7 @@ class _Search:
         if min(sizes) < 0:
             raise CommandError(error(b" or ".join(names[::-1]) + b" cannot be negative"))
         self.unit_m = _to_unit_m(values[len(names)])
+        # The edges of a box are half of its width and height away from the center.
         east_m, north_m = (size * self.unit_m / len(names) for size in (sizes[0], sizes[-1]))
         self.area = Area(self.area.center, east_m, north_m, is_box)
 
@@ -228,12 +242,15 @@ class _Search:
         if self.order == b"DESC":  # equally distant ones stay in their order
             negated = (it._replace(number=-it.number) for it in places)
             return list(islice(in_order(self.found.view, negated, reverse=True), self.max_count))
+        # COUNT without ANY asks for the nearest places, so it sorts too.
         if self.order or (self.max_count and not self.takes_any):
             return list(islice(in_order(self.found.view, places), self.max_count))
         return list(places)
 
     def _in_area(self) -> Iterator[_Place]:
-        found, view, number = self.found, self.found.view, 0
+        found = self.found
+        view = self.found.view
+        number = 0
         for first, end in self.area.ranges() if found else ():
             rank = found.rank_of(first)
             for member, score in found.members(rank, found.rank_of(end) - rank):
@@ -242,7 +259,8 @@ class _Search:
                 distance_m = self.area.distance_m(Point.of(score))
                 if distance_m is not None:
                     gather(view, len(member))
-                    yield _Place(distance_m / self.unit_m, number := number + 1, member, score)
+                    number += 1
+                    yield _Place(distance_m / self.unit_m, number, member, score)
 
     def reply(self) -> Reply:
         """Return the places with their details."""
@@ -269,14 +287,17 @@ class _Search:
 
 
 def _options_at(args: list[bytes]) -> int:
+    """Return the index at which the options of GEORADIUS or GEORADIUSBYMEMBER begin."""
     return 5 if args[0].upper().startswith(b"GEORADIUSBYMEMBER") else 6
 
 
 def _radius_keys(args: list[bytes]) -> list[bytes]:
     """Return the key and, if there is any, the last destination."""
-    keys, rest = args[1:2], iter(args[_options_at(args) :])
+    keys = args[1:2]
+    rest = iter(args[_options_at(args) :])
     for word in map(bytes.upper, rest):
         if word in (*_STORES, b"COUNT") and (value := next(rest, None)) is not None:
+            # The value of COUNT is only skipped, so that it is not taken for an option.
             keys[1:] = keys[1:] if word == b"COUNT" else [value]
     return keys
 

@@ -1,7 +1,15 @@
-"""Commands on the expiry times of the fields of hashes, and their removal.
+"""Commands on the expiry times of hash fields, as HEXPIRE and HTTL, and the removal of such fields.
 
-_EXPIRE_FIELDS row_key time count   remove so many fields that have expired; `time` is that of
-                                    the key's entry in the expiry index
+An expired field is hidden at once (see `ExpiringHash`), and removed later. Writes on its hash
+remove a few, and the leader logs this command for the rest:
+
+    _EXPIRE_FIELDS row_key time count
+
+It removes up to `count` expired fields. `time` is that of the hash's entry in the expiry index.
+
+The *expiry index* is the rows by which the leader finds what is due.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
 """
 
 from dataclasses import dataclass, field
@@ -19,10 +27,15 @@ from eraft.shardkv.types.hashes import ExpiringHash, Hash
 from eraft.shardkv.types.keyspace import Data, Reply, View
 from eraft.shardkv.types.value_types import HASH
 
-_NO_FIELD, _NO_EXPIRY, _REFUSED, _CHANGED, _DELETED = -2, -1, 0, 1, 2
+# The codes that a reply has for each field
+_NO_FIELD = -2
+_NO_EXPIRY = -1
+_REFUSED = 0
+_CHANGED = 1
+_DELETED = 2
 _MAX_EXPIRY_MS: Final = 2**46 - 1  # as in Redis
 _REMOVED_PER_EXPIRY: Final = 2
-"""Expired fields that a write removes for each expiry time that it sets, so that none pile up."""
+"""For each expiry time that it sets, a write removes this many expired fields, so none pile up."""
 _TIMES: Final = dict(zip((b"EX", b"PX", b"EXAT", b"PXAT"), UNITS.values(), strict=True))
 _NO_FIELDS: Final = error(b"Mandatory argument FIELDS is missing or not at the right position")
 _WRONG_COUNT: Final = error(b"The `numfields` parameter must match the number of arguments")
@@ -47,7 +60,7 @@ def _fields_at(
 
 
 def _expiry_ms(data: Data, command: bytes, text: bytes, unit: Unit) -> int:
-    """Read a time. It is never 0, which stands for none."""
+    """Read a time as an expiry time. The result is at least 1, because 0 means no expiry."""
     time = Time(to_int(text) * unit.scale, unit.relative, command.lower())
     if time.amount_ms < 0:
         raise CommandError(error(b"invalid expire time, must be >= 0"))
@@ -67,6 +80,7 @@ def _expire(found: ExpiringHash, name: bytes, expiry_ms: int) -> int:
 
 
 def _report(found: ExpiringHash, outcomes: list[int]) -> None:
+    """Name the keyspace notification, and let the key count as changed for WATCH."""
     if _DELETED in outcomes:
         found.notifying(b"hdel").touch()
     elif _CHANGED in outcomes:
@@ -77,12 +91,14 @@ def _report(found: ExpiringHash, outcomes: list[int]) -> None:
 
 
 def _remaining(view: View, key: bytes, args: list[bytes], *, unit: Unit) -> Reply:
-    found, since_ms = ExpiringHash.open(view, key), view.now_ms if unit.relative else 0
+    found = ExpiringHash.open(view, key)
+    since_ms = view.now_ms if unit.relative else 0
 
     def remaining(name: bytes) -> int:
         if name not in found:
             return _NO_FIELD
         expiry_ms = found.expiry_ms(name)
+        # The two minus signs round the division up.
         return -((since_ms - expiry_ms) // unit.scale) if expiry_ms else _NO_EXPIRY
 
     return list(map(remaining, paced(view, _fields_at(args, 2))))
@@ -107,7 +123,7 @@ for _name, _unit, _what in (
 
 
 def _allows(condition: bytes, old_ms: int, expiry_ms: int) -> bool:
-    """No expiry time counts as the latest one."""
+    """Return whether NX, XX, GT or LT allows a new time. No expiry counts as the latest time."""
     match condition:
         case b"NX" | b"XX":
             return (condition == b"XX") == bool(old_ms)
@@ -120,7 +136,8 @@ def _allows(condition: bytes, old_ms: int, expiry_ms: int) -> bool:
 
 def _hexpire(data: Data, key: bytes, args: list[bytes], *, unit: Unit) -> Reply:
     found = ExpiringHash.open(data, key)
-    expiry_ms, condition = _expiry_ms(data, args[0], args[2], unit), args[3].upper()
+    expiry_ms = _expiry_ms(data, args[0], args[2], unit)
+    condition = args[3].upper()
     index = 4 if condition in (b"NX", b"XX", b"GT", b"LT") else 3
     outcomes = []
     for name in paced(
@@ -191,17 +208,20 @@ class _Options:
     words: list[bytes] = field(default_factory=list)
     """The fields, perhaps each with its value."""
     lifetime: bytes = b""
-    """The word that says what becomes of their expiry times."""
+    """The option that decides the expiry times of the fields, as EX or PERSIST; empty if none."""
     expiry_ms: int = 0
     condition: bytes = b""
 
     @classmethod
     def read(cls, data: Data, args: list[bytes], *, sets: bool) -> Self:
-        options, index, timeless = cls(), 2, b"KEEPTTL" if sets else b"PERSIST"
+        options = cls()
+        index = 2
+        timeless = b"KEEPTTL" if sets else b"PERSIST"
         while index < len(args):
-            word, index = args[index].upper(), index + 1
+            word = args[index].upper()
+            index = index + 1
             if word == b"FIELDS":
-                index = options._read_fields(args, index, 1 + sets)
+                index = options._read_fields(args, index, width=2 if sets else 1)
             elif word in _TIMES or word == timeless:
                 _require(not options.lifetime, _ONLY_ONE % (b"EX, PX, EXAT, PXAT", timeless))
                 options.lifetime = word
@@ -244,7 +264,8 @@ def _require(condition: object, problem: bytes) -> None:
     **_FACTS,
 )
 def hgetex(data: Data, key: bytes, args: list[bytes]) -> Reply:
-    found, outcomes = ExpiringHash.open(data, key), []
+    found = ExpiringHash.open(data, key)
+    outcomes = []
     options = _Options.read(data, args, sets=False)
 
     def take(name: bytes) -> bytes | None:
@@ -272,16 +293,23 @@ def hgetex(data: Data, key: bytes, args: list[bytes]) -> Reply:
 )
 def hsetex(data: Data, key: bytes, args: list[bytes]) -> Reply:
     options = _Options.read(data, args, sets=True)
-    found, names = ExpiringHash.open(data, key).notifying(b"hset"), options.words[::2]
+    found = ExpiringHash.open(data, key).notifying(b"hset")
+    names = options.words[::2]
+    # FNX demands that none of the fields exists, and FXX that all of them do.
     if options.condition and any((it in found) == (options.condition == b"FNX") for it in names):
         return 0
     outcomes = []
     for name, value in zip(names, options.words[1::2], strict=True):
-        (found.update if options.lifetime else found.set)(name, value)
+        if options.lifetime:
+            found.update(name, value)
+        else:
+            found.set(name, value)
         if options.expiry_ms:
             outcomes.append(_expire(found, name, options.expiry_ms))
     _report(found, outcomes)
-    if not found and not found.exists:  # Redis makes the key, and deletes it again
+    # The key was missing, and the time has passed. Redis then makes the key and deletes it again,
+    # which WATCH and notifications can see.
+    if not found and not found.exists:
         data.put(key, b"")
         data.remove(key, 0)
         for event in (b"hset", b"hdel", b"del"):
@@ -291,15 +319,18 @@ def hsetex(data: Data, key: bytes, args: list[bytes]) -> Reply:
 
 def remove_expired(data: Data, args: list[bytes], row_key: bytes) -> Reply:
     """Execute a well-formed `_EXPIRE_FIELDS` that is due."""
-    next_ms, succeeded = 0, False
+    next_ms = 0
+    succeeded = False
     try:
         if data.head(row_key) is not None and data.type_of(row_key) is HASH:
             found = ExpiringHash.open(data, row_key)
             found.remove_expired(min(int(args[3]), limits.EXPIRED_FIELDS))
-            next_ms, succeeded = found.root.field_expiry_ms, True
-    except tree.DamagedTree:  # its commands say so
+            next_ms = found.root.field_expiry_ms
+            succeeded = True
+    except tree.DamagedTree:  # clients learn of the damage from their own commands on the key
         pass
     finally:
         data.end_command(succeeded)
+    # Replace the due entry of the expiry index by one for the next field that expires, if any.
     data.expiries.move_fields(row_key, int(args[2]), next_ms)
     return None

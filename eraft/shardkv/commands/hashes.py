@@ -1,4 +1,7 @@
-"""Commands on hashes."""
+"""Commands on hashes. Those about the expiry of fields are in `hash_expiry.py`.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from collections.abc import Iterator
 from typing import Final
@@ -136,8 +139,10 @@ def hscan(view: View, key: bytes, args: list[bytes]) -> Reply:
         return [b"0", []]
     flag = b"NOVALUES" if view.protocol >= features.REDIS_7_4 else None
     pattern, count, only_fields = scan_options(args, flag)
+    # Redis returns a small hash whole, whatever the cursor and COUNT.
     if found.is_small(limits.SMALL_HASH):
-        cursor, fields = 0, [field for field, _ in found.items(values=False)]
+        cursor = 0
+        fields = [field for field, _ in found.items(values=False)]
     else:
         cursor, fields = found.scan(cursor, count)
 
@@ -156,7 +161,8 @@ def hset(data: Data, key: bytes, pairs: list[tuple[bytes, bytes]]) -> Reply:
     found = Hash.open(data, key).notifying(b"hset")
     added = sum(found.set(field, value) for field, value in pairs)
     field, value = pairs[0]
-    # A client may repeat a note. That must not confirm another copy of the task.
+    # A Celery worker records a popped task by an HSET, its *note*: see `tickets/notes.py`. Only a
+    # new field counts, because a repeated note must not confirm another copy of the task.
     if added == len(pairs) and value.startswith(celery_messages.NOTE_START):
         data.signal_note(key, field)
     return added
@@ -211,7 +217,7 @@ def hincrby(data: Data, key: bytes, field: bytes, increment: int) -> Reply:
 )
 def hincrbyfloat(data: Data, key: bytes, field: bytes, increment: bytes) -> Reply:
     amount = to_float(increment)
-    if longdouble.add(amount, (0, 0)) is None:
+    if longdouble.add(amount, (0, 0)) is None:  # adding zero fails only for infinity
         return _INFINITE
     found = Hash.open(data, key).notifying(b"hincrbyfloat")
     value = found.get(field)
@@ -220,6 +226,7 @@ def hincrbyfloat(data: Data, key: bytes, field: bytes, increment: bytes) -> Repl
     if old is None:
         return _NO_FLOAT
     digits = longdouble.digits(value, old) + longdouble.digits(increment, amount)
+    # Count the CPU time: a short text such as 1e4000 stands for many digits.
     data.add_work(digits * limits.DIGIT_WORK_BYTES)
     total = longdouble.add(old, amount)
     if total is None:

@@ -1,4 +1,10 @@
-"""Commands on HyperLogLog sketches, which are strings in the format of `hyperloglog`."""
+"""PFADD, PFMERGE and PFCOUNT, the commands on HyperLogLogs.
+
+A HyperLogLog, here called a *sketch*, is a string in Redis's dense or sparse format. The module
+`hyperloglog` of `eraft._impl` reads and changes its registers. This file has the estimator.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 import math
 from collections.abc import Callable
@@ -16,14 +22,17 @@ T = TypeVar("T")
 
 _NO_SKETCH: Final = resp.ReplyError(b"WRONGTYPE Key is not a valid HyperLogLog string value.")
 _DAMAGED: Final = resp.ReplyError(b"INVALIDOBJ Corrupted HLL object detected")
-_DENSE, _SPARSE = b"HYLL\0", b"HYLL\1"
+_DENSE = b"HYLL\0"
+_SPARSE = b"HYLL\1"
 _DENSE_BYTES: Final = hyperloglog.HEADER_BYTES + hyperloglog.REGISTERS * 6 // 8
 _CACHED_COUNT: Final = slice(8, hyperloglog.HEADER_BYTES)
 _MAX_ZEROS: Final = 50
-"""The bits of a hash that do not choose the register."""
+"""The number of bits in a hash that do not choose the register."""
 _ALPHA: Final = 0.7213475204444817  # 1 / (2 ln 2)
-_MERGE_WORK_BYTES: Final = 64 * limits.KIB  # of a pass over all registers
-_SPLIT_WORK_BYTES: Final = 8 * limits.KIB  # of a register that a sparse sketch may get
+# The work that is charged for one pass over all registers.
+_MERGE_WORK_BYTES: Final = 64 * limits.KIB
+# The work that is charged for each register that a sparse sketch may have gained.
+_SPLIT_WORK_BYTES: Final = 8 * limits.KIB
 
 sketches = CommandGroup("hyperloglog", "hyperloglog")
 
@@ -33,6 +42,7 @@ def _find(view: View, key: bytes) -> tuple[bytes, int] | None:
     try:
         found = view.find(key)
     except CommandError as refusal:
+        # A string that is too large for a reply is certainly no sketch.
         raise CommandError(_NO_SKETCH) if refusal.reply is REPLY_TOO_LARGE else refusal from None
     if found is None:
         return None
@@ -44,6 +54,7 @@ def _find(view: View, key: bytes) -> tuple[bytes, int] | None:
 
 
 def _checked(function: Callable[..., T], *args: Any) -> T:
+    """Call a function of `hyperloglog`, which raises ValueError for a damaged sketch."""
     try:
         return function(*args)
     except ValueError:
@@ -52,12 +63,14 @@ def _checked(function: Callable[..., T], *args: Any) -> T:
 
 def _union(view: View, keys: list[bytes]) -> tuple[bytearray, bool]:
     """Return the highest of each register, and whether one of the sketches is dense."""
-    registers, has_dense = bytearray(hyperloglog.REGISTERS), False
+    registers = bytearray(hyperloglog.REGISTERS)
+    has_dense = False
     for key in to_read(view, keys):
         if found := _find(view, key):
+            sketch, _ = found
             view.add_work(_MERGE_WORK_BYTES)
-            _checked(hyperloglog.merge, registers, found[0])
-            has_dense = has_dense or found[0].startswith(_DENSE)
+            _checked(hyperloglog.merge, registers, sketch)
+            has_dense = has_dense or sketch.startswith(_DENSE)
     return registers, has_dense
 
 
@@ -74,10 +87,12 @@ def pfadd(data: Data, key: bytes, elements: list[bytes]) -> Reply:
     found = _find(data, key)
     old, expiry_ms = found or (hyperloglog.EMPTY, 0)
     new = _checked(hyperloglog.add, old, elements)
+    # `add` returns None if no register has changed. A missing key is created even then.
     if new is None and found is None:
         new = hyperloglog.raise_to(old, bytes(hyperloglog.REGISTERS), False)
     if new is None:
         return 0
+    # The change of size tells about how many registers a sparse sketch has gained.
     data.add_work(min(abs(len(new) - len(old)), len(elements)) * _SPLIT_WORK_BYTES)
     data.put(key, new, expiry_ms, expiry_ms)
     data.notify(b"pfadd", key)
@@ -117,9 +132,10 @@ def pfcount(view: View, keys: list[bytes]) -> Reply:
     if len(keys) == 1:
         found = _find(view, keys[0])
         cached = 0 if found is None else int.from_bytes(found[0][_CACHED_COUNT], "little")
-        if cached <= INT64_MAX:
+        if cached <= INT64_MAX:  # the top bit marks the cached count as stale
             return cached
-    return _estimate(hyperloglog.histogram(_union(view, keys)[0]))
+    registers, _ = _union(view, keys)
+    return _estimate(hyperloglog.histogram(registers))
 
 
 # The estimator of Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches".
@@ -127,6 +143,7 @@ def pfcount(view: View, keys: list[bytes]) -> Reply:
 
 
 def _estimate(counts: list[int]) -> int:
+    """Return the cardinality. `counts[n]` is the number of registers that have the value n."""
     registers = hyperloglog.REGISTERS
     total = registers * _tau(1 - counts[_MAX_ZEROS + 1] / registers)
     for count in counts[_MAX_ZEROS:0:-1]:
@@ -139,18 +156,26 @@ def _estimate(counts: list[int]) -> int:
 def _sigma(share: float) -> float:
     if share == 1:
         return math.inf
-    total, before, weight = share, -1.0, 1.0
+    total = share
+    before = -1.0
+    weight = 1.0
     while total != before:
         share *= share
-        total, before, weight = total + share * weight, total, 2 * weight
+        before = total
+        total += share * weight
+        weight *= 2
     return total
 
 
 def _tau(share: float) -> float:
     if share in (0, 1):
         return 0.0
-    total, before, weight = 1 - share, -1.0, 1.0
+    total = 1 - share
+    before = -1.0
+    weight = 1.0
     while total != before:
-        share, weight = math.sqrt(share), weight / 2
-        total, before = total - (1 - share) * (1 - share) * weight, total
+        share = math.sqrt(share)
+        weight = weight / 2
+        before = total
+        total -= (1 - share) * (1 - share) * weight
     return total / 3

@@ -1,4 +1,7 @@
-"""Commands on keys of any value: existence, deletion, expiry."""
+"""Commands on keys of any type: their existence, size, deletion and expiry.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from typing import Final
 
@@ -123,11 +126,11 @@ def pexpiretime(view: View, key: bytes) -> Reply:
 
 
 def _remaining(view: View, key: bytes, since_ms: int, scale: int) -> Reply:
-    """Return the time from then until the key expires, rounded."""
+    """Return the time from `since_ms` until the key expires, rounded to units of `scale` ms."""
     head = view.head(key)
     if head is None:
         return _NO_KEY
-    expiry_ms = head[0]
+    expiry_ms, _ = head
     if not expiry_ms:
         return _NO_EXPIRY
     return (expiry_ms - since_ms + scale // 2) // scale
@@ -158,7 +161,7 @@ _CONDITIONS: Final = frozenset((b"NX", b"XX", b"GT", b"LT"))
 
 
 def _check_conditions(args: list[bytes]) -> None:
-    """Refuse options in the words that Redis has only for these commands."""
+    """Refuse unknown or conflicting options of EXPIRE and its kin, with Redis's special errors."""
     given = {option.upper() for option in args[3:]}
     if not given <= _CONDITIONS:
         unknown = next(option for option in args[3:] if option.upper() not in _CONDITIONS)
@@ -171,6 +174,8 @@ def _check_conditions(args: list[bytes]) -> None:
         raise CommandError(error(b"GT and LT options at the same time are not compatible"))
 
 
+# The expiry time is in the key's row, so a change of it copies that row. An empty `data.patch` does
+# that.
 _PATCH = {"flags": "fast", "copies": True, "in_place": True}
 _EXPIRY = {**_PATCH, "check": _check_conditions, "skippable_check": True}
 
@@ -213,9 +218,11 @@ def expire(
     head = data.head(key)
     if head is None:
         return 0
-    old_ms = head[0]
+    old_ms, _ = head
     # No expiry time counts as the latest one.
-    not_later, not_earlier = not old_ms or expiry_ms <= old_ms, 0 < old_ms <= expiry_ms
+    not_later = not old_ms or expiry_ms <= old_ms
+    not_earlier = 0 < old_ms <= expiry_ms
+    # NX refuses a key that has an expiry time, and XX one that has none.
     if (nx if old_ms else xx) or (gt and not_later) or (lt and not_earlier):
         return 0
     if expiry_ms <= data.clock_ms:
@@ -230,8 +237,11 @@ def expire(
 @generic.write("PERSIST key", "2.2.0", "Lets a key expire no more", **_PATCH)
 def persist(data: Data, key: bytes) -> Reply:
     head = data.head(key)
-    if head is None or not head[0]:
+    if head is None:
         return 0
-    data.patch(key, 0, b"", 0, head[0])
+    expiry_ms, _ = head
+    if not expiry_ms:
+        return 0
+    data.patch(key, 0, b"", 0, expiry_ms)
     data.notify(b"persist", key)
     return 1

@@ -1,4 +1,10 @@
-"""LCS, which compares two string values."""
+"""LCS, which finds the longest common subsequence of two strings.
+
+The table of the usual algorithm is kept as one integer of bits for each row, so that Python takes
+one step for each byte of the first string, not for each pair of bytes.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from typing import Any, TypeAlias
 
@@ -7,13 +13,14 @@ from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.types.keyspace import Reply, View
 
-PAIR_WORK_BYTES = 4  # of two bytes, one of each value, that LCS compares
+# The work that is charged for each pair of bytes, one from each value.
+PAIR_WORK_BYTES = 4
 _LENGTH_AND_INDEXES = error(b"If you want both the length and indexes, please just use IDX.")
 _NO_STRINGS = error(b"The specified keys must contain string values")
 _TOO_LONG = limit_error(b"LCS takes two values of at most %d bytes together" % limits.LCS_BYTES)
 
 Run: TypeAlias = tuple[int, int, int]
-"""Where neighbouring bytes that both values have in common begin in either, and their number."""
+"""Adjacent bytes that both values have in common: their start in each value, and their number."""
 
 _comparison = CommandGroup("string", "string")
 
@@ -23,7 +30,7 @@ _comparison = CommandGroup("string", "string")
     "7.0.0",
     "Returns the longest sequence of bytes that is in both values, perhaps with gaps",
     differs=f"The two values may have {limits.LCS_BYTES // limits.KIB} KiB in total.",
-    # As if both were equally long.
+    # The worst case is that both values are equally long.
     work=lambda size_bytes, *_: min(size_bytes, limits.LCS_BYTES) ** 2 // 4 * PAIR_WORK_BYTES,
 )
 def lcs(view: View, key1: bytes, key2: bytes, *, least: int = 0, **options: Any) -> Reply:
@@ -61,15 +68,18 @@ def _match(run: Run, with_length: bool) -> Reply:
 
 
 def common_runs(first: bytes, second: bytes) -> list[Run]:
-    """Return the longest common subsequence, its end first.
+    """Return the longest common subsequence as runs, the last run first.
 
-    If there are several, it is the one that Redis finds. That goes back from both ends, takes what
-    is equal, and otherwise leaves out a byte of the second value if that costs nothing.
+    If there are several, it is the one that Redis finds. Redis walks back from both ends, takes
+    equal bytes, and otherwise skips a byte of the second value if that does not shorten the result.
     """
     rows = _rows(first, second)
     runs: list[Run] = []
-    i, j = len(first), len(second)
+    i = len(first)
+    j = len(second)
     while i and j:
+        # Skip bytes of the second value at once, back to the next one that is equal to the present
+        # byte of the first value, or that the result needs.
         equal = second.rfind(first[i - 1], 0, j) + 1
         needed = (~rows[i] & ((1 << j) - 1)).bit_length()
         j = max(equal, needed)
@@ -84,14 +94,16 @@ def common_runs(first: bytes, second: bytes) -> list[Run]:
 
 
 def _rows(first: bytes, second: bytes) -> list[int]:
-    """Return a number for each beginning of the first value, also the empty one.
+    """Return the table of the algorithm: one integer for each prefix of `first`, from b"" on.
 
-    Its bit j is 0 if `second[: j + 1]` has more in common with that beginning than `second[:j]`.
-    All bits of a number follow at once from the one before (Hyyrö, "Bit-parallel LCS-length
-    computation revisited", 2004). Those beyond the second value mean nothing.
+    Bit j of a row is 0 if `second[: j + 1]` has more in common with that prefix than `second[:j]`.
+    All bits of a row follow at once from the row before (Hyyrö, "Bit-parallel LCS-length
+    computation revisited", 2004). The bits beyond the length of `second` mean nothing.
     """
-    backwards, every = second[::-1], (1 << len(second)) - 1
+    backwards = second[::-1]
+    every = (1 << len(second)) - 1
     positions: dict[int, tuple[int, int]] = {}
+    # For each byte, make a mask of the positions where `second` has it, and one of the others.
     for byte in set(first):
         digits = bytearray(b"0" * 256)
         digits[byte] = ord("1")

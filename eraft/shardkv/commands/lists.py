@@ -1,4 +1,7 @@
-"""Commands on lists."""
+"""Commands on lists. The blocking ones are in `blocking_pops.py`.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from collections.abc import Iterator
 from itertools import islice
@@ -55,7 +58,7 @@ def _rank(found: List, index: bytes) -> int | None:
 
 
 def _matches(found: List, element: bytes, count: int, backwards: bool) -> Iterator[int]:
-    """Yield the ranks of an element among the first `count`, or the last ones."""
+    """Yield the ranks of an element among the first `count` ones; `backwards`, among the last."""
     rank = len(found) - 1 if backwards else 0
     while count and (match := found.find(element, rank, count, backwards=backwards)) >= 0:
         yield match
@@ -96,7 +99,9 @@ def lrange(view: View, key: bytes, start: int, stop: int) -> Reply:
     elements=lambda args: all_elements(args) if len(args) > 3 else 1,
 )
 def lpos(view: View, key: bytes, args: list[bytes]) -> Reply:
-    rank, count, max_length = 1, None, 0
+    rank = 1
+    count = None
+    max_length = 0
     for index in range(3, len(args), 2):
         word = args[index].upper() if index + 1 < len(args) else b""
         if word == b"RANK":
@@ -162,7 +167,9 @@ def rpushx(data: Data, key: bytes, elements: list[bytes]) -> Reply:
     raw=True,
 )
 def linsert(data: Data, key: bytes, args: list[bytes]) -> Reply:
-    where, pivot, element = args[2].upper(), args[3], args[4]
+    where = args[2].upper()
+    pivot = args[3]
+    element = args[4]
     if where not in (b"BEFORE", b"AFTER"):
         return SYNTAX_ERROR
     found = List.open(data, key).notifying(b"linsert")
@@ -171,7 +178,9 @@ def linsert(data: Data, key: bytes, args: list[bytes]) -> Reply:
     rank = found.find(pivot, 0, len(found))
     if rank < 0:
         return -1
-    found.insert(rank + (where == b"AFTER"), element)
+    if where == b"AFTER":
+        rank += 1
+    found.insert(rank, element)
     return len(found)
 
 
@@ -271,10 +280,13 @@ _MOVE = {"flags": "denyoom", "use": "RW access delete, RW insert", "elements": o
     **_MOVE,
 )
 def lmove(data: Data, source: bytes, destination: bytes, wherefrom: bytes, whereto: bytes) -> Reply:
-    from_left, to_left = is_left(wherefrom), is_left(whereto)
+    from_left = is_left(wherefrom)
+    to_left = is_left(whereto)
     found = List.open(data, source)
     if not found:
         return None
+    # Open the destination before the pop: it may have the wrong type, and its notification is
+    # first.
     target = List.open(data, destination).notifying(b"lpush" if to_left else b"rpush")
     (element,) = take(found, 1, left=from_left)
     target.push(element, left=to_left)
@@ -297,16 +309,20 @@ def rpoplpush(data: Data, source: bytes, destination: bytes) -> Reply:
 @list_.write("LREM key count:int element", "1.0.0", "Removes equal elements", use="RW delete")
 def lrem(data: Data, key: bytes, count: int, element: bytes) -> Reply:
     found = List.open(data, key).notifying(b"lrem")
-    backwards, length = count < 0, len(found)
-    rank, removed = length - 1 if backwards else 0, 0
+    backwards = count < 0
+    length = len(found)
+    rank = length - 1 if backwards else 0
+    removed = 0
     while removed < (abs(count) or length):
-        left = rank + 1 if backwards else length - removed - rank
-        rank = found.find(element, rank, left, backwards=backwards)
+        unsearched = rank + 1 if backwards else length - removed - rank
+        rank = found.find(element, rank, unsearched, backwards=backwards)
         if rank < 0:
             break
         found.remove(rank, 1)
         removed += 1
-        rank -= backwards
+        # Going forwards, the next element has just moved up to this rank.
+        if backwards:
+            rank -= 1
     return removed
 
 
@@ -318,5 +334,6 @@ def ltrim(data: Data, key: bytes, start: int, stop: int) -> Reply:
     rank, count = ranks_between(start, stop, len(found))
     found.remove(0, rank)
     found.remove(count, len(found) - count)
+    # As in Redis, LTRIM counts as a change for WATCH even if it removes nothing.
     found.touch()
     return resp.OK

@@ -1,4 +1,10 @@
-"""Commands on values that are numbers."""
+"""INCR and its kin: the commands on strings that hold a number.
+
+`find_short` returns the version, the expiry time and the value of a key. It returns a value that is
+too large for a number as empty, so that parsing it fails.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from eraft import limits
 from eraft.shardkv.command_table.grammar import to_float
@@ -25,7 +31,7 @@ def _check_decrement(args: list[bytes]) -> None:
 
 
 def text_of_number(text: bytes) -> bytes:
-    """Read a number, and keep its text."""
+    """Check that an argument is a number, and return its text unchanged."""
     to_float(text)
     return text
 
@@ -79,7 +85,7 @@ def _digits(text: bytes) -> int:
 
 
 def _work_of_digits(old_bytes: int, key: bytes, increment: bytes) -> int:
-    """To add numbers of thousands of digits takes long, and a few bytes can stand for them."""
+    """Estimate the work of INCRBYFLOAT. A short text such as 1e4000 stands for many digits."""
     old_digits = old_bytes if old_bytes < longdouble.TEXT_LIMIT else 0
     return (_digits(increment) + old_digits) * limits.DIGIT_WORK_BYTES
 
@@ -94,8 +100,9 @@ def _work_of_digits(old_bytes: int, key: bytes, increment: bytes) -> int:
 )
 def incrbyfloat(data: Data, key: bytes, increment: bytes) -> Reply:
     found = data.find_short(key)
-    expiry_ms, value = (0, b"0") if found is None else found[1:]
-    old, amount = longdouble.parse(value), longdouble.parse(increment)
+    _, expiry_ms, value = (0, 0, b"0") if found is None else found
+    old = longdouble.parse(value)
+    amount = longdouble.parse(increment)
     digits = longdouble.digits(value, old) + longdouble.digits(increment, amount)
     data.add_work(digits * limits.DIGIT_WORK_BYTES)
     if old is None or amount is None:

@@ -1,4 +1,7 @@
-"""OBJECT, which tells how Redis keeps the value of a key."""
+"""The subcommands of OBJECT. eraft has no such objects, so it answers as Redis would.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from eraft.shardkv.command_table.specs import CommandGroup
 from eraft.shardkv.errors import error
@@ -9,7 +12,7 @@ _NO_FREQUENCY = error(
     b" switching between policies at runtime LRU and LFU data will take some time to adjust."
 )
 _SHARED = 2**31 - 1
-"""The number of references to a value that all keys share."""
+"""The reference count that Redis reports for a value that all keys share."""
 
 generic = CommandGroup("generic", "keyspace")
 generic.container("OBJECT", "2.2.3", "how a value is kept", help_since="6.2.0")
@@ -36,7 +39,7 @@ def encoding(view: View, key: bytes) -> Reply:
     **_FACTS,
 )
 def refcount(view: View, key: bytes) -> Reply:
-    """Redis has the integers up to 9999 only once."""
+    """Redis shares one object for each integer from 0 to 9999."""
     head = view.head(key)
     if head is None:
         return None

@@ -1,4 +1,7 @@
-"""Commands that give the value of a key, whatever its type, to another key."""
+"""RENAME, RENAMENX and COPY, which give the value of a key of any type to another key.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from functools import partial
 
@@ -43,7 +46,8 @@ def rename(data: Data, key: bytes, newkey: bytes) -> Reply:
     if head is None:
         return _NO_KEY
     if key != newkey:
-        data.rename(key, newkey, head[0])
+        expiry_ms, _ = head
+        data.rename(key, newkey, expiry_ms)
         data.notify(b"rename_from", key)
         data.notify(b"rename_to", newkey)
     return resp.OK
@@ -78,12 +82,14 @@ def renamenx(data: Data, key: bytes, newkey: bytes) -> Reply:
 )
 def copy(data: Data, key: bytes, newkey: bytes, **options: int) -> Reply:
     database = options.get("destination-db")
+    # DB may only name the client's own database. In cluster mode there is no tag, and that is 0.
     if database is not None and TAGS[database] != (data.tag or TAGS[0]):
         return TWO_DATABASES if data.tag else _OTHER_DATABASE
     if key == newkey:
         return _SAME_KEY
     if data.head(key) is None or (data.head(newkey) is not None and "replace" not in options):
         return 0
+    # `gather` counts each copied page against the memory budget of the command.
     data.copy(key, newkey, partial(gather, data))
     data.notify(b"copy_to", newkey)
     return 1

@@ -1,4 +1,7 @@
-"""Commands on sets."""
+"""Commands on sets. `types/combining.py` has the intersections and differences.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
@@ -45,14 +48,16 @@ set_ = CollectionCommands("set", "set")
 
 
 def _ordered(members: list[bytes]) -> list[bytes]:
-    """Return a few integers in their order, as Redis does: programs come to rely on that."""
+    """Sort a small set of integers, as Redis returns an intset: programs come to rely on that."""
     if len(members) <= limits.SMALL_INTEGER_SET and None not in map(parse_int, members):
         members.sort(key=int)
     return members
 
 
 def _as_reply(view: View, members: Iterable[bytes]) -> Reply:
-    rest, first = iter(members), []
+    """Return members as a set reply. Look at just enough of them to tell if `_ordered` applies."""
+    rest = iter(members)
+    first = []
     for member in islice(rest, limits.SMALL_INTEGER_SET + 1):
         first.append(member)
         if parse_int(member) is None:
@@ -108,6 +113,9 @@ def srandmember(view: View, key: bytes, args: list[bytes]) -> Reply:
 
 
 def _is_small(found: Set) -> bool:
+    """Return whether Redis would return the whole set in one call of SSCAN."""
+    # Above this length, Redis keeps only a set of integers in one block. Older releases of eraft
+    # lack that rule, and all replicas have to answer alike.
     if len(found) > limits.SMALL_COLLECTION and found.view.protocol >= features.REDIS_7_4:
         return len(found) <= limits.SMALL_INTEGER_SET and None not in map(parse_int, found)
     return found.is_small(limits.SMALL_INTEGER_SET)
@@ -126,7 +134,8 @@ def sscan(view: View, key: bytes, args: list[bytes]) -> Reply:
         return [b"0", []]
     pattern, count, _ = scan_options(args)
     if _is_small(found):
-        cursor, members = 0, _ordered(list(found))
+        cursor = 0
+        members = _ordered(list(found))
     else:
         cursor, members = found.scan(cursor, count)
     return [b"%d" % cursor, for_reply(view, matching(view, pattern, members))]
@@ -165,6 +174,7 @@ def spop(data: Data, key: bytes, args: list[bytes]) -> Reply:
         members = _ordered(for_reply(data, found))
         found.clear()
     else:
+        # The choice only looks random: all replicas pop the same members.
         ranks = Chance.of_write(data, key, len(found)).ranks(len(found), count)
         members = for_reply(data, map(found.at, ranks))
         for member in members:
@@ -203,7 +213,8 @@ def _difference(sets: list[Set]) -> Iterator[bytes]:
 
 def _union(sets: list[Set]) -> Iterator[bytes]:
     seen: set[bytes] = set()
-    view, sets = sets[0].view, distinct(sets)
+    view = sets[0].view
+    sets = distinct(sets)
     expect_steps(view, sum(map(len, sets)))
     for found in sets:
         for member in found:

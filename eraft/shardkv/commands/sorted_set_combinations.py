@@ -1,4 +1,9 @@
-"""Unions, intersections and differences of sorted sets. A set counts as one with the scores 1."""
+"""ZUNION, ZINTER, ZDIFF and their kin. A plain set counts as a sorted set whose scores are 1.
+
+Each function also gets the whole command as `args`, and parses its options itself.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 import math
 from collections.abc import Callable, Iterable, Iterator
@@ -38,12 +43,12 @@ _AGGREGATES: Final[dict[bytes, Callable[[float, float], float]]] = {
     b"MIN": min,
     b"MAX": max,
 }
-"""The second argument may be NaN. `min` and `max` then return the first one."""
+"""Each takes the total and a score, which may be NaN. `min` and `max` then keep the total."""
 
 
 @dataclass(slots=True)
 class _Source:
-    """One of the keys, whose scores come multiplied by its weight; inf times 0 is NaN."""
+    """One input key. Its scores are multiplied by its weight, which gives NaN for inf times 0."""
 
     found: SortedSet | Set
     weight: float = 1.0
@@ -64,7 +69,7 @@ class _Combination:
     """The keys and options of a command. Its operations yield each member once, in no order."""
 
     def __init__(self, view: View, keys: list[bytes], options: list[bytes], *words: bytes) -> None:
-        """Open the keys, and then read the options, of which the command knows the `words`."""
+        """Open the keys, and then read the options. `words` are those that the command allows."""
         self._view = view
         self._sources = [_Source(open_any(view, key, SortedSet, Set)) for key in paced(view, keys)]
         self._aggregate = _AGGREGATES[b"SUM"]
@@ -109,6 +114,8 @@ class _Combination:
 
     def intersection(self) -> Iterator[Scored]:
         smallest, *others = self._smallest_first()
+        # If the smallest key is named again, each member is certain to be looked up there. Count
+        # those steps ahead, so that a hopeless command fails at once.
         repeats = sum(1 for _ in takewhile(lambda it: it.found.root is smallest.found.root, others))
         expect_steps(self._view, limits.LOOKUP_STEPS * repeats * len(smallest.found))
         for member, first in smallest.members():
@@ -134,13 +141,14 @@ class _Combination:
         return sum(1 for _ in islice(members, self.limit or None))
 
     def reply(self, members: Iterable[Scored]) -> Reply:
-        """Return the result of an operation in its order."""
+        """Return the result of an operation as a reply, sorted by score and then by member."""
         flipped = self._flipped(within_reply(self._view, members))
         ordered = ((member, score) for score, member in in_order(self._view, flipped))
         return resp.Pairs(ordered) if self.with_scores else [member for member, _ in ordered]
 
     def _flipped(self, members: Iterable[Scored]) -> Iterator[tuple[float, bytes]]:
-        """Yield members as they are sorted, for which they are kept in memory."""
+        """Yield (score, member) for sorting, and count the memory that the sort takes."""
+        # Older releases do not count this. They are gone once the log has a memory budget.
         is_counted = self._view.budget.is_logged
         for member, score in members:
             if is_counted:

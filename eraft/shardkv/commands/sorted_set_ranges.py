@@ -1,6 +1,8 @@
 """Commands on a range of a sorted set: by rank, by score, or by the bytes of the members.
 
 A range becomes ranks first, so counting it and skipping an offset take logarithmic time.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
 """
 
 from collections.abc import Callable, Iterator
@@ -42,11 +44,14 @@ def _score_bound(text: bytes, *, upper: bool) -> Bound:
     number = doubles.parse_loosely(text.removeprefix(b"("))
     if number is None:
         raise CommandError(_NO_SCORE)
+    # Members with exactly this score are below an exclusive lower end, and below an inclusive upper
+    # end.
     above = text.startswith(b"(") != upper
     return lambda found: found.rank_above(number.value) if above else found.rank_of(number.value)
 
 
 def _member_bound(text: bytes, *, upper: bool) -> Bound:
+    # Redis reads `-` and `+` as C strings, so it ignores all from a NUL on.
     if text[:2] in (b"-", b"-\0"):
         return lambda _: 0
     if text[:2] in (b"+", b"+\0"):
@@ -82,7 +87,11 @@ _BY: Final[dict[bytes, RangeReader]] = {b"BYSCORE": _by_score, b"BYLEX": _by_byt
 
 @dataclass(slots=True)
 class _Query:
-    """The options of ZRANGE. Its older kin fix `by` and `reverse`, and refuse their words."""
+    """The options of ZRANGE.
+
+    Older commands such as ZREVRANGEBYSCORE preset `by` and `reverse`. They then refuse the options
+    BYSCORE, BYLEX and REV.
+    """
 
     by: RangeReader | None = None
     reverse: bool | None = None
@@ -117,6 +126,7 @@ class _Query:
         found = SortedSet.open(view, key)
         skipped, count = ranks(found)  # with REV, a range by rank counts from the end already
         if by is not _by_rank:
+            # Count the skipped members from the end at which the reply begins, and apply LIMIT.
             skipped = (len(found) - skipped - count if self.reverse else skipped) + self.offset
             count = count - self.offset if self.offset >= 0 else 0
             count = min(count, self.max_count) if self.max_count >= 0 else count
@@ -201,7 +211,8 @@ def zrevrangebylex(view: View, key: bytes, args: list[bytes]) -> Reply:
 )
 def zcount(view: View, key: bytes, low: bytes, high: bytes) -> Reply:
     ranks = _by_score(low, high)
-    return ranks(SortedSet.open(view, key))[1]
+    _, count = ranks(SortedSet.open(view, key))
+    return count
 
 
 @sorted_set.read(
@@ -209,7 +220,8 @@ def zcount(view: View, key: bytes, low: bytes, high: bytes) -> Reply:
 )
 def zlexcount(view: View, key: bytes, low: bytes, high: bytes) -> Reply:
     ranks = _by_bytes(low, high)
-    return ranks(SortedSet.open(view, key))[1]
+    _, count = ranks(SortedSet.open(view, key))
+    return count
 
 
 # Writes

@@ -1,4 +1,10 @@
-"""Commands on the members of one sorted set."""
+"""Commands on the members of one sorted set, such as ZADD, ZRANK and ZPOPMIN.
+
+`sorted_set_ranges.py` has the commands on ranges, and `sorted_set_combinations.py` those on several
+sets. Both share the command group and the helpers of this file.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 import math
 from collections.abc import Iterable, Iterator
@@ -47,7 +53,7 @@ _TWO_CONDITIONS: Final = error(b"GT, LT, and/or NX options at the same time are 
 _TWO_INCREMENTS: Final = error(b"INCR option supports a single increment-element pair")
 _NOT_A_NUMBER: Final = error(b"resulting score is not a number (NaN)")
 _SCANNED_INTEGER: Final = 2**62
-"""Up to this, ZSCAN of older protocols writes a whole number without an exponent."""
+"""Before features.SCANNED_SCORES, ZSCAN prints a whole score up to this without an exponent."""
 
 sorted_set = CollectionCommands("sorted-set", "sortedset")
 
@@ -68,7 +74,10 @@ def as_reply(view: View, members: Iterable[Scored], *, with_scores: bool) -> Rep
 
 
 def store(data: Data, destination: bytes, members: Iterable[Scored], notification: bytes) -> int:
-    """Replace a key by different members, whose sources are open; return their number."""
+    """Replace a key by a sorted set of distinct members; return their number.
+
+    The caller must have opened the keys that the members come from: one may be the destination.
+    """
     stored = SortedSet.replace(data, destination).notifying(notification)
     for member, score in members:
         gather(data, len(member))
@@ -118,6 +127,7 @@ def _rank(view: View, key: bytes, args: list[bytes], *, backwards: bool) -> resp
     return [rank, score] if with_score else rank
 
 
+# WITHSCORE is refused while the cluster may still have nodes of a release that lacks it.
 _RANKS = {"flags": "fast", "raw": True, "check_protocol": new_form(lambda args: len(args) > 3)}
 
 
@@ -158,12 +168,16 @@ def zscan(view: View, key: bytes, args: list[bytes]) -> Reply:
     if not found:
         return [b"0", []]
     pattern, count, _ = scan_options(args)
+    # Redis returns a small set whole, whatever the cursor and COUNT.
     if is_small := found.is_small():
-        cursor, members = 0, [member for member, _ in found.members(0, len(found))]
+        cursor = 0
+        members = [member for member, _ in found.members(0, len(found))]
     else:
         cursor, members = found.scan(cursor, count)
-    as_text = resp.double_text if is_small else b"%.17g".__mod__  # in Redis, by the set's encoding
-    as_text = as_text if view.protocol >= features.SCANNED_SCORES else _as_older_text
+    # Redis prints scores differently for its small and its large encoding.
+    as_text = resp.double_text if is_small else b"%.17g".__mod__
+    if view.protocol < features.SCANNED_SCORES:
+        as_text = _as_older_text
     pairs = ((it, as_text(found.score(it) or 0.0)) for it in matching(view, pattern, members))
     return [b"%d" % cursor, for_reply(view, chain.from_iterable(pairs))]
 
@@ -216,13 +230,15 @@ def _add(data: Data, key: bytes, args: list[bytes], options: set[bytes]) -> Repl
 def add_members(data: Data, key: bytes, additions: Iterable[Scored], options: set[bytes]) -> Reply:
     """Do what ZADD does with these options."""
     found = SortedSet.open(data, key).notifying(b"zincr" if b"INCR" in options else b"zadd")
-    count, score = 0, None
+    count = 0
+    score = None
     for member, given in additions:
         old = found.score(member)
         score = _new_score(old, given, options)
         if score is not None:
             found.set(member, score, old)
-            count += old is None or (b"CH" in options and score != old)
+            if old is None or (b"CH" in options and score != old):
+                count += 1
     return score if b"INCR" in options else count
 
 

@@ -1,4 +1,10 @@
-"""SORT and SORT_RO. Their patterns name other keys only within a database of standalone mode."""
+"""SORT and SORT_RO.
+
+The patterns of BY and GET name other keys, which have to be in the same bucket. So such patterns
+work only in standalone mode, where a whole database is one bucket.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 import sys
 from collections.abc import Iterator
@@ -29,13 +35,13 @@ from eraft.shardkv.types.sorted_sets import SortedSet
 from eraft.shardkv.types.value_types import PAGED_STRING, STRING
 
 Option: TypeAlias = tuple[bytes, list[bytes]]
-"""A word in upper case, with its values. The word is empty if any of them is missing."""
+"""A word in upper case, with its values. The word is empty if a value is missing."""
 Weight: TypeAlias = float | tuple[Any, ...]
-"""A number; with ALPHA the `_entry` of the value that BY finds."""
+"""The sort key of an element: a number, or with ALPHA the `_entry` of the value that BY finds."""
 
 _VALUE_COUNTS: Final = {b"LIMIT": 2, b"BY": 1, b"GET": 1, b"STORE": 1}
 _PATTERN_STEPS: Final = 2 * limits.LOOKUP_STEPS
-"""Of a pattern for one element: its key is looked up, and then its value."""
+"""The steps for applying a pattern to one element: a lookup of the key, and one of its value."""
 _NO_BY: Final = error(b"BY option of SORT denied in Cluster mode.")
 _NO_GET: Final = error(b"GET option of SORT denied in Cluster mode.")
 _NO_NUMBER: Final = error(b"One or more scores can't be converted into double")
@@ -114,8 +120,10 @@ class _Order:
                 order.by_bytes = True
             elif word == b"LIMIT":
                 order.offset, order.max_count = map(to_int, values)
+            # A pattern without a star, as in `BY nosort`, turns the sorting off.
             elif word == b"BY" and not _has_star(values[0]):
                 order.unsorted = True
+            # Only standalone mode has tags.
             elif word in (b"BY", b"GET") and not view.tag:
                 raise CommandError(_NO_BY if word == b"BY" else _NO_GET)
             elif word == b"BY":
@@ -127,7 +135,7 @@ class _Order:
         return order
 
     def results(self, view: View, key: bytes) -> Iterator[bytes | None]:
-        """Open a key, and return what the GET patterns find for its elements, or else these."""
+        """Open a key, and return its sorted elements, or with GET what the patterns find."""
         elements = self._elements(view, key)
         if not self.gets:
             return elements
@@ -150,7 +158,8 @@ class _Order:
         return (bytes(entry[-1]) for entry in wanted)
 
     def _weight(self, view: View, element: bytes) -> Weight:
-        # A set has no order of its own. Redis gives it that of its bytes for STORE and scripts.
+        # With equal weights, the elements sort by their bytes. That also serves an unsorted set,
+        # which has no order of its own: Redis sorts it so for STORE and in scripts.
         if self.unsorted or (self.by_bytes and not self.by):
             return 0.0
         value = _look_up(view, self.by, element) if self.by else element
@@ -169,6 +178,7 @@ def _at_ranks(
 
 def _number(element: bytes) -> float:
     number = doubles.parse_loosely(element)
+    # C's strtod also reports a subnormal number as out of range, and then Redis refuses it.
     if number is None or not number.in_range or 0 < abs(number.value) < sys.float_info.min:
         raise CommandError(_NO_NUMBER)
     return number.value
@@ -176,7 +186,7 @@ def _number(element: bytes) -> float:
 
 @dataclass(slots=True, eq=False)
 class _Long:
-    """An element whose comparisons count as work, so that the command can pause among them."""
+    """A long element, whose comparisons count as work, so that a sort can pause among them."""
 
     view: View
     element: bytes
@@ -236,7 +246,8 @@ def sort(data: Data, keys: list[bytes], args: list[bytes]) -> Reply:
     if len(keys) == 1:
         return for_reply(data, results)
     elements = []
-    for result in results:  # first, as a pattern may name the destination
+    # Collect all results before replacing the destination, because a pattern may name it.
+    for result in results:
         elements.append(result or b"")
         gather(data, len(elements[-1]))
     stored = List.replace(data, keys[1]).notifying(b"sortstore")

@@ -1,4 +1,15 @@
-"""XDELEX and XACKDEL, which remove entries with regard to the consumer groups."""
+"""XDELEX and XACKDEL, which remove stream entries with regard to the consumer groups.
+
+`types/stream_references.py` implements their options KEEPREF, DELREF and ACKED.
+
+With KEEPREF, a removed entry stays pending in its groups. DELREF also removes it there. ACKED
+removes only entries that all groups have acknowledged. `References.release` applies that policy,
+and returns whether the entry may be removed.
+
+Each function gets the whole command as `args`, and parses it itself.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from typing import Final
 
@@ -13,21 +24,27 @@ from eraft.shardkv.types.stream_groups import ConsumerGroup
 from eraft.shardkv.types.stream_references import POLICIES, Policy, References
 from eraft.shardkv.types.streams import Stream
 
-_NO_ENTRY, _DELETED, _STILL_NEEDED = -1, 1, 2
+# The codes that a reply has for each id
+_NO_ENTRY = -1
+_DELETED = 1
+_STILL_NEEDED = 2
 _IDS: Final = "IDS numids:int id [id ...]"
 _FACTS: Final = {"flags": "fast", "raw": True, "protocol": features.REDIS_7_4}
 
 
 def _read(args: list[bytes], index: int) -> tuple[Policy, list[bytes]]:
     """Read the policy and the ids, which come in any order from an index on."""
-    policy, ids = None, []
+    policy = None
+    ids = []
     while index < len(args):
-        word, index = args[index].upper(), index + 1
+        word = args[index].upper()
+        index = index + 1
         if word in POLICIES and policy is None:
             policy = POLICIES[word]
         elif word == b"IDS" and index < len(args):
             count = in_range(args[index], 1, problem=b"Number of IDs must be a positive integer")
-            ids, index = args[index + 1 : index + 1 + count], index + 1 + count
+            ids = args[index + 1 : index + 1 + count]
+            index = index + 1 + count
             if len(ids) < count:
                 problem = b"The `numids` parameter must match the number of arguments"
                 raise CommandError(error(problem))
@@ -50,7 +67,8 @@ def xdelex(data: Data, key: bytes, args: list[bytes]) -> Reply:
     policy, texts = _read(args, 2)
     if not found.exists:
         return [_NO_ENTRY] * len(texts)
-    references, outcomes = References(found, policy), []
+    references = References(found, policy)
+    outcomes = []
     for entry_id in list(map(to_id, paced(data, texts))):
         if not references.release(entry_id):
             outcomes.append(_STILL_NEEDED)
@@ -74,12 +92,15 @@ def xackdel(data: Data, key: bytes, args: list[bytes]) -> Reply:
     group = ConsumerGroup.find(found, args[2])
     if group is None:
         return [_NO_ENTRY] * len(texts)
-    references, outcomes, deleted = References(found, policy), [], 0
+    references = References(found, policy)
+    outcomes = []
+    deleted = 0
     for entry_id in list(map(to_id, paced(data, texts))):
         if not group.acknowledge(entry_id):
             outcomes.append(_NO_ENTRY)
         elif references.release(entry_id):
-            deleted += found.delete(entry_id)
+            if found.delete(entry_id):
+                deleted += 1
             outcomes.append(_DELETED)
         else:
             outcomes.append(_STILL_NEEDED)

@@ -1,4 +1,9 @@
-"""XGROUP, which manages the consumer groups of a stream, and the errors for missing groups."""
+"""XGROUP, which manages the consumer groups of a stream, and the errors for missing groups.
+
+A missing key opens as an empty stream, and `exists` tells the two apart.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from typing import Final
 
@@ -21,7 +26,7 @@ stream.container("XGROUP", "5.0.0", "consumer groups")
 
 
 def shown(name: bytes) -> bytes:
-    """Return an argument for an error, where a key is never cut off."""
+    """Return a name as an error shows it, with room for the longest key."""
     return printable(name, limits.KEY_SIZE_BYTES)
 
 
@@ -32,7 +37,7 @@ def no_group(key: bytes, name: bytes, context: bytes) -> resp.ReplyError:
 
 
 def open_group(view: View, key: bytes, name: bytes, context: bytes = b"") -> ConsumerGroup:
-    """Return a group; CommandError, which ends with `context`, if it or its key is missing."""
+    """Return a group; CommandError if it or its key is missing. `context` ends the error text."""
     group = ConsumerGroup.find(Stream.open(view, key), name)
     if group is None:
         raise CommandError(no_group(view.name_of(key), name, context))
@@ -63,13 +68,17 @@ def _existing(data: Data, key: bytes) -> Stream:
 
 def _read_options(args: list[bytes], *, may_create: bool) -> tuple[bool, int]:
     """Read `[MKSTREAM] [ENTRIESREAD entries-read]`."""
-    creates, entries_read, index = False, UNKNOWN, 5
+    creates = False
+    entries_read = UNKNOWN
+    index = 5
     while index < len(args):
         word = args[index].upper()
         if word == b"MKSTREAM" and may_create:
-            creates, index = True, index + 1
+            creates = True
+            index = index + 1
         elif word == b"ENTRIESREAD" and index + 1 < len(args):
-            entries_read, index = to_int(args[index + 1]), index + 2
+            entries_read = to_int(args[index + 1])
+            index = index + 2
             if entries_read < UNKNOWN:
                 raise CommandError(error(b"value for ENTRIESREAD must be positive or -1"))
         else:
@@ -90,6 +99,7 @@ def _read_options(args: list[bytes], *, may_create: bool) -> tuple[bool, int]:
 def create(data: Data, key: bytes, args: list[bytes]) -> Reply:
     creates, entries_read = _read_options(args, may_create=True)
     found = Stream.open(data, key) if creates else _existing(data, key)
+    # The options may repeat, so too many arguments show only here. Errors of the key come first.
     if len(args) > 8:
         return wrong_subcommand(b"XGROUP", args)
     last_id = found.state.last_id if args[4] == b"$" else to_id(args[4])
@@ -144,6 +154,7 @@ def createconsumer(data: Data, key: bytes, name: bytes, consumer: bytes) -> Repl
     group = group_of(_existing(data, key), key, name)
     if group.has_consumer(consumer):
         return 0
+    # This creates the consumer.
     group.on_consumer_seen(consumer, is_active=False)
     return 1
 

@@ -1,4 +1,7 @@
-"""XINFO, which describes streams, their groups and their consumers."""
+"""XINFO, which describes streams, their groups and their consumers.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from collections.abc import Iterable
 from typing import Final, TypeAlias
@@ -19,7 +22,7 @@ from eraft.shardkv.types.streams import Stream, id_text
 Map: TypeAlias = dict[bytes, resp.Reply]
 
 _LISTED: Final = 10
-"""Entries in each list of FULL, without COUNT."""
+"""Without COUNT, each list in XINFO STREAM FULL has at most this many entries."""
 
 stream.container("XINFO", "5.0.0", "the state of a stream")
 
@@ -32,7 +35,7 @@ def _existing(view: View, key: bytes) -> Stream:
 
 
 def _maps_for_reply(view: View, maps: Iterable[Map]) -> list[Map]:
-    """Return maps as `for_reply` does, which has already counted the lists in them."""
+    """Count maps towards the limit of the reply. The lists within them are already counted."""
     counted = []
     for it in maps:
         for_reply(view, (item for item in it.items() if type(item[1]) is not list))
@@ -41,6 +44,7 @@ def _maps_for_reply(view: View, maps: Iterable[Map]) -> list[Map]:
 
 
 def _since_7_2(view: View, name: bytes, number: int) -> Map:
+    """Return a field that Redis 7.2 has added, or nothing while the cluster's protocol is older."""
     return {name: number} if view.protocol >= features.REDIS_7_4 else {}
 
 
@@ -124,7 +128,9 @@ def stream_(view: View, key: bytes, args: list[bytes]) -> Reply:
 
 
 def _numbers(found: Stream) -> Map:
-    state, blocks = found.state, -(-len(found) // limits.TRIM_SLACK)
+    state = found.state
+    # Pretend that the entries are in blocks of TRIM_SLACK, the number that a node of Redis holds.
+    blocks = -(-len(found) // limits.TRIM_SLACK)
     return {
         b"length": len(found),
         b"radix-tree-keys": blocks,

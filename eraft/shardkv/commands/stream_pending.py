@@ -1,4 +1,11 @@
-"""Commands on the pending entries of consumer groups."""
+"""XACK, XPENDING, XCLAIM and XAUTOCLAIM: the commands on pending entries of consumer groups.
+
+An id is one integer, so the next id is that plus 1. An entry may be pending although it was deleted
+from the stream: `count_between(id, id)` is then 0. `Room` tells whether a further entry fits the
+reply.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from dataclasses import dataclass
 from itertools import islice
@@ -31,14 +38,17 @@ from eraft.shardkv.types.stream_groups import ConsumerGroup, Pending
 from eraft.shardkv.types.streams import Entry, Stream, id_text
 
 _AUTOCLAIMED: Final = 100
-"""Entries, without COUNT."""
+"""Without COUNT, XAUTOCLAIM claims at most this many entries."""
 _MAX_AUTOCLAIMED: Final = INT64_MAX // 16
 _ATTEMPTS: Final = 10
-"""XAUTOCLAIM looks at so many pending entries for each that it may claim."""
+"""XAUTOCLAIM looks at up to this many pending entries for each one that it may claim."""
 
 
 def idle_ms(view: View, since_ms: int) -> int:
-    """Return the time since a delivery, which may have had the clock of another group."""
+    """Return the time since a moment, at least 0.
+
+    After a move, the moment may be from the clock of another group, which was ahead.
+    """
     return max(view.now_ms - since_ms, 0)
 
 
@@ -61,10 +71,17 @@ def xpending(view: View, key: bytes, args: list[bytes]) -> resp.Reply:
         return _summary(open_group(view, key, args[2]))
     if not 6 <= len(args) <= 9:
         return SYNTAX_ERROR
-    min_idle_ms, rest = (to_int(args[4]), args[5:]) if args[3].upper() == b"IDLE" else (0, args[3:])
+    if args[3].upper() == b"IDLE":
+        min_idle_ms = to_int(args[4])
+        rest = args[5:]
+    else:
+        min_idle_ms = 0
+        rest = args[3:]
     if len(rest) < 3:
         return SYNTAX_ERROR
-    count, first_id, last_id = max(to_int(rest[2]), 0), to_start(rest[0]), to_end(rest[1])
+    count = max(to_int(rest[2]), 0)
+    first_id = to_start(rest[0])
+    last_id = to_end(rest[1])
     group = open_group(view, key, args[2])
     listed = (
         [id_text(it.id), it.consumer, idle_ms(view, it.delivered_ms), it.deliveries]
@@ -100,7 +117,7 @@ class _Claim:
     only_ids: bool = False
     forced: bool = False
     deliveries: int = -1
-    """RETRYCOUNT; a negative one is none."""
+    """The value of RETRYCOUNT, negative without that option."""
     last_id: int = 0
 
     @classmethod
@@ -110,7 +127,7 @@ class _Claim:
         return cls(args[3], in_range(args[4], INT64_MIN, problem=problem), data.clock_ms)
 
     def read_options(self, data: Data, args: list[bytes]) -> None:
-        """Read those of XCLAIM."""
+        """Read the options of XCLAIM."""
         rest = iter(args)
         for option in rest:
             word = option.upper()
@@ -147,8 +164,11 @@ class _Claim:
         return entry
 
     def take(self, group: ConsumerGroup, entry: Entry, deliveries: int) -> resp.Reply:
-        """Claim an entry that was delivered so often; return its part of the reply."""
-        deliveries = self.deliveries if self.deliveries >= 0 else deliveries + (not self.only_ids)
+        """Claim an entry with `deliveries` so far; return its part of the reply."""
+        if self.deliveries >= 0:
+            deliveries = self.deliveries
+        elif not self.only_ids:
+            deliveries += 1
         group.put_pending(Pending(entry.id, self.consumer, self.delivered_ms, deliveries))
         reply = id_text(entry.id) if self.only_ids else entry_reply(entry)
         return for_reply(group.stream.view, [reply])[0]
@@ -166,7 +186,9 @@ class _Claim:
 )
 def xclaim(data: Data, key: bytes, args: list[bytes]) -> resp.Reply:
     group = open_group(data, key, args[2])
-    claim, ids, claimed = _Claim.read(data, args), [], []
+    claim = _Claim.read(data, args)
+    ids = []
+    claimed = []
     for text in paced(data, args[5:]):
         if (entry_id := parse_id(text)) is None:
             break
@@ -174,19 +196,27 @@ def xclaim(data: Data, key: bytes, args: list[bytes]) -> resp.Reply:
     claim.read_options(data, args[5 + len(ids) :])
     if claim.last_id > group.last_id:
         group.move_to(claim.last_id, group.entries_read)
-    for entry_id in ids:  # they may repeat, so an entry is read only for the reply
+    # Ids may repeat, so read an entry only if it goes into the reply, whose size is limited.
+    for entry_id in ids:
         pending = group.find_pending(entry_id)
         if not group.stream.count_between(entry_id, entry_id):
             group.acknowledge(entry_id)
-        elif claim.forced if pending is None else claim.is_due(data, pending):
+        elif pending is None:
+            if claim.forced:
+                entry = claim.entry(group, entry_id)
+                claimed.append(claim.take(group, entry, deliveries=1))
+        elif claim.is_due(data, pending):
             entry = claim.entry(group, entry_id)
-            claimed.append(claim.take(group, entry, 1 if pending is None else pending.deliveries))
+            claimed.append(claim.take(group, entry, pending.deliveries))
+    # Redis 7.4 records the consumer even if it gets nothing, and Redis 7.0 does not. A command that
+    # was logged under an older protocol version must keep the effect that it has in 7.0.
     if claimed or group.is_as_in_7_4:
         group.on_consumer_seen(claim.consumer, is_active=bool(claimed))
     return claimed
 
 
 def _autoclaimed(args: list[bytes]) -> int:
+    """Return an upper bound of XAUTOCLAIM's count, without parsing its options."""
     counts = (parse_int(text) or 0 for text in args[6:])
     return max([0, *counts]) or _AUTOCLAIMED
 
@@ -203,11 +233,15 @@ def _autoclaimed(args: list[bytes]) -> int:
     differs="The command claims fewer entries if more would exceed the limit on a reply.",
 )
 def xautoclaim(data: Data, key: bytes, args: list[bytes]) -> resp.Reply:
-    claim, first_id, count, index = _Claim.read(data, args), to_start(args[5]), _AUTOCLAIMED, 6
+    claim = _Claim.read(data, args)
+    first_id = to_start(args[5])
+    count = _AUTOCLAIMED
+    index = 6
     while index < len(args):
         word = args[index].upper()
         if word == b"JUSTID":
-            claim.only_ids, index = True, index + 1
+            claim.only_ids = True
+            index = index + 1
         elif word == b"COUNT" and index + 1 < len(args):
             count = in_range(args[index + 1], 1, _MAX_AUTOCLAIMED, b"COUNT must be > 0")
             index += 2
@@ -222,7 +256,8 @@ def _claim_from(
     """Return the next cursor, the claimed entries, and the ids of those that were deleted."""
     claimed: list[resp.Reply] = []
     deleted: list[bytes] = []
-    room, pending = Room(), next(group.pending(first_id, count=1), None)
+    room = Room()
+    pending = next(group.pending(first_id, count=1), None)
     for _ in range(count * _ATTEMPTS):
         if pending is None or len(claimed) + len(deleted) == count:
             break
@@ -237,6 +272,8 @@ def _claim_from(
                 break
             claimed.append(claim.take(group, entry, pending.deliveries))
         pending = next(group.pending(pending.id + 1, count=1), None)
+    # Redis 7.4 records the consumer even if it gets nothing, and Redis 7.0 does not. A command that
+    # was logged under an older protocol version must keep the effect that it has in 7.0.
     if claimed or group.is_as_in_7_4:
         group.on_consumer_seen(claim.consumer, is_active=bool(claimed))
     return [id_text(0 if pending is None else pending.id), claimed, deleted]

@@ -1,7 +1,11 @@
-"""XREAD and XREADGROUP, and what a connection has to know to wait for them.
+"""XREAD and XREADGROUP, and the parser of their arguments, which `waits.py` shares.
 
-The commands themselves never block. They return as many entries as fit the reply, so a reader that
-is far behind gets on even without COUNT.
+The functions here never block: the node does the waiting. They return as many entries as fit the
+reply, instead of failing at its limit. So a reader that is far behind advances even without COUNT.
+
+Both functions get the whole command as `args`.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
 """
 
 from collections.abc import Iterable
@@ -24,8 +28,9 @@ from eraft.shardkv.types.streams import MAX_ID, Entry, Stream, id_text
 
 _NEW: Final = MAX_ID
 """The id that `>` stands for."""
-_ENTRY_FRAMING_BYTES, _STRING_FRAMING_BYTES = 64, 16
-"""The most that RESP adds to an entry with its id, and to a string. Logs depend on both."""
+# RESP adds at most this much to an entry with its id, and to a string. Logs depend on both.
+_ENTRY_FRAMING_BYTES = 64
+_STRING_FRAMING_BYTES = 16
 _UNBALANCED: Final = (
     b"Unbalanced '%b' list of streams: for each stream key an ID or '%b' must be specified."
 )
@@ -44,12 +49,12 @@ _NEW_WITHOUT_GROUP: Final = error(
 )
 _ONLY_IN_GROUP: Final = b"The %b option is only supported by XREADGROUP. You called XREAD instead."
 _GROUP_OPTIONS: Final = {b"NOACK": 1, b"CLAIM": 2, b"GROUP": 3}
-"""With the numbers of their arguments."""
+"""The options that only XREADGROUP has, each with its number of arguments, the word included."""
 _OPTIONS: Final = "[COUNT count:int] [BLOCK milliseconds:int]"
 _STREAMS: Final = "STREAMS key [key ...] id [id ...]"
 _FITTING: Final = "The reply has fewer entries if more would exceed its size limit."
 _PAGES_PER_DELIVERY: Final = 3
-"""More than an entry changes on average when it becomes pending. Logs depend on it."""
+"""Making an entry pending changes fewer pages than this, on average. Logs depend on it."""
 
 
 class Room:
@@ -58,7 +63,8 @@ class Room:
     __slots__ = ("_left_bytes", "entry_bytes", "left_entries")
 
     def __init__(self, max_entries: int = INT64_MAX) -> None:
-        self.left_entries, self.entry_bytes = max_entries, _ENTRY_FRAMING_BYTES
+        self.left_entries = max_entries
+        self.entry_bytes = _ENTRY_FRAMING_BYTES
         self._left_bytes = limits.ELEMENTS_REPLY_BYTES
 
     def take(self, strings: list[bytes]) -> bool:
@@ -82,15 +88,16 @@ class Room:
 
 @dataclass(slots=True)
 class StreamRead:
-    """The arguments of XREAD or XREADGROUP. Their ids are read later, as errors of keys come first.
+    """The arguments of XREAD or XREADGROUP.
 
+    The ids stay texts until `position` reads them, because Redis reports errors of keys first.
     Methods that take a view open streams: outside a command, call `View.end_command` after them.
     """
 
     keys: list[bytes]
     ids: list[bytes]
     max_count: int = INT64_MAX
-    """For each key."""
+    """COUNT: the most entries to return for each key."""
     block_ms: int | None = None
     """None without BLOCK, 0 for no time-out."""
     group: bytes | None = None
@@ -104,7 +111,9 @@ class StreamRead:
     @classmethod
     def parse(cls, args: list[bytes]) -> Self:
         """Read a command as it was sent; CommandError if it is malformed."""
-        read, index, in_group = cls([], []), 1, args[0].upper() == b"XREADGROUP"
+        read = cls([], [])
+        index = 1
+        in_group = args[0].upper() == b"XREADGROUP"
         while index + 1 >= len(args) or args[index].upper() != b"STREAMS":
             index += read._read_option(args[index : index + 3], in_group=in_group)
         count, odd = divmod(len(args) - index - 1, 2)
@@ -112,11 +121,12 @@ class StreamRead:
             raise CommandError(error(_UNBALANCED % (args[0].lower(), b">" if in_group else b"$")))
         if in_group and read.group is None:
             raise CommandError(error(b"Missing GROUP option for XREADGROUP"))
-        read.keys, read.ids = args[index + 1 : -count], args[-count:]
+        read.keys = args[index + 1 : -count]
+        read.ids = args[-count:]
         return read
 
     def _read_option(self, args: list[bytes], *, in_group: bool) -> int:
-        """Read the option with which arguments begin, and return how many of them it has."""
+        """Read the option at the start of `args`; return how many arguments it takes up."""
         word = args[0].upper() if args else b""
         if word == b"COUNT" and len(args) > 1:
             self.max_count = max(to_int(args[1]), 0) or INT64_MAX
@@ -138,8 +148,13 @@ class StreamRead:
         return 3
 
     def position(self, view: View, index: int) -> int:
-        """Return the id behind which a key is read; CommandError if the key or its id is wrong."""
-        key, text = row_codec.data_key(view.prefix, self.keys[index]), self.ids[index]
+        """Return the id behind which a key is read; CommandError if the key or its id is wrong.
+
+        An id is one integer. For `+`, the result is the last entry's id minus 1, so that this entry
+        is read. For `>`, it is `_NEW`.
+        """
+        key = row_codec.data_key(view.prefix, self.keys[index])
+        text = self.ids[index]
         is_at_end = text == b"$" or (text == b"+" and view.protocol >= features.REDIS_7_4)
         if self.group is None:
             found = Stream.open(view, key)
@@ -148,6 +163,7 @@ class StreamRead:
             if not is_at_end:
                 return to_id(text)
             return found.edge_id(last=True) - 1 if text == b"+" and found else found.state.last_id
+        # This call is only there to raise the error for a missing key or group.
         open_group(view, key, self.group, IN_READ)
         if is_at_end:
             raise CommandError(error(_LAST_IN_GROUP % (text, text)))
@@ -159,7 +175,7 @@ class StreamRead:
 
 
 def with_last_ids(view: View, args: list[bytes]) -> list[bytes]:
-    """Return a command with an id in place of each of `AT_END`; raises as `StreamRead.position`."""
+    """Return the command with each `$` or `+` replaced by an actual id; raises as `position`."""
     read = StreamRead.parse(args)
     pairs = zip(read.ids, read.positions(view), strict=True)
     return args[: -len(read.ids)] + [id_text(at) if text in AT_END else text for text, at in pairs]
@@ -207,7 +223,9 @@ _FACTS = {
     **_FACTS,
 )
 def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
-    read, room, reply = StreamRead.parse(args), Room(), resp.NamedPairs()
+    read = StreamRead.parse(args)
+    room = Room()
+    reply = resp.NamedPairs()
     for key, behind in zip(keys, read.positions(view), strict=True):
         name = view.name_of(key)
         entries = room.fitting(Stream.open(view, key).entries(behind + 1, count=read.max_count))
@@ -227,16 +245,22 @@ def xread(view: View, keys: list[bytes], args: list[bytes]) -> resp.Reply:
     **_FACTS,
 )
 def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
-    read, room, reply = StreamRead.parse(args), Room(), resp.NamedPairs()
+    read = StreamRead.parse(args)
+    room = Room()
+    reply = resp.NamedPairs()
     writes_pending = not read.acknowledges or read.min_idle_ms is not None
-    if data.budget.is_logged and writes_pending:  # or a full disk would never drain
+    # Deliver only as many entries as the memory budget allows. A nearly full disk shrinks the
+    # budget, and if the command failed instead, consumers could never drain the stream.
+    if data.budget.is_logged and writes_pending:
         room = Room(data.budget.room_pages // _PAGES_PER_DELIVERY)
     if read.min_idle_ms is not None and data.protocol >= features.WEIGHED_REPLIES:
-        room.entry_bytes += 2 * reply_codec.weight(0)  # its idle time and its deliveries
+        # With CLAIM, each entry comes with two numbers: its idle time and its deliveries.
+        room.entry_bytes += 2 * reply_codec.weight(0)
     assert read.group is not None, "`parse` demands one"
     are_distinct = len({*keys}) == len(keys)
     for key, behind in zip(keys, read.positions(data), strict=True):
-        name, group = data.name_of(key), open_group(data, key, read.group)
+        name = data.name_of(key)
+        group = open_group(data, key, read.group)
         if behind != _NEW:
             entries = _replies(data, _deliver_again(group, read, room, behind))
         elif read.min_idle_ms is None:
@@ -245,8 +269,11 @@ def xreadgroup(data: Data, keys: list[bytes], args: list[bytes]) -> resp.Reply:
             entries = _claim_and_deliver(group, read, room, read.min_idle_ms)
         # An empty list says that nothing is pending, so it must not stand for a lack of room.
         is_listed = bool(entries) or (behind != _NEW and not room.exceeded)
+        # Redis 7.4 always records the consumer. Older entries of the log follow Redis 7.0, and do
+        # so only if it gets entries, or if it is new and asks for its pending ones.
         if group.is_as_in_7_4 or entries or (is_listed and not group.has_consumer(read.consumer)):
             is_active = bool(entries) and behind == _NEW and writes_pending
+            # If a key is named twice, the command may change this stream again.
             group.on_consumer_seen(read.consumer, is_active=is_active, is_last=are_distinct)
         if is_listed:
             reply.append((name, for_reply(data, entries)))
@@ -262,8 +289,10 @@ def _claim_and_deliver(
     group: ConsumerGroup, read: StreamRead, room: Room, min_idle_ms: int
 ) -> list[resp.Reply]:
     """Return the longest idle entries and then new ones, with their idle times and deliveries."""
-    found, replies = group.stream, list[resp.Reply]()
-    clock_ms, count = found.view.clock_ms, min(read.max_count, room.left_entries)
+    found = group.stream
+    replies = list[resp.Reply]()
+    clock_ms = found.view.clock_ms
+    count = min(read.max_count, room.left_entries)
     for pending in nsmallest(count, group.idle(min_idle_ms), key=lambda it: it.delivered_ms):
         entry = found.get(pending.id)
         if entry is None or not room.take(entry.fields):
@@ -291,7 +320,9 @@ def _deliver_again(group: ConsumerGroup, read: StreamRead, room: Room, behind: i
     """Return the pending entries of a consumer; those that were deleted have no fields."""
     if room.exceeded:
         return []
-    found, entries, renewed = group.stream, [], []
+    found = group.stream
+    entries = []
+    renewed = []
     for pending in group.pending(behind + 1, count=read.max_count, consumer=read.consumer):
         entry = found.get(pending.id) or Entry(pending.id, [])
         if not room.take(entry.fields):

@@ -1,4 +1,12 @@
-"""Commands that add, list and remove the entries of streams."""
+"""Commands that add, list and remove the entries of streams.
+
+The other stream commands are in the files `stream_*.py`, which share the command group `stream`.
+
+A missing key opens as an empty stream, and `exists` tells the two apart. An id is one integer: its
+milliseconds times `SEQUENCES`, plus its sequence number.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from dataclasses import dataclass
 from typing import Final
@@ -35,7 +43,10 @@ def xlen(view: View, key: bytes) -> Reply:
 
 
 def _range(view: View, key: bytes, args: list[bytes], *, backwards: bool) -> resp.Reply:
-    first_id, last_id, count = to_start(args[2 + backwards]), to_end(args[3 - backwards]), INT64_MAX
+    start, end = (args[3], args[2]) if backwards else (args[2], args[3])
+    first_id = to_start(start)
+    last_id = to_end(end)
+    count = INT64_MAX
     for index in range(4, len(args), 2):
         if args[index].upper() != b"COUNT" or index + 1 == len(args):
             return SYNTAX_ERROR
@@ -48,6 +59,7 @@ def _range(view: View, key: bytes, args: list[bytes], *, backwards: bool) -> res
 
 
 def _in_range(args: list[bytes]) -> int:
+    """Return how many entries XRANGE may return, by which its cost is estimated."""
     return counted_by_option(args) if len(args) > 4 else all_elements(args)
 
 
@@ -85,12 +97,14 @@ class _Trim:
     threshold: int = 0
     approximate: bool = False
     max_count: int | None = None
-    """LIMIT, where 0 is none as well."""
+    """The value of LIMIT. Both None and 0 mean no limit."""
     policy: Policy | None = None
+    """KEEPREF, DELREF or ACKED, which says what happens to entries that groups still refer to."""
 
     def read_option(self, args: list[bytes], index: int) -> int:
         """Read the option at an index; return how many arguments it has, 0 if there is none."""
-        word, values = args[index].upper(), args[index + 1 : index + 3]
+        word = args[index].upper()
+        values = args[index + 1 : index + 3]
         if word == b"LIMIT" and values:
             self.max_count = _not_negative(word, values[0])
             return 2
@@ -102,10 +116,11 @@ class _Trim:
         if self.strategy:
             raise _syntax_error(b"MAXLEN and MINID options at the same time are not compatible")
         has_sign = len(values) == 2 and values[0] in (b"~", b"=")
-        self.strategy, self.approximate = word, has_sign and values[0] == b"~"
-        text = values[has_sign]
+        self.strategy = word
+        self.approximate = has_sign and values[0] == b"~"
+        text = values[1] if has_sign else values[0]
         self.threshold = to_id(text) if word == b"MINID" else _not_negative(word, text)
-        return 2 + has_sign
+        return 3 if has_sign else 2
 
     def check(self, *, required: bool) -> None:
         """Raise CommandError if the options that were read do not go together."""
@@ -125,8 +140,9 @@ class _Trim:
     def apply(self, found: Stream, *, rounded: bool) -> int:
         """Remove entries, and return their number.
 
-        If `rounded`, a block of entries has to be too many, and the removal ends with a block. As
-        in Redis, blocks count from the first entry that was ever added.
+        `rounded` imitates `~` in Redis, which removes only whole blocks of entries. Nothing is
+        removed until the excess is a whole block, and the removal ends where a block ends. Blocks
+        count from the first entry that was ever added.
         """
         count = self.count_excess(found)
         if rounded and count:
@@ -179,10 +195,13 @@ def _allowed_ids(text: bytes, clock_ms: int) -> tuple[int, int]:
     differs=_APPROXIMATE,
 )
 def xadd(data: Data, key: bytes, args: list[bytes]) -> Reply:
-    trim, creates, index = _Trim(data.protocol), True, 2
+    trim = _Trim(data.protocol)
+    creates = True
+    index = 2
     while index < len(args):
         if args[index].upper() == b"NOMKSTREAM":
-            creates, index = False, index + 1
+            creates = False
+            index = index + 1
         elif width := trim.read_option(args, index):
             index += width
         else:
@@ -220,7 +239,8 @@ def xadd(data: Data, key: bytes, args: list[bytes]) -> Reply:
     differs=_APPROXIMATE,
 )
 def xtrim(data: Data, key: bytes, args: list[bytes]) -> Reply:
-    trim, index = _Trim(data.protocol), 2
+    trim = _Trim(data.protocol)
+    index = 2
     while index < len(args):
         width = trim.read_option(args, index)
         if not width:
@@ -228,7 +248,7 @@ def xtrim(data: Data, key: bytes, args: list[bytes]) -> Reply:
         index += width
     trim.check(required=True)
     found = Stream.open(data, key)
-    # Libraries send `~` by default, also to empty a stream.
+    # Libraries send `~` by default, even to empty a stream. So a trim of all entries is exact.
     return trim.apply(found, rounded=trim.approximate and trim.count_excess(found) < len(found))
 
 
@@ -246,7 +266,9 @@ def xdel(data: Data, key: bytes, ids: list[bytes]) -> Reply:
     raw=True,
 )
 def xsetid(data: Data, key: bytes, args: list[bytes]) -> Reply:
-    last_id, max_deleted_id, entries_added = to_id(args[2]), 0, None
+    last_id = to_id(args[2])
+    max_deleted_id = 0
+    entries_added = None
     for index in range(3, len(args), 2):
         word = args[index].upper() if index + 1 < len(args) else b""
         if word == b"ENTRIESADDED":

@@ -1,4 +1,9 @@
-"""Commands on string values, except those on numbers."""
+"""Commands on strings. Those on numbers are in `numbers.py`, and those on bits in `bit*.py`.
+
+`find` returns the version, the expiry time and the value of a key, or None.
+
+`__init__.py` explains the declarations, and the helpers that all commands share.
+"""
 
 from collections.abc import Iterator
 from itertools import chain
@@ -26,7 +31,7 @@ from eraft.shardkv.types.strings import max_size_bytes, overwrite
 from eraft.shardkv.types.value_types import STRING
 
 _ROWS_PER_FETCH = 16
-"""Values read at a time: few enough that even the largest ones fit into memory."""
+"""MGET reads at most this many values at a time, so that even the largest ones fit into memory."""
 _MANY = "request_policy:multi_shard"
 
 
@@ -58,6 +63,7 @@ def get(view: View, key: bytes) -> Reply:
     shape=ReplyShape.VALUES,
 )
 def mget(view: View, keys: list[bytes]) -> Reply:
+    # A read that takes several turns encodes its reply as it goes, and has a higher limit.
     if view.encoder is not None:
         return view.encode(list, chain.from_iterable(_fetch(view, keys)))
     values: list[Reply] = []
@@ -66,13 +72,15 @@ def mget(view: View, keys: list[bytes]) -> Reply:
     for fetched in _fetch(view, keys):
         size_bytes += sum(len(value) for value in fetched if value is not None)
         values += fetched
-        if size_bytes > limits.ROWS_FETCHED_BYTES and not fits:  # before copying more in vain
+        # The reply is getting large. Check its whole size once, before copying values in vain.
+        if size_bytes > limits.ROWS_FETCHED_BYTES and not fits:
             whole_bytes = size_bytes
             for key in to_read(view, keys[len(values) :]):
                 head = view.head(key)
                 if head is not None and view.type_of(key).name == STRING.name:
                     whole_bytes += head[1]
-                if whole_bytes > limits.REPLY_SIZE_BYTES:  # now: each size can cost a whole read
+                # Stop as early as possible, because learning a size can cost a whole read.
+                if whole_bytes > limits.REPLY_SIZE_BYTES:
                     return REPLY_TOO_LARGE
             fits = True
     return values
@@ -142,7 +150,9 @@ _EXPIRY = "[EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-mil
 def set_(data: Data, key: bytes, value: bytes, **options: Any) -> Reply:
     if options:
         return _set_if(data, key, value, **options)
-    data.put(key, value)  # an old expiry index entry may stay
+    # Do not look up the old key. If it had a TTL, its entry stays in the expiry index. That is
+    # harmless, because such an entry is only a reminder to look at the key.
+    data.put(key, value)
     data.notify(b"set", key)
     return resp.OK
 
@@ -180,7 +190,7 @@ def _set_if(
 
 
 def _has_value(view: View, key: bytes, value: bytes) -> bool:
-    """A value of another size is not read: it may be too large for that."""
+    """Compare a string with a value. Compare the sizes first: it may be too large to read."""
     head = view.string_head(key)
     return head is not None and head[1] == len(value) and view.part(key, 0, head[1]) == value
 
@@ -256,9 +266,10 @@ def setnx(data: Data, key: bytes, value: bytes) -> Reply:
 )
 def getset(data: Data, key: bytes, value: bytes) -> Reply:
     found = data.find(key)
-    data.put(key, value, 0, 0 if found is None else found[1])
+    _, old_expiry_ms, old_value = (0, 0, None) if found is None else found
+    data.put(key, value, 0, old_expiry_ms)
     data.notify(b"set", key)
-    return None if found is None else found[2]
+    return old_value
 
 
 @string.write(
@@ -273,9 +284,10 @@ def getdel(data: Data, key: bytes) -> Reply:
     found = data.find(key)
     if found is None:
         return None
-    data.remove(key, found[1])
+    _, expiry_ms, value = found
+    data.remove(key, expiry_ms)
     data.notify(b"del", key)
-    return found[2]
+    return value
 
 
 def _delete_if(data: Data, key: bytes, value: bytes, *, is_equal: bool) -> Reply:
@@ -396,8 +408,10 @@ def _keys_of_pairs(args: list[bytes]) -> list[bytes]:
 )
 def msetex(data: Data, _keys: list[bytes], args: list[bytes]) -> Reply:
     (pairs,), options = _MSETEX.read(args, data.prefix)
-    nx, xx = options.pop("nx", False), options.pop("xx", False)
+    nx = options.pop("nx", False)
+    xx = options.pop("xx", False)
     expiry_ms = options["time"].expiry_ms(data.clock_ms) if "time" in options else None
+    # NX demands that none of the keys exists, and XX that all of them do.
     if (nx or xx) and any((data.head(key) is None) == xx for key, _ in to_read(data, pairs)):
         return 0
     for key, value in to_write(data, pairs):
@@ -410,10 +424,15 @@ def msetex(data: Data, _keys: list[bytes], args: list[bytes]) -> Reply:
 
 _IN_PLACE = {"copies": True, "in_place": True}
 _TOO_LARGE_FOR_REDIS = resp.ReplyError(bytes(VALUE_TOO_LARGE))
+"""A copy with the same text. `is_limit_error` goes by identity, so it does not know this one."""
 
 
 def _check_size(data: Data, size_bytes: int) -> None:
-    """Paged strings have the limit of Redis: the rest of a script or transaction takes effect."""
+    """Raise CommandError if a string would become too large.
+
+    With paged strings, the limit is that of Redis. So the error is an ordinary one, not a
+    `limit_error`, and the rest of a script or transaction still takes effect.
+    """
     if size_bytes > max_size_bytes(data):
         has_pages = data.protocol >= features.PAGED_STRINGS
         raise CommandError(_TOO_LARGE_FOR_REDIS if has_pages else VALUE_TOO_LARGE)
@@ -433,9 +452,10 @@ def append(data: Data, key: bytes, value: bytes) -> Reply:
         data.put(key, value)
         data.notify(b"append", key)
         return len(value)
-    size_bytes = head[1] + len(value)
+    _, old_bytes = head
+    size_bytes = old_bytes + len(value)
     _check_size(data, size_bytes)
-    overwrite(data, key, head, [(head[1], value)], b"append")
+    overwrite(data, key, head, [(old_bytes, value)], b"append")
     return size_bytes
 
 

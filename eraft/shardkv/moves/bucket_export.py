@@ -1,4 +1,13 @@
-"""Reads the rows of buckets that another group copies, a page at a time."""
+"""The source's side of a move: it reads the rows that the target group copies, a page at a time.
+
+`node/moves/move_source.py` calls `read` for each request of the target. A *page* here is one such
+answer, not a page of a tree. The first *pass* reads all rows of the buckets. Each later pass reads
+only the rows with a *dirty mark*, a row that holds the index of their last change.
+
+DATA rows hold the keys of clients. The rows of the other kinds that move with a bucket hold pages
+of trees, idempotency tokens, the replies to relayed batches, and tickets. The source serves the
+buckets during all passes but the last, for which it *freezes* them.
+"""
 
 from typing import NamedTuple
 
@@ -13,11 +22,13 @@ from eraft.storage.replica_rows import ReplicaRows
 _NAME = 2 + 4
 """Offset of a client's key in the cursor of a DATA row: after bucket and hash."""
 _OTHER_KIND = 0x40
-"""No bucket begins with such a byte. So a cursor that does has the kind of its row there."""
+"""A cursor that is not at a DATA row begins with this bit and the kind of its row. A cursor at a
+DATA row begins with the bucket, whose first byte never has this bit."""
 _SKIPPED_PER_ROW = 8
 """The number of old dirty marks that cost as much as a row."""
 PAUSES_PER_PAGE = 3
-"""Of a scan among tombstones. Each page costs a round trip, also while the buckets are frozen."""
+"""A page ends after this many pauses of a scan among tombstones. It does not end at the first,
+because each page costs a round trip, also while the buckets are frozen."""
 
 
 class Page(NamedTuple):
@@ -46,18 +57,18 @@ def read(
 ) -> Page:
     """Read the next page of a pass over buckets that are exported or frozen.
 
-    The replica's rows have to be written to the store before every page: only then each change up
-    to the applied index has its dirty mark. Marks that the other group needs no longer are deleted
-    here. The last pass, while nobody serves the buckets, would take long if it met them again.
+    The replica's rows have to be written to the store before every page: only then does each change
+    up to the applied index have its dirty mark. Marks that the other group no longer needs are
+    deleted here. Otherwise they would slow down the last pass, while nobody serves the buckets.
 
     Args:
         rows: The rows of the group that has the buckets.
         clock_ms: The time of that group.
         run: The buckets.
-        copied: Whether the other group had all rows once; then only changed ones are read.
+        copied: Whether the first pass is complete. Then only changed rows are read.
         upto: The other group has all changes up to this index, according to its applied log.
-        cursor: Where the page begins: the last row before it, of a DATA row its key from the bucket
-            on. These come first, and then the other kinds.
+        cursor: The last row before this page, as `_cursor` encodes it; empty at the start of a
+            pass. DATA rows come first, and then the other kinds.
         limit_bytes: The size at which a page ends.
         limit_rows: The number of rows at which a page ends.
     """
@@ -65,6 +76,7 @@ def read(
     cursors: list[bytes] = []
     size_bytes = skipped = pauses = 0
     first, after = _read_cursor(cursor)
+    # `DIRTY_MARKS` maps each kind of row that moves to the kind of its marks, in ascending order.
     for kind in layout.DIRTY_MARKS:
         if kind < first:
             continue
@@ -75,14 +87,19 @@ def read(
         scan = rows.sliced_scan(start, end)
         for key, value in scan:
             name = key[layout.PREFIX_BYTES :]
+            # This is no row. The scan has crossed many deleted rows, and offers to pause at `key`.
             if value is None:
                 pauses += 1
-                # The next page begins behind the cursor, and this key may have a row.
+                # The next page begins behind the cursor, and must not miss a row at `key`. So the
+                # cursor is `key` without its last byte. If that is not beyond `start`, the next
+                # page would make no progress, and this one goes on.
                 if pauses < PAUSES_PER_PAGE or key[:-1] <= start:
                     continue
                 scan.close()
                 return Page(found, cursors, _cursor(kind, name[:-1]), last=False)
-            start, cursor = key, _cursor(kind, name)
+            start = key
+            cursor = _cursor(kind, name)
+            # A mark up to `upto` stands for a change that the target has already.
             if copied and int.from_bytes(value, "big") <= upto:
                 rows.discard(key)
                 skipped += 1

@@ -1,10 +1,16 @@
-"""The buckets that a group serves after it was recovered from one replica.
+"""The buckets that a group serves after it was recovered from a single replica.
 
-That replica may lack the end of the log.
+That replica may lack the end of the log, and the lost entries may have moved buckets. So the
+recovery appends a `_RECOVER` entry, which resets the ownership of all buckets by the config table.
+`node/placement/group_recovery.py` makes the entry, and `Moves._recover` executes it.
 
-What is lost may have moved buckets. The config table knows which group has each bucket, except for
-those that are moving. Their moves are being cancelled: what the other group has applied decides, by
-the ordinary steps. `docs/spec/move.pml` has this too.
+The table knows which group has each bucket, except for the buckets that are moving. Their moves are
+being cancelled. The ordinary steps of a cancellation then decide who keeps them, by what the other
+group has applied. `docs/spec/move.pml` models this too.
+
+A `Run` is a range of buckets with their state in this group. OWNED buckets are served, and so are
+EXPORTING ones, while a target copies them. FROZEN buckets are not served, but keep their rows. GONE
+buckets belong to another group, and have no rows here.
 """
 
 from enum import IntEnum
@@ -22,7 +28,7 @@ RECOVER = b"_RECOVER"
 
 
 class Part(IntEnum):
-    """The part of a group in a move, as the config table says."""
+    """The relation of the recovered group to a bucket, as the config table says."""
 
     NONE = 0
     """It belongs to another group, or to none."""
@@ -35,7 +41,7 @@ class Part(IntEnum):
 
 
 class Span(NamedTuple):
-    """Neighbouring buckets with which a group has to do the same thing."""
+    """Neighbouring buckets with the same `Part` and the same open move."""
 
     start: int
     end: int
@@ -47,7 +53,7 @@ class Span(NamedTuple):
 
 
 def spans(table: ConfigTable, gid: int) -> list[Span]:
-    """Return all buckets, in order."""
+    """Return spans that cover all buckets, in order."""
     parts = [(Part.OWNER if it == gid else Part.NONE, 0, 0) for it in table.owners()]
     for move in table.moves:
         if gid in (move.src, move.dst):
@@ -65,10 +71,11 @@ def spans(table: ConfigTable, gid: int) -> list[Span]:
 
 
 def entry(table: ConfigTable, gid: int) -> bytes:
-    """Return the entry that ends the log from which a group goes on: see `Moves._recover`."""
+    """Return the payload of the `_RECOVER` entry, which is appended to the surviving log."""
     numbers = [table.version, *(number for span in spans(table, gid) for number in span)]
     batch = resp.WriteBatch(layout.prefix(0, layout.DATA), limits.ENTRY_TARGET_BYTES)
     batch.add([RECOVER, *(b"%d" % number for number in numbers)])
+    # The timestamp is 0, so the entry does not advance the group's clock.
     return batch.take(0)
 
 
@@ -89,14 +96,19 @@ def read(numbers: tuple[int, ...]) -> list[Span] | None:
 def recovered(run: Run, span: Span, version: int) -> Run:
     """Return the new state of buckets: `run` is their state here, `span` their part in the table.
 
-    `version` is that of the table. Late commands of moves that are over are refused by it.
+    `version` is that of the table. It becomes the epoch of the buckets that are not moving, so that
+    late commands of finished moves are refused.
     """
     own = run._replace(epoch=span.epoch, peer=span.peer)
     if span.part is Part.SOURCE:
-        # The target may serve them: nobody does here before the target says that it gives up.
+        # The target may already serve them. So they stay frozen here until it says that it has
+        # given up the import. If the surviving log has got beyond the export of this move, its
+        # state is kept.
         stays = run.epoch == span.epoch and run.state != State.EXPORTING
         return run if stays else own._replace(state=State.FROZEN)
     if span.part is Part.TARGET:
+        # If the surviving log shows that this group has begun to serve them, it keeps them.
+        # Otherwise the import counts as given up.
         stays = run.epoch == span.epoch and run.state == State.OWNED
         return run if stays else own._replace(state=State.GONE)
     state = State.OWNED if span.part is Part.OWNER else State.GONE

@@ -1,9 +1,24 @@
-"""Buckets on their way between two groups: the commands of both groups' logs that move them.
+"""The log commands that move buckets from a source group to a target group.
 
-A move is one run of neighbouring buckets. Its epoch, the version of the config table that began it,
-names it. The group that gets the buckets copies them in passes: first all rows, then again and
-again those that have changed since the pass before began. The last pass begins when the other group
-has frozen the buckets. A command that is refused changes nothing.
+A move concerns one run of neighbouring buckets. It is named by its epoch, the version of the config
+table that began it. `node/moves/` proposes the commands, and the state machine passes them to
+`Moves`. A command that is refused changes nothing.
+
+    source    _EXPORT              _FREEZE                         _RELEASE
+    target    _IMPORT    _CHUNK...            _CHUNK...  _ACTIVATE
+
+The target copies the rows in *passes*, and each `_CHUNK` entry holds a part of a pass. The first
+pass has all rows. Each later one has the rows that have changed since the previous pass began. The
+last pass begins when the source has frozen the buckets. To call a move off, the target logs
+`_CANCEL` and the source logs `_RESUME`.
+
+A `Run` is a range of buckets with their `State` in this group. At the source they go from OWNED
+through EXPORTING (still served) and FROZEN (not served) to GONE. At the target they go through
+IMPORTING to OWNED, or to GONE if the move is cancelled. While they are EXPORTING or FROZEN, the
+`MARKED` states, each changed row gets a *dirty mark*, by which the next pass finds it.
+
+A leader may propose a step twice. So a step that finds its own result already in place answers OK.
+The progress of a move is kept in META rows, the rows of the group's own state.
 """
 
 from collections.abc import Callable
@@ -28,9 +43,9 @@ from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import BUCKETS
 
 IMPORT_NAME: Final = b"import"
-"""With the epoch: the name of the META row that has an `Import` in JSON."""
+"""This and an epoch name the target's META row that has the move's `Import`, in JSON."""
 EXPORT_NAME: Final = b"export"
-"""With the epoch: the name of the META row that has the index of the last FLUSHALL, in decimal."""
+"""This and an epoch name the source's META row that has the index of its last flush, in decimal."""
 _GIDS = 2**32
 
 _MALFORMED = resp.ReplyError(b"ERR malformed command of a move")
@@ -38,7 +53,7 @@ _REFUSED = resp.ReplyError(b"ERR some bucket is not in the state that this step 
 _NOT_NEXT = resp.ReplyError(b"ERR this is not the next chunk of the import")
 _INCOMPLETE = resp.ReplyError(b"ERR no pass is complete that began with the buckets frozen")
 FROZEN: Final = resp.ReplyError(b"TRYAGAIN Some slots are moving to another group")
-"""The reply to FLUSHALL, which changes nothing while keys are with no group that serves them."""
+"""The reply to FLUSHALL while buckets are frozen: no group could flush their keys."""
 ACTIVATED: Final = resp.ReplyError(b"ERR activated")
 """The reply to a cancellation that came too late."""
 
@@ -60,7 +75,7 @@ class Import:
     index: int = 0
     """The highest applied index of the source that was seen."""
     flushed: int = 0
-    """The index of the source's last FLUSHALL that was obeyed."""
+    """The index of the source's last flush for which the rows copied so far were deleted."""
     frozen: bool = False
     """Whether the present pass, or else the last one, began while the buckets were frozen."""
     passes: int = 0
@@ -94,7 +109,7 @@ class ChunkHead:
 
     @classmethod
     def read(cls, args: list[bytes]) -> "ChunkHead | None":
-        """Return the head that `command` was called on, None if there is none."""
+        """Return the head in the arguments of a `_CHUNK`, None if they are malformed."""
         numbers = _parse([*args[1:3], *args[5:]])
         if numbers is None or len(numbers) != 8:
             return None
@@ -117,10 +132,12 @@ class ChunkHead:
 def after_chunk(record: Import, head: ChunkHead, size_bytes: int) -> Import | None:
     """Return the record after one more chunk, None if this one may not follow.
 
-    Two leaders may each have asked for a page: the rows of an older one are refused.
+    An old and a new leader may each have asked the source for rows. The older rows are refused.
     """
     if head.number != record.chunks + 1 or head.cursor != record.cursor:
         return None
+    # The chunk must not be from an older state of the source, nor from another pass than the one
+    # that is under way.
     if head.index < record.index or head.pass_start != (record.pass_start or head.pass_start):
         return None
     if not record.pass_start:
@@ -167,7 +184,8 @@ class Moves:
 
     def execute(self, args: list[bytes], index: int, clock_ms: int) -> bytes:
         """Execute a command of `COMMANDS` at this index and time of the log."""
-        self._index, self._clock_ms = index, clock_ms
+        self._index = index
+        self._clock_ms = clock_ms
         handler, count = COMMANDS[args[0]]
         numbers = _parse(args[1:])
         if numbers is None or (count is not None and len(numbers) != count):
@@ -179,7 +197,7 @@ class Moves:
         return int(self._rows.meta(EXPORT_NAME + b"%d" % epoch) or 0)
 
     def on_flushed(self, index: int, first: int = 0, last: int = BUCKETS - 1) -> None:
-        """Remember for the other groups that the keys of exported buckets were deleted."""
+        """Record a flush of exported buckets, so that their targets delete their copies too."""
         for run in self._ownership.runs:
             if run.state == State.EXPORTING and run.start <= last and first <= run.end:
                 self._delete_marks(run)
@@ -196,12 +214,14 @@ class Moves:
         if head is None:
             return _MALFORMED
         epoch = int(args[1])
-        record, run = self.imports.get(epoch), self._ownership.find(epoch)
+        record = self.imports.get(epoch)
+        run = self._ownership.find(epoch)
         if record is None or run is None:
             return _REFUSED
         following = after_chunk(record, head, size_bytes)
         if following is None:
             return _NOT_NEXT
+        # The source was flushed since the earlier chunks, so the keys that they brought are gone.
         if head.flushed > record.flushed:
             self._delete_keys(run)
         self._record(epoch, following)
@@ -221,11 +241,14 @@ class Moves:
         return resp.OK
 
     def _activate(self, epoch: int) -> bytes:
-        """`_ACTIVATE epoch`: serve the buckets, of which the last pass was complete."""
-        record, run = self.imports.get(epoch), self._ownership.find(epoch)
+        """`_ACTIVATE epoch`: begin to serve the buckets, if the last pass is complete."""
+        record = self.imports.get(epoch)
+        run = self._ownership.find(epoch)
         if run is None or run.state not in (State.IMPORTING, State.OWNED):
             return _REFUSED
         if run.state == State.IMPORTING:
+            # No pass may be under way, and the last one must have begun with the buckets frozen.
+            # Only then can no change be missing.
             if record is None or record.pass_start or not (record.copied and record.frozen):
                 return _INCOMPLETE
             self._forget_import(epoch)
@@ -246,6 +269,7 @@ class Moves:
         if known == [run._replace(state=State.IMPORTING)]:
             self._give_up(known[0])
         elif self._give_up_older(run):
+            # The import has not begun. With this epoch on record, a late `_IMPORT` is refused.
             self._ownership.set(run)
         else:
             return _REFUSED
@@ -288,8 +312,9 @@ class Moves:
     def _resume(self, epoch: int, dst: int, start: int, end: int, cancelled: int) -> bytes:
         """`_RESUME epoch dst start end cancelled`: keep buckets that were to be exported.
 
-        Frozen ones only if `cancelled` says that the other group has given up their import. It may
-        have had them already, and have lost them: then they are empty.
+        Frozen buckets are kept only if `cancelled` says that the target has given up its import.
+        The target may even have served them, and then have lost them in a recovery. In that case
+        they come back empty.
         """
         run = Run(start, end, State.OWNED, epoch, dst)
         if not _valid(run):
@@ -297,6 +322,8 @@ class Moves:
         known = self._ownership.within(start, end)
         if known == [run]:
             return resp.OK
+        # There are two cases. Either this move's export has begun, and may end. Or it has not
+        # begun, and recording the epoch makes sure that a late `_EXPORT` is refused.
         state = known[0].state
         ends = state == State.EXPORTING or (cancelled and state in (State.FROZEN, State.GONE))
         if known == [run._replace(state=state)] and ends:
@@ -307,9 +334,10 @@ class Moves:
         return resp.OK
 
     def _recover(self, version: int = 0, *numbers: int) -> bytes:
-        """`_RECOVER version [start end part epoch peer ...]`: go on alone; see `recovery.Span`.
+        """`_RECOVER version [start end part epoch peer ...]`: see `bucket_recovery.py`.
 
-        If the table says that the group has got buckets, their keys stay as far as they are here.
+        If the table gives the group buckets that it was still importing, it keeps the keys that
+        have arrived so far.
         """
         spans = bucket_recovery.read(numbers)
         if spans is None:
@@ -326,6 +354,7 @@ class Moves:
                 if recovered.state == State.GONE and run.state not in (State.NONE, State.GONE):
                     self._delete_all(run)
                 elif run.state == State.IMPORTING:
+                    # The copy is incomplete, so its pages and tickets may not fit its keys.
                     pages.abandon(self._rows, run.start, run.end, self._clock_ms)
                     self._tickets.drop(run.start, run.end)
         self._ownership.replace(found)
@@ -337,7 +366,8 @@ class Moves:
     def _give_up_older(self, run: Run) -> bool:
         """Give up older imports of these buckets; False if this group may not import them now.
 
-        A later move begins only after the earlier one is closed, so that one was cancelled.
+        A move begins only after the earlier move of its buckets is closed. So an older import that
+        is still open here was cancelled.
         """
         known = self._ownership.within(run.start, run.end)
         if not _all_older(known, run.epoch, State.NONE, State.GONE, State.IMPORTING):
@@ -426,7 +456,7 @@ _EMPTY = asdict(Import())
 
 
 def moves_buckets(payload: bytes) -> bool:
-    """Whether an entry begins or ends a move, or has rows for one: it begins with that command."""
+    """Whether an entry is a step of a move. Such an entry begins with the command of that step."""
     args, _ = apply.read_command(payload, apply.COMMANDS_OFFSET)
     return args[0] == b"_CHUNK" or args[0] in COMMANDS
 
@@ -439,7 +469,11 @@ def readable(name: bytes, row: bytes) -> bool:
 
 
 def put(data: Data, args: list[bytes], row_key: bytes) -> Reply:
-    """`_PUT key expiry_ms value`: copy a key that expires; an old index entry may stay."""
+    """`_PUT key expiry_ms value`: copy a key that expires; an old index entry may stay.
+
+    That is an entry of the expiry index for the key's earlier expiry time. It does no harm, as it
+    is only a reminder to look at the key.
+    """
     expiry_ms = parse_int(args[2]) if len(args) == 4 else None
     if expiry_ms is None or expiry_ms <= 0:
         return _MALFORMED

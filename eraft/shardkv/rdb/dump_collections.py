@@ -1,8 +1,15 @@
-"""Collections in Redis's dumps, by the type in their first byte.
+"""Collections in Redis's dumps: readers for all encodings, and writers for the oldest.
 
-The oldest types are a count and then strings, and only those are written. Newer ones have blocks of
-`dump_blocks.py`. From type 22 on, Redis and Valkey give the same numbers to different types.
-Neither reads the other's hashes whose fields expire, so these are written for Redis.
+The first byte of a payload is its RDB type, which names a kind of collection and its encoding. The
+readers yield the elements of `types/elements.py`. RESTORE, DUMP, the importer and exports use this.
+
+The oldest types are a count and then strings. eraft writes these, which every Redis reads. Newer
+types contain the blocks of `dump_blocks.py`. From type 22 on, Redis and Valkey give the same
+numbers to different types. Neither reads the other's hashes with expiring fields, and eraft writes
+those in the form of Redis.
+
+An element is a tuple of strings, such as `(field, value)` or `(score, member)`. A field that
+expires has its time as a third string.
 """
 
 import struct
@@ -29,12 +36,14 @@ from eraft.shardkv.types.value_types import HASH, LIST, SET, SORTED_SET, STREAM,
 
 _DOUBLE: Final = struct.Struct("<d")
 _SPECIAL_SCORES: Final = {253: b"nan", 254: b"inf", 255: b"-inf"}
-"""By the byte that otherwise is the length of a score's text."""
-_ONE_ELEMENT, _LISTPACK = 1, 2
-"""The kinds of nodes in a quicklist of version 2."""
+"""The scores that have no text, by the byte that stands in place of the text's length."""
+# The kinds of nodes in a quicklist of version 2
+_ONE_ELEMENT = 1
+_LISTPACK = 2
 _TIME_BYTES: Final = 8
 _EXPIRING_HASH: Final = 24
 WRITTEN: Final = {LIST: 1, SET: 2, HASH: 4, SORTED_SET: 5, STREAM: 19}
+"""The RDB type that eraft writes for each type of collection."""
 
 
 def _strings(width: int, reader: Reader) -> Iterator[Element]:
@@ -92,7 +101,11 @@ def _field(field: bytes, value: bytes, expiry_ms: int) -> Element:
 
 
 def _redis_hash(reader: Reader) -> Iterator[Element]:
-    """Each time counts from just before the earliest. The type stays when no field expires."""
+    """Read a hash with expiring fields.
+
+    The earliest time comes first. Each field has its own time as 1 + the distance from that, or 0
+    for none. Redis keeps this type even when no field expires any more.
+    """
     before_ms = reader.integer(_TIME_BYTES) - 1
     for _ in range(reader.length()):
         later_ms = reader.length()
@@ -110,17 +123,20 @@ def _redis_packed_hash(reader: Reader) -> Iterator[Element]:
 
 def _valkey_hash(reader: Reader) -> Iterator[Element]:
     for _ in range(reader.length()):
-        field, value, expiry_ms = reader.string(), reader.string(), reader.integer(_TIME_BYTES)
+        field = reader.string()
+        value = reader.string()
+        expiry_ms = reader.integer(_TIME_BYTES)
+        # Valkey has a negative time for no expiry. Here 0 means that, so a time of 0 becomes 1.
         yield _field(field, value, 0 if expiry_ms < 0 else expiry_ms or 1)
 
 
 class Encoding(NamedTuple):
-    """A type of dumps."""
+    """One RDB type: the kind of collection, and how to read it."""
 
     type: TreeType
     read: Callable[[Reader], Iterator[Element]]
-    """Yields the elements behind the first byte, and raises as the reader. Whether they make a
-    collection shows when they are added."""
+    """Yields the elements that follow the first byte, and raises as `Reader` does. It does not
+    check that they form a valid collection: that shows when they are added to one."""
 
 
 ENCODINGS: Final = {
@@ -142,7 +158,8 @@ ENCODINGS: Final = {
     20: Encoding(SET, partial(_packed, read_listpack)),
     21: Encoding(STREAM, partial(dump_streams.read, 3)),
 }
-"""By their first byte. Logs depend on it: a further one needs a new version of the protocols."""
+"""The RDB types that Redis and Valkey share. Logs depend on this table, so a further type needs a
+new protocol version."""
 OF_REDIS: Final = {
     _EXPIRING_HASH: Encoding(HASH, _redis_hash),
     25: Encoding(HASH, _redis_packed_hash),
@@ -150,11 +167,11 @@ OF_REDIS: Final = {
     27: Encoding(STREAM, partial(dump_streams.read, 5)),
 }
 OF_VALKEY: Final = {22: Encoding(HASH, _valkey_hash)}
-"""These two came with protocol 4. The version of a payload tells which of them counts."""
+"""OF_REDIS and OF_VALKEY need protocol 4. The version in a payload tells which of them applies."""
 
 
 def newer_encoding(payload: bytes) -> Encoding | None:
-    """Return the encoding of a payload if it is one of only Redis, or only Valkey."""
+    """Return the encoding of a payload if its type exists only in Redis, or only in Valkey."""
     version = version_of(payload) if len(payload) > FOOTER_BYTES else 0
     if version < VERSION_7_4:
         return None
@@ -168,8 +185,9 @@ def encoding_of(payload: bytes) -> Encoding | None:
 
 
 def load(payload: bytes, on_read: Callable[[int], None]) -> Iterator[Element]:
-    """Yield the elements in a payload that has an encoding; takes and raises as `Reader`."""
-    data, encoding = payload[1:-FOOTER_BYTES], encoding_of(payload)
+    """Yield the elements of a payload for which `encoding_of` is not None. See `Reader`."""
+    data = payload[1:-FOOTER_BYTES]
+    encoding = encoding_of(payload)
     assert encoding is not None, "the caller has seen it"
     reader = Reader(data, on_read)
     yield from encoding.read(reader)
@@ -178,7 +196,11 @@ def load(payload: bytes, on_read: Callable[[int], None]) -> Iterator[Element]:
 
 
 def dump(value_type: TreeType, elements: Iterable[Element], *, as_redis_7: bool = False) -> bytes:
-    """Return the payload of a collection in which no field expires; see `listpack`."""
+    """Return the payload of a collection in which no field expires.
+
+    `as_redis_7` matters only for a stream. Redis 7 and 8 differ in how a listpack stores the sizes
+    of certain items: see `dump_blocks.listpack`.
+    """
     if value_type is STREAM:
         parts = dump_streams.write(elements, as_redis_7)
     else:
@@ -188,7 +210,7 @@ def dump(value_type: TreeType, elements: Iterable[Element], *, as_redis_7: bool 
 
 
 def dump_expiring(elements: Iterable[Element], earliest_ms: int) -> bytes:
-    """Return the payload of a hash whose fields do not expire before a time."""
+    """Return the payload of a hash with expiring fields, of which none expires before a time."""
     parts = [
         encode_length(int(it[2]) - earliest_ms + 1 if it[2:] else 0) + _encode_all(it[:2])
         for it in elements
@@ -207,4 +229,5 @@ def _encode_all(element: Element) -> bytes:
 
 
 def _encode_scored(element: Element) -> bytes:
-    return encode(element[1]) + _DOUBLE.pack(read_score(element[0]))
+    score, member = element
+    return encode(member) + _DOUBLE.pack(read_score(score))

@@ -1,11 +1,11 @@
-"""The form in which DUMP returns a value and RESTORE takes it, as Redis writes and reads it.
+"""The *payload* that DUMP returns and RESTORE takes, in Redis's format: its frame and its strings.
 
     u8 type, value, u16 version of the format, u64 CRC-64 of all before it (little-endian)
 
-Type 0 is a string. It begins with its length, big-endian: the upper 2 bits of the first byte say
-whether that has 6 bits, 14 bits, or 32 or 64 in the next bytes. If both are 1, the lower bits say
-how the string is encoded: as an integer of 1, 2 or 4 bytes (little-endian), or compressed by
-LibLZF, behind the length of the compressed string and its own.
+Type 0 is a string. A string begins with its length, big-endian. The upper 2 bits of the first byte
+say whether the length has 6 bits (00), 14 bits (01), or 32 or 64 bits in the next bytes (10).
+With 11, the lower bits name a special encoding instead. That is either an integer of 1, 2 or 4
+bytes (little-endian), or a string compressed by LibLZF, after its compressed and its full length.
 
 Later versions of Redis and Valkey write strings in the same way, with a higher version. The other
 types are made of such lengths and strings: see `dump_collections.py`.
@@ -23,7 +23,7 @@ from eraft.shardkv.types.streams import check_field_count
 _VERSION: Final = 10
 VERSION_7_4: Final = 12
 VALKEY_VERSION: Final = 80
-"""The first of its own; before, Valkey has written that of Redis 7.2."""
+"""The first version that only Valkey writes. Before it, Valkey wrote the version of Redis 7.2."""
 _STRING = b"\0"
 _VERSION_BYTES = 2
 _CRC_BYTES = 8
@@ -85,7 +85,7 @@ def is_one_string(payload: bytes) -> bool:
 
 
 def downgraded(payload: bytes) -> bytes:
-    """Return a payload that has a footer with the version of Redis 7.0.
+    """Return the payload with the version in its footer changed to that of Redis 7.0.
 
     The CRC is linear, so the new checksum follows from the old one without a pass over the value,
     and a damaged payload stays damaged.
@@ -106,7 +106,7 @@ def _crc(payload: bytes) -> int:
 
 
 class Form(NamedTuple):
-    """The string in a payload."""
+    """The position and the encoding of a string in a payload."""
 
     encoding: int
     start: int
@@ -160,7 +160,8 @@ def form_at(payload: bytes, pos: int) -> Form:
     try:
         encoding = payload[pos]
         if encoding in _INTEGERS:
-            size, start = _INTEGERS[encoding], pos + 1
+            size = _INTEGERS[encoding]
+            start = pos + 1
             end = start + size
         elif encoding == _COMPRESSED:
             compressed_bytes, start = _length(payload, pos + 1)
@@ -179,7 +180,8 @@ def form_at(payload: bytes, pos: int) -> Form:
 def _length(payload: bytes, pos: int) -> tuple[int, int]:
     """Return the length at a position, and where it ends; LookupError if there is none."""
     head = payload[pos]
-    number, end = head & 63, pos + 1
+    number = head & 63
+    end = pos + 1
     if head >> 6 == 0b01:
         return number << 8 | payload[end], end + 1
     if head >> 6 == 0b10:
@@ -192,9 +194,10 @@ class Reader:
     """A position in dumped data. Its methods raise ProtocolError if that is damaged.
 
     Args:
-        data: Without a footer.
-        on_read: Gets the size of each string and item, if possible before that is made. It may
-            pause, or raise an error to bound the work: a few bytes can stand for millions.
+        data: The bytes to read, without a footer.
+        on_read: Is called with the size of each string and item, if possible before that is
+            decoded. It may pause, or raise an error to bound the work: a few compressed bytes can
+            stand for millions.
     """
 
     def __init__(self, data: bytes, on_read: Callable[[int], None]) -> None:
@@ -203,8 +206,9 @@ class Reader:
         self._data = data
 
     def take(self, size_bytes: int) -> bytes:
-        """Return so many bytes as they are."""
-        start, self.pos = self.pos, self.pos + size_bytes
+        """Return the next bytes as they are."""
+        start = self.pos
+        self.pos += size_bytes
         if self.pos > len(self._data):
             raise ProtocolError("the data is cut off")
         return self._data[start : self.pos]
@@ -214,10 +218,13 @@ class Reader:
         return int.from_bytes(self.take(size_bytes), "little", signed=True)
 
     def on_producer_id(self) -> None:
-        """Called for each id of XADD IDMP, which eraft drops."""
+        """Called for each id of XADD IDMP, which eraft drops. The importer overrides this."""
 
     def check_fields(self, count: int) -> None:
-        """Raise CommandError if no entry of a stream may have so many fields."""
+        """Raise CommandError if no entry of a stream may have so many fields.
+
+        The importer overrides this, because it leaves the limits to its destination.
+        """
         check_field_count(count)
 
     def length(self) -> int:

@@ -1,4 +1,4 @@
-"""Streams in Redis's dumps, in the versions 1 to 5. Version 2 is written.
+"""Streams in Redis's dumps. eraft reads the versions 1 to 5 of their format, and writes version 2.
 
     stream      nodes, length, last id, [first id, highest deleted id, entries added], groups
     node        string with an id of 16 bytes, listpack: head, entries
@@ -8,11 +8,15 @@
     pending     id of 16 bytes, time of delivery, deliveries
     consumer    name, time when seen, [[time when active]], ids of 16 bytes
 
-Brackets have the additions of versions 2 and 3. Plurals begin with their count, except in nodes.
-Other ids are two lengths, and times have 8 bytes, little-endian.
+Single brackets mark the additions of version 2, and double brackets those of version 3. A list,
+such as `groups`, begins with its count, except within a node. An id that is not "of 16 bytes" is
+two numbers, encoded as lengths. Times have 8 bytes, little-endian.
 
 Version 4 appends the state of XADD IDMP to the stream, which eraft drops.
 Version 5 appends to each group the ids of the pending entries that XNACK took from their consumers.
+
+Readers yield, and writers take, the *elements* of `types/elements.py`: tuples that begin with
+ENTRY, GROUP, CONSUMER, PENDING or IDS. `wrapped` turns a number into a signed one of 64 bits.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -41,34 +45,45 @@ from eraft.shardkv.types.streams import (
     wrapped,
 )
 
-_DELETED, _SAME_FIELDS = 1, 2
-"""The flags of an entry."""
-_ID_BYTES, _TIME_BYTES = 16, 8
-_NODE_ENTRIES, _NODE_BYTES = 100, 4096
-"""A node ends with so many, as in Redis."""
+# The flags of an entry
+_DELETED = 1
+_SAME_FIELDS = 2
+_ID_BYTES = 16
+_TIME_BYTES = 8
+# As in Redis, a node ends when it has this many entries, or would exceed this size.
+_NODE_ENTRIES = 100
+_NODE_BYTES = 4096
 _NOBODY = b""
-"""The consumer that gets such entries. Redis's XPENDING shows them under this name."""
+"""The consumer that gets the pending entries which XNACK has left without one. Redis's XPENDING
+shows them under this name."""
 
 
 def read(version: int, reader: Reader) -> Iterator[Element]:
     """Yield the elements of a stream."""
-    length, first_id = 0, b""
+    length = 0
+    first_id = b""
     for _ in range(reader.length()):
         for entry in _read_node(reader):
-            length, first_id = length + 1, first_id or entry[1]
+            length = length + 1
+            first_id = first_id or entry[1]
             yield entry
     if reader.length() != length:
         raise ProtocolError("a stream has the wrong length")
-    last_id, deleted_id, added = _read_id(reader), b"0-0", length
+    last_id = _read_id(reader)
+    deleted_id = b"0-0"
+    added = length
     if version > 1:
-        _, deleted_id, added = _read_id(reader), _read_id(reader), reader.length()
+        _ = _read_id(reader)  # the first id, which follows from the entries
+        deleted_id = _read_id(reader)
+        added = reader.length()
     for _ in range(reader.length()):
-        group, delivered_id = reader.string(), _read_id(reader)
+        group = reader.string()
+        delivered_id = _read_id(reader)
         if version > 1:
             entries_read = wrapped(reader.length())
         elif not length or read_id(delivered_id) < read_id(first_id):
             entries_read = 0
-        else:  # as in Redis, only the ends of the stream tell it
+        else:  # version 1 lacks the count; as in Redis, it is known only at the ends of the stream
             entries_read = {first_id: 1, last_id: length}.get(delivered_id, UNKNOWN)
         yield GROUP, group, delivered_id, b"%d" % entries_read
         yield from _read_consumers(version, reader, group)
@@ -78,14 +93,16 @@ def read(version: int, reader: Reader) -> Iterator[Element]:
 
 
 def _skip_producers(reader: Reader) -> None:
-    _duration, _max_count = reader.length(), reader.length()
+    _duration = reader.length()
+    _max_count = reader.length()
     for _ in range(reader.length()):
         reader.string()
         for _ in range(reader.length()):
             reader.string()
             _read_id(reader)
             reader.on_producer_id()
-    _added, _duplicates = reader.length(), reader.length()
+    _added = reader.length()
+    _duplicates = reader.length()
 
 
 def _read_node(reader: Reader) -> Iterator[Element]:
@@ -95,18 +112,23 @@ def _read_node(reader: Reader) -> Iterator[Element]:
         raise ProtocolError("a node has no id")
     base_ms, base_sequence = divmod(decode_id(base), SEQUENCES)
     items = reader.block(read_listpack)
-    length, deleted, found = _number(items), _number(items), 0
+    length = _number(items)
+    deleted = _number(items)
+    found = 0
     *fields, _ = _take(items, _count_fields(items, reader) + 1)
     fields_bytes = sum(map(len, fields))
     for _ in range(length + deleted):
-        flags, ms, sequence = _number(items), _number(items), _number(items)
+        flags = _number(items)
+        ms = _number(items)
+        sequence = _number(items)
         if flags & _SAME_FIELDS:
+            # The entry has only values, and shares the fields of the head. Count these again.
             reader.on_read(fields_bytes)
             pairs = zip(fields, _take(items, len(fields)), strict=True)
             words = [word for pair in pairs for word in pair]
         else:
             words = _take(items, 2 * _count_fields(items, reader))
-        _number(items)
+        _number(items)  # the number of the entry's items, by which Redis walks backwards
         if not flags & _DELETED:
             found += 1
             entry_id = b"%d-%d" % (
@@ -128,7 +150,8 @@ def _read_consumers(version: int, reader: Reader, group: bytes) -> Iterator[Elem
     for consumer, seen_ms, length in _consumer_heads(version, reader):
         yield CONSUMER, group, consumer, seen_ms
         for _ in range(length):
-            stored_id, count = reader.take(_ID_BYTES), count - 1
+            stored_id = reader.take(_ID_BYTES)
+            count = count - 1
             if stored_id not in pending:
                 raise ProtocolError("a consumer has an entry that is not pending")
             yield PENDING, group, id_text(decode_id(stored_id)), consumer, *pending.pop(stored_id)
@@ -139,9 +162,10 @@ def _read_consumers(version: int, reader: Reader, group: bytes) -> Iterator[Elem
 def _consumer_heads(version: int, reader: Reader) -> Iterator[tuple[bytes, bytes, int]]:
     """Yield the name of each consumer, when it was seen, and the number of ids that follow."""
     for _ in range(reader.length()):
-        name, seen_ms = reader.string(), _read_time(reader)
+        name = reader.string()
+        seen_ms = _read_time(reader)
         if version > 2:
-            _read_time(reader)
+            _read_time(reader)  # when it was active, which elements do not have
         yield name, seen_ms, reader.length()
     if version > 4 and (length := reader.length()):
         yield _NOBODY, b"0", length
@@ -181,7 +205,10 @@ def _read_time(reader: Reader) -> bytes:
 
 
 def write(elements: Iterable[Element], as_redis_7: bool) -> list[bytes]:
-    """Return the parts of a stream, from elements in the order of a backup; see `listpack`."""
+    """Return the parts of a stream, from elements in the order of a backup.
+
+    Redis 7 and 8 differ in how a listpack stores the sizes of certain items. `as_redis_7` chooses.
+    """
     nodes: list[bytes] = []
     rest = write_nodes(elements, as_redis_7, nodes.append)
     return [*_counted(nodes), *rest]
@@ -190,8 +217,9 @@ def write(elements: Iterable[Element], as_redis_7: bool) -> list[bytes]:
 def write_nodes(
     elements: Iterable[Element], as_redis_7: bool, on_node: Callable[[bytes], None]
 ) -> list[bytes]:
-    """Pass each node on, and return the parts that follow the nodes."""
-    entries, ids = _Entries(as_redis_7, on_node), list[bytes]()
+    """Call `on_node` with each encoded node, and return the parts that follow the nodes."""
+    entries = _Entries(as_redis_7, on_node)
+    ids = list[bytes]()
     groups: dict[bytes, _Group] = {}
     for kind, *words in elements:
         if kind == ENTRY:
@@ -236,16 +264,20 @@ class _Entries:
     def end_node(self) -> None:
         if self._waiting:
             self.on_node(_encode_node(self._waiting, self.as_redis_7))
-            self._waiting, self._size_bytes = [], 0
+            self._waiting = []
+            self._size_bytes = 0
 
 
 def _encode_node(entries: list[tuple[int, list[bytes]]], as_redis_7: bool) -> bytes:
-    base_id, fields = entries[0][0], entries[0][1][::2]
+    base_id, first_words = entries[0]
+    fields = first_words[::2]
     items = [b"%d" % len(entries), b"0", b"%d" % len(fields), *fields, b"0"]
     for entry_id, words in entries:
         is_same = words[::2] == fields
-        ms, sequence = entry_id // SEQUENCES - base_id // SEQUENCES, entry_id - base_id
-        entry = [b"%d" % wrapped(it) for it in (_SAME_FIELDS * is_same, ms, sequence)]
+        flags = _SAME_FIELDS if is_same else 0
+        ms = entry_id // SEQUENCES - base_id // SEQUENCES
+        sequence = entry_id - base_id  # `wrapped` drops the milliseconds from it
+        entry = [b"%d" % wrapped(it) for it in (flags, ms, sequence)]
         entry += words[1::2] if is_same else [b"%d" % (len(words) // 2), *words]
         items += (*entry, b"%d" % len(entry))
     return encode(encode_id(base_id)) + encode(listpack(items, as_redis_7=as_redis_7))
@@ -264,7 +296,8 @@ class _Group:
     def add_pending(self, entry_id: bytes, consumer: bytes, time_ms: bytes, count: bytes) -> None:
         stored_id = encode_id(read_id(entry_id))
         self._pending.append(stored_id + _encode_time(time_ms) + _encode_number(count))
-        self._consumers[consumer][1].append(stored_id)
+        _, ids = self._consumers[consumer]
+        ids.append(stored_id)
 
     def encode(self) -> bytes:
         consumers = [

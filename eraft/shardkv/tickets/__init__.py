@@ -14,4 +14,10 @@ messages.py      the log commands
 takes.py         the log command for the pop of a script
 records.py       the rows
 calls.py         the command of a ticket
+
+These modules share some words. A *stored key* is a key with the tag of its database. A ticket's
+*place* is its position in the order of its bucket's tickets, and its *conditions* say what it waits
+for at each key. `eraft._shared.ticket_index` explains the states, such as UNNOTED. A function that
+returns `Steps` is a generator that yields between two turns, and then returns its result. "Logs
+depend on it" means that all replicas and releases have to agree on a value.
 """

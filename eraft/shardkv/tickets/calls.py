@@ -26,7 +26,8 @@ from eraft.storage.rows import NAME_OFFSET
 T = TypeVar("T")
 Call: TypeAlias = ticket_index.Call
 
-BYTES_PER_KEY: Final = 128  # of a long call, that count as a key; logs depend on it
+BYTES_PER_KEY: Final = 128
+"""A long call counts as one waited key for each so many bytes. Logs depend on it."""
 _NOTED_POPS: Final = (b"BLPOP", b"BRPOP")  # in standalone mode, their messages can await a note
 CACHED_CALLS: Final = 512  # a worker makes the same call for each job
 CACHED_CALL_BYTES: Final = 4 * limits.KIB
@@ -61,6 +62,7 @@ def read(call: bytes, prefix: bytes) -> Call:
     tag, args = split(call)
     request = BLOCKING_COMMANDS[args[0]](args) if args[0] in BLOCKING_COMMANDS else None
     conditions = () if request is None else request.row_conditions(prefix)
+    # The sources are the keys to which popped elements can return.
     sources = tuple(row_key for row_key, _ in conditions) if args[0] in RETURNED else ()
     if args[0] in RETURNED and request is None:
         named = validation.keys_of(ALL_COMMANDS[args[0]], args)
@@ -86,6 +88,7 @@ def check(call: bytes, bucket: int) -> None:
 
 def _is_admitted(tag: bytes, args: list[bytes], bucket: int) -> bool:
     name = args[0]
+    # The leader replaces a call that it refuses by `_ERROR text`.
     if name == ERROR:
         return len(args) == 2
     if (name not in BLOCKING_COMMANDS and name not in RETURNED) or tag not in (

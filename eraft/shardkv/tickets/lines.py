@@ -38,6 +38,8 @@ def find_ended(
     """Look at the next few consumer groups; yield the tickets of those that are gone.
 
     No replica may fill such a ticket, as a deletion signals nothing.
+
+    `index.ending` has the lines that wait for a consumer group. Each call rotates through a few.
     """
     for _ in range(min(len(index.ending), limits.WAIT_CHECKS)):
         awaited, line = index.ending.popitem(last=False)

@@ -40,7 +40,10 @@ LEAVE_AT: Final = 5
 CALLS_AT: Final = 6
 """The indexes of `back`, of `leave` and of the first call in `_TICKETS`."""
 RETURN: Final = 1 << 32
-"""What an eviction counts that may return elements; others count 1. So a front can tell them."""
+"""An eviction that may return elements adds this to a front's count of evictions. Any other
+eviction adds 1. So the front can tell from the count whether an element may have returned."""
+FIRST_RESERVED: Final = 1 << 62
+"""The first serial number for the tickets of scripts. Sessions count their own from 1."""
 
 HEAD: Final = struct.Struct(">HQQQQ")
 NEW: Final = struct.Struct(">QH")
@@ -52,7 +55,8 @@ class Extent(IntEnum):
 
     WAITING = 0
     FILLED = 1
-    """Also the others, but for moves that cannot be undone: their front would ask again."""
+    """The filled tickets too. Only moves that cannot be undone stay, or their front would ask for
+    the same move again."""
     ALL = 2
 
 

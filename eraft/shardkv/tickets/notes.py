@@ -48,7 +48,7 @@ class _Cached(NamedTuple):
 
     row_key: bytes
     row: bytes | None
-    """It has the version of the hash."""
+    """The root row of the hash. It has the version, so it changes with each mark."""
     by_queue: dict[bytes, bytes | None]
     has_had_notes: bool
 
@@ -121,11 +121,13 @@ class Marks:
 
     def _of_pop(self, call: Call) -> dict[bytes, bytes | None]:
         marks = self._open(call)
+        # The keys of BLPOP and BRPOP stand between the name and the timeout.
         queues = (it.removeprefix(call.tag) for it in call.args[1:-1])
         return {} if marks is None else {it: marks.get(it) for it in queues}
 
     def _set(self, ticket: Ticket, mark: bytes) -> Steps:
-        key, marks = ticket.call.marks_key, self._open(ticket.call)
+        key = ticket.call.marks_key
+        marks = self._open(ticket.call)
         if marks is not None and len(marks) >= MAX_MARKS and ticket.queue not in marks:
             # Most marks are then those of abandoned queues. A queue in use is marked again by its
             # next note.

@@ -48,10 +48,10 @@ class FrontSession(NamedTuple):
 
     start: int = 0
     number: int = 0
-    """That of its last message."""
+    """The number of its last message."""
     evictions: int = 0
     evictions_before: int = 0
-    """Those before its last message was executed."""
+    """The count of evictions before its last message was executed."""
 
 
 class Records:
@@ -68,6 +68,7 @@ class Records:
 
     def put_session(self, bucket: int, node: int, session: FrontSession) -> None:
         """Set the session of a front."""
+        # The first message of a session may make the group's first row of these kinds.
         if session.number == 1:
             self.use()
         key = _SESSION_KEY.pack(self._rows.generation, layout.SESSIONS, bucket, node)
@@ -100,12 +101,23 @@ class Records:
                 state, node, serial, place, expiry_ms, size = _TICKET.unpack_from(row)
                 call = calls.read(row[_TICKET.size : _TICKET.size + size], rows.data_prefix)
                 ticket = Ticket(bucket, slot, node, serial, place, call)
-                ticket.state, ticket.expiry_ms = State(state), expiry_ms
+                ticket.state = State(state)
+                ticket.expiry_ms = expiry_ms
                 ticket.reply_bytes = len(row) - _TICKET.size - size
                 if ticket.state is State.UNNOTED:
                     reply = reply_codec.decode(row[_TICKET.size + size :])
                     name_message(ticket, reply)
                 yield ticket
+
+    def has_row_of(self, ticket: Ticket) -> bool:
+        """Return whether `scan` would read a ticket as it is in memory."""
+        row = self._rows.get(ticket.key)
+        if row is None:
+            return False
+        state, node, serial, place, _, size = _TICKET.unpack_from(row)
+        stored = state, node, serial, place, len(row) - _TICKET.size - size
+        in_memory = ticket.state, ticket.node, ticket.serial, ticket.place, ticket.reply_bytes
+        return stored == in_memory
 
     def drop(self, first: int, last: int, *, marks: bool = False) -> None:
         """Delete the rows of a range of buckets, or their dirty marks."""
@@ -115,7 +127,8 @@ class Records:
 
     def put_copy(self, args: list[bytes], served: bytearray) -> bytes:
         """Execute `_TICKET_ROW`, which has passed `check_copy`."""
-        kind, name = int(args[1]), args[2]
+        kind = int(args[1])
+        name = args[2]
         key = layout.prefix(self._rows.generation, kind) + name
         if served[_bucket_of(name)]:
             self.use()
@@ -151,7 +164,8 @@ def check_copy(args: list[bytes]) -> int:
 
 def check_row(kind: int, name: bytes, row: bytes | None) -> None:
     """Raise ProtocolError unless a row of this kind can have this name, and this value if any."""
-    is_ticket, bucket = kind == layout.TICKETS, _bucket_of(name)
+    is_ticket = kind == layout.TICKETS
+    bucket = _bucket_of(name)
     name_bytes = ticket_index.KEY.size if is_ticket else _SESSION_KEY.size - layout.PREFIX_BYTES
     good = len(name) == name_bytes and bucket < BUCKETS
     if good and row is not None:
@@ -176,6 +190,7 @@ def _is_ticket(row: bytes, bucket: int) -> bool:
 
 
 def _covered_bytes(row: bytes) -> int:
+    """Return the size of the part of a ticket's row that the digest covers: all but the reply."""
     size: int = _TICKET.size + _TICKET.unpack_from(row)[-1]
     return size
 

@@ -63,13 +63,15 @@ class ReturnCounts:
 
         Return the other elements, which go back to their queue.
         """
-        key, queue = ticket.call.counts_key, found.key.removeprefix(ticket.call.tag)
+        key = ticket.call.counts_key
+        queue = found.key.removeprefix(ticket.call.tag)
         counts: dict[bytes, int] = {}  # equal elements in one reply count once
         returning = []
         for args in found.elements:
             field = _field(ticket, queue, args[-1], reason)
             if field and field not in counts:
                 counts[field] = yield from self._increment(key, field)
+            # The count includes this return, which has not happened yet.
             returns = counts.get(field, 0) - 1
             if returns >= max_returns and (
                 yield from self._set_aside(ticket, found, args, reason, returns)
@@ -94,7 +96,8 @@ class ReturnCounts:
         self, ticket: Ticket, found: Return, args: list[bytes], reason: Reason, returns: int
     ) -> Steps:
         """Put an element on the dead list of its queue; return False if that cannot take it."""
-        tag, element = ticket.call.tag, args[-1]
+        tag = ticket.call.tag
+        element = args[-1]
         queue = found.key.removeprefix(tag)
         dead_key = tag + dead_lists.dead_key(queue, standalone=bool(tag))
         reasons_key = tag + dead_lists.reasons_key(queue, standalone=bool(tag))
@@ -105,6 +108,7 @@ class ReturnCounts:
             return False
         if length == 1:  # an operator may have deleted the last list, and not its records
             yield from self._run([b"DEL", reasons_key])
+        # Only a member of a sorted set has two arguments: its score, and itself.
         score = args[0].decode() if len(args) > 1 else None
         record = Record(reason, returns, self._data.clock_ms, found.command[0].decode(), score)
         yield from self._run([b"HSET", reasons_key, dead_lists.field_of(element), record.encode()])

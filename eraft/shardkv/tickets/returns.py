@@ -1,4 +1,8 @@
-"""The commands that put popped elements back, at the end that they came from."""
+"""The commands that put popped elements back, at the end that they came from.
+
+A ticket keeps only its command and its reply. `RETURNED` derives from these two which elements have
+left which key. `TicketTable` calls `put_back` when a front gives a ticket back, or is evicted.
+"""
 
 from __future__ import annotations
 
@@ -43,9 +47,9 @@ class Popped(NamedTuple):
     tag: bytes
     args: list[bytes]
     reply: bytes
-    """In `reply_codec`; empty if it can have no elements."""
+    """Its reply, encoded by `reply_codec`; empty if the ticket can have no elements."""
     expiry_ms: int
-    """That of the key from which it has popped."""
+    """The expiry time of the key from which it has popped, 0 for none."""
 
     def to_return(self) -> Return | None:
         """Return its elements, None if it has none."""
@@ -68,7 +72,9 @@ def put_back(
     """
     row_key = codec.data_key(data.prefix, found.key)
     exists = data.head(row_key) is not None
-    if data.type_of(row_key) is not found.type if exists else 0 < expiry_ms <= data.clock_ms:
+    if exists and data.type_of(row_key) is not found.type:
+        return False
+    if not exists and 0 < expiry_ms <= data.clock_ms:
         return False
     if found.removal is not None and (
         found.removal[1] == found.key or (yield from run(found.removal)) != 1
@@ -106,10 +112,12 @@ def _pop(end: bytes, _tag: bytes, args: list[bytes], reply: Any) -> Return:
 
 
 def _pop_many(count_at: int, tag: bytes, args: list[bytes], reply: Any) -> Return:
+    """Undo an LMPOP or BLMPOP. Its number of keys is at `count_at`, and its end follows them."""
     return _to_list(tag + reply[0], reply[1], args[count_at + 1 + int(args[count_at])])
 
 
 def _move(_tag: bytes, args: list[bytes], element: Any) -> Return:
+    """Undo a move: take the element out of its destination, and put it back into its source."""
     source_end, target_end = args[3:5] if args[0] == b"BLMOVE" else (b"RIGHT", b"LEFT")
     removal = [b"LREM", args[2], b"1" if target_end.upper() == b"LEFT" else b"-1", element]
     return _to_list(args[1], [element], source_end)._replace(removal=removal)
@@ -120,6 +128,7 @@ def _blocking_member(tag: bytes, _args: list[bytes], reply: Any) -> Return:
 
 
 def _members(_tag: bytes, args: list[bytes], reply: Any) -> Return:
+    # With a count the reply is a list of pairs, and without one it is a single pair.
     return _to_sorted_set(args[1], reply if len(args) > 2 else [reply])
 
 
@@ -150,4 +159,4 @@ RETURNED: Final[dict[bytes, Callable[[bytes, list[bytes], Any], Return]]] = {
 }
 """By name: takes the tag, the arguments and a reply that has elements. Streams return nothing."""
 PLAIN_POPS: Final = frozenset(RETURNED.keys() - BLOCKING_COMMANDS.keys())
-"""They take tickets only with `redeliver` as `all`."""
+"""The pops that never block. They take tickets only if the setting `redeliver` is `all`."""

@@ -46,7 +46,7 @@ class Owner(NamedTuple):
 
 
 def command(owner: Owner, write: list[bytes]) -> list[bytes]:
-    """Return the `_TAKE` for a write that has `popped`."""
+    """Return the `_TAKE` for a write in which `popped` has found elements."""
     return [TAKE, _OWNER.pack(*owner), *write]
 
 

@@ -1,4 +1,10 @@
-"""The tickets of a group, and the execution of their log commands."""
+"""The tickets of a group, and the execution of their log commands.
+
+`ShardStateMachine` passes `_TICKETS`, `_EVICT` and `_TAKE` on to the table. `EntryExecutor` calls
+`serve` after each command that has written an awaited key or a note. All replicas take the same
+steps, so nothing here may depend on the node or on its clock. Long work yields between two tickets,
+and goes on in the next turn.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +16,7 @@ from typing import Any, Final
 from eraft import features, limits
 from eraft._impl import reply_codec, resp
 from eraft._shared import ticket_index
+from eraft.errors import InvariantViolation
 from eraft.shardkv import batches, fence, waits
 from eraft.shardkv.errors import CommandError, error, limit_error
 from eraft.shardkv.fiber import Steps
@@ -25,8 +32,10 @@ from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.types import BUCKETS
 
-TICKET_WORK_BYTES: Final = 8 * limits.KIB  # of each step in the life of a ticket, without its keys
-KEY_WORK_BYTES: Final = 512  # of each key that it waits for
+TICKET_WORK_BYTES: Final = 8 * limits.KIB
+"""The work that each step in the life of a ticket counts towards the budget of a turn."""
+KEY_WORK_BYTES: Final = 512
+"""The work that such a step counts in addition, for each key that the ticket waits for."""
 LATE: Final = error(b"a later message of this node was executed")
 _TOO_MANY: Final = limit_error(
     b"blocked clients can wait for at most %d keys of one group together" % limits.WAITED_KEYS
@@ -54,9 +63,10 @@ class TicketTable:
         self.records = Records(rows)
         prefix = layout.prefix(rows.generation, layout.TICKETS)
         self.index = ticket_index.TicketIndex(rows, prefix, calls.read, self.records.put_row)
-        self.of_fronts, self.filled = self.index.of_fronts, self.index.filled
+        self.of_fronts = self.index.of_fronts
+        self.filled = self.index.filled
         self.returned = 0
-        """How many elements were returned since the replica has taken this number."""
+        """How many elements were returned since the node last reset this number."""
         self.marks = notes.Marks(rows, data, self.index, self._run_in_turns)
         self.counts = ReturnCounts(data, self._run_in_turns)
         self._rows = rows
@@ -69,12 +79,15 @@ class TicketTable:
 
     def load(self) -> None:
         """Forget the tickets of buckets that are not served, and read those of new ones."""
-        served, found = self._ownership.served, dict[int, list[Ticket]]()
+        served = self._ownership.served
+        found = dict[int, list[Ticket]]()
         for bucket in self.index.buckets():
             for ticket in () if served[bucket] else self.index.of_bucket(bucket):
                 self.index.forget(ticket)
-        for first, last in self._ownership.served_runs:
-            first, last = self._loaded.find(0, first, last + 1), self._loaded.rfind(0, 0, last + 1)
+        for run_start, run_end in self._ownership.served_runs:
+            # Only the part of a run from its first new bucket to its last one is read.
+            first = self._loaded.find(0, run_start, run_end + 1)
+            last = self._loaded.rfind(0, 0, run_end + 1)
             for ticket in self.records.scan(first, last) if first >= 0 else ():
                 if not self._loaded[ticket.bucket]:
                     found.setdefault(ticket.bucket, []).append(ticket)
@@ -102,6 +115,19 @@ class TicketTable:
         filled = [it for tickets in own for it in tickets if it.state in _RETURNABLE]
         return [*map(self._popped, sorted(filled, key=attrgetter("place"), reverse=True))]
 
+    def check_invariants(self) -> None:
+        """Raise InvariantViolation unless the tickets in memory are as their rows. For tests."""
+        self.index.check_invariants()
+        for bucket in self.index.buckets():
+            if not self._ownership.served[bucket]:
+                raise InvariantViolation(f"ticket table: bucket {bucket} is not served")
+            for ticket in self.index.of_bucket(bucket):
+                if not self.records.has_row_of(ticket):
+                    raise InvariantViolation(
+                        f"ticket table: ticket {ticket.serial} of node {ticket.node} in bucket"
+                        f" {bucket} differs from its row"
+                    )
+
     # Log commands
 
     def on_message(self, message: Message, issued: int | None = None) -> Steps:
@@ -110,19 +136,25 @@ class TicketTable:
         If the compiled handler has begun, it has written the session and `issued` so many tickets.
         """
         head = message.head
-        front, session = head[:2], self.records.session(head.bucket, head.node)
-        if (head.start, head.number) < session[:2]:
+        front = head.bucket, head.node
+        session = self.records.session(head.bucket, head.node)
+        sequence = head.start, head.number
+        last_sequence = session.start, session.number
+        if sequence < last_sequence:
             return LATE
         if issued is not None:
             self._begin_work()
             yield from self._execute_lists(message._replace(new=message.new[issued:]))
-        elif (head.start, head.number) > session[:2]:
+        elif sequence > last_sequence:
             self._begin_work()
-            last_number, evictions = session[1:3] if head.start == session.start else (0, 0)
+            is_same_start = head.start == session.start
+            last_number = session.number if is_same_start else 0
+            evictions = session.evictions if is_same_start else 0
             if head.number != last_number + 1 or head.evictions > evictions:
                 # A recovery has lost the end of the log.
                 self.records.use()
                 evictions = max(evictions, head.evictions) + RETURN
+            # The tickets of an earlier start, or from before the recovery, are taken back.
             if (head.start, evictions) != (session.start, session.evictions):
                 yield from self._take_back(self.of_fronts.get(front, {}).values())
             session = FrontSession(head.start, head.number, evictions, evictions)
@@ -133,7 +165,9 @@ class TicketTable:
         return Answer(session.evictions, kept, session.evictions_before)
 
     def _execute_lists(self, message: Message) -> Steps:
-        rows, (bucket, node) = self._rows, message.head[:2]
+        rows = self._rows
+        bucket = message.head.bucket
+        node = message.head.node
         for serial, call in message.new:
             if rows.signalled:
                 yield from self._serve()
@@ -201,11 +235,12 @@ class TicketTable:
         if type(scores) is resp.ReplyError:
             return scores
         yield from self._run(write)
-        return [[*it] for it in zip(members, scores, strict=True) if it[1] is not None]
+        pairs = zip(members, scores, strict=True)
+        return [[member, score] for member, score in pairs if score is not None]
 
     def evictable(self, head: Head, extent: Extent) -> list[Ticket]:
         """Return the tickets that an eviction would take back."""
-        tickets = self.of_fronts.get(head[:2], {}).values()
+        tickets = self.of_fronts.get((head.bucket, head.node), {}).values()
         if extent is Extent.WAITING:
             return [it for it in tickets if it.state == _WAITING]
         return [it for it in tickets if extent is Extent.ALL or it.state is not _LASTING]
@@ -214,8 +249,9 @@ class TicketTable:
         """Execute `_EVICT` on a bucket that is served."""
         session = self.records.session(head.bucket, head.node)
         evicted = self.evictable(head, extent)
-        if evicted and session[:2] == (head.start, head.number):
+        if evicted and (session.start, session.number) == (head.start, head.number):
             self._begin_work()
+            # An eviction of only waiting tickets adds 1; see `messages.RETURN`.
             session = session._replace(evictions=session.evictions + (RETURN if extent else 1))
             self.records.put_session(head.bucket, head.node, session)
             yield from self._take_back(evicted, keeps_moves=extent is Extent.FILLED)
@@ -264,6 +300,7 @@ class TicketTable:
     # The life of a ticket
 
     def _issue(self, number: int, node: int, serial: int, call: calls.Call) -> Steps:
+        """Make a ticket in the bucket `number`, and either fill it or let it wait."""
         if (ticket := self.index.issue(number, node, serial, call)) is None:
             return
         if number in self._ownership.fenced:
@@ -280,6 +317,11 @@ class TicketTable:
             yield
 
     def _runs_before_waiting(self, request: waits.BlockingRequest | None) -> bool:
+        """Return whether a command is executed even if it may have to wait afterwards.
+
+        XREADGROUP has to record its consumer. With CLAIM, which sets `renewal_ms`, it can also get
+        an entry merely because time has passed.
+        """
         if request is None:
             return False
         notes_consumer = request.has_consumer and self._rows.protocol >= features.STREAMS_7_4
@@ -292,7 +334,10 @@ class TicketTable:
             self.index.wait(ticket)
 
     def _resolve_ids(self, call: calls.Call) -> bytes | None:
-        """Return the call for a read from `$`. The front has to keep it, as it may ask again."""
+        """Return the call with explicit ids in place of `$`, or None if the call has no such ids.
+
+        The front gets that call, and asks again with it. So a later ticket misses no entry.
+        """
         if call.request is None or call.request.resolve_ids is None:
             return None
         clock_ms = self._data.clock_ms
@@ -306,7 +351,9 @@ class TicketTable:
         """Return whether a new ticket is sure to get nothing now."""
         if call.request is None or call.request.renewal_ms:
             return False
-        rows, clock_ms, lacks = self._rows, self._data.clock_ms, self._rows.key_index.lacks
+        rows = self._rows
+        clock_ms = self._data.clock_ms
+        lacks = self._rows.key_index.lacks
         try:
             for row_key, condition in call.conditions:
                 # Streams are slow to open, and nothing is there for a group with a waiter.
@@ -319,10 +366,16 @@ class TicketTable:
         return True
 
     def _fill(self, ticket: Ticket, *, may_wait: bool = False) -> Steps:
-        """Execute the command of a ticket that is in no line. With `may_wait`, for an element."""
-        call, index = ticket.call, self.index
+        """Execute the command of a ticket that is in no line.
+
+        With `may_wait`, the ticket waits if the command finds nothing. Once the replies of this
+        entry's tickets are too large, the command is not executed, and its front asks again.
+        """
+        call = ticket.call
+        index = self.index
         if index.entry_index != self._data.version:
-            index.entry_index, index.entry_bytes = self._data.version, 0
+            index.entry_index = self._data.version
+            index.entry_bytes = 0
         if index.entry_bytes >= limits.ENTRY_TICKET_BYTES:
             index.settle(ticket, _AGAIN, call.encoded)
         else:
@@ -339,13 +392,15 @@ class TicketTable:
             yield
 
     def _expiry_of_first(self, row_keys: tuple[bytes, ...]) -> int:
+        """Return the expiry time of the first of these keys that exists, 0 for none."""
         index = self._rows.key_index
         for row_key in row_keys:
             if not index.lacks(row_key):
                 if index.expiry_ms(row_key) == 0:
                     return 0
                 if (head := self._data.head(row_key)) is not None:
-                    return head[0]
+                    expiry_ms, _ = head
+                    return expiry_ms
         return 0
 
     def _take_back(
@@ -360,9 +415,11 @@ class TicketTable:
         Only a return that has one of the `causes` is counted.
         """
         for ticket in sorted(tickets, key=attrgetter("place"), reverse=True):
-            call, found = ticket.call, self._popped(ticket).to_return()
+            call = ticket.call
+            found = self._popped(ticket).to_return()
             cause = causes[ticket] if causes and self._rows.max_returns else None
             is_undone = found is None or (yield from self._return(ticket, found, cause))
+            # The ticket of a move that stays is kept, or its front would ask for the move again.
             if keeps_moves and not is_undone and call.is_move:
                 self.index.restate(ticket, _LASTING)
             else:

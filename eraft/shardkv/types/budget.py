@@ -1,12 +1,14 @@
 """The memory budget of commands on many elements. Its size is in the log: see `group_config`.
 
-A command keeps its changed pages in memory until it ends, and perhaps elements too. Both are
-counted, each against the room that the budget has, and the command fails before its first change if
-they exceed it. Written rows stay in the overlay until their entry ends, so they take room from the
-later commands of the entry.
+A command keeps its changed pages in memory until it ends. It may also *gather* elements there, as
+SORT does. Pages and gathered elements are counted separately, and each count has to fit the *room*,
+the part of the budget that is left. Otherwise the command fails before it has changed any row.
+Written rows stay in the overlay until their entry ends, so they take room from the later commands
+of the entry. Each `View` has one `Budget`.
 
-The counts are the same on all replicas, in both twins, and on the write set of a script. Compiled
-handlers count nothing: their writes gather no elements, and change only limits.SMALL_CHANGE_PAGES.
+The counts are the same on all replicas, with and without compiled code, and on a write set.
+Compiled handlers count nothing: they gather no elements, and change at most
+limits.SMALL_CHANGE_PAGES pages.
 """
 
 from typing import Final, NoReturn, Self
@@ -16,7 +18,8 @@ from eraft.shardkv.errors import CommandError, limit_error
 from eraft.storage.replica_rows import ReplicaRows
 
 OVERHEAD_BYTES: Final = 128
-"""Of an element or a row in memory: the objects and the entry of a dict. Logs depend on it."""
+"""The memory that is counted for each element or row on top of its bytes, for Python's objects and
+the entry of a dict. Logs depend on it."""
 EXCEEDED: Final = limit_error(
     b"the command needs more memory than command_memory_bytes and the free disk space allow:"
     b" use it on fewer elements at a time"
@@ -25,9 +28,9 @@ EXCEEDED: Final = limit_error(
 _EXCEEDED_UNLOGGED: Final = limit_error(
     b"one command combines, sorts or copies at most %d bytes of elements" % limits.GATHERED_BYTES
 )
-"""The error until the log has a budget: replies are kept in rows, also by older replicas."""
+"""The error until the log has a budget. Its text must match older replicas, which store it."""
 _RESERVED_PARTS: Final = 16
-"""One of so many parts of the budget is never used up, so that small commands always succeed."""
+"""A command always has the budget divided by this number, so that small commands succeed."""
 
 
 class Budget:
@@ -38,22 +41,25 @@ class Budget:
     def __init__(self, rows: ReplicaRows) -> None:
         self._rows = rows
         self.taken_bytes = 0
-        """By earlier commands of the entry, or by the other reads that are under way."""
+        """The memory that earlier commands of the entry have taken, or other running reads."""
         self.is_waived = False
-        """Whether a logged transaction is under way, which a refusal would halve. It has either met
-        the budget on a write set, or its commands are bounded and so change few pages."""
+        """Whether a logged transaction is under way, which must not be refused halfway. It has
+        either met the budget on a write set, or its commands are bounded and change few pages."""
         self._charged: set[bytes] = set()
 
     @classmethod
     def least(cls, rows: ReplicaRows) -> Self:
-        """Return the budget of a command behind others that have taken all that they can."""
+        """Return the smallest budget that a command can get: earlier ones have used it all up."""
         budget = cls(rows)
         budget.taken_bytes = rows.budget_bytes
         return budget
 
     @property
     def is_logged(self) -> bool:
-        """Whether the log has a budget. Until then only gathered elements count, by command."""
+        """Whether the log has a budget. Until then, only each command's gathered elements count.
+
+        That is so from features.GROUP_CONFIG on. Before, `budget_bytes` is a fixed limit.
+        """
         return self._rows.protocol >= features.GROUP_CONFIG
 
     @property
@@ -64,7 +70,7 @@ class Budget:
 
     @property
     def room_pages(self) -> int:
-        """How many pages it may change, if the log has a budget."""
+        """How many pages the present command may change, if the log has a budget."""
         return max(self.room_bytes // limits.PAGE_BYTES, limits.SMALL_CHANGE_PAGES)
 
     def refuse(self) -> NoReturn:
@@ -72,7 +78,10 @@ class Budget:
         raise CommandError(EXCEEDED if self.is_logged else _EXCEEDED_UNLOGGED)
 
     def charge(self, key: bytes, row: bytes | None) -> None:
-        """Count a row that a large command writes, once in each entry."""
+        """Count a row that a large command writes, once in each entry.
+
+        A command is large if it gathers elements, or changes more than SMALL_CHANGE_PAGES pages.
+        """
         if self.is_logged and key not in self._charged:
             self._charged.add(key)
             self.taken_bytes += OVERHEAD_BYTES + len(row or b"")

@@ -1,7 +1,14 @@
 """The base of hashes, lists, sets, sorted sets and streams, and the limits on their elements.
 
-A name of more than limits.ITEM_NAME_BYTES is *long*. Its item is named by those first bytes and the
-SHA-256 of all, and the whole name comes before the value, behind a u32 size.
+A collection is a B-tree of *items*, each a name with a value. Its root is in the row of its key.
+Each type is a subclass that maps its elements to items. The functions at the end of this file are
+for `commands/`: they bound the reply, the memory and the time of a command, and let it pause.
+
+A name of more than limits.ITEM_NAME_BYTES is *long*. The item then has a shortened name: that many
+first bytes, and the SHA-256 of the whole name. Its value is a u32 size, the whole name, and then
+the actual value.
+
+A `View` gives a command access to the keys, and a `Data` is a view that can write.
 """
 
 from collections.abc import Iterable, Iterator
@@ -24,7 +31,8 @@ from eraft.shardkv.types.value_types import HASHED_BYTES, TreeType
 T = TypeVar("T")
 
 _SIZE_BYTES = 4
-name_of_item, value_of_item = itemgetter(0), itemgetter(1)
+name_of_item = itemgetter(0)
+value_of_item = itemgetter(1)
 _field_of_name = itemgetter(slice(HASHED_BYTES, None))
 TOO_LONG = limit_error(
     b"the command would run for too long: use it on fewer keys, elements or patterns at a time"
@@ -50,7 +58,7 @@ class Collection:
 
     @classmethod
     def replace(cls, data: Data, row_key: bytes) -> Self:
-        """Return an empty value that replaces a key of any type, with its expiry time.
+        """Return an empty value that replaces a key of any type, and drops its expiry time.
 
         A command opens the keys that it reads before this, as they may be the same.
         """
@@ -83,7 +91,7 @@ class Collection:
         self._tree.remove_ranks(0, len(self._tree))
 
     def _stored(self, name: bytes) -> bytes:
-        """Return the name of a name's item."""
+        """Return the name under which the tree stores a name: a long one is shortened."""
         if len(name) <= limits.ITEM_NAME_BYTES:
             return name
         self.view.work(len(name))
@@ -121,8 +129,8 @@ class Collection:
     ) -> Iterator[tuple[bytes, bytes]]:
         """Yield `count` existing names and values from a rank on; the tree must stay as it is.
 
-        Without `values` these may be empty. The interpreter takes a step for each leaf, not for
-        each item: callers keep that by using `map`.
+        Without `values`, the values may be empty. Python code runs once for each leaf, not for
+        each item. Callers keep that speed by using `map` instead of a loop.
         """
         return chain.from_iterable(self._leaves(rank, count, backwards, values))
 
@@ -141,15 +149,18 @@ class Collection:
         name, value = item
         if len(name) <= limits.ITEM_NAME_BYTES:
             return item
+        # If the item was read without its value, fetch that now: the whole name is in it.
         whole = value or self._tree.get(name) or b""
         end = _SIZE_BYTES + int.from_bytes(whole[:_SIZE_BYTES], "big")
         return whole[_SIZE_BYTES:end], whole[end:]
 
 
 class Hashed(Collection):
-    """A collection whose first items are named by a section, `u32 crc32(field)` and a field.
+    """The base of hashes, sets and sorted sets, which find a field or member by its checksum.
 
-    So the cursor of a scan is a checksum: a number that needs no state, as clients expect.
+    A *section* is the items whose names begin with the same letter. In the first section, a name is
+    that letter, `u32 crc32(field)` and the field. So the cursor of a scan is a checksum: a number
+    that needs no state on the server, as clients expect.
     """
 
     __slots__ = ()
@@ -177,9 +188,11 @@ class Hashed(Collection):
     def is_small(self, max_count: int = limits.SMALL_COLLECTION) -> bool:
         """Return whether Redis would keep the elements in one block, and scan them in one call."""
         count = self.stored_count
+        # `largest_bytes` is 0 unless a value was so large that it needed a row of its own.
         if count > max_count or self._tree.largest_bytes:
             return False
         words = chain.from_iterable(self._fields(0, count, values=True))
+        # Older releases ignore the sizes of the elements, and all replicas have to answer alike.
         is_older = self.view.protocol < features.REDIS_7_4
         return is_older or all(len(it) <= limits.SMALL_ELEMENT_BYTES for it in words)
 
@@ -195,6 +208,7 @@ class Hashed(Collection):
             rank = self._rank_of(start)
             names = (name for name, _ in self._items(rank, self.stored_count - rank, values=False))
         else:
+            # The root is the only leaf, and has its items in the order of their insertion.
             items = sorted(self._items(0, self.stored_count, values=False))
             names = (name for name, _ in items if name >= start)
         fields: list[bytes] = []
@@ -209,9 +223,11 @@ class Hashed(Collection):
         return 0, fields
 
     def _scanned_bytes(self, name: bytes, count: int) -> int:
-        """Return the size of one of `count` fields with its value; an upper bound if all fit.
+        """Return the size that a scan for `count` fields counts for one field with its value.
 
-        Older replicas always take the bound, and the replies to relayed reads may be in rows.
+        The size of the largest element serves as an estimate if `count` of those would fit. Before
+        features.MEASURED_ELEMENTS it always does: replicas of older releases count so, and all
+        replicas must store the same replies to relayed reads.
         """
         bound_bytes = self._tree.largest_bytes + 1
         if (
@@ -223,16 +239,18 @@ class Hashed(Collection):
 
 
 def open_any(view: View, row_key: bytes, *kinds: type[Collection]) -> Any:
-    """Open a key that may be of several kinds; a missing one is of any of them."""
+    """Open a key as whichever of these kinds it is. A missing key is an empty collection."""
     stored = view.stored_type(row_key)
     return next((kind for kind in kinds if kind.type is stored), kinds[0]).open(view, row_key)
 
 
 def within_reply(view: View, elements: Iterable[T]) -> Iterator[T]:
-    """Yield elements of an opened collection, which may be nested, for the command's reply.
+    """Yield elements for the command's reply, and count their size. An element may be nested.
+
+    The command must have opened a collection.
 
     Raises:
-        CommandError: all that the command has passed here exceed limits.ELEMENTS_REPLY_BYTES.
+        CommandError: the elements of this command together exceed limits.ELEMENTS_REPLY_BYTES.
     """
     return map(partial(primitives.charge_reply, view, _refuse_reply), elements)
 
@@ -243,10 +261,12 @@ def for_reply(view: View, elements: Iterable[T]) -> list[T]:
 
 
 def whole_reply(view: View, elements: Iterable[Any], kind: type = list) -> Reply:
-    """Return elements as the reply of a read, which cannot look at them any more.
+    """Return elements as the whole reply of a read. The result may already be encoded.
 
     A long read encodes them as they come, and is bounded by the memory of clients. In a script or
     a logged transaction this is the same as `within_reply`.
+
+    A *long read* is one that takes several turns. Only its view has an `encoder`.
     """
     if view.encoder is not None:
         return view.encode(kind, elements)
@@ -277,19 +297,21 @@ def gather(view: View, size_bytes: int) -> None:
 def count_steps(view: View, steps: int, size_bytes: int = 0) -> None:
     """Count the work on an element of this size, in a command whose work nothing else bounds.
 
-    Unlike `View.work`, this count is the same on all replicas and in both twins.
+    Steps bound the total time of a command. Unlike `View.work`, which only decides when a command
+    pauses, they are the same on all replicas, with and without compiled code.
 
     Raises:
         CommandError: the command has taken more than limits.COMMAND_STEPS.
     """
     roots = view.roots
     roots.steps += steps + size_bytes // limits.STEP_BYTES
+    # The limit holds only once the log has a memory budget, as older releases know neither.
     if roots.steps > limits.COMMAND_STEPS and view.budget.is_logged:
         raise CommandError(TOO_LONG)
 
 
 def expect_steps(view: View, steps: int) -> None:
-    """Raise at once what `count_steps` would raise in the end, if so many more are certain."""
+    """Raise at once if `steps` more steps, which are certain to come, would exceed the limit."""
     if view.roots.steps + steps > limits.COMMAND_STEPS and view.budget.is_logged:
         raise CommandError(TOO_LONG)
 
@@ -309,6 +331,7 @@ def matching(view: View, pattern: Pattern, names: Iterable[bytes]) -> Iterator[b
         try:
             while not pattern.matches_all:
                 next(search)
+                # The search yields whenever it has matched many bytes, and returns its result.
                 view.work(limits.ROWS_FETCHED_BYTES)
         except StopIteration as end:
             if not end.value:
@@ -318,7 +341,8 @@ def matching(view: View, pattern: Pattern, names: Iterable[bytes]) -> Iterator[b
 
 def in_order(view: View, elements: Iterable[Any], *, reverse: bool = False) -> Iterator[Any]:
     """Yield elements sorted; one call of `sorted` for millions would stop the event loop."""
-    rest, runs = paced(view, elements), []
+    rest = paced(view, elements)
+    runs = []
     while run := sorted(islice(rest, limits.SORTED_AT_ONCE), reverse=reverse):
         runs.append(run)
     return paced(view, merge(*runs, reverse=reverse))

@@ -1,4 +1,10 @@
-"""Parts of the combinations of sets and sorted sets, which keep their work linear in the keys."""
+"""Intersections and differences of sets and sorted sets, for commands such as SINTER and ZDIFF.
+
+The functions keep the work linear in the total size of the keys, and count it as steps, so that a
+command which would run for too long fails.
+
+A *step* is the unit of that count: reading an element is one, and a lookup is limits.LOOKUP_STEPS.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
@@ -13,7 +19,7 @@ Members: TypeAlias = Set | SortedSet
 M = TypeVar("M", bound=Members)
 
 _MARK_LOOKUPS: Final = 3
-"""To read a member and find its rank in another key takes as long as so many lookups. Logs
+"""Reading a member and finding its rank in another key costs as much as this many lookups. Logs
 depend on it."""
 
 
@@ -29,7 +35,7 @@ def _has(found: Members, member: bytes) -> bool:
 
 
 def common(found: Sequence[Members]) -> Iterator[bytes]:
-    """Yield the members that all have, in the order of the smallest key."""
+    """Yield the members that are in all collections, in the order of the smallest one."""
     smallest, *others = sorted(distinct(found), key=len)
     for member in smallest:
         count_steps(smallest.view, 1, len(member))
@@ -40,14 +46,18 @@ def common(found: Sequence[Members]) -> Iterator[bytes]:
 def only_in(first: Members, others: Sequence[Members]) -> Callable[[int, bytes], bool]:
     """Return the test of whether a member of `first`, with its rank, is in none of the others.
 
-    Keys that are much smaller than the first are read at once, and mark its ranks in a byte for
-    each. Only the large keys are asked for each member.
+    Keys that are much smaller than `first` are read at once, and each of their members marks its
+    rank in `first`. Only in the large keys does the test look each member up.
     """
-    view, length = first.view, len(first)
+    view = first.view
+    length = len(first)
     small: list[Members] = []
     large: list[Members] = []
     for other in paced(view, distinct(others)):
-        (small if len(other) * _MARK_LOOKUPS < length else large).append(other)
+        if len(other) * _MARK_LOOKUPS < length:
+            small.append(other)
+        else:
+            large.append(other)
     marked = _ranks_in(first, small) if small else None
 
     def is_kept(rank: int, member: bytes) -> bool:
@@ -61,7 +71,8 @@ def _ranks_in(first: Members, others: list[Members]) -> bytearray:
     """Return 1 for each rank of `first` whose member is in one of the others, otherwise 0."""
     steps = _MARK_LOOKUPS * limits.LOOKUP_STEPS
     expect_steps(first.view, steps * sum(map(len, others)))
-    marked, rank_of = bytearray(len(first)), first.ranking()
+    marked = bytearray(len(first))
+    rank_of = first.ranking()
     for member in chain.from_iterable(others):
         count_steps(first.view, steps, len(member))
         if (rank := rank_of(member)) is not None:

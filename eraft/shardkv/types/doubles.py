@@ -1,13 +1,14 @@
 """Doubles from text, as Redis reads them with C's strtod: the scores of sorted sets.
 
-Python's `float` takes more (`1_000`, blanks at the end), and no hexadecimal numbers. No function
-here returns NaN.
+Python's `float` accepts more than strtod (`1_000`, blanks at the end), but no hexadecimal numbers.
+No function here returns NaN.
 """
 
 import math
 from typing import Final, NamedTuple
 
 _FINITE_DIGITS: Final = 300
+"""An integer with fewer digits than this is certain to fit a double."""
 _BLANKS: Final = b" \t\n\v\f\r"
 _DECIMAL_CHARS: Final = b"0123456789+-.e"
 _HEX_CHARS: Final = b"0123456789abcdef+-.xp"
@@ -40,11 +41,12 @@ def parse(text: bytes) -> Double | None:
         value = -math.inf if text.startswith(b"-") else math.inf
     if value:
         return Double(value, math.isfinite(value))
+    # The value is 0. That is an underflow unless all digits of the text are zeros.
     mantissa = unsigned.partition(b"p" if is_hex else b"e")[0]
     return Double(value, not mantissa.translate(None, b"0.x"))
 
 
 def parse_loosely(text: bytes) -> Double | None:
-    """Read a string of C: a NUL ends it, blanks may come first, and an empty one is 0."""
+    """Read a text as a C string: a NUL ends it, blanks may come first, and an empty one is 0."""
     text = text.partition(b"\0")[0]
     return parse(text.lstrip(_BLANKS)) if text else Double(0.0)

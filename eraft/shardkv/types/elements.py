@@ -1,6 +1,8 @@
 """The elements of collections as clients know them, for backups, exports and dumps.
 
-An element is a few arguments of a command. Backups have them, so their meaning never changes:
+`FORMS` has a `Form` for each type. It reads a collection as a sequence of elements, and builds one
+from such a sequence. An element is a tuple of arguments of ERAFT.FILL (see `pieces.py`). Backups
+store these, so their meaning never changes:
 
     hash    field value [expiry]          Unix time in ms; with a `+`, ms from now on
     list    element
@@ -13,8 +15,11 @@ An element is a few arguments of a command. Backups have them, so their meaning 
             ENTRY id number-of-fields field value...
             IDS last-id highest-deleted-id entries-added
 
-A stream has each group with its consumers and pending entries, its entries, and IDS at its end.
+The elements of a stream are each group with its consumers and pending entries, then the entries,
+and at last IDS.
 Numbers and ids are decimal. A score is a text that reads back as the same double.
+
+A string has elements only if it is *paged*: so large that it is stored as a tree of pieces.
 """
 
 import re
@@ -37,18 +42,23 @@ from eraft.shardkv.types.value_types import NOT_YET_MS, TreeType
 C = TypeVar("C", bound=Collection)
 Element: TypeAlias = tuple[bytes, ...]
 
-GROUP, CONSUMER, PENDING, ENTRY, IDS = b"GROUP", b"CONSUMER", b"PENDING", b"ENTRY", b"IDS"
+GROUP = b"GROUP"
+CONSUMER = b"CONSUMER"
+PENDING = b"PENDING"
+ENTRY = b"ENTRY"
+IDS = b"IDS"
 _WIDTHS: Final = {GROUP: 4, CONSUMER: 4, PENDING: 6, ENTRY: 3, IDS: 4}
-"""The numbers of their arguments, without fields and values."""
+"""The number of arguments of each kind of stream element, without an entry's fields and values."""
 _SCORE_CHARS: Final = 1024
 _ID: Final = re.compile(rb"(\d{1,20})-(\d{1,20})")
 _SHOWN_BYTES: Final = 40
 _OVERFLOWN: Final = INT64_MIN // 2
-"""A count that a client has set to the maximum goes on at INT64_MIN, and stays below this."""
+"""A counter that a client has set to the maximum wraps around to INT64_MIN. So a value below this
+is taken for an overflow, and is accepted."""
 
 
 class Form(Generic[C]):
-    """The elements of one type."""
+    """The conversion between the collections of one type and their elements."""
 
     kind: type[C]
     _width = 1
@@ -58,7 +68,7 @@ class Form(Generic[C]):
         raise NotImplementedError
 
     def add(self, collection: C, element: Element) -> bool:
-        """Add an element, or replace its like; return whether it is new.
+        """Add an element, or replace the one with the same name; return whether it is new.
 
         Raises:
             ProtocolError: it is malformed, or cannot follow the elements so far.
@@ -71,7 +81,10 @@ class Form(Generic[C]):
         return len(collection)
 
     def end_piece(self, collection: C, *, is_last: bool) -> None:
-        """Called when the elements of a piece are added."""
+        """Called when the elements of a piece are added.
+
+        A *piece* is one ERAFT.FILL command, with some of the elements of a collection.
+        """
 
     def split(self, words: list[bytes]) -> Iterator[Element]:
         """Yield the elements in arguments; ProtocolError if one is not complete."""
@@ -101,6 +114,7 @@ class _Hashes(Form[ExpiringHash]):
         expiry_ms = 0
         if time:
             since_ms = collection.view.clock_ms if time[0].startswith(b"+") else 0
+            # NOT_YET_MS is reserved: it marks a hash whose fields must not expire yet.
             expiry_ms = min(since_ms + _number(time[0].removeprefix(b"+"), 1), NOT_YET_MS - 1)
         return collection.set(field, value, expiry_ms)
 
@@ -108,6 +122,8 @@ class _Hashes(Form[ExpiringHash]):
         return collection.stored_count
 
     def end_piece(self, collection: ExpiringHash, *, is_last: bool) -> None:
+        # No field may expire before the last piece, or the number of elements would not match the
+        # offset of the next piece.
         collection.suspend_expiry(not is_last)
 
 
@@ -119,11 +135,9 @@ class _Strings(Form[PagedString]):
         return ((b"%d" % offset, piece) for offset, piece in collection.pieces())
 
     def add(self, collection: PagedString, element: Element) -> bool:
-        offset, piece, width = (
-            _number(element[0], collection.size_bytes),
-            element[1],
-            limits.STRING_PIECE_BYTES,
-        )
+        offset = _number(element[0], collection.size_bytes)
+        piece = element[1]
+        width = limits.STRING_PIECE_BYTES
         if offset % width or not 0 < len(piece) <= min(width, limits.PAGED_STRING_BYTES - offset):
             raise ProtocolError("a piece of a string has the wrong offset or size")
         collection.write(offset, piece)
@@ -186,6 +200,7 @@ class _Streams(Form[Stream]):
 
     def count(self, collection: Stream) -> int:
         """IDS does not count, as nothing follows it."""
+        # These sections of the tree hold the groups, consumers, pending entries and entries.
         return sum(len(collection.section(it)) for it in (b"g", b"c", b"p", b"x"))
 
     def _width_at(self, words: list[bytes], start: int) -> int:
@@ -273,6 +288,7 @@ def read_score(text: bytes) -> float:
 def read_id(text: bytes) -> int:
     """Return the id in a text of `id_text`; ProtocolError if there is none."""
     found = _ID.fullmatch(text)
+    # A malformed text gets a number that is out of range, so that one check refuses both.
     ms, sequence = map(int, found.groups()) if found else (SEQUENCES, 0)
     if max(ms, sequence) >= SEQUENCES:
         raise ProtocolError(f"{text[:_SHOWN_BYTES]!r} is no id")

@@ -1,12 +1,16 @@
-"""Hashes and sets, as trees. All integers are big-endian:
+"""Hashes and sets, as trees. Their items are these, with big-endian integers:
 
     f, u32 crc32(field), field  -> the value, which a set leaves empty
     t, u32 crc32(field), field  -> u64 expiry time in ms, for each field of a hash that has one
     u, u64 expiry time, field   -> nothing
 
 While the root is a leaf, the fields are in the order of their insertion. Redis returns small hashes
-so, and programs come to rely on it. The first expiry time ends that, as the sections need an order.
-The row of such a hash has the earliest expiry time as `FIELD_EXPIRY`.
+in that order, and programs come to rely on it. Once a field gets an expiry time, the items are
+sorted, because the sections `t` and `u` need an order. The row of such a hash holds the earliest
+expiry time as `FIELD_EXPIRY`. `Hash.open` returns an `ExpiringHash` for it.
+
+The *section* of an item is its first letter. In memory, the earliest expiry time is
+`root.field_expiry_ms`, which is 0 if no field expires.
 """
 
 from bisect import bisect_right
@@ -19,7 +23,8 @@ from eraft.shardkv.types.keyspace import View
 from eraft.shardkv.types.roots import Root
 from eraft.shardkv.types.value_types import HASH, NOT_YET_MS, SET
 
-_TIMES, _BY_TIME = b"t", b"u"
+_TIMES = b"t"
+_BY_TIME = b"u"
 _TIME_BYTES: Final = 8
 _FIELD_AT: Final = len(_BY_TIME) + _TIME_BYTES
 
@@ -63,7 +68,7 @@ class Hash(Hashed):
 
 
 class ExpiringHash(Hash):
-    """A hash whose fields may expire. Those that have are hidden, until a write removes them."""
+    """A hash whose fields may expire. An expired field is *hidden* until a write removes it."""
 
     __slots__ = ("_expired", "_hidden_ranks")
 
@@ -76,10 +81,13 @@ class ExpiringHash(Hash):
         self._expired = 0
         """The number of hidden fields."""
         self._hidden_ranks: list[int] | None = None
+        """For each hidden field in order, the number of visible fields before it: see `at`."""
         if 0 < root.field_expiry_ms <= view.now_ms:
             first = self._tree.rank_of(_BY_TIME)
             self._expired = self._tree.rank_of(_BY_TIME + _encode(view.now_ms + 1)) - first
-            view.lives(self._time_at(first + self._expired - 1))  # the clocks have to agree
+            # A read must not hide a field that a later entry could still see. So this call raises
+            # ClockBehind, which delays the read, unless the log's clock has passed these times too.
+            view.lives(self._time_at(first + self._expired - 1))
 
     def __len__(self) -> int:
         return self.stored_count - self._expired
@@ -110,6 +118,7 @@ class ExpiringHash(Hash):
         if self._hidden_ranks is None:
             ranks = sorted(self._rank_of(self._name(it)) for it in self._due(self._expired))
             self._hidden_ranks = [it - before for before, it in enumerate(ranks)]
+        # Skip the hidden fields that lie before the visible one with this rank.
         return super().at(rank + bisect_right(self._hidden_ranks, rank), values=values)
 
     def scan(self, cursor: int, count: int) -> tuple[int, list[bytes]]:
@@ -130,12 +139,14 @@ class ExpiringHash(Hash):
         if self._is_hidden(field) or not self._remove_whole(field):
             return False
         if not self:
+            # Only hidden fields are left. Remove them too, so that the key is deleted.
             self.remove_expired(self._expired)
         return True
 
     def set_expiry(self, field: bytes, expiry_ms: int) -> None:
         """Give a stored field another expiry time, 0 for none."""
-        old_ms, name = self.expiry_ms(field), primitives.hashed_name(_TIMES, field)
+        old_ms = self.expiry_ms(field)
+        name = primitives.hashed_name(_TIMES, field)
         if expiry_ms == old_ms:
             return
         if not self.root.field_expiry_ms:
@@ -151,7 +162,7 @@ class ExpiringHash(Hash):
             self._note_earliest()
 
     def remove_expired(self, max_count: int) -> None:
-        """Remove the fields that have expired first; if there are no others, all of them."""
+        """Remove up to `max_count` expired fields, the earliest first; all if no other is left."""
         if self._expired and not self:
             self.clear()
             self._expired = self.root.field_expiry_ms = 0
@@ -160,7 +171,11 @@ class ExpiringHash(Hash):
             self._remove_if_hidden(field)
 
     def suspend_expiry(self, is_suspended: bool) -> None:
-        """Let no field expire while the hash is incomplete, or let them again."""
+        """Let no field expire while the hash is incomplete, or let them again.
+
+        A hash is incomplete while a restore adds its fields in pieces. Its earliest time is then
+        NOT_YET_MS, which never comes.
+        """
         if self.root.field_expiry_ms and is_suspended:
             self.root.field_expiry_ms = NOT_YET_MS
         elif self.root.field_expiry_ms:
@@ -177,12 +192,13 @@ class ExpiringHash(Hash):
         return super().remove(field)
 
     def _report_expiry(self) -> None:
-        """The fields had expired before the command began."""
+        """Put `hexpired` before the command's own notifications, as the fields expired earlier."""
         notifications = self.view.roots.notifications
         if not notifications or notifications[0][1] != b"hexpired":
             notifications.insert(0, (self.root, b"hexpired"))
 
     def _due(self, count: int) -> Iterator[bytes]:
+        """Yield the `count` fields with the earliest expiry times."""
         first = self._tree.rank_of(_BY_TIME) if count else 0
         return (name[_FIELD_AT:] for name in map(name_of_item, self._items(first, count)))
 
@@ -195,6 +211,7 @@ class ExpiringHash(Hash):
         self.root.field_expiry_ms = self._time_at(first) if first < len(self._tree) else 0
 
     def _sort_root(self) -> None:
+        """Sort the items of a root that has kept them in the order of their insertion."""
         largest_bytes, state, page = tree.decode_root(self._tree.encode())
         height, items = tree.decode_page(page)
         root = tree.encode_root(largest_bytes, state, tree.encode_page(height, sorted(items)))
@@ -217,7 +234,7 @@ class Set(Hashed):
         return self._members(0, len(self))
 
     def add(self, member: bytes) -> bool:
-        """Add a member; return whether it is new. Otherwise the key has not changed, for WATCH."""
+        """Add a member; return whether it is new. An old one is no change for WATCH."""
         return member not in self and self._put(self._name(member), b"")
 
     def remove(self, member: bytes) -> bool:
@@ -226,6 +243,7 @@ class Set(Hashed):
 
     def ranking(self) -> Callable[[bytes], int | None]:
         """Return the function that finds a member's rank in the iteration, None for others."""
+        # A root that is a leaf has the order of insertion, so a search by name gives no rank.
         if not self._tree.height:
             return {member: rank for rank, member in enumerate(self)}.get
         return lambda member: self._rank_of(self._name(member)) if member in self else None

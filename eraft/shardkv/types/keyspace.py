@@ -1,4 +1,18 @@
-"""The keys of one replica as commands see them: without expired keys."""
+"""The keyspace: the keys of one replica as commands see them, without the expired ones.
+
+Every function in `commands/` gets a `View` if it reads, or a `Data` if it writes. These translate
+between keys and rows, and keep the key index, the expiry index and notifications up to date. The
+*head* of a row is what is known without reading a large value. The *version* of a key is the index
+of the entry that changed it last. The *key index* is a table in memory with all row keys and their
+expiry times. A *paged* string is a large one that is stored as a tree, like a collection.
+`value_types.py` explains the *further fields* of a row.
+
+A view has two clocks. `clock_ms` is the log's clock, which is the same on all replicas. `now_ms` is
+the present time, which may be ahead of it in a read: see `ClockBehind`.
+
+A view also counts work. A command that does too much for one turn gets `TurnOver` before it has
+changed anything. It is then executed again in a fiber, where it pauses instead.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypeAlias
@@ -42,7 +56,7 @@ Head: TypeAlias = tuple[int, int] | None
 
 _ANY = float("inf")
 _ITEM_BYTES = 4
-"""Of an item in a page, without its name and value."""
+"""The size of an item in a page, without its name and value."""
 
 
 class ClockBehind(EraftError):
@@ -64,8 +78,8 @@ class EntryUnfinished(EraftError):
 class View:
     """Looks keys up as of a clock; a key whose expiry time has passed does not exist.
 
-    Keys of rows are made by `codec.data_key`. What returns values wants strings: a key of another
-    type is a CommandError.
+    Row keys are made by `codec.data_key`. The methods that return a value are for strings, and
+    raise CommandError for a key of another type.
     """
 
     __slots__ = (
@@ -98,7 +112,7 @@ class View:
         self.tag = b""
         """The tag of the database while a relayed command is executed, otherwise empty."""
         self.replied_bytes = 0
-        """The size of the elements that commands have returned, since the owner has reset it."""
+        """The size of the elements that commands have returned. `EntryExecutor` resets it."""
         self.encoder: ReplyEncoder | None = None
         """The encoder of a long read whose reply is bounded only by the memory of clients."""
 
@@ -147,8 +161,9 @@ class View:
         return row_key[layout.NAME_OFFSET + len(self.tag) :]
 
     def limit_work(self, work_bytes: float, yield_turn: Callable[[], None] | None = None) -> None:
-        """Allow so much work from now on; in a fiber, so much in each slice."""
-        self._slice_bytes, self._yield_turn = work_bytes, yield_turn
+        """Allow `work_bytes` of work from now on. A fiber gets that much in each slice."""
+        self._slice_bytes = work_bytes
+        self._yield_turn = yield_turn
         self._stop_bytes = self._rows.work_bytes + work_bytes
 
     def yield_turn(self) -> bool:
@@ -180,13 +195,15 @@ class View:
         try:
             while True:
                 next(pieces)
+                # Each piece counts as the work of a whole slice, so the read pauses behind it.
                 self.work(limits.READ_WORK_BYTES)
         except StopIteration as end:
             encoded: Encoded = end.value
             return encoded
 
     def await_entry(self) -> None:
-        """Call this before `version_of`: the changes of an entry all have the same one.
+        """Call this before `version_of`. All changes of an entry have the same version, so a
+        version that is read in the middle of an entry could hide its later changes.
 
         Raises:
             EntryUnfinished: an entry is only applied in part.
@@ -212,7 +229,10 @@ class View:
             found = tree.Tree(roots.pages, row[value_at:], value_type.unordered and not fields_ms)
             root = roots.opened[row_key] = Root(row_key, value_type, found, b"", None, 0, fields_ms)
             if head is not None:
-                root.header, root.old_expiry_ms, root.expiry_ms = row[:value_at], head[0], head[0]
+                root.header = row[:value_at]
+                root.old_expiry_ms = head[0]
+                root.expiry_ms = head[0]
+                # The roots of very many keys count against the memory budget too.
                 if len(roots.opened) > limits.SMALL_CHANGE_PAGES and self.budget.is_logged:
                     self.gather(len(row))
             roots.pages.add_work(limits.ELEMENT_WORK_BYTES)
@@ -248,6 +268,7 @@ class View:
     def _roots_of(self, row_key: bytes) -> Roots:
         if self._roots is None:
             self._roots = Roots(self._rows, row_key, self.work)
+            # Beyond this many changed pages, each further one is checked against the budget.
             self._roots.pages.limit(limits.SMALL_CHANGE_PAGES, self.check_pages)
         return self._roots
 
@@ -261,7 +282,7 @@ class View:
                 self._save(roots)
 
     def _save(self, roots: Roots) -> None:
-        """A view has changed nothing."""
+        """Write the changed collections. Only `Data` does that, as a view changes nothing."""
 
     def find_short(self, row_key: bytes) -> Found:
         """Return the string at `row_key`, with an empty value if it is too large for a number.
@@ -281,7 +302,7 @@ class View:
         head = self._rows.head(row_key)
         if head is None:
             return None
-        expiry_ms = codec.decode_header(head[0])[2]
+        _, _, expiry_ms = codec.decode_header(head[0])
         return (expiry_ms, value_bytes(head)) if self.lives(expiry_ms) else None
 
     def version_of(self, row_key: bytes) -> int:
@@ -303,6 +324,8 @@ class View:
         head = self._rows.head(row_key)
         if head is not None and codec.decode_header(head[0])[1] > index:  # even if it has expired
             return False
+        # `absent` has the index since which no deletion of the key was seen. For a key that it has
+        # forgotten, the default makes the answer False.
         return self._rows.key_index.absent.get(row_key[: layout.NAME_OFFSET], index + 1) <= index
 
     def string_head(self, row_key: bytes) -> Head:
@@ -333,6 +356,7 @@ class View:
         value_type = type_of(row[0])
         if row[0] & layout.PAGED and isinstance(value_type, TreeType):
             found = self.open_root(row_key, value_type).tree
+            # Estimate the size of all pages from the items of one leaf in the middle.
             sample = found.items(len(found) // 2, len(found) - len(found) // 2)
             sample_bytes = sum(_ITEM_BYTES + len(name) + len(value) for name, value in sample)
             size_bytes += sample_bytes * len(found) // len(sample)
@@ -365,9 +389,9 @@ class View:
         return part
 
     def values(self, row_keys: Sequence[bytes]) -> list[bytes | None]:
-        """Return the values of the first of these keys, None for those that are no strings.
+        """Return the values of the first few of these keys; None for a key that has no string.
 
-        The larger the values, the fewer of them are returned at a time.
+        The list may be shorter than `row_keys`. The larger the values, the earlier it ends.
         """
         rows = self._rows
         values: list[bytes | None] = []
@@ -378,11 +402,13 @@ class View:
                 if is_string(row[0]):
                     found = self._string(row_key, row)
             values.append(None if found is None else found[2])
+            # Its row is small, but its value may be huge, so end the list here.
             if row is not None and row[0] == layout.PAGED_STRING:
                 break
         return values
 
     def _string(self, row_key: bytes, row: bytes, max_bytes: float = _ANY) -> Found:
+        """Decode the row of a string. A paged one of more than `max_bytes` gets an empty value."""
         version, expiry_ms, value = found = codec.decode_row(row)
         if not self.lives(expiry_ms):
             return None
@@ -404,7 +430,7 @@ class View:
 
 
 class Data(View):
-    """The keys at apply: a view that can also write, by the log's clock alone."""
+    """A view that can also write, for the commands of an entry. It has only the log's clock."""
 
     __slots__ = ("expiries", "unmeasured", "version")
 
@@ -436,7 +462,7 @@ class Data(View):
         self._rows.events[self.version].append(event)
 
     def notify(self, name: bytes, row_key: bytes) -> None:
-        """Report a change that is written as a keyspace notification."""
+        """Report a keyspace notification for a change that the command has written."""
         if name not in DECLARED:
             report_undeclared(name)
         if self._rows.notifier is not None:
@@ -448,7 +474,7 @@ class Data(View):
         self._replace(row_key, row, expiry_ms, old_expiry_ms)
 
     def change(self, row_key: bytes, value: bytes, expiry_ms: int, old_expiry_ms: int) -> None:
-        """Replace the value of a string that exists. Its further fields stay."""
+        """Replace the value of a string that exists. The further fields of its row stay."""
         old = self._known(row_key)[0]
         if old[0] == layout.PAGED_STRING:
             self.put(row_key, value, expiry_ms, old_expiry_ms)
@@ -478,16 +504,20 @@ class Data(View):
 
     def restore(self, row_key: bytes, row: bytes) -> None:
         """Set a key to a row from elsewhere, which may have any type."""
-        old, expiry_ms = self.head(row_key), codec.decode_header(row)[2]
+        old = self.head(row_key)
+        _, _, expiry_ms = codec.decode_header(row)
         row = codec.patch_row(row, self.version, expiry_ms, 0, b"")
         self._replace(row_key, row, expiry_ms, 0 if old is None else old[0])
         if (counter := self._rows.arrivals.get(row_key)) is not None:
+            # The key is a monitored queue, so count its elements as arrivals. A sorted set has two
+            # items for each member.
             items = extent_of((row, len(row))).length
             counter[0] += items // 2 if type_of(row[0]) is SORTED_SET else items
-        if old is not None:  # Redis deletes it first
+        if old is not None:  # Redis deletes the old key first, so it reports the key as new
             self.notify(b"new", row_key)
 
     def _replace(self, row_key: bytes, row: bytes, expiry_ms: int, old_expiry_ms: int) -> None:
+        """Write a row in place of any old value, whose pages become garbage."""
         if self._rows.notifier is not None:
             self._rows.notifier.before_put(self.version, row_key, self.clock_ms)
         pages.release(self._rows, row_key)
@@ -495,7 +525,8 @@ class Data(View):
 
     def replace_root(self, row_key: bytes, value_type: TreeType) -> Root:
         """Return a new root that replaces a key of any type when the present command ends."""
-        roots, head = self._roots_of(row_key), self.head(row_key)
+        roots = self._roots_of(row_key)
+        head = self.head(row_key)
         made = tree.Tree(roots.pages, b"", value_type.unordered)
         made.changed = True
         root = roots.opened[row_key] = Root(
@@ -504,6 +535,7 @@ class Data(View):
         return root
 
     def _save(self, roots: Roots) -> None:
+        """Write the changed pages, and then the root of each changed collection."""
         self._write_pages(roots)
         if self._rows.notifier is not None:
             notify_changes(self._rows.notifier, roots.notifications, self.version, self.clock_ms)
@@ -512,6 +544,8 @@ class Data(View):
                 row = root.row(self.version)
                 if row is None and root.old_expiry_ms is None:
                     continue
+                # Without a header the tree is new, and replaces whatever the key had. Otherwise
+                # drop the old expiry index entry for a hash's fields, as `_put` adds the new one.
                 if not root.header:
                     pages.release(self._rows, row_key)
                 elif root.header[0] & FIELD_EXPIRY.flag:
@@ -521,7 +555,9 @@ class Data(View):
                 else:
                     self._put(row_key, row, root.expiry_ms, root.old_expiry_ms or 0)
                     if (counter := self._rows.arrivals.get(row_key)) is not None:
+                        # The key is a monitored queue.
                         counter[0] += root.arrivals
+                    # The large element may have gone, so the key is to be measured again later.
                     if root.tree.largest_bytes > limits.CACHED_ROW_BYTES and root.header:
                         self._rows.on_large_tree(row_key, len(root.tree))
 
@@ -544,7 +580,8 @@ class Data(View):
         if not row[0] & layout.PAGED:
             self._copy_row(row_key, new_key)
             return
-        roots, value_at = self._roots_of(row_key), codec.value_at(row[0])
+        roots = self._roots_of(row_key)
+        value_at = codec.value_at(row[0])
         largest_bytes, state, page = tree.decode_root(row[value_at:])
         value = tree.encode_root(largest_bytes, state, pages.copy(roots.pages, page, on_row))
         self._write_pages(roots)
@@ -552,11 +589,13 @@ class Data(View):
         self.end_command(succeeded=False)  # nothing is left to write
 
     def measure(self, row_key: bytes) -> None:
-        """Let the root of a key, if it has one, tell the present size of its largest element."""
+        """Update the size of the largest element in a key's root: see `measuring.py`."""
         head = self._rows.head(row_key)
         if head is None or not head[0][0] & layout.PAGED:
             return
-        rows, row, value_at = self._rows, head[0], codec.value_at(head[0][0])
+        rows = self._rows
+        row, _ = head
+        value_at = codec.value_at(row[0])
         old_bytes, state, page = tree.decode_root(root := row[value_at:])
         try:
             largest_bytes = tree.Tree(tree.Pages(rows, row_key, self.work), root).measure()
@@ -581,6 +620,7 @@ class Data(View):
         rows.put(row_key, row)
         rows.index_key(row_key, row, expiry_ms)
         note_change(rows, row_key)
+        # Tickets wait for this key. They are served after the command.
         if row_key in rows.awaited:
             rows.signalled[row_key] = None
         if row[0] & FIELD_EXPIRY.flag:

@@ -7,7 +7,7 @@ from eraft.shardkv.types.value_types import LIST
 
 
 class List(Collection):
-    """A sequence of elements. Ranks that methods take have to exist."""
+    """A sequence of elements. The caller must pass only ranks that exist."""
 
     __slots__ = ()
 
@@ -22,11 +22,11 @@ class List(Collection):
         return self._tree.items(rank, 1)[0][1]
 
     def find(self, element: bytes, rank: int, count: int, *, backwards: bool = False) -> int:
-        """Return the first of `count` ranks from `rank` on that has an element, or -1."""
+        """Return the first of `count` ranks from `rank` on whose element equals this one, or -1."""
         return self._tree.find(element, rank, count, backwards)
 
     def insert(self, rank: int, element: bytes) -> None:
-        """Add an element before a rank, or with the length at the end."""
+        """Insert an element before a rank. A rank equal to the length appends it."""
         self._tree.insert_at(rank, element)
 
     def push(self, element: bytes, *, left: bool) -> None:

@@ -27,8 +27,9 @@ _DECIMAL_CHARS = b"0123456789+-.eE"
 _GREATEST_DIGITS = 4_940
 """A number whose first digit is further than this from the point is out of range."""
 _EXACT: Final = Context(prec=2 * TEXT_LIMIT)
-"""Holds the product of the longest text and a power of two that a number can need."""
+"""A context so precise that the longest text times any needed power of two is not rounded."""
 _POWER_STEP: Final = 256
+"""Powers of two are cached only for multiples of this exponent, so that the cache stays small."""
 _POWER_DIGITS: Final = 6
 
 
@@ -44,30 +45,39 @@ def parse(text: bytes) -> Number | None:
     number = _parse_hex(digits[2:]) if digits[:2] == b"0x" else _parse_decimal(digits)
     if number is None:
         return None
-    return (-number[0], number[1]) if negative else number
+    mantissa, exponent = number
+    return (-mantissa, exponent) if negative else number
 
 
 def digits(text: bytes, number: Number | None) -> int:
-    """Return the approximate number of digits of a number, in its text or written out."""
+    """Return the approximate number of digits of a number, in its text or written out.
+
+    It serves to estimate the CPU time of arithmetic. A decimal digit is about 3 bits.
+    """
     return len(text) if number is None else len(text) + abs(number[1]) // 3
 
 
 def add(a: Number, b: Number) -> Number | None:
     """Return a + b; None if the sum is not finite."""
-    if a[1] == _TOP_EXPONENT or b[1] == _TOP_EXPONENT:
+    a_mantissa, a_exponent = a
+    b_mantissa, b_exponent = b
+    if a_exponent == _TOP_EXPONENT or b_exponent == _TOP_EXPONENT:
         return None
-    exponent = min(a[1], b[1])
-    total = (a[0] << (a[1] - exponent)) + (b[0] << (b[1] - exponent))
+    exponent = min(a_exponent, b_exponent)
+    total = (a_mantissa << (a_exponent - exponent)) + (b_mantissa << (b_exponent - exponent))
     rounded = _round(abs(total), exponent)
     if rounded is None:
         return None
-    return (-rounded[0], rounded[1]) if total < 0 else rounded
+    mantissa, exponent = rounded
+    return (-mantissa, exponent) if total < 0 else rounded
 
 
 def to_text(number: Number) -> bytes:
     """Return the number with up to 17 decimals and without trailing zeros."""
-    mantissa, exponent = abs(number[0]), number[1]
-    if exponent >= 0:  # str(int) takes far longer for the largest ones, and refuses them
+    signed_mantissa, exponent = number
+    mantissa = abs(signed_mantissa)
+    if exponent >= 0:
+        # Use Decimal: str(int) is far slower for large numbers, and refuses the largest.
         mantissa <<= exponent % _POWER_STEP
         text = str(_EXACT.multiply(mantissa, _power_of_two(exponent // _POWER_STEP)))
     else:
@@ -78,7 +88,7 @@ def to_text(number: Number) -> bytes:
         text = str(whole)
         if fraction:
             text += f".{fraction:0{_DECIMALS}d}".rstrip("0")
-    return (("-" if number[0] < 0 else "") + text).encode()
+    return (("-" if signed_mantissa < 0 else "") + text).encode()
 
 
 def _parse_decimal(digits: bytes) -> Number | None:
@@ -127,20 +137,26 @@ def _nearest(value: Decimal) -> Number | None:
     A long value stays decimal: the time to convert it to an int would grow with the square of its
     length.
     """
+    # Scale by a power of two so that the whole part has more bits than the precision. 3.322 is
+    # log2(10).
     steps = (value.adjusted() * 3322 // 1000 - _PRECISION_BITS - 10) // _POWER_STEP
     if steps > 0:
         quotient, rest = _EXACT.divmod(value, _power_of_two(steps))
-        whole, exact = int(quotient), not rest
+        whole = int(quotient)
+        exact = not rest
     else:
         scaled = _EXACT.multiply(value, _power_of_two(-steps))
         whole = int(scaled)
         exact = whole == scaled
-    rounded = _round(whole << 1 | (not exact), steps * _POWER_STEP - 1)
+    # One more bit records whether anything was cut off, so that a tie is rounded correctly.
+    sticky_bit = 0 if exact else 1
+    rounded = _round(whole << 1 | sticky_bit, steps * _POWER_STEP - 1)
     return rounded if rounded is not None and rounded[0] else None
 
 
 @cache
 def _power_of_two(steps: int) -> Decimal:
+    """Return 2 to the power of `steps * _POWER_STEP`."""
     return _EXACT.power(2, steps * _POWER_STEP)
 
 

@@ -1,24 +1,29 @@
-"""Lowering the size of the largest element in a root, after that element has gone.
+"""Remeasuring the largest element of a collection, after that element may have gone.
 
     _MEASURE key    compute the size anew from the leaves; the key keeps its version
 
-Commands only raise the size, as they see few leaves. Admission goes by it, so a queue that once had
-a large job would stay expensive. Measuring reads every leaf. So the leader has a key measured only
-after a number of writes, or of ticks, that grows with its elements.
+The root of a collection stores the size of its largest element, by which admission estimates the
+cost of commands. Commands only ever raise that size, as they see few leaves. So a queue that once
+had a large job would stay expensive.
+
+Measuring reads every leaf. So the leader logs `_MEASURE` for a key only after a number of writes or
+ticks, and that number grows with the length of the collection.
 """
 
 from typing import Final
 
 from eraft.storage import rows as layout
 
-MEASURED_PER_WRITE = 256  # elements
-MEASURE_AFTER_WRITES = 16  # writes, for a collection of any size
-MEASURED_KEYS = 1024  # of a group, that wait to be measured
+# A key is measured after MEASURE_AFTER_WRITES writes, plus one per MEASURED_PER_WRITE elements.
+MEASURED_PER_WRITE = 256
+MEASURE_AFTER_WRITES = 16
+# At most this many keys of a group wait to be measured. Further keys are ignored meanwhile.
+MEASURED_KEYS = 1024
 MEASURE: Final = b"_MEASURE"
 
 
 class Unmeasured:
-    """The collections that were written while their roots told of a large element."""
+    """The collections that were written while their roots recorded a large element."""
 
     __slots__ = ("_waits", "due")
 

@@ -1,11 +1,19 @@
 """The PAGE and GARBAGE rows of a group: how they are written, copied, moved and swept.
 
-**Each PAGE row is referred to exactly once**, from the root of a key or from a row of garbage. Such
-a row is an inner page whose children nobody needs any longer. So a collection of any size is
-deleted in constant time, and the leader has its pages deleted through the log, a few at a time:
+A PAGE row is a node of a collection's B-tree, or a long value. **Each PAGE row is referred to
+exactly once**, and is reached either from the root of a key or from a GARBAGE row. A GARBAGE row is
+an inner page whose children nobody needs any longer. So a collection of any size is deleted in
+constant time: its root becomes garbage. Later the leader *sweeps* the garbage, which deletes the
+pages through the log, a few at a time:
 
     _SWEEP bucket number    delete rows below a row of garbage
     _ROW kind name [row]    copy a row of either kind from the group that had the bucket before
+
+Rows of both kinds are named by their bucket and a number. PAGE row 0 of a bucket is the counter
+from which new pages get their numbers.
+
+A value is *long* if it is too large for a leaf, and has a row of its own. `tree.Pages` holds the
+pages that one command reads and changes. An *import* is the target's side of a move.
 """
 
 import struct
@@ -25,17 +33,19 @@ SWEEP: Final = b"_SWEEP"
 COPY: Final = b"_ROW"
 KINDS: Final = (layout.PAGE, layout.GARBAGE)
 USED_NAME: Final = b"pages"
-"""The name of the META row of a group that has ever had pages. Other groups delete no ranges of
-these kinds: the digest covers each range, and earlier releases delete none."""
+"""The name of a META row, a row of the group's own state, that exists once the group has had pages.
+Without that row, `drop` deletes no range. The digest covers each range deletion, so it would differ
+from that of an earlier release, which knows no pages and deletes nothing here."""
 
 _NAME: Final = struct.Struct(">HQ")
 """Bucket and number."""
 _MALFORMED: Final = error(b"malformed command on pages")
 _ELEMENTS_PER_COPY: Final = 32
-"""To copy a row takes as long as to read so many elements."""
+"""Copying a row takes as long as reading this many elements."""
 _ENTRIES_PER_TICK: Final = 4
-"""The sweeps of one entry take one of so many parts of the allowance: clients wait for them."""
+"""A tick's allowance of sweeps is spread over this many entries, as clients wait behind them."""
 _NUMBERS_PER_MS: Final = 1 << 20
+"""`abandon` assumes that a bucket has used fewer page numbers than this per ms of the clock."""
 
 
 def use(rows: ReplicaRows) -> None:
@@ -51,7 +61,7 @@ def write(
     yield_turn: Callable[[], object] = bool,
     charge: Callable[[bytes, bytes | None], None] | None = None,
 ) -> None:
-    """Write the changes of a command; `Key.write_pages` does the same.
+    """Write the pages that a command has changed. In compiled code, `Key.write_pages` does this.
 
     `yield_turn` is called after each row, and may end the turn. `charge` gets each key and row.
     """
@@ -67,6 +77,7 @@ def write(
             rows.delete(key)
         else:
             rows.put(key, row)
+        # A page that this command has allocated may become a shadow page.
         rows.on_page(key, pages.first_number)
         if charge is not None:
             charge(key, row)
@@ -75,15 +86,18 @@ def write(
 
 
 def release(rows: ReplicaRows, row_key: bytes) -> None:
-    """Give up the rows that a key refers to, before that is replaced or deleted.
+    """Turn the pages of a key into garbage, before the key is replaced or deleted.
 
-    Not in a bucket that is imported: the other group's rows and deletions come along.
+    This does nothing during an import, where the source group sends its own garbage and deletions.
     """
     if rows.has_pages and not rows.importing and rows.key_index.may_be_paged(row_key):
         head = rows.head(row_key)
         if head is not None and head[0][0] & layout.PAGED:
+            row, _ = head
             pages = tree.Pages(rows, row_key, rows.add_work)
-            pages.discard(tree.decode_root(codec.decode_row(head[0])[2])[2])
+            _, _, root = codec.decode_row(row)
+            _, _, page = tree.decode_root(root)
+            pages.discard(page)
             write(rows, pages)
 
 
@@ -94,6 +108,7 @@ def copy(pages: tree.Pages, page: bytes, on_row: Callable[[int], None]) -> bytes
         return page
     for index, item in enumerate(items):
         if height or item.is_long:
+            # A reference to a child or to a long value is a page number and 8 further bytes.
             number, rest = tree.CHILD.unpack(item.value)
             row = pages.read(number)
             on_row(len(row))
@@ -104,7 +119,10 @@ def copy(pages: tree.Pages, page: bytes, on_row: Callable[[int], None]) -> bytes
 
 
 def drop(rows: ReplicaRows, first: int, last: int, *, marks: bool = False) -> None:
-    """Delete the pages and the garbage of a range of buckets, or their dirty marks."""
+    """Delete the pages and the garbage of a range of buckets, or their dirty marks.
+
+    A dirty mark is a row which tells a move that another row has to be copied again.
+    """
     if rows.has_pages:
         for kind in KINDS:
             kind = layout.DIRTY_MARKS[kind] if marks else kind
@@ -114,8 +132,9 @@ def drop(rows: ReplicaRows, first: int, last: int, *, marks: bool = False) -> No
 def abandon(rows: ReplicaRows, first: int, last: int, clock_ms: int) -> None:
     """Delete the pages of buckets that are served although they were only copied in part.
 
-    Roots, pages and counters are of different times there, so two keys could get the same page.
-    From now on a key that refers to pages is damaged, and new pages get numbers that no root has.
+    That happens in a recovery. Roots, pages and counters were copied at different times, so two
+    keys could get the same page. From now on a key that refers to pages is damaged. The counters
+    jump ahead by the clock, so that new pages get numbers to which no old root refers.
     """
     drop(rows, first, last)
     counter = max(clock_ms * _NUMBERS_PER_MS % limits.COUNT_LIMIT, 1).to_bytes(8, "big")
@@ -159,6 +178,7 @@ def check_row(kind: int, name: bytes, row: bytes) -> None:
     """Raise ProtocolError unless this can be a row of its kind; `name` begins with the bucket."""
     if len(name) != _NAME.size or _NAME.unpack(name)[0] >= BUCKETS:
         raise ProtocolError(f"no page is named {name[:40]!r}")
+    # Page 0 is the counter, a u64. It has the size of the name without the bucket.
     if kind == layout.PAGE and not _NAME.unpack(name)[1]:
         if len(row) != len(name) - 2 or not 0 < int.from_bytes(row, "big") < 2**63:
             raise ProtocolError(f"no counter of pages is {row[:40]!r}")
@@ -167,7 +187,7 @@ def check_row(kind: int, name: bytes, row: bytes) -> None:
 
 
 class Garbage:
-    """The rows of garbage of one replica."""
+    """The GARBAGE rows of one replica. The leader proposes sweeps, and all replicas apply them."""
 
     def __init__(self, rows: ReplicaRows, served: bytearray) -> None:
         self._rows = rows
@@ -175,12 +195,12 @@ class Garbage:
         self._next = b""
         """The row key at which the search goes on; empty between two passes."""
         self.allowance = 0
-        """How many rows the leader may still have swept before the next tick."""
+        """How many more rows the leader may sweep before the next tick."""
         rows.has_pages = rows.has_garbage = rows.meta(USED_NAME) is not None
 
     @property
     def pending(self) -> bool:
-        """Whether there may be some. Only `due` finds out that there is none."""
+        """Whether there may be garbage. Only `due` finds out that there is none."""
         return bool(self._rows.has_garbage or self._next)
 
     def tick(self) -> None:
@@ -194,18 +214,20 @@ class Garbage:
         """Return the sweeps of the next entry, which use a part of the allowance."""
         if self.allowance <= 0:
             return []
+        # The two minus signs round the division up.
         return self.due(-(-max(self.allowance, limits.SWEPT_ROWS) // _ENTRIES_PER_TICK))
 
     def due(self, max_rows: int) -> list[list[bytes]]:
-        """Return commands that sweep about so many rows, for the leader to propose.
+        """Return commands that sweep about `max_rows` rows, for the leader to propose.
 
-        A pass over all garbage follows another one until it finds none, as commands may get lost.
+        Proposals may get lost, so the search repeats until a whole pass finds no garbage.
         """
         rows = self._rows
         start, end = layout.kind_range(rows.generation, layout.GARBAGE)
         if not self.pending:
             return []
         if not self._next:
+            # A pass begins. The flag is set again if it finds garbage, or if a command makes some.
             rows.has_garbage = False
         commands: list[list[bytes]] = []
         stop = self.allowance - max_rows
@@ -223,18 +245,19 @@ class Garbage:
                 commands.append([SWEEP, b"%d" % bucket, b"%d" % number])
                 self.allowance -= self._estimate_rows(key, row)
                 rows.has_garbage = True
-        else:  # sweeps keep up, so what was saved for them is not needed
+        else:  # the sweeps keep up with the garbage, so the saved allowance is not needed
             self.allowance = min(self.allowance, limits.SWEPT_ROWS)
         scan.close()
         return commands
 
     def _estimate_rows(self, key: bytes, row: bytes) -> int:
-        """Return about how many rows the sweep of a row deletes: all leaves are like its last."""
+        """Estimate how many rows a sweep deletes, assuming that all leaves are like the last."""
         height, children = tree.decode_page(row)
         each = 1
         if height == 1:
             pages = tree.Pages(self._rows, key, self._rows.add_work)
-            each = _delete_child(pages, tree.CHILD.unpack(children[-1].value))  # never written
+            # This only counts: the changes in `pages` are never written.
+            each = _delete_child(pages, tree.CHILD.unpack(children[-1].value))
         return min(len(children) * each, limits.SWEEP_ROWS)
 
     def sweep(self, args: list[bytes]) -> bytes:
@@ -262,9 +285,10 @@ class Garbage:
 
 def _delete_child(pages: tree.Pages, child: tuple[int, ...]) -> int:
     """Delete a page of garbage; return how many rows that deletes."""
+    number, _ = child
     try:
-        page = pages.read(child[0])
+        page = pages.read(number)
     except tree.DamagedTree:  # see `abandon`
         return 1
-    pages.write(child[0], None)
+    pages.write(number, None)
     return 1 + pages.discard(page)

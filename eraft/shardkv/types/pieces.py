@@ -2,11 +2,13 @@
 
     ERAFT.FILL key type offset <MORE | LAST | PXAT unix-time-ms | PX ms> element...
 
-`type` is the answer to TYPE, and `elements.py` has the arguments of each type's elements. `offset`
-is the number of elements in the pieces before. Only the last piece has the expiry time, so no part
-of a collection can expire before the rest has come; nor does a field. A piece in which any field
-expires has the type `hash+ttl`, and gives each field a time, 0 for none. Backups have these
-commands: their meaning never changes.
+A collection may be too large for one command, so `Cutter` cuts it into pieces, and
+`commands/copies.py` executes them. Backups store these commands, so their meaning never changes.
+
+`type` is the answer to TYPE, and `elements.py` describes the elements of each type. `offset` is the
+number of elements in the earlier pieces. Only the last piece has the key's expiry time, and no
+field expires before that piece, so an incomplete collection loses nothing. A piece of a hash in
+which any field expires has the type `hash+ttl`, and gives each field a time, 0 for none.
 """
 
 from collections.abc import Iterator
@@ -20,7 +22,10 @@ from eraft.shardkv.types.elements import FORMS, Element
 from eraft.shardkv.types.value_types import HASH, PAGED_STRING, Command, TreeType
 
 FILL: Final = b"ERAFT.FILL"
-MORE, LAST, AT, AFTER = b"MORE", b"LAST", b"PXAT", b"PX"
+MORE = b"MORE"
+LAST = b"LAST"
+AT = b"PXAT"
+AFTER = b"PX"
 TYPES: Final = {it.name: it for it in FORMS}
 _WITH_TIMES: Final = b"hash+ttl"
 _END_AT: Final = 4
@@ -35,7 +40,7 @@ class Piece(NamedTuple):
     type: TreeType
     offset: int
     end: bytes
-    """MORE, or when the key expires: LAST for never."""
+    """MORE if pieces follow. The last piece has AT or AFTER if the key expires, otherwise LAST."""
     time_ms: int
     """0 unless the end is AT or AFTER."""
     words: list[bytes]
@@ -47,12 +52,15 @@ class Piece(NamedTuple):
     def read(cls, args: Command, protocol: int = features.PAGED_STRINGS) -> Self:
         """Return the piece in a command; ProtocolError if it is none in this version."""
         end = args[_END_AT].upper() if len(args) > _END_AT else b""
-        start = _END_AT + 1 + (end in (AT, AFTER))
+        start = _END_AT + (2 if end in (AT, AFTER) else 1)
         if end not in (MORE, LAST, AT, AFTER) or len(args) <= start:
             raise ProtocolError("a piece has MORE, LAST, PXAT or PX, and then elements")
-        has_times, offset = args[2].lower() == _WITH_TIMES, parse_int(args[3])
+        has_times = args[2].lower() == _WITH_TIMES
+        offset = parse_int(args[3])
         value_type = HASH if has_times else TYPES.get(args[2].lower())
+        # After MORE and LAST there is no time. This then reads that word, and gives 0.
         time_ms = parse_int(args[start - 1]) or 0
+        # Both forms came with the same protocol version.
         is_newer = has_times or value_type is PAGED_STRING
         if value_type is None or (is_newer and protocol < features.PAGED_STRINGS):
             raise ProtocolError(f"this program does not know the type {args[2][:20]!r}")
@@ -61,7 +69,7 @@ class Piece(NamedTuple):
         return cls(args[1], value_type, offset, end, time_ms, args[start:], has_times)
 
     def command(self) -> Command:
-        """Return what `read` takes."""
+        """Return the ERAFT.FILL command for this piece."""
         time = [b"%d" % self.time_ms] if self.time_ms else []
         name = _WITH_TIMES if self.has_times else self.type.name
         return [FILL, self.key, name, b"%d" % self.offset, self.end, *time, *self.words]
@@ -72,6 +80,7 @@ class Piece(NamedTuple):
             return FORMS[self.type].split(self.words)
         if len(self.words) % 3:
             raise ProtocolError("the last element is not complete")
+        # Each element is a field, its value and its time. Drop the times that are 0.
         triples = zip(*[iter(self.words)] * 3, strict=True)
         return (it[:2] if it[2] == b"0" else it for it in triples)
 
@@ -97,7 +106,7 @@ class Cutter:
         return piece
 
     def finish(self, time_ms: int, end: bytes = AT) -> Piece:
-        """Return the last piece, after at least one element; without a time the key stays."""
+        """Return the last piece, after at least one element. A time of 0 means no expiry."""
         return self._cut(end if time_ms else LAST, time_ms)
 
     def _cut(self, end: bytes, time_ms: int) -> Piece:
@@ -106,5 +115,6 @@ class Cutter:
         words = list(chain.from_iterable(elements))
         piece = Piece(self.key, self.type, self.offset, end, time_ms, words, has_times)
         self.offset += len(self._elements)
-        self._elements, self._size_bytes = [], 0
+        self._elements = []
+        self._size_bytes = 0
         return piece

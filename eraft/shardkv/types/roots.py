@@ -1,8 +1,14 @@
 """The collections that one command has opened. Their changes are written when the command ends.
 
-So a command that fails has changed nothing, and one that is too much work for a turn can begin anew
-in a fiber. The digest covers the order, which `Key.store` in compiled code has too: first all pages
-and garbage by ascending key, then the roots in the order in which they were opened.
+`View.open_root` adds a `Root` to the command's `Roots`, and the command changes only these objects
+in memory. So a command that fails has changed no row, and one that is too much work for a turn can
+begin anew in a fiber.
+
+The digest depends on the order of the writes, so `Data` and `Key.store` in compiled code use the
+same order: first all pages and garbage by ascending key, then the roots as they were opened.
+
+The row of a collection's key is a byte of flags, the rest of a fixed header, optional *further
+fields*, and the root of the tree: see `value_types.py`.
 """
 
 from collections.abc import Callable
@@ -24,24 +30,27 @@ class Root:
     type: TreeType
     tree: tree.Tree
     header: bytes
-    """The header of the tree's row. Empty for a new tree, which replaces whatever is
-    there."""
+    """The header of the key's row. It is empty for a new tree, which replaces any old value."""
     old_expiry_ms: int | None
     """The expiry time of the key so far, 0 for none; None if there is no such key."""
     expiry_ms: int = 0
     field_expiry_ms: int = 0
-    """The `FIELD_EXPIRY` of a hash, 0 for none."""
+    """The earliest expiry time of a hash's fields, 0 for none. It is a further field of the row."""
     keeps_version: bool = False
     """Whether the command only changes statistics, which WATCH is not to see."""
 
     @property
     def is_empty(self) -> bool:
-        """Whether the key has no row. A stream keeps its state without entries."""
+        """Whether the key is to have no row. A stream without entries still has its state."""
         return not len(self.tree) and not self.tree.state
 
     @property
     def arrivals(self) -> int:
-        """How many elements a list or a sorted set has got. A member of that has two items."""
+        """How many elements were added to a list or a sorted set, for the metrics of queues.
+
+        A member of a sorted set has two items. A change of its score removes one item and adds
+        one, and does not count.
+        """
         added = self.tree.added
         return added if self.type is LIST else max(added - self.tree.removed, 0) // 2
 
@@ -53,13 +62,19 @@ class Root:
         if self.keeps_version:
             version = codec.decode_header(header)[1]
         is_paged = self.tree.paged or self.type is PAGED_STRING
-        flags = header[0] & ~layout.PAGED | self.type.number | layout.PAGED * is_paged
-        header, fields = header[1 : codec.ROW_HEADER_BYTES], header[codec.ROW_HEADER_BYTES :]
+        flags = header[0] & ~layout.PAGED | self.type.number
+        if is_paged:
+            flags |= layout.PAGED
+        fields = header[codec.ROW_HEADER_BYTES :]
+        header = header[1 : codec.ROW_HEADER_BYTES]
+        # Drop the old FIELD_EXPIRY, which is the first of the further fields, and add the new one.
         if flags & FIELD_EXPIRY.flag:
-            flags, fields = flags - FIELD_EXPIRY.flag, fields[codec.FIELD_BYTES :]
+            flags = flags - FIELD_EXPIRY.flag
+            fields = fields[codec.FIELD_BYTES :]
         if self.field_expiry_ms:
             first = self.field_expiry_ms.to_bytes(codec.FIELD_BYTES, "big")
-            flags, fields = flags + FIELD_EXPIRY.flag, first + fields
+            flags = flags + FIELD_EXPIRY.flag
+            fields = first + fields
         header = bytes((flags,)) + header + fields
         return codec.patch_row(header, version, self.expiry_ms, 0, self.tree.encode())
 
@@ -76,7 +91,7 @@ class Roots:
         """See `collection.count_steps`."""
         self.opened: dict[bytes, Root] = {}
         self.notifications: list[tuple[Root, bytes]] = []
-        """In their order. Each counts only if the command changes its root."""
+        """The command's notifications, in order. Each is sent only if its root has changed."""
         self.pages = tree.Pages(rows, row_key, on_work)
         self.reply_bytes = limits.ELEMENTS_REPLY_BYTES
         """The room that is left for elements in the reply."""
@@ -88,13 +103,16 @@ def notify_changes(
     """Report the changes of collections, while their old rows are still there."""
     created: set[bytes] = set()
     for count, (root, name) in enumerate(notifications, 1):
-        is_new, is_empty = root.old_expiry_ms is None, root.is_empty
+        is_new = root.old_expiry_ms is None
+        is_empty = root.is_empty
         if not root.tree.changed or (is_new and is_empty):
             continue
         if is_new and root.row_key not in created:
             created.add(root.row_key)
+            # This reports `new`, and before that `expired` if an expired row is still there.
             notifier.before_put(index, root.row_key, clock_ms)
         if root.header or not is_empty:  # an empty result only deletes its destination
             notifier.notify(index, name, root.row_key)
+        # `del` follows the last notification of a key that has become empty.
         if is_empty and not any(it is root for it, _ in notifications[count:]):
             notifier.notify(index, b"del", root.row_key)

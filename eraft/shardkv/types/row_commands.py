@@ -1,8 +1,14 @@
 """Rows as commands: for the log of another group, for a backup, and for any Redis.
 
-Strings without further fields are SETs everywhere. For eraft, all other rows travel as they are, so
-what they have of types and fields needs no code here. Only for Redis they are translated. The root
-of a collection means nothing without its pages: a backup has `pieces.py` in its place.
+Moves, backups and exports use this module. A string without further fields becomes a SET. Any other
+row goes to eraft as it is, in an ERAFT.RESTORE, so this module needs no code for types and fields.
+Only for Redis is such a row translated into ordinary commands (`made_anew`).
+
+The root of a collection means nothing without its pages. So a backup has the commands of
+`pieces.py` in its place. The first byte of a row is its flags, which are 0 for a plain string.
+
+*Further fields* are optional numbers in a row, between its header and its value: see
+`value_types.py`.
 """
 
 import re
@@ -24,7 +30,7 @@ _TIME: Final = re.compile(rb"[1-9]\d{0,18}")
 
 
 def for_group(key: bytes, row: bytes | None) -> Command:
-    """Return the command for the log of a group that copies a row, None if it was deleted."""
+    """Return the command that copies a row to another group. `row` is None for a deleted key."""
     if row is None:
         return [b"_DROP", key]
     if row[0]:
@@ -49,7 +55,8 @@ def for_backup(key: bytes, row: bytes) -> bytes:
 
 def split(commands: bytes) -> Iterator[Command]:
     """Yield the arguments of well-formed commands."""
-    payload, pos = bytes(apply.COMMANDS_OFFSET) + commands, apply.COMMANDS_OFFSET
+    payload = bytes(apply.COMMANDS_OFFSET) + commands
+    pos = apply.COMMANDS_OFFSET
     while pos < len(payload):
         args, pos = apply.read_command(payload, pos)
         yield args
@@ -65,6 +72,7 @@ def shifted(commands: bytes, offset_ms: int) -> bytes:
             piece = pieces.Piece.read(args)
             if piece.end == pieces.AT:
                 piece = piece._replace(time_ms=_later(piece.time_ms, offset_ms))
+            # Each element is a field, a value and a time. `_TIME` skips 0 and relative times.
             for at in range(2, len(piece.words), 3) if piece.has_times else ():
                 if _TIME.fullmatch(piece.words[at]):
                     piece.words[at] = b"%d" % _later(int(piece.words[at]), offset_ms)
@@ -80,11 +88,12 @@ def shifted(commands: bytes, offset_ms: int) -> bytes:
 
 
 def _later(expiry_ms: int, offset_ms: int) -> int:
+    """Shift a time, within its range. It stays at least 1, because 0 would mean no expiry."""
     return min(max(expiry_ms + offset_ms, 1), U63)
 
 
 def made_anew(args: Command) -> list[Command]:
-    """Return the commands that tell any Redis what a RESTORE does; raises as `check_row`."""
+    """Translate an ERAFT.RESTORE into commands for any Redis; raises as `check_row`."""
     check_row(args)
     _, key, row = args
     _, expiry_ms, value = codec.decode_row(row)

@@ -5,6 +5,9 @@
 
 A score is a double whose big-endian bytes sort as the numbers do: a positive one has its sign bit
 set, and a negative one all bits inverted. -0 is stored as 0.
+
+A *section* is the items whose names begin with the same letter. All of `m` comes before `s`, so the
+member of rank r has its item of `s` at rank `len(self) + r` of the tree.
 """
 
 import struct
@@ -23,10 +26,10 @@ _BITS = struct.Struct(">Q")
 _BY_MEMBER = b"m"
 _BY_SCORE = b"s"
 _BATCH = 256
-"""Short members that are read at a time while they are removed."""
+"""`remove_ranks` reads this many members at a time, if all members are short."""
 _MEMBER_AT = len(_BY_SCORE) + _BITS.size
 ORDERED_BYTES: Final = limits.ITEM_NAME_BYTES - _MEMBER_AT
-"""So many bytes of a member decide its order among those with the same score."""
+"""Among members with the same score, only this many first bytes decide the order."""
 _by_member = partial(primitives.hashed_name, _BY_MEMBER)
 
 
@@ -79,19 +82,24 @@ class SortedSet(Hashed):
 
     def rank_above(self, score: float) -> int:
         """Return the number of members whose scores are at most this one."""
+        # Adding 1 to the stored form of a score gives the next higher score.
         following = _BITS.pack(_BITS.unpack(primitives.encode_score(score))[0] + 1)
         return self._rank_of(_BY_SCORE + following) - len(self)
 
     def rank_by_bytes(self, member: bytes, *, above: bool) -> int:
-        """Return the number of members below this one, with `above` of those up to it.
+        """Return the number of members below this one. With `above`, count the member itself too.
 
         That has a meaning only if the members are in the order of their bytes.
         """
         if not self:
             return 0
-        score = self.at(0)[1]
+        _, score = self.at(0)
+        # If all members have one score, as usual, the tree finds the rank. Otherwise bisect.
         if self.rank_above(score) == len(self):
-            return self.rank_of(score, member) + (above and self.score(member) is not None)
+            rank = self.rank_of(score, member)
+            if above and self.score(member) is not None:
+                rank += 1
+            return rank
         bisect = bisect_right if above else bisect_left
         return bisect(range(len(self)), member, key=lambda rank: self.at(rank)[0])
 
@@ -109,9 +117,11 @@ class SortedSet(Hashed):
     def remove_ranks(self, rank: int, count: int) -> None:
         """Remove `count` existing members from a rank on.
 
-        They are scattered over the first section. If fewer stay than go, that is made anew.
+        They are adjacent in the section `s`, but scattered over the section `m`. If fewer members
+        stay than go, it is cheaper to clear `m` and to rebuild it from `s`.
         """
-        tree, length = self._tree, len(self)
+        tree = self._tree
+        length = len(self)
         left = length - count
         if not left:
             self.clear()
@@ -120,7 +130,8 @@ class SortedSet(Hashed):
             tree.remove_ranks(0, length)
             for name in chain.from_iterable(self._by_score(0, left, shift=1)):
                 if len(name) > limits.ITEM_NAME_BYTES and self.view.budget.is_logged:
-                    gather(self.view, len(name))  # it gets a row that is no page
+                    # A long name gets a row of its own, which counts against the memory budget.
+                    gather(self.view, len(name))
                 self._put(self._name(name[_MEMBER_AT:]), name[1:_MEMBER_AT])
         else:
             for names in self._by_score(length + rank, count, shift=-1):
@@ -128,9 +139,14 @@ class SortedSet(Hashed):
             tree.remove_ranks(left + rank, count)
 
     def _by_score(self, rank: int, count: int, shift: int) -> Iterator[list[bytes]]:
-        """Yield batches of names of the second section; each adds `shift` items to the first."""
+        """Yield the names of `count` items of the section `s`, from `rank` on, in batches.
+
+        For each name, the caller adds an item to the section `m` (`shift` is 1) or removes one
+        (-1). That moves the ranks of the items which are still to come.
+        """
         done = 0
         while done < count:
+            # `largest_bytes` is not 0 if some member is long. Then hold only one at a time.
             batch = min(count - done, 1 if self._tree.largest_bytes else _BATCH)
             yield [name for name, _ in self._items(rank + done * (1 + shift), batch)]
             done += batch

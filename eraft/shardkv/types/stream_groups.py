@@ -1,4 +1,10 @@
-"""The consumer groups of a stream. `streams.py` describes how they are stored."""
+"""The consumer groups of a stream, with their consumers and pending entries.
+
+The commands in `commands/stream_*.py` work through `ConsumerGroup`. The docstring of `streams.py`
+describes how all this is stored. A *section* is the items of the stream's tree that begin with one
+prefix: `g` has the groups, `c` their consumers, `p` their pending entries, and `o` which consumer
+owns each of those. An id is one integer, and `wrapped` lets a counter overflow as an i64 does.
+"""
 
 import struct
 from collections.abc import Iterable, Iterator
@@ -11,13 +17,15 @@ from eraft.shardkv.types.collection import count_steps
 from eraft.shardkv.types.streams import MAX_ID, Section, Stream, decode_id, encode_id, wrapped
 
 UNKNOWN: Final = -1
-"""As the number of entries that a group has read."""
+"""The value of `entries_read` if a group cannot tell how many entries it has read."""
 NEVER: Final = -1
-"""As the time when a consumer was active."""
+"""The value of `active_ms` for a consumer that has never got an entry."""
 
 _GROUPS = b"g"
-_GROUP, _PENDING = struct.Struct(">16sq"), struct.Struct(">Qq")
-_SEEN, _ACTIVE = struct.Struct(">Q"), struct.Struct(">q")
+_GROUP = struct.Struct(">16sq")
+_PENDING = struct.Struct(">Qq")
+_SEEN = struct.Struct(">Q")
+_ACTIVE = struct.Struct(">q")
 _NAME_TOO_LONG = limit_error(
     b"name of a group or consumer exceeds maximum allowed size (%d)" % limits.CONSUMER_NAME_BYTES
 )
@@ -43,7 +51,7 @@ class Pending(NamedTuple):
 
 
 class ConsumerGroup:
-    """A position in a stream, consumers, and pending entries that each belong to one of these.
+    """A position in a stream, its consumers, and the pending entries of each consumer.
 
     The stream must stay as it is while an iterator of this class is in use. Methods that store a
     name raise CommandError if it is longer than limits.CONSUMER_NAME_BYTES.
@@ -57,7 +65,7 @@ class ConsumerGroup:
         self.last_id = last_id
         """The entries up to this id are not new to the group."""
         self.entries_read = entries_read
-        """How many of all entries ever added those are, or UNKNOWN."""
+        """How many entries were ever added up to `last_id`, or UNKNOWN."""
         self._consumers = stream.section(b"c" + _sized(name))
         self._pending = stream.section(b"p" + _sized(name))
 
@@ -106,12 +114,15 @@ class ConsumerGroup:
 
     def move_to(self, last_id: int, entries_read: int) -> None:
         """Set the position."""
-        self.last_id, self.entries_read = last_id, entries_read
+        self.last_id = last_id
+        self.entries_read = entries_read
         self.stream.section(_GROUPS).put(self.name, _GROUP.pack(encode_id(last_id), entries_read))
 
     def advance(self, ids: Iterable[int]) -> None:
         """Move behind the next entries of the stream, which have these ids."""
-        last_id, entries_read, first_id = self.last_id, self.entries_read, self.stream.edge_id()
+        last_id = self.last_id
+        entries_read = self.entries_read
+        first_id = self.stream.edge_id()
         for next_id in ids:
             if entries_read != UNKNOWN and not self._has_gap(first_id, last_id, next_id):
                 entries_read = wrapped(entries_read + 1)
@@ -122,8 +133,11 @@ class ConsumerGroup:
 
     def lag(self) -> int | None:
         """Return how many entries the group has yet to read, None if deletions hide that."""
-        entries_read, entries_added = self.entries_read, self.stream.state.entries_added
-        first_id, last_id = self.stream.edge_id(), self.last_id
+        entries_read = self.entries_read
+        entries_added = self.stream.state.entries_added
+        first_id = self.stream.edge_id()
+        last_id = self.last_id
+        # The first id is 0 if the stream is empty.
         if not first_id and self.is_as_in_7_4:
             return 0
         if (
@@ -135,7 +149,7 @@ class ConsumerGroup:
         return None if entries_read == UNKNOWN else wrapped(entries_added - entries_read)
 
     def _has_gap(self, first_id: int, last_id: int, next_id: int) -> bool:
-        """Return whether entries may be missing behind `last_id`, so that counting on is wrong.
+        """Return whether entries may be missing after `last_id`, so `entries_read` cannot count on.
 
         The rule of Redis 7.0 overlooks entries that were trimmed, or deleted before `next_id`.
         """
@@ -165,14 +179,17 @@ class ConsumerGroup:
         return self._consumers.put(_checked(name), _SEEN.pack(seen_ms) + active)
 
     def on_consumer_seen(self, name: bytes, *, is_active: bool, is_last: bool = True) -> None:
-        """Called when a command has acted for a consumer, which that may create.
+        """Update the times of a consumer for which a command has acted; create it if it is new.
 
-        If this `is_last` and only change of the stream, it aborts no WATCH.
+        `is_active` says whether the consumer has got an entry. `is_last` says that the command
+        changes nothing after this call. If an idle consumer's time is the only change of the
+        stream, the key keeps its version, so that no WATCH fails.
         """
         clock_ms = active_ms = self.stream.view.clock_ms
         if not is_active and self.is_as_in_7_4:
             value = self._consumers.get(name)
             old = None if value is None else _decode_consumer(name, value)
+            # A consumer that polls in vain is not written each time.
             if old is not None and 0 <= clock_ms - old.seen_ms < limits.CONSUMER_SEEN_MS:
                 return
             active_ms = NEVER if old is None else old.active_ms
@@ -187,7 +204,8 @@ class ConsumerGroup:
         self._consumers.remove(name)
         owned = self._owned_by(name)
         ranks = owned.ranks()
-        for entry_id in owned.ids(ranks):  # these ranks stay, as the other section is behind them
+        # The section `p` lies behind `o`, so these removals do not shift the ranks.
+        for entry_id in owned.ids(ranks):
             self._pending.remove(encode_id(entry_id))
         owned.remove_ranks(ranks)
         return len(ranks)
@@ -229,7 +247,7 @@ class ConsumerGroup:
             yield from filter(None, map(self.find_pending, ids))
 
     def idle(self, min_idle_ms: int) -> Iterator[Pending]:
-        """Yield the pending entries that exist, and were not delivered for so long."""
+        """Yield the pending entries that are still in the stream, and idle for `min_idle_ms`."""
         view = self.stream.view
         for pending in self.pending():
             count_steps(view, 1)
@@ -239,7 +257,8 @@ class ConsumerGroup:
 
     def put_pending(self, pending: Pending) -> None:
         """Add or replace a pending entry. The caller also puts its consumer."""
-        name, old = encode_id(pending.id), self.find_pending(pending.id)
+        name = encode_id(pending.id)
+        old = self.find_pending(pending.id)
         if old is None or old.consumer != pending.consumer:
             if old is not None:
                 self._owned_by(old.consumer).remove(name)
@@ -249,7 +268,8 @@ class ConsumerGroup:
 
     def acknowledge(self, entry_id: int) -> bool:
         """Remove a pending entry; return whether it was there."""
-        name, old = encode_id(entry_id), self.find_pending(entry_id)
+        name = encode_id(entry_id)
+        old = self.find_pending(entry_id)
         if old is None:
             return False
         self._owned_by(old.consumer).remove(name)
@@ -269,11 +289,13 @@ def _checked(name: bytes) -> bytes:
 
 
 def _sized(name: bytes) -> bytes:
+    """Return a name with its size in front, as it is stored in the prefix of a section."""
     return bytes((len(_checked(name)),)) + name
 
 
 def _decode_consumer(name: bytes, value: bytes) -> Consumer:
-    (seen_ms,), active = _SEEN.unpack_from(value), value[_SEEN.size :]
+    (seen_ms,) = _SEEN.unpack_from(value)
+    active = value[_SEEN.size :]
     return Consumer(name, seen_ms, _ACTIVE.unpack(active)[0] if active else seen_ms)
 
 
@@ -282,11 +304,15 @@ def _decode_pending(entry_id: int, value: bytes) -> Pending:
 
 
 def _added_up_to(stream: Stream, entry_id: int) -> int:
-    """Return how many entries were ever added up to an id, if an end of the stream tells that."""
+    """Return how many entries were ever added up to an id; UNKNOWN unless the id is at an end."""
     last_id, max_deleted_id, entries_added = stream.state
     first_id = stream.edge_id()
     if not entries_added or entry_id == last_id or (not first_id and entry_id < last_id):
         return entries_added
+    # Nothing was deleted from the first entry on, so all missing entries came before it.
     if entry_id <= first_id and max_deleted_id < first_id:
-        return wrapped(entries_added - len(stream) + (entry_id == first_id))
+        added = entries_added - len(stream)
+        if entry_id == first_id:
+            added += 1
+        return wrapped(added)
     return UNKNOWN

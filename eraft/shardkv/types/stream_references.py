@@ -1,4 +1,9 @@
-"""What the removal of a stream's entries does about the groups that still refer to them."""
+"""The options KEEPREF, DELREF and ACKED of the commands that remove entries from a stream.
+
+A consumer group *refers* to an entry that is pending in it, or that it has not read yet. The option
+says what a removal does about such references. `commands/streams.py` uses this module for trimming,
+and `commands/stream_deletions.py` for deletions by id.
+"""
 
 from collections.abc import Iterator
 from enum import Enum
@@ -11,12 +16,12 @@ from eraft.shardkv.types.streams import MAX_ID, Stream
 
 
 class Policy(Enum):
-    """The values are the options of commands."""
+    """The treatment of references to a removed entry. Each value is the option's name."""
 
     KEEPREF = b"KEEPREF"
     """A removed entry stays pending."""
     DELREF = b"DELREF"
-    """It is pending no longer."""
+    """A removed entry is also removed from the pending entries of all groups."""
     ACKED = b"ACKED"
     """An entry is removed only if each group has read and acknowledged it."""
 
@@ -50,7 +55,11 @@ class References:
         return True
 
     def trim(self, max_count: int, last_id: int) -> int:
-        """Remove the oldest entries that may be removed, up to an id; return their number."""
+        """Remove the oldest entries that may be removed, up to an id; return their number.
+
+        The caller has made sure that the stream has `max_count` entries up to `last_id`.
+        """
+        # With KEEPREF or without groups, no reference matters, so remove all entries at once.
         if not self._groups:
             self._stream.trim(max_count)
             return max_count

@@ -1,4 +1,4 @@
-"""Streams, as trees with five sections. All integers are big-endian:
+"""Streams, as trees with a state and five sections of items. All integers are big-endian:
 
     state                               last id, highest deleted id, i64 entries ever added
     c, size, group, consumer            -> u64 when last seen, [i64 when active, if that differs]
@@ -8,9 +8,10 @@
     x, id                               -> fields and values, as one array of RESP
 
 An id is `u64 milliseconds, u64 sequence number`, and in Python one integer of 128 bits. Times are
-milliseconds of the log's clock. A name has its u8 size in front unless it comes last, so groups and
-consumers are in the order of their bytes. The entries are the last section, so that XADD fills its
-pages. An empty stream keeps its key, by its state.
+milliseconds of the log's clock. The name of a group or consumer has its u8 size in front, unless it
+ends the item's name. So groups and consumers are in the order of their bytes. The entries are the
+last section, so that XADD appends to the tree and leaves full pages. An empty stream keeps its key,
+because it still has its state. `stream_groups.py` handles all sections but `x`.
 """
 
 import struct
@@ -33,7 +34,7 @@ _ID_BYTES = 16
 _ENTRIES = b"x"
 _STATE = struct.Struct(">16s16sq")
 _BEHIND_ALL = b"\xff" * (limits.CONSUMER_NAME_BYTES + 1)
-"""Above every name within a section."""
+"""A name that sorts after every name within a section."""
 _ENTRY_TOO_LARGE = limit_error(
     b"stream entry exceeds maximum allowed size (%d)" % limits.STREAM_ENTRY_BYTES
 )
@@ -64,6 +65,8 @@ def decode_id(stored: bytes) -> int:
 def has_entry_behind(items: tree.Tree, entry_id: int) -> bool:
     """Return whether the tree of a stream has an entry with a higher id."""
     stored = encode_id(entry_id)
+    # The state begins with the last id, which often spares the search. The entries are the last
+    # section, so any item behind this name is an entry.
     is_behind = stored < items.state[:_ID_BYTES]
     return is_behind and items.rank_of(_ENTRIES + stored + b"\0") < len(items)
 
@@ -130,7 +133,7 @@ class Section:
     def items(self, ranks: range, *, values: bool = True) -> Iterator[tuple[bytes, bytes]]:
         """Yield the names and values at adjacent ranks, which must not shift meanwhile.
 
-        The ranks may fall. Without `values` these may be empty.
+        The range may run backwards. Without `values`, the values may be empty.
         """
         while ranks:
             items = self._tree.items(ranks.start, len(ranks), ranks.step < 0, values)
@@ -172,7 +175,7 @@ class Stream(Collection):
 
     @property
     def state(self) -> State:
-        """All 0 for a new stream."""
+        """The ids and the counter of the stream, which are all 0 for a new one."""
         last_id, max_deleted_id, entries_added = _STATE.unpack(self._tree.state)
         return State(decode_id(last_id), decode_id(max_deleted_id), entries_added)
 
@@ -237,11 +240,11 @@ class Stream(Collection):
         self.set_state(entry_id, max_deleted_id, entries_added + 1)
 
     def remove(self, entry_id: int) -> bool:
-        """Remove an entry as `trim` does; return whether it was there."""
+        """Remove an entry, which does not count as deleted; return whether it was there."""
         return self._entries.remove(encode_id(entry_id))
 
     def delete(self, entry_id: int) -> bool:
-        """Remove an entry; return whether it was there."""
+        """Remove an entry as XDEL does, which raises `max_deleted_id`; False if it is missing."""
         if not self.remove(entry_id):
             return False
         last_id, max_deleted_id, entries_added = self.state

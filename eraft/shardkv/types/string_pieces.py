@@ -1,4 +1,7 @@
-"""Large strings that are changed in part, as trees. All integers are big-endian:
+"""Paged strings: large strings that are stored as trees of pieces, to be changed in part.
+
+A SETBIT or SETRANGE on a plain string rewrites its whole row. So `strings.py` converts a large one
+to this form. All integers are big-endian:
 
     state       u32 length of the string
     u32 number  -> the piece from the offset number * limits.STRING_PIECE_BYTES on
@@ -22,11 +25,14 @@ def length_in(state: bytes) -> int:
 
 def read(pieces: tree.Tree, start: int, end: int) -> bytes:
     """Return `value[start:end]`."""
-    end, width = min(end, length_in(pieces.state)), limits.STRING_PIECE_BYTES
+    end = min(end, length_in(pieces.state))
+    width = limits.STRING_PIECE_BYTES
     if start >= end:
         return b""
-    first, last = start // width, (end - 1) // width
-    start, end = start - first * width, end - first * width
+    first = start // width
+    last = (end - 1) // width
+    start -= first * width
+    end -= first * width
     if first == last:
         return (pieces.get(_name(first)) or b"")[start:end].ljust(end - start, b"\0")
     value = bytearray((last + 1 - first) * width)
@@ -48,12 +54,18 @@ def stored(pieces: tree.Tree, ranks: range) -> Iterator[tuple[int, bytes]]:
 
 def write(pieces: tree.Tree, offset: int, part: bytes) -> None:
     """Overwrite a part of a string, which grows if it has to."""
-    width, end = limits.STRING_PIECE_BYTES, offset + len(part)
-    length, first = length_in(pieces.state), offset - offset % width
+    width = limits.STRING_PIECE_BYTES
+    end = offset + len(part)
+    length = length_in(pieces.state)
+    first = offset - offset % width
     behind = max(first, length + -length % width)  # no piece is stored from here on
+    # First change the pieces within the old length. Then append the pieces beyond it.
     for start in range(first, min(end, behind), width) if part else ():
-        name, at = _name(start // width), max(offset - start, 0)
+        name = _name(start // width)
+        at = max(offset - start, 0)
         new = part[start + at - offset : start + width - offset]
+        # A piece that is overwritten whole need not be read. A missing piece is stored only if it
+        # gets a byte other than zero, or if it becomes the last one.
         has_ones = new.count(0) < len(new)
         old = None if has_ones and len(new) == width else pieces.get(name)
         if old is not None:
@@ -68,7 +80,10 @@ def write(pieces: tree.Tree, offset: int, part: bytes) -> None:
 
 
 def cut(part: bytes, offset: int, *, is_last: bool) -> Iterator[tuple[int, bytes]]:
-    """Yield the pieces that are stored of a part that begins with a piece."""
+    """Cut a part into pieces, and yield each with its offset. `offset` is at the start of a piece.
+
+    A piece of zeros is left out, unless it is the end of the string (`is_last`).
+    """
     width = limits.STRING_PIECE_BYTES
     zeros = bytes(width)
     for start in range(0, len(part), width):

@@ -1,4 +1,11 @@
-"""Changes to parts of strings. One that is large then becomes *paged*: see `string_pieces.py`."""
+"""Changes to parts of strings, as by APPEND, SETRANGE and SETBIT.
+
+A small string is *plain*: its row has the whole value. When such a change meets a large string,
+`overwrite` makes it *paged*, so that later changes write only a few pages: see `string_pieces.py`.
+
+A `key` here is the key of a row. The *head* of a key is a pair of its expiry time (0 for none) and
+the size of its value. It is None if the key does not exist.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import TypeAlias
@@ -46,18 +53,21 @@ def is_paged(view: View, key: bytes, head: Head) -> bool:
 
 
 def overwrite(data: Data, key: bytes, head: Head, patches: Sequence[Patch], event: bytes) -> None:
-    """Change parts of a string, which may not exist, and report that unless `event` is empty.
+    """Change parts of a string, or create it. `event` is the keyspace notification, b"" for none.
 
-    The patches ascend. In a plain string, only zeros lie between them.
+    The patches are in ascending order. If the string stays plain, the gaps between them are
+    overwritten with zeros, so the caller must leave no other gaps.
     """
     expiry_ms, old_bytes = head or (0, 0)
-    end = patches[-1][0] + len(patches[-1][1])
+    last_offset, last_part = patches[-1]
+    end = last_offset + len(last_part)
     if is_paged(data, key, head):
         paged = PagedString.open(data, key)
     elif max(old_bytes, end) > limits.PLAIN_STRING_BYTES and (
         data.protocol >= features.PAGED_STRINGS
     ):
         value = data.part(key, 0, old_bytes) if old_bytes else b""
+        # Convert the plain string. `replace` drops the expiry time, so it is set again.
         paged = PagedString.replace(data, key)
         paged.root.expiry_ms = expiry_ms
         paged.write(0, value)
@@ -72,6 +82,7 @@ def overwrite(data: Data, key: bytes, head: Head, patches: Sequence[Patch], even
 
 
 def _patch(data: Data, key: bytes, head: Head, patches: Sequence[Patch]) -> None:
+    """Change or create a plain string. Several patches are joined into one, with zeros between."""
     offset, part = patches[0]
     if len(patches) > 1:
         ends = [start + len(it) for start, it in patches]
@@ -80,4 +91,5 @@ def _patch(data: Data, key: bytes, head: Head, patches: Sequence[Patch]) -> None
     if head is None:
         data.put(key, bytes(offset) + part)
     else:
-        data.patch(key, offset, part, head[0], head[0])
+        expiry_ms, _ = head
+        data.patch(key, offset, part, expiry_ms, expiry_ms)

@@ -1,9 +1,9 @@
 """Sine, cosine and arcsine that are the same on all machines.
 
-Those of `math` come from the C library, whose last bits differ between versions and processors. A
-distance can decide what a write stores, so replicas would diverge. These have only operations that
-IEEE 754 rounds exactly, and the interpreter fuses none. They are off by at most two last places.
-Logs depend on them.
+The functions of `math` come from the C library, whose last bits differ between versions and
+processors. A distance in `geohashes.py` can decide what a write stores, so replicas would diverge.
+The functions here use only operations that IEEE 754 rounds exactly, and the interpreter fuses none
+of them. Their error is at most two units in the last place. Logs depend on their exact results.
 """
 
 import math
@@ -13,6 +13,7 @@ _QUARTER: Final = math.pi / 2
 _QUARTER_HEAD: Final = 1.5707963267341256
 """The first 33 bits of pi / 2, so that small multiples are exact."""
 _QUARTER_TAIL: Final = 6.077100506506192e-11
+"""The rest of pi / 2."""
 _SINE: Final = [(-1) ** n / math.factorial(2 * n + 1) for n in range(1, 10)]
 _COSINE: Final = [(-1) ** n / math.factorial(2 * n) for n in range(1, 10)]
 _ARCSINE: Final = [math.comb(2 * n, n) / (4**n * (2 * n + 1)) for n in range(1, 27)]
@@ -37,6 +38,10 @@ def asin(sine: float) -> float:
 
 
 def _sine(angle: float, further_quarters: int) -> float:
+    """Return the sine of `angle + further_quarters * pi / 2`.
+
+    The angle is reduced by whole quarter turns, to a rest for which the series converge fast.
+    """
     quarters = round(angle / _QUARTER)
     rest = angle - quarters * _QUARTER_HEAD - quarters * _QUARTER_TAIL
     quarters += further_quarters
@@ -48,10 +53,12 @@ def _sine(angle: float, further_quarters: int) -> float:
 
 
 def _series(coefficients: list[float], square: float) -> float:
-    total, power = 0.0, 1.0
+    total = 0.0
+    power = 1.0
     for coefficient in coefficients:
         power *= square
-        total, before = total + coefficient * power, total
+        before = total
+        total += coefficient * power
         if total == before:
             break
     return total

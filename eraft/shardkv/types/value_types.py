@@ -1,8 +1,15 @@
-"""The types of values and the further fields of keys: what eraft has to know of each, in one place.
+"""The types of values, and the further fields of rows.
 
-The flags of a row name its type and its fields, as `eraft._pure.kv.row_codec` describes. So rows of
-any type are stored, moved, copied and backed up as they are. A new type is one more `ValueType` in
-`TYPES`, a new field one more `Field` in `FIELDS`; whatever eraft does with values asks these.
+The first byte of a row is its flags. They name the type of its value, and announce its *further
+fields*: optional numbers between the header and the value (see `eraft._pure.kv.row_codec`). These
+are not the fields of a hash. As a row describes itself, it is stored, moved, copied and backed up
+as it is, whatever its type.
+
+Code that has to tell types apart asks the objects here. So a new type is one more `ValueType` in
+`TYPES`, and a new field is one more `Field` in `FIELDS`.
+
+The *head* of a row is a pair: the row, perhaps without its large value, and the row's whole size. A
+value in a tree is *long* if it is too large for a leaf, and has a row of its own.
 """
 
 import struct
@@ -26,7 +33,7 @@ WRONG_TYPE: Final = resp.ReplyError(
 )
 """The answer to a command for one type on a key of another one."""
 HASHED_BYTES: Final = 5
-"""Section and checksum, before a field or a member in the name of its item."""
+"""The size of the section letter and the checksum, which precede a field in its item's name."""
 _TYPE_BITS = 7
 _EMBEDDED_BYTES = 44
 """Redis keeps the bytes of a longer string apart from its header."""
@@ -42,7 +49,7 @@ class ValueType:
     """The answer to TYPE."""
 
     def is_readable(self, value: bytes, paged: bool) -> bool:
-        """Whether this can be the value in a row, which may say that it refers to other rows."""
+        """Whether a row can have this value. `paged` is its flag that it refers to other rows."""
         return not paged
 
     def commands(self, key: bytes, value: bytes) -> list[Command]:
@@ -82,8 +89,9 @@ class TreeType(ValueType):
     encodings: tuple[bytes, bytes]
     """How Redis keeps a small one, and a large one."""
     unordered: bool = False
-    """As in `tree.Tree`."""
+    """Whether a root that is a leaf keeps its items in the order of their insertion."""
     state_bytes: int = 0
+    """The size of the *state*, which a root keeps beside its items, such as a stream's last id."""
 
     def is_readable(self, value: bytes, paged: bool) -> bool:
         try:
@@ -91,17 +99,21 @@ class TreeType(ValueType):
         except struct.error:
             return False
         tree.check_page(page, ordered=not self.unordered)
-        refers = bool(page[0]) or any(item.is_long for item in tree.decode_page(page)[1])
-        has_size = largest_bytes or page[0] or not refers
+        height, items = tree.decode_page(page)
+        refers = bool(height) or any(item.is_long for item in items)
+        # A root that is a leaf with a long value must record the size of the largest one.
+        has_size = largest_bytes or height or not refers
         is_paged = refers or self is PAGED_STRING
         return bool(has_size) and is_paged == paged and len(state) == self.state_bytes
 
     def encoding(self, value: bytes, size_bytes: int) -> bytes:
-        height, items = tree.decode_page(tree.decode_root(value)[2])
+        _, _, page = tree.decode_root(value)
+        height, items = tree.decode_page(page)
         is_large = bool(height) or any(item.is_long for item in items)
         if self is SET:  # Redis 7.0 has no other small sets than those of integers
             is_large |= any(parse_int(item.name[HASHED_BYTES:]) is None for item in items)
-        return self.encodings[is_large]
+        small, large = self.encodings
+        return large if is_large else small
 
 
 class Field:
@@ -116,7 +128,7 @@ class Field:
 
 
 class FieldExpiry(Field):
-    """The earliest expiry time of the fields of a hash, NOT_YET_MS while a restore fills that."""
+    """The earliest expiry time of a hash's fields. It is NOT_YET_MS while the hash is restored."""
 
     flag = 16
 
@@ -169,10 +181,10 @@ def type_of(flags: int) -> ValueType:
 
 
 class Extent(NamedTuple):
-    """The most that a command can take from a key."""
+    """An upper bound of what a command can read from a key, by which its cost is estimated."""
 
     size_bytes: int
-    """The size of a string's row. No element of a collection is larger."""
+    """The size of a string's row. For a collection, no element is larger than this."""
     length: int = 1
     """The number of items of a collection."""
     is_paged_string: bool = False
@@ -188,6 +200,7 @@ def extent_of(head: Head | None) -> Extent:
     if row[0] == layout.PAGED_STRING:
         return Extent(value_bytes(head), is_paged_string=True)
     largest_bytes, _, page = tree.decode_root(row[codec.value_at(row[0]) :])
+    # `largest_bytes` covers only long values. Any other item has at most limits.ITEM_BYTES.
     return Extent(max(largest_bytes, limits.ITEM_BYTES), tree.count_elements(page))
 
 

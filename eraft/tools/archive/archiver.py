@@ -1,10 +1,18 @@
-"""The threads of `eraft archive run`: for each group and node, the clock, uploads and retention.
+"""The archiver: the threads of `eraft archive run`.
 
-So a group, a node or a store that hangs delays nothing else. A lock guards the recorder and the
-tailers, and nobody waits for the network while holding it.
+The archiver fetches each group's log entries and snapshots (*bases*), and writes them to a store.
+One thread follows each group, and one reports the archive's progress to each node. Others write an
+object when one is due, upload the spooled objects, and delete old ones. So a group, a node or a
+store that hangs delays nothing else. The decisions are made in `recording/`. A lock guards its
+recorder and its tailers, and no thread waits for the network while it holds that lock.
 
-The archiver retries what can pass, and logs that. It ends at a record that it cannot read, because
-the keys alone would look like a complete archive.
+The archiver retries after errors that can pass, and logs them. It exits if it cannot read a record
+of the cluster, such as the users, because the keys alone would look like a complete archive.
+
+A `Tailer` fetches one group. The `Recorder` collects the results, with a *track* for each group
+that says how far it is archived, and *cuts* them into numbered log objects. The objects wait for
+their upload in the *spool*. A *gap* is a period that cannot be restored. A *clone* is a copy of the
+cluster with the same ids, which must not write to the original's archive.
 """
 
 from __future__ import annotations
@@ -18,7 +26,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from math import inf
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from eraft import __version__, features, limits
 from eraft.errors import ConfigError, EraftError, TooOld
@@ -44,34 +52,44 @@ from eraft.types import PROTOCOL, NodeAddress
 logger = logging.getLogger("eraft.archive")
 
 _TICK_S: Final = 1.0
+"""The pause between two rounds of periodic work, and before a failed upload is repeated."""
 _POLL_S: Final = 0.4
+"""The interval between two fetches from a group whose entries are all archived."""
 _RETRY_S: Final = 0.1
 _ANSWER_S: Final = 3.0
-"""Then another replica is asked: this one may be frozen."""
+"""The wait for a node's reply. After it, another replica is asked, as this one may be frozen."""
 _ANSWER_LONGEST_S: Final = 60.0
+"""The wait for a group's reply grows with each failure, up to this time."""
 _LEADER_S: Final = 30.0
-"""After this time at a leader, a follower is tried again."""
+"""After the archiver has read from a leader for this time, it tries a follower again."""
 _BASE_WAIT_S: Final = 60.0
-"""How long a node keeps a snapshot for a store that takes nothing."""
+"""The archiver drops a base, and so frees the node's snapshot, if its copy stalls this long."""
 _COMPARE_S: Final = 20.0
-"""The first upload waits so long for the comparison of further groups with the archive."""
+"""Once one group's log is compared with the archive, uploads wait this long for the others."""
 _FINISH_S: Final = 10.0
-"""For the last entries, and again for the store."""
+"""The limit of each wait in `finish`, such as that for the last entries, or for their upload."""
 _EXPIRE_S: Final = 600.0
+"""The longest interval between two deletions of old objects."""
 _SCRUB_S: Final = 3600.0
+"""The interval between two searches for objects that the store has lost."""
 _NOTED_GAP_MS: Final = 3000
-"""The nodes do not warn of a shorter gap, such as any group may leave when it is removed."""
+"""Shorter gaps are not reported to the nodes. Any group may leave one when it is removed."""
 _T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """The flags of `run`."""
+    """The flags of `eraft archive run`."""
 
     keep_ms: int | None
     base_every_ms: int
     spool: str
     take_over: int | None
+
+
+class _Stored(NamedTuple):
+    archived_ms: int
+    gap_end_ms: int
 
 
 class Archiver:
@@ -81,34 +99,37 @@ class Archiver:
         self._nodes = nodes
         self._store = store
         self._policy = policy
+        # The nodes take the id 0 for a tool that is not an archiver.
         self._id = 1 + secrets.randbits(52)
         with restated(OSError, ConfigError, f"--spool {policy.spool}"):
             self._spool = Spool(policy.spool)
         self._table = catalog.known(records.read_table(nodes.ask("STATUS", "TABLE")))
         self._users_revision = -1
         self._users_due_ms: int | None = None
-        """Since when a node has newer users than the recorder."""
+        """The time since which a node has had newer users than the recorder, or None."""
         self._users_read_s = -inf
-        """When the metaserver was last asked for the users, and has given them."""
+        """The start of the last successful request for the users."""
         self._is_finishing = False
-        self._began_ms, self._began_s = int(time.time() * 1000), time.monotonic()
+        self._began_ms = int(time.time() * 1000)
+        self._began_s = time.monotonic()
         self._lock = threading.Lock()
         self._threads: dict[tuple[object, ...], threading.Thread] = {}
         self._failures: list[Exception] = []
         self._rate = Rate(limits.SNAPSHOT_BYTES_PER_S, _POLL_S, time.monotonic())
-        self._stored = 0, 0
-        """The archived moment and the end of the last gap, by what the store has acknowledged."""
+        self._stored = _Stored(0, 0)
+        """The newest restorable moment and the end of the last gap, in the uploaded objects."""
         self._caught_up_s: dict[int, float] = {}
-        """By group with a base: when its last fetch began that has left nothing behind."""
+        """For each group with a base: the start of the last fetch that got all of its entries."""
         self._compared: set[int] = set()
         """The groups whose logs were compared with the archive."""
-        self._is_scrubbed, self._is_uploading = threading.Event(), threading.Event()
+        self._is_scrubbed = threading.Event()
+        self._is_uploading = threading.Event()
         self._recorder: Recorder
         self._last_stored: Header
         self._last_sha256 = ""
 
     def _now_ms(self) -> int:
-        """Return the time by the wall clock at the start: a later step of it has no effect."""
+        """Return the Unix time. Steps of the wall clock after the start do not affect it."""
         return self._began_ms + int((time.monotonic() - self._began_s) * 1000)
 
     # The main thread
@@ -135,25 +156,31 @@ class Archiver:
         self._keep_running(self._supervise)
 
     def record(self) -> None:
-        """Raise what ends a thread. This one does no work, as an interruption can come anywhere."""
+        """Wait until a thread fails, and raise its error.
+
+        The main thread does no work itself, because Ctrl-C or a signal can interrupt it anywhere.
+        """
         while not self._failures:
             time.sleep(_RETRY_S)
         raise self._failures[0]
 
     def finish(self) -> None:
-        """Store the entries up to now; CommandFailed if anything is too late for that."""
+        """Store the entries up to now; CommandFailed if they cannot be read or stored in time."""
         self._is_finishing = True
         is_scrubbed = self._is_scrubbed.wait(_FINISH_S)
         asked_s = time.monotonic() + _RETRY_S  # a group's clock is rounded down
         while (late := self._unread_since(asked_s)) and time.monotonic() < asked_s + _FINISH_S:
             time.sleep(_RETRY_S)
-        self._is_uploading.wait(0 if late else _FINISH_S)  # its start needs the lock
-        self._lock.acquire()  # for good: the other threads record nothing more
+        # The upload thread starts only after `_await_comparison`, which needs the lock.
+        self._is_uploading.wait(0 if late else _FINISH_S)
+        # The lock is never released, so that the other threads record nothing more.
+        self._lock.acquire()
         self._recorder.cut()
         is_stored = self._spool.wait_until_empty(_FINISH_S)
         if self._failures:
             raise self._failures[0]
-        until = f"up to {times.shown(self._stored[0])}" if self._stored[0] else "no moment yet"
+        archived_ms = self._stored.archived_ms
+        until = f"up to {times.shown(archived_ms)}" if archived_ms else "no moment yet"
         if late or not (is_stored and is_scrubbed):
             why = late or "the store was not checked"
             why = why if is_stored else "the store lacks the last objects"
@@ -161,7 +188,7 @@ class Archiver:
         logger.info("stopped: the archive has %s", until)
 
     def _unread_since(self, time_s: float) -> str:
-        """Return which changes before a time may be missing, "" if none."""
+        """Return in words what has not been read since `time_s`, or "" if everything has."""
         with self._lock:
             gids = sorted(self._recorder.in_use)
         for gid in gids:
@@ -174,8 +201,10 @@ class Archiver:
     # The clock
 
     def _supervise(self) -> None:
+        """Start the other threads, also for new nodes and groups, and tick the recorder."""
         self._await_comparison()
-        end = f"from {times.shown(self._stored[0])} on" if self._stored[0] else "from now on"
+        archived_ms = self._stored.archived_ms
+        end = f"from {times.shown(archived_ms)} on" if archived_ms else "from now on"
         logger.info("archiving to %s, %s", self._store.url, end)
         self._keep_running(self._upload)
         self._is_uploading.set()
@@ -196,6 +225,7 @@ class Archiver:
         until_s = inf
         while not self._failures:
             with self._lock:
+                # Only groups of which the archive already has entries can be compared.
                 gids = {it for it in self._follow_all() if self._last_stored.track(it).history}
             if gids & self._compared:
                 until_s = min(until_s, time.monotonic() + _COMPARE_S)
@@ -207,6 +237,7 @@ class Archiver:
         raise self._failures[0]
 
     def _follow_all(self) -> set[int]:
+        """Make sure that a thread follows each data group; return the gids."""
         gids = self._table.groups.keys() & self._recorder.tracks.keys()
         for gid in gids:
             self._keep_running(self._follow, gid)
@@ -217,9 +248,11 @@ class Archiver:
         if not self._spool.is_full:
             recorder.tick()
         if not (self._spool.size_bytes or recorder.has_news):  # the store lacks only idle time
-            self._stored = recorder.archived_ms, self._stored[1]
+            self._stored = _Stored(recorder.archived_ms, self._stored.gap_end_ms)
 
     def _keep_running(self, work: Callable[..., None], *args: int) -> None:
+        """Run `work(*args)` in a thread, unless that was done before. `record` raises its error."""
+
         def guarded() -> None:
             try:
                 work(*args)
@@ -233,8 +266,11 @@ class Archiver:
     def _repeat(
         self, what: str, work: Callable[[], None], pause_s: float, first_s: float = 0
     ) -> None:
+        """Run `work` in a thread after `first_s`, and then again after each pause."""
+
         def repeated() -> None:
-            fault, wait_s = Fault(what), first_s
+            fault = Fault(what)
+            wait_s = first_s
             while True:
                 time.sleep(wait_s)
                 try:
@@ -274,25 +310,31 @@ class Archiver:
             raise CommandFailed(f"another archiver has written {self._store.url}/{name}")
 
     def _check_store(self) -> None:
-        """Raise unless the store still has the last object: a mount can replace it at any time."""
-        store, name = self._store, objects.log_name(self._last_stored.sequence)
+        """Raise unless the store still has the last object. Its disk may have been unmounted."""
+        store = self._store
+        name = objects.log_name(self._last_stored.sequence)
         if (tail := store.read(name, objects.HASH_BYTES)) and tail.hex() == self._last_sha256:
             return
-        if Listing(store).first > (0 if self._last_sha256 else 1):  # 1 may be an earlier attempt's
+        # In a new archive, an earlier attempt of this upload may have created object 1.
+        if Listing(store).first > (0 if self._last_sha256 else 1):
             raise CommandFailed(f"{store.url} no longer has the archive that was being written")
         if self._last_sha256:
             raise StoreFailed(f"{store.url} is empty: is its disk mounted?")
 
     def _answer_knock(self) -> None:
-        """Show a starting archiver that this one runs, even if the cluster is idle."""
+        """Show a starting archiver that this one runs, even if the cluster is idle.
+
+        The other archiver *knocks* by creating a special object. The answer is the next log object.
+        """
         if not self._spool.size_bytes and self._store.read(objects.knock_name(self._last_stored)):
             with self._lock:
                 self._recorder.cut()
 
     def _on_stored(self, header: Header, sha256: str) -> None:
         gaps = (it for it in header.gaps if it.after_ms - it.before_ms >= _NOTED_GAP_MS)
-        self._stored = header.archived_ms, max((it.after_ms for it in gaps), default=0)
-        self._last_stored, self._last_sha256 = header, sha256
+        self._stored = _Stored(header.archived_ms, max((it.after_ms for it in gaps), default=0))
+        self._last_stored = header
+        self._last_sha256 = sha256
 
     def _scrub(self) -> None:
         """Give a new base to each group whose present state the store cannot restore."""
@@ -318,7 +360,7 @@ class Archiver:
             self._recorder.on_table(table)
 
     def _tell(self, node_id: int) -> None:
-        """Tell a node how far the store has come, and learn the table and the users from it."""
+        """Keep telling a node the archive's progress, and learn the table and the users from it."""
         fault = Fault(f"exchange news with node {node_id}")
         while (node := self._table.nodes.get(node_id)) is not None:
             try:
@@ -336,11 +378,13 @@ class Archiver:
 
     def _learn(self, connection: admin.Connection) -> None:
         archived_ms, gap_ms = self._stored
-        # The first bases count as a lag, or nobody would notice that they never end.
-        # So do users that cannot be fetched.
+        # The nodes must also see a lag while the first bases are being copied, or nobody would
+        # notice that these never end. The same goes for new users that cannot be fetched.
         archived_ms = min(archived_ms or self._began_ms, self._users_due_ms or self._now_ms())
         known = connection.json("ARCHIVED", self._id, archived_ms, gap_ms)
         identity = resuming.identity(self._store.url, self._last_stored)
+        # A node remembers which archive it was told of, so that the next archiver notices a wrong
+        # store. The reply of an earlier release has no identity, and such a node is not sent one.
         if self._last_stored.sequence and known.get("identity", identity) != identity:
             connection.json("ARCHIVED", self._id, archived_ms, gap_ms, *identity)
         if known["table_version"] > self._table.version:
@@ -350,12 +394,13 @@ class Archiver:
     def _learn_users(self, connection: admin.Connection, revision: int) -> None:
         asked_s = time.monotonic()
         with self._lock:
-            # A node's revision can be out of date, so in the end only the metaserver counts.
+            # A node's revision can be out of date, so `finish` always asks the metaserver.
             if revision <= self._users_revision and not self._is_finishing:
                 return
             self._users_due_ms = self._users_due_ms or self._now_ms()
         accounts = records.read_accounts(connection.json("META", "USERS"))
         with self._lock:
+            # `only` is set while a restore has reserved the cluster for a temporary user.
             if accounts.revision > self._users_revision and not accounts.only:
                 self._recorder.on_users(accounts.to_json())
             self._users_revision = max(self._users_revision, accounts.revision)
@@ -365,10 +410,14 @@ class Archiver:
     # Groups
 
     def _follow(self, gid: int) -> None:
+        """Archive one group until it is removed. Each new connection goes to its next replica."""
         with self._lock:
             tailer = Tailer(gid, self._recorder, self._policy.base_every_ms, self._now_ms)
+        # --take-over counts only if it names the archive's present last object.
         tailer.takes_over = self._policy.take_over == self._last_stored.sequence
-        fault, turn, answer_s = Fault(f"read group {gid}"), gid, _ANSWER_S
+        fault = Fault(f"read group {gid}")
+        turn = gid
+        answer_s = _ANSWER_S
         while (group := self._table.groups.get(gid)) is not None:
             nodes = self._table.nodes
             members = [nodes[it].admin for it in group.node_ids if it in nodes]
@@ -402,7 +451,7 @@ class Archiver:
                 )
             asked_s = time.monotonic()
             self._converse(tailer.fetch(), connection)
-            due_s = asked_s + _POLL_S * tailer.may_rest
+            due_s = asked_s + _POLL_S if tailer.may_rest else asked_s
             if tailer.is_complete:
                 self._caught_up_s[tailer.gid] = asked_s
             yield
@@ -419,13 +468,17 @@ class Archiver:
                 return
 
     def _copy_until(self, due_s: float, tailer: Tailer, connection: admin.Connection) -> bool:
-        """Copy chunks of the base, at least one if the store keeps up; return whether any."""
+        """Copy chunks of the base until `due_s`; return whether any was copied.
+
+        One chunk is copied even after that time, if the rate limit and the spool allow it.
+        """
         has_copied = False
         while tailer.copying is not None and not (has_copied and time.monotonic() >= due_s):
             with self._lock:
                 may_copy = self._rate.allows(time.monotonic()) and not self._spool.is_behind
             if may_copy:
-                size_bytes, has_copied = self._converse(tailer.copy_base(), connection), True
+                size_bytes = self._converse(tailer.copy_base(), connection)
+                has_copied = True
                 with self._lock:
                     self._rate.spend(size_bytes)
             elif time.monotonic() >= due_s:
@@ -435,6 +488,7 @@ class Archiver:
         return has_copied
 
     def _converse(self, conversation: Conversation[_T], connection: admin.Connection) -> _T:
+        """Send a tailer's commands and pass it the replies. Only the tailer runs under the lock."""
         reply = None
         while True:
             with self._lock:

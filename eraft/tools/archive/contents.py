@@ -1,4 +1,14 @@
-"""An archive as it is read: its objects, the entries of a group, and the search for a moment."""
+"""The reader of an archive: its objects, the entries of a group, and the search for a moment.
+
+The replays, the reports and retention all read through `Archive`. `objects.py` describes the
+format. Log objects are numbered by their *sequence*. Each header has the state of the whole
+archive, so the searches bisect the headers.
+
+A header has a *track* for each group, which says how far that group is archived. A *base* is a
+snapshot of a group. A *history* is an unbroken series of its entries; the next one begins after a
+recovery, or if entries were lost before they were archived. A *gap* is a period of a group that
+cannot be restored.
+"""
 
 from __future__ import annotations
 
@@ -40,17 +50,18 @@ class Entry(NamedTuple):
     kind: int
     payload: bytes
     track: Track
-    """That of its object."""
+    """The group's track in the log object that holds this entry."""
 
     @property
     def time_ms(self) -> int:
-        """When the leader has proposed it; 0 if it has no commands."""
+        """The wall-clock time at which the leader proposed the entry; 0 if it has no commands."""
         stamp_ms = apply.timestamp(self.payload) if self.kind == COMMANDS else 0
+        # The stamp is by the group's clock, which is `offset_ms` ahead of the wall clocks.
         return stamp_ms and stamp_ms - self.track.offset_ms
 
 
 class Stretch(NamedTuple):
-    """A base of a group, and the log objects of its history up to a last one."""
+    """The input of a replay: a group's base, and the log objects up to the sequence `last`."""
 
     gid: int
     base: Base
@@ -67,7 +78,7 @@ def entries_of(track: Track, blob: bytes) -> Iterator[Entry]:
 
 
 class Archive:
-    """The objects that a store has when this is made. Any method may raise Damaged."""
+    """The objects that a store had when it was opened. Any method may raise Damaged."""
 
     def __init__(self, store: Store) -> None:
         self.store = store
@@ -77,7 +88,7 @@ class Archive:
         if not self.first:
             raise Unrestorable(f"{store.url} has no archive: `eraft archive run` makes one")
         self.on_read: Callable[[int, float], None] = lambda size_bytes, share: None
-        """Called for each object of a base or of a run of log objects, with its share so far."""
+        """Called with each object's size, and the fraction of its base or range that is read."""
         self.header = lru_cache(_CACHED_HEADERS)(lambda sequence: self.read(sequence).header)
         self.newest = self._read(self.listing.last()).header
 
@@ -129,8 +140,9 @@ class Archive:
             yield from objects.decode_piece(data, names[number], self.store.url)
 
     def entries(self, stretch: Stretch) -> Iterator[Entry]:
-        """Yield the entries behind a base."""
-        gid, index = stretch.gid, stretch.base.index
+        """Yield the entries that follow the base of a stretch."""
+        gid = stretch.gid
+        index = stretch.base.index
         for found in self.read_all(stretch.base.sequence, stretch.last):
             track = found.header.track(gid)
             if track.count and track.index > index:
@@ -172,7 +184,7 @@ class Archive:
     # Searches
 
     def first_with(self, holds: Callable[[Header], bool]) -> Header | None:
-        """Return the first header of which something holds that also holds of all later ones."""
+        """Return the first header for which `holds` is true. It must be true for all later ones."""
         at = self._find(holds)
         return self._from(at) if at <= self.newest.sequence else None
 
@@ -182,8 +194,8 @@ class Archive:
         return self.header(at - 1) if at > self.first else None
 
     def _find(self, holds: Callable[[Header], bool]) -> int:
-        """Return the sequence after the last object of which something does not hold."""
-        # Most searches end behind the last bases, and then read nothing older.
+        """Return the sequence after the last object for which `holds` is false."""
+        # Most searches end after the newest bases, and then need to read no older object.
         low, high = max(first_needed(self.newest), self.first), self.newest.sequence + 1
         if holds(self._from(low)):
             low, high = self.first, low
@@ -205,10 +217,13 @@ class Archive:
 
     @cached_property
     def gaps(self) -> list[Gap]:
-        """All gaps, by their ends. A header has only the last ones."""
+        """All gaps, sorted by their ends. A header lists only the last ones, so older are read."""
         found = {*self.newest.gaps}
-        with suppress(Expired):  # so have the moments of older gaps
+        # If older headers have expired, the moments around their gaps have expired too.
+        with suppress(Expired):
             while len(found) >= objects.KEPT_GAPS:
+                # Find the first header whose newest gap is known. It and the one before it list the
+                # gaps that came just before the known ones.
                 at = self._find(lambda it: bool(it.gaps) and it.gaps[-1] in found)
                 around = map(self._from, (max(at - 1, self.first), at))
                 if not (older := [gap for it in around for gap in it.gaps if gap not in found]):
@@ -242,6 +257,7 @@ class Archive:
                 " earlier moment, or --latest. An idle group's time advances once a minute"
             )
         track = header.track(gid)
+        # The moment lies between the end of the earlier histories and the first base of this one.
         if track.since_ms > time_ms and track.earlier_ms:
             raise _in_gap(Gap(gid, track.earlier_ms, track.since_ms), time_ms)
         return self.stretch_before(header, gid, lambda base: base.time_ms > time_ms)
@@ -249,7 +265,7 @@ class Archive:
     def stretch_before(
         self, last: Header, gid: int, is_too_late: Callable[[Base], bool]
     ) -> Stretch:
-        """Return the stretch that ends at an object, from its history's last base that is early."""
+        """Return the stretch up to the object `last`, from the newest base that is early enough."""
         history = last.track(gid).history
 
         def is_past(header: Header) -> bool:
@@ -281,7 +297,7 @@ class Archive:
     ) -> Iterator[tuple[Header, Entry]]:
         """Yield each history's entry of an index with its object, the newest first.
 
-        If a history is `wanted`, the others may have lost that object.
+        If a history is `wanted`, it is no error that another history has lost that object.
         """
         last: Header | None = self.newest
         while last is not None and (history := last.track(gid).history):
@@ -296,7 +312,9 @@ class Archive:
                     entries = entries_of(track, self.read(header.sequence).sections()[0][gid])
                     yield header, next(it for it in entries if it.entry_index == index)
                 elif wanted in (None, history) and header.sequence > self.first:
-                    self.header(header.sequence - 1)  # if it is missing, it may have had the entry
+                    # This raises Missing if the object before is lost, which may have had the
+                    # entry.
+                    self.header(header.sequence - 1)
             last = self.header_before(last.track(gid).start)
 
 
@@ -308,7 +326,7 @@ def _in_gap(gap: Gap, time_ms: int) -> Unrestorable:
 
 
 def first_needed(header: Header) -> int:
-    """Return the first object without which some moment from this header on is lost."""
+    """Return the sequence of the oldest object that the moments from this header on need."""
     tracks = (it for it in header.tracks if it.history and not it.is_removed)
     needed = [it.base.sequence if it.base else it.start for it in tracks]
     return min(header.users or header.sequence, header.sequence, *needed)
@@ -325,7 +343,8 @@ def _ahead(
         except Exception as error:
             result.set_exception(error)
 
-    waiting, window = deque[Future[_V]](), 1
+    waiting = deque[Future[_V]]()
+    window = 1
     for key in keys:
         waiting.append(Future())
         # An executor would keep an interrupted command alive while a read is being retried.

@@ -4,12 +4,13 @@
     base/SEQUENCE-GID-ID-NUMBER     a piece of a snapshot: u32 size and chunk, again and again
     probe/                          what a starting archiver writes for a moment; no data
 
-Each object is a line of `MAGIC`, a line of JSON, its body in zstd, and the SHA-256 of all that. The
-body of a log object has the entries of each track as a Raft log has them, and then perhaps the
-users. The chunks are those of `eraft.storage.snapshots`. Times are Unix ms by the wall clocks.
+Each object consists of the line `MAGIC`, a line of JSON, a body in zstd, and the SHA-256 of all
+that. The body of a log object has the new entries of each group, encoded as in a Raft log. The
+users follow if they have changed, or if a base was completed. A *base* is a snapshot of a group,
+in the chunks of `eraft.storage.snapshots`. Times are Unix ms by the wall clocks.
 
-Each header has the whole state of the archive. So a moment is found by binary search, and an
-archiver goes on from the last object alone.
+Each header has the whole state of the archive, with one `Track` for each group. So a reader finds a
+moment by binary search, and an archiver needs only the last object to resume.
 """
 
 from __future__ import annotations
@@ -41,6 +42,7 @@ LOG: Final = "log"
 BASE: Final = "base"
 PROBE: Final = "probe"
 KEPT_GAPS: Final = 32
+"""How many of the latest gaps each header repeats."""
 HASH_BYTES: Final = 32
 
 _SIZE: Final = struct.Struct("<I")
@@ -68,13 +70,13 @@ class Base:
     """A snapshot of a group. Without pieces, it is the empty state before the first entry."""
 
     sequence: int
-    """The first log object that can have entries behind it."""
+    """The first log object that can have entries which follow this base."""
     index: int = 0
     time_ms: int = 0
     snapshot_id: int = 0
     pieces: int = 0
     size_bytes: int = 0
-    """Of its chunks."""
+    """The size of its chunks, before compression."""
 
 
 class Skip(NamedTuple):
@@ -99,33 +101,37 @@ class Track:
     start: int = 0
     """The first log object of the history."""
     earlier_ms: int = 0
-    """Up to when the earlier histories are restorable."""
+    """The last moment that the earlier histories can restore."""
     since_ms: int = 0
     """The time of the history's first base."""
     base: Annotated[Base | None, optional(schema.Codec(Base).read)] = None
-    """The newest complete one of the history."""
+    """The newest complete base of the history."""
     logged_bytes: int = 0
-    """Of the entries since then."""
+    """The size of the entries that were archived since that base."""
     index: int = 0
-    """The last entry."""
+    """The index of the last archived entry."""
     time_ms: int = 0
-    """The entries have all writes that were acknowledged before."""
+    """The archived entries have all writes that were acknowledged before this time."""
     offset_ms: _Offset = 0
     """How far the stamps of the entries are ahead of the wall clocks."""
     digest: Annotated[int | None, optional(whole(0, U32))] = None
-    """Of the state behind the last entry, if a replica has told it."""
+    """The digest of the state after the last entry, if a replica has reported it."""
     anchor: int = 0
-    """The last entry that no other log can have too, or else an earlier one; 0 for none."""
+    """The index from which a replica's log is compared with the archive; 0 for none.
+
+    It is the last entry with a time or a digest, which no other log can have too. If the history
+    has no such entry yet, it is an earlier one.
+    """
     anchored_crc: int = 0
-    """The CRC-32 of the entries from there on."""
+    """The CRC-32 of the entries from the anchor on."""
     is_empty: bool = False
-    """Whether the group is known to serve no bucket behind the last entry."""
+    """Whether the group is known to serve no bucket after the last entry."""
     is_removed: bool = False
     count: int = 0
     """How many of the entries are in this object."""
     size_bytes: int = 0
     skips: Annotated[tuple[Skip, ...], array(schema.Codec(Skip).read_array, U32)] = ()
-    """Those in these entries."""
+    """The skipped commands among the entries in this object."""
     replica_id: Annotated[int, schema.Since(features.ARCHIVED_REPLICAS)] = 0
     """The replica that was read last, or 0. A later recovery makes one with a higher id."""
 
@@ -136,11 +142,12 @@ class Track:
 
     def predates(self, group: Group) -> bool:
         """Return whether the group was recovered since it was read; True if `replica_id` is 0."""
+        # A recovery gives the group a new first configuration, whose replica ids are `founders`.
         return self.replica_id < min(group.founders)
 
 
 class Gap(NamedTuple):
-    """Two restorable moments of a group, between which there is no other."""
+    """A period of a group that cannot be restored, between two moments that can."""
 
     gid: int
     before_ms: int
@@ -149,7 +156,7 @@ class Gap(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The state of the archive behind a log object."""
+    """The state of the whole archive, up to and including one log object."""
 
     archive: str
     """A random name."""
@@ -165,7 +172,7 @@ class Header:
     """The newest moment at which all groups with buckets are restorable."""
     tracks: Annotated[tuple[Track, ...], array(schema.Codec(Track).read, U32)] = ()
     gaps: Annotated[tuple[Gap, ...], array(schema.Codec(Gap).read_array, U32)] = ()
-    """The last KEPT_GAPS ones, and all that no earlier header has."""
+    """The last KEPT_GAPS gaps, and all gaps that no earlier header has."""
     users: int = 0
     """The last object with the users, the functions and the settings; 0 if none has them."""
 
@@ -178,7 +185,7 @@ _HEADER: Final = schema.Codec(Header)
 
 
 class LogObject(NamedTuple):
-    """A log object that has passed its checks."""
+    """A log object that has passed its checks. `packed` is its compressed body."""
 
     header: Header
     sha256: str
@@ -186,7 +193,9 @@ class LogObject(NamedTuple):
 
     def sections(self) -> tuple[dict[int, bytes], bytes]:
         """Return the entries by group, and the JSON of the users."""
-        body, start, entries = zstd.decompress(self.packed), 0, {}
+        body = zstd.decompress(self.packed)
+        start = 0
+        entries = {}
         for track in self.header.tracks:
             entries[track.gid] = body[start : start + track.size_bytes]
             start += track.size_bytes
@@ -248,7 +257,8 @@ def encode_piece(name: str, chunks: list[bytes]) -> bytes:
 
 def decode_piece(data: bytes, name: str, url: str) -> Iterator[bytes]:
     """Yield the chunks of a piece; raises Damaged."""
-    body, start = zstd.decompress(_unseal(data, name, f"{url}/{name}")[1]), 0
+    body = zstd.decompress(_unseal(data, name, f"{url}/{name}")[1])
+    start = 0
     while start < len(body):
         end = start + _SIZE.size + _SIZE.unpack_from(body, start)[0]
         yield body[start + _SIZE.size : end]
@@ -262,12 +272,14 @@ def _seal(name: str, fields: dict[str, Any], body: bytes) -> bytes:
 
 
 def _unseal(data: bytes, name: str, where: str) -> tuple[dict[str, Any], bytes]:
-    sealed, digest = data[:-HASH_BYTES], data[-HASH_BYTES:]
+    sealed = data[:-HASH_BYTES]
+    digest = data[-HASH_BYTES:]
     if not sealed.startswith(MAGIC) or hashlib.sha256(sealed).digest() != digest:
         raise Damaged(f"{where} is damaged: it is cut off, or does not match its checksum")
     line, _, packed = sealed.removeprefix(MAGIC).partition(b"\n")
     fields: dict[str, Any] = orjson.loads(line)
-    version, own_name = fields.pop("eraft"), fields.pop("name")
+    version = fields.pop("eraft")
+    own_name = fields.pop("name")
     if fields.pop("format") > FORMAT or fields.get("protocol", 0) > PROTOCOL:
         raise TooNew(f"{where} is from a newer cluster than this eraft knows: use eraft {version}")
     if own_name != name:

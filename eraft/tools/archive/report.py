@@ -1,4 +1,11 @@
-"""The moments that an archive can restore, its gaps, and the objects that it lacks."""
+"""The report of `eraft archive status`: restorable moments, gaps, and missing objects.
+
+The archiver also calls `losses`, and takes a new base of each group that needs a lost object.
+
+An archive has *log objects*, which are numbered by their *sequence*, and *bases*, which are
+snapshots of groups in several pieces. A group's present state needs its newest base, and all log
+objects from that base's sequence on. A *track* says how far one group is archived.
+"""
 
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
@@ -8,7 +15,9 @@ from eraft.tools.archive.contents import Archive, first_needed
 from eraft.tools.archive.stores.listing import Listing
 
 _RECENT_OBJECTS: Final = 10_000
-"""In a bucket, a report checks so many of the newest, or all since the last bases."""
+"""In a large S3 archive, a report checks only this many of the newest log objects. It always checks
+those since the last bases.
+"""
 
 
 class Loss(NamedTuple):
@@ -29,24 +38,30 @@ def losses(archive: Archive, since: int) -> Iterator[Loss]:
     for hole in archive.holes(since):
         before = archive.header_before(hole.start)
         gids = [gid for gid, base in needed.items() if base.sequence < hole.stop]
-        name, count = objects.log_name(hole.start), len(hole)
+        name = objects.log_name(hole.start)
+        count = len(hole)
         yield Loss(name, before.archived_ms, gids, count) if before else Loss(name, 0, gids)
+    # The bases of removed groups are checked only if the whole archive is.
     gids = [it.gid for it in tracks if since <= archive.first or not it.is_removed]
     bases = [(gid, base) for gid in gids for base in archive.bases(gid, since)]
     first = min((base.sequence for _, base in bases), default=since)
     stored = {name for _, name in Listing(archive.store, objects.BASE).since(first)}
     for gid, base in bases:
         if names := [it for it in objects.piece_names(gid, base) if it not in stored]:
-            yield Loss(names[0], max(base.time_ms - 1, 0), [gid] * (needed.get(gid) == base))
+            needing = [gid] if needed.get(gid) == base else []
+            yield Loss(names[0], max(base.time_ms - 1, 0), needing)
 
 
 def report_on(archive: Archive, *, checks_all: bool) -> dict[str, Any]:
     """Return the JSON of `eraft archive status`."""
-    newest, since, from_ms = archive.newest, first_needed(archive.newest), archive.earliest_ms()
+    newest = archive.newest
+    since = first_needed(archive.newest)
+    from_ms = archive.earliest_ms()
     recent = 0 if checks_all or archive.listing.is_cached else newest.sequence - _RECENT_OBJECTS
     since = min(since, max(recent, archive.first))
     if missing := [*losses(archive, since)]:
         archive.read(archive.first)  # raises Expired if they have only expired meanwhile
+    # The restorable period ends at the first loss that some group's present state needs.
     ends_ms = [it.before_ms for it in missing if it.gids]
     to_ms = min([max(newest.archived_ms, from_ms or 0), *ends_ms])
     if from_ms and to_ms < from_ms:

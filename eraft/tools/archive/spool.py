@@ -1,6 +1,9 @@
-"""The objects that wait for the store. Behind the first few, they wait on a local disk.
+"""The spool: the archiver's queue of objects that wait for their upload to the store.
 
-Its files have no names, so they end with the process. The next one fetches their entries again.
+The first few objects wait in memory, and the others in temporary files. These files have no names,
+so they vanish with the process. The next archiver fetches the lost entries from the nodes again.
+
+An object is either a log object with the newest entries, or a piece of a snapshot (a *base*).
 """
 
 from __future__ import annotations
@@ -16,12 +19,14 @@ from eraft import limits
 from eraft.tools.archive.recording.recorder import Written
 
 _FILE_BYTES: Final = 64 * limits.MIB
+"""A temporary file takes no further object once it has this size."""
 _MEMORY_BYTES: Final = 2 * limits.ARCHIVE_PIECE_BYTES
+"""Once the waiting objects have this size, new ones go to the disk."""
 
 
 class _Item(NamedTuple):
     written: Written
-    """Only its name if it is in the file: a header can take more memory than the data."""
+    """If the object is in a file, this has only its name: a header can be larger than the data."""
     size_bytes: int
     file: IO[bytes] | None = None
     start: int = 0
@@ -32,10 +37,11 @@ class Spool:
     """A queue for one reader. `put` never fails and never waits: writers look at `is_full`."""
 
     def __init__(self, directory: str) -> None:
+        # This raises OSError at once if the directory cannot be used.
         tempfile.TemporaryFile(dir=directory).close()
         self.size_bytes = 0
         self.disk_error = ""
-        """Why an object that still waits is not on the disk."""
+        """Why a waiting object could not be written to the disk, and stays in memory; or ""."""
         self._directory = directory
         self._items: deque[_Item] = deque()
         self._file: IO[bytes] | None = None
@@ -48,7 +54,7 @@ class Spool:
 
     @property
     def is_behind(self) -> bool:
-        """Whether a base would delay the log."""
+        """Whether so much waits that the pieces of a base would delay the log objects."""
         return self.size_bytes >= _MEMORY_BYTES or len(self._items) > limits.ARCHIVE_READS_AHEAD
 
     def put(self, written: Written) -> None:
@@ -68,7 +74,8 @@ class Spool:
         file = self._file
         if file is None or file.closed or file.tell() >= _FILE_BYTES:
             file = self._file = tempfile.TemporaryFile(dir=self._directory, buffering=0)  # noqa: SIM115
-        start, rest = file.tell(), memoryview(pickle.dumps(written))
+        start = file.tell()
+        rest = memoryview(pickle.dumps(written))
         while rest:
             rest = rest[file.write(rest) :]
         return _Item(Written(written.name, b""), len(written.data), file, start, file.tell())

@@ -1,4 +1,8 @@
-"""Expiry times of files, which are by the wall clocks, for groups whose clocks are off."""
+"""The offsets of the groups' clocks from the wall clocks.
+
+Expiry times in files are by the wall clocks, but a group expires keys by its own clock, which may
+be off. So restores and imports add the offset to each expiry time that they load.
+"""
 
 from __future__ import annotations
 

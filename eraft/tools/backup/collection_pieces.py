@@ -1,4 +1,9 @@
-"""The collections among the commands of a file, as pieces that are known to be complete."""
+"""The check that each collection in a backup or an export is complete.
+
+A backup has a collection as a series of *pieces* (`eraft.shardkv.types.pieces`), and an export has
+it as Redis's own commands. `assembled` turns both into pieces that can be sent to a cluster, and
+raises an error if one is missing. The readers of backups and the import of a file call it.
+"""
 
 from __future__ import annotations
 
@@ -49,12 +54,15 @@ class _Assembly:
 
     def add(self, command: Command) -> list[Command]:
         self.key = command.key
+        # The empty name stands for SET. None of these commands can be a part of a collection.
         if command.name in (b"", SELECT, FUNCTION):
             return [command] if self._is_between_keys else [*self.finish(), command]
         (args,) = row_commands.split(command.data)
+        # ERAFT.RESTORE makes a whole key that is not a collection.
         if command.name == row_commands.RESTORE:
             row_commands.check_row(args)
             return [*self.finish(), command]
+        # The importer gathers the commands of an export into pieces. A backup has them ready.
         if command.name in NAMES:
             found = list(self._importer.add(args))
         else:
@@ -71,9 +79,10 @@ class _Assembly:
         return found
 
     def _in_order(self, piece: Piece) -> Command:
-        place = piece.key, piece.type.name, piece.offset
-        if place != (self._expected or (*place[:2], 0)):
+        """Return a piece as a command; ProtocolError unless it follows the piece before."""
+        collection = piece.key, piece.type.name
+        if (*collection, piece.offset) != (self._expected or (*collection, 0)):
             raise ProtocolError("a piece before this one is missing")
-        behind = piece.offset + sum(1 for _ in piece.elements())
-        self._expected = (*place[:2], behind) if piece.end == pieces.MORE else None
+        next_offset = piece.offset + sum(1 for _ in piece.elements())
+        self._expected = (*collection, next_offset) if piece.end == pieces.MORE else None
         return command_of(piece)

@@ -3,6 +3,9 @@
 Strings are SETs. For other keys, backups have ERAFT.FILL and ERAFT.RESTORE, and exports have those
 of `redis_commands.py`. An export begins and ends with a mark: an ECHO, which any Redis takes.
 Only between these may it have SELECT and FUNCTION.
+
+ERAFT.FILL carries one *piece* of a collection, which may be too large for one command.
+ERAFT.RESTORE carries a whole key in its stored form.
 """
 
 from __future__ import annotations
@@ -16,7 +19,8 @@ from eraft.shardkv.types import pieces, row_commands
 from eraft.tools.backup import redis_commands
 
 _READ_BYTES: Final = 4 * 1024 * 1024
-SELECT, FUNCTION = b"SELECT", b"FUNCTION"
+SELECT = b"SELECT"
+FUNCTION = b"FUNCTION"
 _OTHERS: Final = (SELECT, FUNCTION, pieces.FILL, row_commands.RESTORE, *redis_commands.NAMES)
 _NAMES: Final = [b"$%d\r\n%b\r\n$" % (len(it), it) for it in (b"SET", *_OTHERS)]
 _HEAD: Final = re.compile(
@@ -24,7 +28,7 @@ _HEAD: Final = re.compile(
     % (re.escape(_NAMES[0]), b"|".join(map(re.escape, _NAMES[1:]))),
     re.IGNORECASE,
 )
-"""A command up to its key."""
+"""A command up to its key. Captures the word count, the name unless SET, and the key's length."""
 _NEXT: Final = re.compile(rb"\r\n\$(\d{1,9})\r\n")
 """The bytes between two arguments."""
 _HEADER_BYTES: Final = 48
@@ -46,6 +50,7 @@ _FOREIGN: Final = (
     ((b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"), "an editor or a shell has saved it as text"),
     (tuple(b"*%d%b" % (n, end) for n in (2, 3, 5) for end in (b"\n", b"\r\r")), _LINE_ENDS),
 )
+"""The first bytes of files that are given by mistake, each with the advice for the user."""
 
 
 class Damaged(ConfigError):
@@ -72,16 +77,19 @@ class Marks:
         self.open = False
         """Whether an export has begun, and not ended."""
         self.cut = False
-        """Whether another one has begun then."""
+        """Whether an export is truncated: two begin marks, or two end marks, came in a row."""
 
     def skip(self, data: bytes, start: int) -> int:
         """Return the offset behind the marks and blank lines at `start`."""
         while True:
             if data.startswith(BEGIN_MARK, start):
-                self.seen, self.open, self.cut = True, True, self.cut or self.open
+                self.cut = self.cut or self.open
+                self.seen = True
+                self.open = True
                 start += len(BEGIN_MARK)
             elif data.startswith(END_MARK, start):
-                self.open, self.cut = False, self.cut or not self.open
+                self.cut = self.cut or not self.open
+                self.open = False
                 start += len(END_MARK)
             elif data[start : start + 1].isspace():
                 start += 1
@@ -94,13 +102,16 @@ def commands(
 ) -> Iterator[list[Command]]:
     """Yield all commands in batches; Damaged names the offset of the first invalid byte."""
     marks = marks or Marks()
-    offset, rest, is_wrong = 0, b"", False
+    offset = 0
+    rest = b""
+    is_wrong = False
     while data := file.read(_READ_BYTES):
         on_read(data)
         rest += data
         found, end, is_wrong = _split(rest, marks)
         yield found
-        offset, rest = offset + end, rest[end:]
+        offset = offset + end
+        rest = rest[end:]
         if is_wrong or marks.cut:
             break
     if rest and not marks.cut:
@@ -128,15 +139,18 @@ def _why(rest: bytes, is_wrong: bool) -> str:
 def _split(data: bytes, marks: Marks) -> tuple[list[Command], int, bool]:
     """Return the leading commands, their end offset, and whether invalid data follows."""
     found: list[Command] = []
-    size_bytes, start = len(data), 0
+    size_bytes = len(data)
+    start = 0
     while head := _HEAD.match(data, start) or _HEAD.match(data, start := marks.skip(data, start)):
         if marks.cut:  # the next command would end a collection that may be cut off
             break
+        # These are the bounds of the key. The loop skips the arguments after it.
         first, last = head.end(), head.end() + int(head[3])
         end = last
         for _ in range(int(head[1]) - 2):
             argument = _NEXT.match(data, end)
             if argument is None:
+                # The data is invalid if a whole header would have fitted. Otherwise more may come.
                 return found, start, size_bytes >= end + _HEADER_BYTES
             end = argument.end() + int(argument[1])
         end += 2

@@ -1,4 +1,9 @@
-"""Bulk loading: pipelined commands, routed by hash slot and retried."""
+"""The client that loads keys into a cluster, for restores and imports.
+
+It routes the commands by hash slot, pipelines them to all nodes in parallel, and retries them
+through redirections and failovers. A command that makes a whole key is idempotent. A *piece* of a
+larger collection is not, so it is sent with an idempotency token.
+"""
 
 from __future__ import annotations
 
@@ -32,9 +37,10 @@ _RETRY_TIMEOUT_S: Final = 60.0
 _REMOVAL_TIMEOUT_S: Final = 5.0
 """How long the removal of an incomplete key is retried, when the command has failed already."""
 _THREADS: Final = 16
+"""How many nodes are sent commands at the same time."""
 _FULL: Final = "OOM"
 _FULL_TIMEOUT_S: Final = 5.0
-"""How long a database may be full. Evictions that lag catch up sooner, and a quota stays full."""
+"""How long OOM errors are retried without progress. Eviction takes less, and a quota stays full."""
 _RETRYABLE: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "MISCONF", "TIMEOUT", _FULL)
 """Error codes after which a command is retried. One that makes a whole key is idempotent."""
 NO_COLLECTIONS: Final = "it supports only strings: upgrade all nodes, then `eraft upgrade finish`"
@@ -66,7 +72,7 @@ class CommandSender:
         user: str = "",
         password: bytes = b"",
     ) -> None:
-        """`addresses` has where each node is dialled, by the address that clients are told.
+        """`addresses` maps each node's advertised client address to the address to dial.
 
         One node that answers is enough. Without a user, the command line's one is used.
         In standalone mode, keys have the tags of their databases.
@@ -78,6 +84,7 @@ class CommandSender:
         self._login = Credentials(user, password, mine.context) if user else mine
         self._connections: dict[str, admin.Connection] = {}
         self._owners: list[str] = []
+        """By bucket: the node that serves it. Empty until `_learn` has asked, and after a retry."""
         self.offsets_ms: Sequence[int] = ()
         """By bucket: what is added to absolute expiry times, as its group's clock is off."""
         self.incomplete: bytes | None = None
@@ -186,7 +193,8 @@ class CommandSender:
     def begin_clean_up(self) -> None:
         """Drop the connections, which may have commands under way, and retry only briefly."""
         self.close()
-        self._connections, self._pool = {}, ThreadPoolExecutor(_THREADS)
+        self._connections = {}
+        self._pool = ThreadPoolExecutor(_THREADS)
         self.timeout_s = _REMOVAL_TIMEOUT_S
 
     def _execute(
@@ -217,6 +225,7 @@ class CommandSender:
             if why.startswith(tolerated):
                 break
             if left:
+                # The shorter deadline runs only while attempts end in OOM, and execute nothing.
                 if len(left) < count or not why.startswith(_FULL):
                     full_deadline_s = inf
                 else:
@@ -230,6 +239,7 @@ class CommandSender:
         return replies
 
     def _shifted(self, commands: Sequence[Command]) -> Sequence[Command]:
+        """Return the commands with their expiry times corrected for the clocks of their groups."""
         if not self.offsets_ms:
             return commands
         return [
@@ -253,6 +263,7 @@ class CommandSender:
         self._owners = owners
 
     def _to(self, where: str) -> admin.Connection:
+        """Return the connection to a node. In standalone mode, it takes keys with their tags."""
         if where not in self._connections:
             dialled = self._dialled.get(where, where)
             self._connections[where] = admin.Connection(dialled, answer_s=30.0, login=self._login)

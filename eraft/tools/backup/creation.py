@@ -1,4 +1,4 @@
-"""The steps that make a backup of a running cluster."""
+"""The steps that make a backup of a running cluster, for `eraft backup create`."""
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -19,16 +19,19 @@ Copied = tuple[Manifest, Accounts | None]
 
 
 def copy_cluster(nodes: Nodes, began_ms: int, copy_parts: CopyParts, *, with_users: bool) -> Copied:
+    """Call `copy_parts` while no bucket moves; return the manifest, and the users if wanted."""
     with group_copies.moves_held(nodes):
         parts = copy_parts()
     backup_format.check_buckets({part.gid: part.buckets for part in parts})
     accounts = group_copies.copy_accounts(nodes) if with_users else None
     cluster_id = nodes.ask("STATUS")["cluster_id"]
-    version, mode = backup_format.format_of(nodes), mode_of(nodes)
+    version = backup_format.format_of(nodes)
+    mode = mode_of(nodes)
     return Manifest(cluster_id, began_ms, parts, format=version, mode=mode), accounts
 
 
 def write_stream(copy: Callable[[CopyParts], Copied], nodes: Nodes, bar: ProgressBar) -> Manifest:
+    """Write a backup to standard output. `copy` is `copy_cluster` with its other arguments."""
     try:
         with open(1, "wb", closefd=False) as file:
             writer = stream.Writer(file, backup_format.format_of(nodes), mode_of(nodes))

@@ -1,7 +1,16 @@
-"""Restore of one database behind its fence, while the others serve: see `eraft.shardkv.fence`.
+"""The restore of one database behind its fence, while the other databases serve.
 
-The checkpoint of the fence has all that another run needs to go on. Each request sets a new one, so
-a run that another one has taken over has no further effect.
+A fenced database refuses all commands except those of the restore (`eraft.shardkv.fence`). The
+fence stores a *checkpoint*, which has all that another run needs to resume. Each request takes
+effect only if the checkpoint has the expected value, and then sets a new one. So a repeated request
+takes effect once, and a run that another one has taken over has no further effect.
+
+`partial_restore.py` calls `check`, `begin` and `load`, in that order.
+
+A request (`replay_request.send`) returns the checkpoint, the number of the database's keys, the
+first error, and the log position of the command that has fenced the database. If one of its
+commands fails, the checkpoint gets the prefix `replay.FAILED`. No checkpoint equals `NEVER`, so a
+request that expects this value changes nothing.
 """
 
 from __future__ import annotations
@@ -32,8 +41,9 @@ from eraft.tools.cluster_client.nodes import Nodes
 from eraft.tools.failures import CommandFailed
 
 _FENCED: Final = -2
-"""The keys are as the clients have left them."""
+"""The first stage: the database is fenced, but its keys are as the clients have left them."""
 _CLEARING: Final = -1
+"""The second stage: the old keys are being deleted."""
 _ALL: Final = b"*"
 _FLUSH: Final = row_commands.encode([b"FLUSHDB"])
 
@@ -43,11 +53,12 @@ class _Checkpoint:
     backup: str
     """A hash of the backup, and of the database that is taken from it."""
     match: Annotated[str, lambda value, _: str(value)]
-    """In hexadecimal."""
+    """The pattern of the selected keys, in hexadecimal."""
     gid: int
     """The group whose log has the fence."""
     loaded: Annotated[int, schema.whole(_FENCED, schema.U63)] = _FENCED
-    """The number of commands, or a stage before the first one."""
+    """The number of commands that are loaded, or `_FENCED` or `_CLEARING`."""
+    # The nonce keeps a checkpoint from coming twice, so that a late request has no effect.
     nonce: str = field(default="", compare=False)
 
 
@@ -66,6 +77,7 @@ class DatabaseRestore:
         self.database = selection.into
         self.is_fenced = False
         self._value = b""
+        """The value of the fence as this run last saw it. The next request expects it."""
         self._nodes = nodes
         self.sender = sender
         self._selection = selection
@@ -81,7 +93,9 @@ class DatabaseRestore:
 
     def check(self, backup: str, commands: Iterable[bytes], *, replaces: bool) -> None:
         """Raise CommandFailed if the run would be refused at any step. Nothing is changed."""
-        match, found, value = self._selection.match.hex(), self._checkpoint(), self._value
+        match = self._selection.match.hex()
+        found = self._checkpoint()
+        value = self._value
         if found is None:
             if self._is_importing():
                 raise CommandFailed(f"database {self.database} has an unfinished import")
@@ -96,11 +110,18 @@ class DatabaseRestore:
         else:
             loaded = counted(max(found.loaded, 0), "command")
             print(f"the unfinished restore resumes after {loaded} of the backup", flush=True)
-        self._state, self._value = found, value  # a run that has begun meanwhile keeps its fence
-        if found.loaded == _FENCED:  # later, a full disk would refuse them before the flush
-            self._check_rights(chain([_FLUSH] * (self._selection.match == _ALL), commands))
+        self._state = found
+        # `begin` expects the value that was checked, so it fails if another run has begun since.
+        self._value = value
+        # At later stages, a full disk could refuse this check before the flush has made room.
+        if found.loaded == _FENCED:
+            self._check_rights(chain(self._flush_if_all(), commands))
+
+    def _flush_if_all(self) -> list[bytes]:
+        return [_FLUSH] if self._selection.match == _ALL else []
 
     def _is_importing(self) -> bool:
+        """Return whether an unfinished import has its own checkpoint in the database."""
         key = replay.CHECKPOINTS[self.database]
         with suppress(CommandFailed):  # the user may lack this key, and the fence checks again
             return bool(replay_request.send(self.sender.request, key, NEVER, b"", [])[0])
@@ -114,6 +135,7 @@ class DatabaseRestore:
             self._check_rights(islice(self._deletions(), 1 if self.has_all_keys else None))
 
     def _check_rights(self, commands: Iterable[bytes]) -> None:
+        """Have the cluster authorize the commands. None runs, as no checkpoint equals NEVER."""
         for batch in replay_request.batched(commands):
             replay_request.send(self.sender.request, fence.KEYS[self.database], NEVER, b"", batch)
 
@@ -156,19 +178,22 @@ class DatabaseRestore:
         if self._selection.match != _ALL:
             for batch in replay_request.batched(self._deletions()):
                 self._advance(clearing, batch)
-        self._advance(replace(clearing, loaded=0), [_FLUSH] * (self._selection.match == _ALL))
+        self._advance(replace(clearing, loaded=0), self._flush_if_all())
 
     def _deletions(self) -> Iterator[bytes]:
         return (it.data for it in self._selection.deletions(self._nodes))
 
     def _refuse_keys(self) -> None:
         if self._selection.match == _ALL:
+            # A node that has just started cannot tell the number of keys yet.
             while self._keys == replay.UNCOUNTED:
                 time.sleep(replay_request.COUNT_AGAIN_S)
                 self._read()
-            keys, what = self._keys, ""
+            keys = self._keys
+            what = ""
         else:
-            keys, what = sum(1 for _ in self._deletions()), " under that pattern"
+            keys = sum(1 for _ in self._deletions())
+            what = " under that pattern"
         if keys:
             raise CommandFailed(
                 f"database {self.database} has {counted(keys, 'key')}{what}: give --replace to"
@@ -184,10 +209,12 @@ class DatabaseRestore:
         return found if text == self._value else replace(found, loaded=_CLEARING)
 
     def _advance(self, state: _Checkpoint, commands: Iterable[bytes] = ()) -> None:
+        """Execute commands, and set the next checkpoint in the same step."""
         self._state = replace(state, nonce=secrets.token_hex(8))
         self._set(orjson.dumps(self._state), [*commands])
 
     def _open(self) -> None:
+        """Remove the fence, so that the database serves its clients again."""
         self._set(fence.OPEN + secrets.token_hex(8).encode(), [])
 
     def _set(self, wanted: bytes, commands: list[bytes]) -> None:
@@ -204,6 +231,7 @@ class DatabaseRestore:
         self._request(NEVER, b"", [])
 
     def _request(self, expected: bytes, wanted: bytes, commands: list[bytes]) -> bytes | None:
+        """Send a request, and note the state in its reply; return the first error of a command."""
         key = fence.KEYS[self.database]
         reply = replay_request.send(self.sender.request, key, expected, wanted, commands)
         self._value = reply[0]

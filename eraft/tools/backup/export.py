@@ -1,4 +1,9 @@
-"""The export of all keys and functions, as Redis's commands or as an RDB file."""
+"""`eraft export`: all keys and functions, as Redis's commands or as an RDB file.
+
+The leaders return their keys as the commands of a backup, which only eraft reads. `Exporter` and
+`RdbWriter` translate these. An export in commands stands between two *marks*, by which an import
+notices that the file is truncated.
+"""
 
 from collections.abc import Callable, Iterable
 from contextlib import closing
@@ -16,6 +21,7 @@ from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.terminal.progress_bar import ProgressBar
 
 OLDEST = "7.0"
+"""The version of Redis for which an RDB file is written, unless --for names another one."""
 
 
 def libraries_of(nodes: Nodes) -> list[bytes]:
@@ -45,6 +51,7 @@ def export_rdb(
     """Do the same as `export_commands`, as an RDB file."""
     with closing(RdbWriter(file, mode, DIALECTS[dialect or OLDEST])) as writer:
         keys = _copy_groups(nodes, writer.add, bar)
+        # This shows only once all keys are read. The default version must not be a silent guess.
         if writer.ambiguous is not None and dialect is None:
             raise CommandFailed(
                 f"the stream {shown(writer.ambiguous)} has a value whose size Redis 7 and later"

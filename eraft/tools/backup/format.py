@@ -2,6 +2,10 @@
 
 The users' file also holds the function libraries and the cluster's settings. The manifest is
 written last.
+
+The file of a group is a *part*. It has a collection as a series of *pieces*, so that no command is
+too large. `schema.Since(n)` marks a field that a manifest of a format below `n` has only if it
+differs from its default.
 """
 
 from __future__ import annotations
@@ -33,8 +37,9 @@ from eraft.tools.files.replacing import replace_file
 from eraft.types import BUCKETS
 
 FORMAT: Final = 3
-"""The newest one. 2 has added collections, as pieces: see `eraft.shardkv.types.pieces`. 3 has added
-pieces of strings, and of hashes whose fields expire."""
+"""The newest format. Format 2 has added collections, as pieces (`eraft.shardkv.types.pieces`).
+Format 3 has added pieces of strings, and of hashes whose fields expire.
+"""
 MANIFEST: Final = "manifest.json"
 USERS: Final = "users.json"
 
@@ -42,7 +47,9 @@ USERS: Final = "users.json"
 def format_of(nodes: Nodes) -> int:
     """Return the format that a cluster writes, which is also the newest one that it can take."""
     protocol: int = nodes.ask("STATUS", "TABLE").get("protocol", 1)
-    return 1 + (protocol >= features.COLLECTIONS) + (protocol >= features.PAGED_STRINGS)
+    if protocol >= features.PAGED_STRINGS:
+        return 3
+    return 2 if protocol >= features.COLLECTIONS else 1
 
 
 def _read_range(value: object, where: str) -> tuple[int, int]:
@@ -84,7 +91,7 @@ class Manifest:
     began_ms: int
     parts: Annotated[tuple[Part, ...], schema.array(_read_part, BUCKETS)]
     users_sha256: str = ""
-    """"" if the backup has no users."""
+    """Empty if the backup has no users."""
     eraft: str = ""
     """The version of the program that has made the backup; `write` sets it."""
     format: int = FORMAT
@@ -94,7 +101,7 @@ class Manifest:
     Before format 3, the default is not written.
     """
     database: Annotated[int | None, schema.whole(0, DATABASES - 1), schema.Since(4)] = None
-    """The only one that the backup has. Earlier releases refuse a manifest with this field."""
+    """Set if the backup has only this database. Earlier releases refuse such a manifest."""
 
     @property
     def contents(self) -> str:
@@ -250,7 +257,8 @@ class Reader:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self.manifest = read(directory)
-        self.format, self.mode = self.manifest.format, self.manifest.mode
+        self.format = self.manifest.format
+        self.mode = self.manifest.mode
         users = directory / USERS
         self.accounts = parse_users(users.read_bytes, self.manifest, str(users))
 

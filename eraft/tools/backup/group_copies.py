@@ -1,4 +1,10 @@
-"""Consistent copies of each group's keys, read from the group's leader."""
+"""Consistent copies of each group's keys, read from the group's leader.
+
+The admin command COPY makes the leader take a snapshot, and then returns its keys as commands.
+Backups and exports write these commands, and partial restores use it to list the keys that they
+replace. The snapshots of two groups are not of the same moment, so the callers keep buckets from
+moving with `moves_held`.
+"""
 
 from __future__ import annotations
 
@@ -34,9 +40,11 @@ HOLD_S: Final = 60
 LEADER_S: Final = 60.0
 """The wait for a leader. With slow disks, each round of an election takes several syncs."""
 _RETRIES: Final = 5
+"""How many attempts the copy of one group gets."""
 _RETRY_S: Final = 1.0
 """The delay before the second attempt at a copy; tripled for each further one."""
 _AT_ONCE: Final = 8
+"""How many groups are copied at the same time."""
 
 Write = Callable[[bytes], object]
 
@@ -149,12 +157,14 @@ def _read_copy(connection: admin.Connection) -> admin.Reply:
 
 def copy_group(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> Part:
     """Write the commands of a group; return what a manifest says of them."""
-    digest, size_bytes = hashlib.sha256(), 0
+    digest = hashlib.sha256()
+    size_bytes = 0
     connection, head = through_elections(
         partial(_begin_copy, nodes, gid, bar.check), timeout_s=LEADER_S
     )
     with connection:
         while isinstance(data := _read_copy(connection), bytes):
+            # A marker key would show that the cluster is half restored.
             markers.refuse_in(data)
             write(data)
             digest.update(data)
@@ -168,9 +178,11 @@ def copy_group(nodes: Nodes, gid: int, write: Write, bar: ProgressBar) -> Part:
 def deletions(nodes: Nodes, database: int | None) -> Iterator[bytes]:
     """Yield DELs for all keys of the cluster or of a database, while no bucket moves."""
     if database is None:
-        gids, options = sorted({*current_table(nodes).owners()}), list[int]()
+        gids = sorted({*current_table(nodes).owners()})
+        options = list[int]()
     else:
-        gids, options = [current_table(nodes).owner(BUCKET_OF[database])], [database]
+        gids = [current_table(nodes).owner(BUCKET_OF[database])]
+        options = [database]
     for gid in gids:
         begin = partial(_begin_copy, nodes, gid, lambda: None, "DELETIONS", *options)
         with through_elections(begin, timeout_s=LEADER_S)[0] as connection:

@@ -1,4 +1,9 @@
-"""The keys that mark a reserved cluster as half restored, for archives, backups and exports."""
+"""Marker keys, which show that a cluster is half restored.
+
+A restore reserves the cluster, but no group's log shows that. So `restoring.py` sets the markers
+first and deletes them last. A backup or an export that meets one fails, and an extraction from an
+archive detects it too.
+"""
 
 from functools import cache
 from typing import Final
@@ -18,6 +23,7 @@ _NUMBERS: Final = 110_000
 @cache
 def by_bucket() -> dict[int, bytes]:
     """Return the marker of each bucket. Archives have these names, so they never change."""
+    # Of the tags with the same bucket, the last one wins: that of a database, or the lowest number.
     tags = [*(b"{%d}" % it for it in reversed(range(_NUMBERS))), *TAGS]
     return {hashing.bucket_of(it): it + _NAME for it in tags}
 

@@ -1,4 +1,14 @@
-"""The restore of one database, or of the keys that match, into a cluster that serves."""
+"""The restore of one database, or of the keys that match a pattern, into a cluster in use.
+
+`eraft backup restore` comes here with --database or --match. In standalone mode, only the target
+database is closed to clients (`database_restore.py`). In cluster mode, the whole cluster is
+reserved (`restoring.py`). Both ways first check that the cluster can take the keys, because they
+then delete the old ones.
+
+A closed database is *fenced*: it takes only the commands of the restore. A *reserved* cluster
+serves only the temporary user of the restore. Both states outlast an interrupted run. `Needs` has
+the sizes and some sample commands of the selected keys.
+"""
 
 import hashlib
 import sys
@@ -32,9 +42,12 @@ UNFINISHED: Final = "{} refuses clients until you run this command again and it 
 _OR_ABANDON: Final = UNFINISHED + ", or add --abandon"
 _CLUSTER: Final = "the cluster"
 _COUNTED_AT_ONCE: Final = 4096
+"""How many of the old keys are asked for their types and lengths in one batch."""
 _LENGTHS: Final = {b"list": "LLEN", b"zset": "ZCARD", b"stream": "XLEN"}
 _UNDO_MARGIN_S: Final = 0.25
-"""Nothing is written so long before and after the moment that undoes a restore: clocks differ."""
+"""The restore pauses this long before and after the moment that it prints for an undo, because
+clocks differ.
+"""
 
 
 def check_cluster(nodes: Nodes, selection: Selection) -> None:
@@ -53,7 +66,9 @@ def check_cluster(nodes: Nodes, selection: Selection) -> None:
 
 def _count_discarded(nodes: Nodes, sender: CommandSender, selection: Selection) -> str:
     """Return the number of keys that are replaced, and of the elements that may be jobs."""
-    keys, elements, deletions = 0, 0, selection.deletions(nodes)
+    keys = 0
+    elements = 0
+    deletions = selection.deletions(nodes)
     while batch := [it.key for it in islice(deletions, _COUNTED_AT_ONCE)]:
         keys += len(batch)
         try:
@@ -78,7 +93,7 @@ def _tell_undo(what: str, moment: str) -> None:
 
 
 def name_of(manifest: backup_format.Manifest, database: int) -> str:
-    """Return a name that only the same commands have."""
+    """Return a hash that identifies one database of a backup, so that a rerun can resume."""
     text = " ".join([str(database), *(it.sha256 for it in manifest.parts)])
     return hashlib.sha256(text.encode()).hexdigest()[:32]
 
@@ -96,7 +111,9 @@ class PartialRestore:
 
     def into_cluster(self) -> None:
         """Load the keys while the whole cluster refuses clients."""
-        nodes, selection, replaces = self.nodes, self.selection, self.replaces
+        nodes = self.nodes
+        selection = self.selection
+        replaces = self.replaces
         if not restoring.is_reserved(nodes):  # before clients notice anything
             with closing(CommandSender(restoring.client_addresses(nodes))) as sender:
                 _check_needs(nodes, sender, self.needs)
@@ -112,6 +129,7 @@ class PartialRestore:
             restoring.restore(nodes, scope, self.batches(selection))
 
     def _on_closed(self, sender: CommandSender) -> None:
+        """Check the cluster again once it is reserved, and print the moment for an undo."""
         _check_needs(self.nodes, sender, self.needs)
         if self.replaces:
             time.sleep(_UNDO_MARGIN_S)
@@ -120,17 +138,23 @@ class PartialRestore:
 
     def into_database(self, name: str, commands: Iterator[bytes]) -> None:
         """Load the keys behind a fence. All `commands` are read only to check key patterns."""
-        nodes, selection, replaces = self.nodes, self.selection, self.replaces
+        nodes = self.nodes
+        selection = self.selection
+        replaces = self.replaces
         with _database(nodes, selection, is_dry=self.is_dry) as run:
-            bucket, samples = BUCKET_OF[run.database], self.needs.samples.values()
+            bucket = BUCKET_OF[run.database]
+            samples = self.needs.samples.values()
             if not run.is_fenced:
                 _check_needs(nodes, run.sender, self.needs)
+            # If the user may write any key, one command of each name is enough to test its rights.
             run.check(name, samples if run.has_all_keys else commands, replaces=replaces)
             progress_line.clear()
             keeps_keys = selection.match != b"*"
             size_limits = SizeLimits.of_cluster(nodes, run.database, keeps_keys=keeps_keys)
             size_limits.warn(by_database(self.needs.bucket_bytes), brings_all=True)
-            offset_ms = offsets_ms[bucket] if (offsets_ms := clock_offsets.by_bucket(nodes)) else 0
+            # The backup's expiry times are by the wall clocks, and the group's clock may differ.
+            offsets_ms = clock_offsets.by_bucket(nodes)
+            offset_ms = offsets_ms[bucket] if offsets_ms else 0
             if replaces and not run.is_fenced:
                 self._tell_discarded(run.sender)
             if self.is_dry:
@@ -177,6 +201,7 @@ def hinting(
 
 def _check_needs(nodes: Nodes, sender: CommandSender, needs: Needs) -> None:
     """Refuse now what the cluster would refuse once the old keys are deleted."""
+    # The size includes the database's tag, which is one byte longer from database 10 on.
     if needs.key_bytes > limits.KEY_SIZE_BYTES:
         raise Unfit("a key is too long for that database: give --into with one below 10")
     if needs.value_bytes > (max_bytes := sender.max_value_bytes()):
@@ -184,12 +209,14 @@ def _check_needs(nodes: Nodes, sender: CommandSender, needs: Needs) -> None:
             f"the backup has a value of {needs.value_bytes} bytes, and the cluster takes"
             f" {max_bytes}: raise `value_size_bytes`"
         )
-    table, by_node = group_copies.current_table(nodes), Counter[int]()
+    table = group_copies.current_table(nodes)
+    by_node = Counter[int]()
     owners = table.owners()
     for bucket, size_bytes in needs.bucket_bytes.items():
         by_node.update(dict.fromkeys(table.groups[owners[bucket]].node_ids, size_bytes))
     for node in status_report.ask_all(nodes.addresses).values():
-        room_bytes, size_bytes = node.get("room_bytes"), by_node[node.get("node_id", 0)]
+        room_bytes = node.get("room_bytes")
+        size_bytes = by_node[node.get("node_id", 0)]
         if room_bytes is not None and max(room_bytes, 0) < size_bytes:
             room, needed = (layout.size(it) for it in (max(room_bytes, 0), size_bytes))
             raise Unfit(
@@ -199,10 +226,13 @@ def _check_needs(nodes: Nodes, sender: CommandSender, needs: Needs) -> None:
 
 
 def abandon(nodes: Nodes, selection: Selection) -> None:
+    """End an unfinished restore, and let the clients in again."""
     if selection.database is None:
-        has_changed, where = restoring.abandon_matching(nodes, selection), _CLUSTER
+        has_changed = restoring.abandon_matching(nodes, selection)
+        where = _CLUSTER
     else:
         with _database(nodes, selection, is_dry=False) as run:
-            has_changed, where = run.abandon(), f"database {run.database}"
+            has_changed = run.abandon()
+            where = f"database {run.database}"
     what = "without the keys that were to be restored" if has_changed else "as it was"
     print(f"{where} serves again, {what}")

@@ -1,4 +1,7 @@
-"""An export as an RDB file, which Redis and Valkey load at their start."""
+"""The writer of an export as an RDB file, which Redis and Valkey load at their start.
+
+`export.py` feeds it the commands of a backup, in which a collection is a series of *pieces*.
+"""
 
 from __future__ import annotations
 
@@ -21,12 +24,16 @@ from eraft.shardkv.types.value_types import PAGED_STRING, STREAM, Command
 from eraft.tools.backup.redis_commands import untagged
 from eraft.tools.failures import CommandFailed
 
-_LIBRARY, _EXPIRY_MS, _SELECT, _END, _STRING = b"\xf5", b"\xfc", b"\xfe", b"\xff", b"\0"
+_LIBRARY = b"\xf5"
+_EXPIRY_MS = b"\xfc"
+_SELECT = b"\xfe"
+_END = b"\xff"
+_STRING = b"\0"
 _TIME: Final = struct.Struct("<q")
 _SIZE: Final = struct.Struct("<I")
 _IN_MEMORY_BYTES: Final = 4 * limits.MIB
 _AMBIGUOUS_BYTES: Final = (2**14 - 6, 2**21 - 6)
-"""With its header, such a value has a size that versions of Redis end in different ways."""
+"""The lengths of stream values that Redis 7 and later servers encode differently in a listpack."""
 
 
 class Dialect(NamedTuple):
@@ -46,18 +53,19 @@ DIALECTS: Final = {
     "valkey-9": Dialect(b"VALKEY080", 22, as_redis_7=False),
 }
 _OF_VALKEY: Final = 22
+"""Valkey's RDB type of a hash whose fields expire."""
 
 
 class RdbWriter:
-    """Takes the commands of a backup, in their order.
+    """Turns the commands of a backup, in their order, into the records of an RDB file.
 
-    A collection begins with its length and its expiry time, which only its last piece tells. So the
-    pieces wait, those of a large one in a temporary file.
+    A collection's record begins with its length and its expiry time, which only its last piece
+    tells. So the earlier pieces wait, in a temporary file if they are large.
     """
 
     def __init__(self, file: BinaryIO, mode: str, dialect: Dialect) -> None:
         self.ambiguous: bytes | None = None
-        """A stream that only servers of this dialect read as it is meant."""
+        """The key of a stream that only servers of this dialect will read correctly, or None."""
         self._file = file
         self._has_tags = mode == STANDALONE
         self._dialect = dialect
@@ -96,6 +104,7 @@ class RdbWriter:
 
     def _add_piece(self, args: Command) -> None:
         piece = Piece.read(args)
+        # Whether any piece of this hash so far has a field that expires. Offset 0 begins a new key.
         self._has_times = piece.has_times or (self._has_times and bool(piece.offset))
         if piece.end == pieces.MORE:
             data = row_commands.encode(args)
@@ -111,13 +120,15 @@ class RdbWriter:
         self._waiting.truncate()
 
     def _pieces(self, last: Piece) -> Iterator[Piece]:
+        """Yield all pieces of the present collection: those that wait, and then the last one."""
         self._waiting.seek(0)
         while size := self._waiting.read(_SIZE.size):
             yield Piece.read(next(row_commands.split(self._waiting.read(*_SIZE.unpack(size)))))
         yield last
 
     def _write_collection(self, last: Piece) -> None:
-        kind, before = dump_collections.WRITTEN[last.type], b""
+        kind = dump_collections.WRITTEN[last.type]
+        before = b""
         element_of = dump_collections.encoder_of(last.type)
         if self._has_times:
             kind = self._dialect.expiring_hash
@@ -126,7 +137,8 @@ class RdbWriter:
                     f"the hash {shown(last.key)} has fields that expire, which Redis 7.0 lacks:"
                     " give --for 7.4, --for 8 or --for valkey-9"
                 )
-            # Redis counts each time from just before the one at the start, here from 0.
+            # Redis's record begins with a base time, and stores each field's time as time - base +
+            # 1. With a base of 1, the times are stored as they are.
             before = b"" if kind == _OF_VALKEY else _TIME.pack(1)
             element_of = _valkey_field if kind == _OF_VALKEY else _redis_field
         count = last.offset + sum(1 for _ in last.elements())
@@ -135,6 +147,10 @@ class RdbWriter:
             self.write(b"".join(map(element_of, piece.elements())))
 
     def _write_string(self, last: Piece) -> None:
+        """Write a large string.
+
+        Its elements are parts with their offsets, and zeros fill the gaps.
+        """
         *_, (offset, part) = last.elements()
         self.write(_head(last.key, _STRING, last.time_ms) + encode_length(int(offset) + len(part)))
         written = 0
@@ -145,6 +161,7 @@ class RdbWriter:
             written = int(offset) + len(part)
 
     def _write_stream(self, last: Piece) -> None:
+        """Write a stream. Its listpacks wait in a temporary file, as their number comes first."""
         count = 0
         with SpooledTemporaryFile(_IN_MEMORY_BYTES) as nodes:
 

@@ -1,7 +1,10 @@
-"""Collections in exported files: pieces as commands for any Redis, and such commands as pieces.
+"""The translation between the pieces of a backup and the commands of an export.
+
+A backup has a collection as *pieces*, which only eraft reads. `Exporter` turns them into commands
+that any Redis takes, and `Importer` turns those back into pieces. A collection is exported as:
 
     DEL key, <HSET | RPUSH | SADD | ZADD> key element... again and again, [PEXPIREAT key time]
-        behind an HSET perhaps HPEXPIREAT key time FIELDS count and all of its fields
+        after an HSET perhaps HPEXPIREAT key time FIELDS count and all of its fields
     DEL key, SETRANGE key offset piece for each piece of a paged string, [PEXPIREAT key time]
     DEL key, RESTORE key 0 groups, XADD key id field value... for each entry,
         XSETID key id MAXDELETEDID id, XSETID key last-id ENTRIESADDED count, [PEXPIREAT key time]
@@ -9,6 +12,10 @@
 The payload of RESTORE is the stream without entries. No other command makes a pending entry whose
 entry is deleted, or sets the time when a consumer was seen. The highest deleted id may lie above
 the last id, which a single XSETID refuses.
+
+A *paged string* is a large string, which eraft stores in parts like a collection. The elements of a
+stream come in this order: its consumer groups, then its entries (ENTRY), and at last its ids and
+counts (IDS).
 """
 
 from __future__ import annotations
@@ -43,7 +50,7 @@ _ADDS: Final = {
     PAGED_STRING: b"SETRANGE",
 }
 _TYPES: Final = {name: it for it, name in _ADDS.items()} | {b"RESTORE": STREAM}
-"""By the first command behind DEL."""
+"""The type of a collection, by the first command after its DEL."""
 NAMES: Final = (b"DEL", *_TYPES, b"XADD", b"XSETID", b"HPEXPIREAT", b"PEXPIREAT")
 _NO_IDS: Final = (IDS, b"0-0", b"0-0", b"0")
 
@@ -73,6 +80,7 @@ class Exporter:
 
     def translate(self, commands: bytes) -> bytes:
         """Return whole commands translated; ProtocolError if this program cannot read one."""
+        # Without tags, and without eraft's own two commands, there are only SETs, which stay.
         if not (self._has_tags or row_commands.RESTORE in commands or pieces.FILL in commands):
             return commands
         found = (it for args in row_commands.split(commands) for it in self._translate(args))
@@ -139,7 +147,7 @@ def _named(pairs: list[Element]) -> list[bytes]:
 
 
 class Importer:
-    """Makes pieces of the commands of an `Exporter`: those can be sent again, RPUSH cannot.
+    """Turns the commands of an `Exporter` into pieces, which unlike RPUSH are safe to retry.
 
     Its methods raise ProtocolError for any other commands.
     """
@@ -181,7 +189,9 @@ class Importer:
                 raise ProtocolError("the collection before it is not complete")
             yield from self._cut_last()
             yield self._cutter.finish(time_ms)
-        self._key, self._cutter, self._is_whole = None, None, False
+        self._key = None
+        self._cutter = None
+        self._is_whole = False
 
     @property
     def _is_hash(self) -> bool:

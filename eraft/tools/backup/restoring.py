@@ -1,4 +1,16 @@
-"""Restore of a backup, or of the keys that match a pattern, into a reserved cluster."""
+"""Restore of a backup, or of the keys that match a pattern, into a reserved cluster.
+
+To *reserve* a cluster is to create a user for this run, and to have all nodes refuse every other
+user. So no client sees half of the keys, and a restore that is interrupted leaves the cluster
+closed. The prefix of that user's name tells the next run what the interrupted one was doing.
+
+`eraft backup restore` calls `restore` with the `Scope` of `whole`, and `partial_restore.py` with
+that of `matching`.
+
+`Accounts.only` names the user for whom the cluster is reserved, and is empty otherwise. While the
+keys are incomplete, the cluster also has *marker* keys, by which a backup or an archive can tell
+that it is half restored.
+"""
 
 from __future__ import annotations
 
@@ -35,13 +47,16 @@ from eraft.types import METASERVER_GID
 _USER: Final = "eraft-restore-"
 """Name prefix of the only user allowed during a restore. Each run has its own user."""
 _MATCH_USER: Final = "eraft-match-"
-"""The same for some keys. Their pattern and its hash follow, so no other run deletes them."""
+"""The prefix for a restore with --match. The pattern and its hash follow it, so that only a run
+with the same pattern deletes the half-restored keys.
+"""
 _CHECK_USER: Final = "eraft-look-"
 """Name prefix of the only user allowed while the cluster is checked for keys."""
 
 _SIZES: Final = (b"database-sizes", b"cache-databases")
 """A backup replaces these settings even by empty ones: the old sizes would evict its keys."""
 _KNOWN_S: Final = 5.0
+"""The wait until all nodes know of a change of the users, or of the reservation."""
 _DELETED_AT_ONCE: Final = 4096
 
 
@@ -53,11 +68,11 @@ class Scope(NamedTuple):
     """The keys that a restore takes over."""
 
     user: str
-    """The prefix of its users."""
+    """The prefix of the name of the restore's user."""
     check: Callable[[], None]
-    """Raises Unfit if there are some, and they have to stay."""
+    """Raises Unfit if the cluster has keys in this scope that may not be deleted."""
     clear: Callable[[CommandSender, list[bytes]], None]
-    """Deletes them, and sets these markers."""
+    """Deletes the keys in this scope, and sets the given marker keys (`markers.py`)."""
     on_closed: Callable[[CommandSender], None] = lambda _: None
     """Called between the clients' last write and the restore's first one; may raise Unfit."""
 
@@ -79,9 +94,11 @@ def client_addresses(nodes: Nodes) -> dict[str, str]:
 
 
 def whole(nodes: Nodes) -> Scope:
+    """Return the scope of all keys, which needs an empty cluster."""
+
     def check_keys() -> None:
-        # In a reserved cluster, nobody could end the restore of that database. A leader may
-        # still name one that has just ended, if its predecessor has reported that.
+        # Once the cluster is reserved, nobody could end the restore of a fenced database. The check
+        # is repeated, as a new leader may still report a restore that has just ended.
         for database in through_elections(lambda: [*_fenced_databases(nodes)], lambda it: not it):
             raise Unfit(f"database {database} has an unfinished restore: finish or abandon that")
         if keys := _count_keys(nodes):
@@ -107,6 +124,8 @@ def is_reserved(nodes: Nodes) -> bool:
 
 
 def matching(nodes: Nodes, selection: Selection, *, replaces: bool) -> Scope:
+    """Return the scope of the keys that match the selection's pattern."""
+
     def check_keys() -> None:
         if not replaces and (keys := sum(1 for _ in selection.deletions(nodes))):
             what = f"the cluster has {counted(keys, 'key')} under that pattern"
@@ -133,28 +152,34 @@ def check(nodes: Nodes, scope: Scope) -> Accounts:
         print("an unfinished restore is not resumed: its keys are deleted first", flush=True)
     elif not accounts.only.startswith(_CHECK_USER):
         is_other = accounts.only.startswith((_USER, _MATCH_USER))
-        hint = ": finish the restore that was interrupted, with its flags" * is_other
+        hint = ": finish the restore that was interrupted, with its flags" if is_other else ""
         raise OtherRestore(f"the cluster is reserved for user {accounts.only}{hint}")
     return accounts
 
 
 @contextmanager
 def _reserved(nodes: Nodes, scope: Scope) -> Iterator[tuple[CommandSender, admin.Connection]]:
-    """Reserve the cluster for the yielded connections, and clear the scope. An error keeps it so.
+    """Reserve the cluster for the yielded connections, and clear the scope.
+
+    If the block raises an error, the cluster stays reserved.
 
     The cluster is reserved for a separate user until the scope has passed its check. So a rerun
     after an interruption never deletes keys in use. Deleting the user ends the reservation.
     A superseded run has lost its user, and so cannot end the reservation of its successor.
     """
-    addresses, mode = client_addresses(nodes), mode_of(nodes)
-    password, run = secrets.token_hex(32).encode(), secrets.token_hex(4)
-    checker, user = _CHECK_USER + run, scope.user + run
-    accounts, marked = check(nodes, scope), markers.of_cluster(group_copies.current_table(nodes))
+    addresses = client_addresses(nodes)
+    mode = mode_of(nodes)
+    password = secrets.token_hex(32).encode()
+    run = secrets.token_hex(4)
+    checker = _CHECK_USER + run
+    user = scope.user + run
+    accounts = check(nodes, scope)
+    marked = markers.of_cluster(group_copies.current_table(nodes))
     interrupted = accounts.only.startswith(scope.user)
     rules = ("reset", "on", f"#{hashlib.sha256(password).hexdigest()}", "~*", "+@all")
     for name in (checker, user):
         group_copies.ask_metaserver(nodes, "SETUSER", name, *rules)
-    # The restore may change the passwords of other operators.
+    # The run logs in as its own user, because the restore may change the operator's password.
     with logged_in(nodes.first, user, password) as operator:
         _reserve(nodes, operator, user if interrupted else checker)
         before = [name for name in accounts.users if name.startswith((_CHECK_USER, scope.user))]
@@ -198,7 +223,10 @@ def _delete_own_users(operator: admin.Connection, *users: str) -> None:
 
 
 def _await_tickets(nodes: Nodes) -> None:
-    """Wait until no worker can pop from a list that is being loaded, nor return a job to it."""
+    """Wait until no worker can pop from a list that is being loaded, nor return a job to it.
+
+    A *ticket* holds a blocked pop, and then its job until the worker is known to have it.
+    """
 
     def count() -> int:
         return sum(it.get("tickets", 0) for it in status_report.ask_all(nodes.addresses).values())
@@ -226,7 +254,8 @@ def _awaiting_release(nodes: Nodes, user: str, password: bytes) -> Iterator[None
     Only that user's password is sure to be valid, so the connections are made before.
     """
     with ExitStack() as stack:
-        login, connections = Credentials(user, password, mine.context), []
+        login = Credentials(user, password, mine.context)
+        connections = []
         for where in nodes.addresses.values():
             with suppress(EraftError):
                 connection = admin.Connection(where, answer_s=status_report.STATUS_S, login=login)
@@ -294,6 +323,7 @@ def restore(
             sender.send(commands)
         if (accounts := users()) is not None:
             for name in announce_settings(nodes, accounts):
+                # `_restore_accounts` skips default values, so the old sizes are cleared here.
                 if name in _SIZES:
                     through_elections(partial(sender.call, "CONFIG", "SET", name, ""))
             _restore_accounts(accounts, sender, operator)
@@ -316,6 +346,7 @@ def check_settings(nodes: Nodes, restored: Accounts) -> None:
     protocol = nodes.ask("STATUS", "TABLE").get("protocol", 1)
     for name, it in CLUSTER_SETTINGS.items():
         value = getattr(restored, it.attribute)
+        # `formerly` is the behaviour that a cluster has anyway, before it knows the setting.
         if value not in (it.default, it.formerly) and it.lacks(value, protocol):
             raise CommandFailed(
                 f'the cluster does not support the backup\'s {name.decode()} "{shown(value)}":'
@@ -325,7 +356,8 @@ def check_settings(nodes: Nodes, restored: Accounts) -> None:
 
 def announce_settings(nodes: Nodes, restored: Accounts) -> list[bytes]:
     """Say which of the cluster's own settings a backup replaces, and return their names."""
-    own, replaced = group_copies.copy_accounts(nodes), []
+    own = group_copies.copy_accounts(nodes)
+    replaced = []
     for name, it in CLUSTER_SETTINGS.items():
         old, new = getattr(own, it.attribute), getattr(restored, it.attribute)
         if old not in (it.default, new) and (new != it.default or name in _SIZES):

@@ -1,4 +1,4 @@
-"""A directory of backups that are named by their time, of which the newest are kept."""
+"""Retention of backups: a directory of backups named by their time, of which the newest stay."""
 
 from __future__ import annotations
 
@@ -25,15 +25,16 @@ def backups(directory: Path) -> list[Path]:
 
 
 def prune(newest: Path, keep: int) -> list[Path]:
-    """Delete the backups of the same cluster beside `newest`, but for `keep` with it; return them.
+    """Delete the cluster's old backups beside `newest`, so that `keep` remain; return the deleted.
 
-    Whatever is no complete backup stays: it may be one that is being made.
+    A directory that is not a complete backup stays, because it may be one that is being made.
     """
     cluster_id = backup_format.read(newest).cluster_id
     others = [it for it in backups(newest.parent) if it != newest]
     old = [it for it in others if _cluster_of(it) == cluster_id][keep - 1 :]
     for directory in old:
-        (directory / backup_format.MANIFEST).unlink()  # first, so that half a backup is none
+        # The manifest goes first, so that a half-deleted backup does not look complete.
+        (directory / backup_format.MANIFEST).unlink()
         shutil.rmtree(directory)
     return old
 

@@ -1,4 +1,11 @@
-"""The part of a backup that a restore loads, and the keys of the cluster that it replaces."""
+"""The part of a backup that a restore loads, and the keys of the cluster that it replaces.
+
+`Selection` holds the flags of a partial restore, and filters and rewrites the backup's commands.
+`Tally` counts the keys for the summary, and `Needs` collects what the cluster is checked for before
+any key is deleted.
+
+A *marker* is a key that shows a cluster as half restored. Markers are never taken from a backup.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +29,9 @@ class Selection:
     """Some keys of a backup, and where they go."""
 
     database: int | None = None
-    """None for all of them, and in cluster mode."""
+    """The database that is taken from the backup. None for all, and in cluster mode."""
     into: int | None = None
+    """The database of the cluster that gets the keys."""
     match: bytes = b"*"
     shift_ms: int = 0
     """What is added to each expiry time."""
@@ -52,7 +60,9 @@ class Selection:
         return is_candidate and (pattern.matches_all or pattern.matches(key[len(tag) :]))
 
     def _moved(self, command: Command) -> Command:
-        key, data = command.key, row_commands.shifted(command.data, self.shift_ms)
+        """Return a command with its expiry times shifted, and with the tag of its new database."""
+        key = command.key
+        data = row_commands.shifted(command.data, self.shift_ms)
         if self.into != self.database:
             key = _tag(self.into) + key.removeprefix(_tag(self.database))
             (args,) = row_commands.split(data)
@@ -77,7 +87,8 @@ class Tally:
                 self.bucket_bytes[hashing.bucket_of(command.key)] += len(command.data)
                 if command.ends_key:
                     self.keys += 1
-                    self.expired += 0 < _expiry_ms(command) <= self.now_ms
+                    if 0 < _expiry_ms(command) <= self.now_ms:
+                        self.expired += 1
             yield commands
 
 
@@ -87,11 +98,11 @@ class Needs:
 
     bucket_bytes: Counter[int] = field(default_factory=Counter)
     key_bytes: int = 0
-    """Of the longest key."""
+    """The size of the longest key."""
     value_bytes: int = 0
-    """Of the longest argument."""
+    """The size of the longest argument."""
     samples: dict[bytes, bytes] = field(default_factory=dict)
-    """The shortest command of each name."""
+    """The shortest command of each name, with which the user's permissions are tested."""
 
     def add(self, commands: list[Command]) -> None:
         """Take some more commands."""
@@ -112,8 +123,10 @@ def _expiry_ms(command: Command) -> int:
     if command.data.startswith(b"*3\r\n$3\r\n"):  # a plain SET, as most are
         return 0
     (args,) = row_commands.split(command.data)
+    # ERAFT.FILL key type offset PXAT time ...: the last piece of a collection that expires.
     if args[0] == pieces.FILL:
         return int(args[5]) if args[4] == pieces.AT else 0
+    # ERAFT.RESTORE key row: the header of the stored row has the expiry time.
     if args[0] == row_commands.RESTORE:
         return codec.decode_header(args[2])[2]
     return int(args[4]) if args[3:4] == [pieces.AT] and args[4].isdigit() else 0

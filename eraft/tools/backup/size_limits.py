@@ -1,7 +1,8 @@
-"""The sizes of the databases that a restore or an import fills, and the warnings about them.
+"""Warnings about a restore or an import that exceeds the size of a database.
 
-A restore and a replay suspend the sizes, so they bring all keys. The writes of a plain import are
-subject to the sizes, as those of any client are.
+The setting `database-sizes` limits each database. A restore and a live import suspend these limits,
+so they bring all keys. The writes of any other import are subject to the limits, as those of a
+client are.
 """
 
 from __future__ import annotations
@@ -61,6 +62,7 @@ class SizeLimits:
         """Raise CommandFailed if keys without a TTL cannot fit. The figures are lower bounds."""
         for database, size in self.sizes.items():
             needed_bytes = lasting_bytes.get(database, 0)
+            # These two policies never evict a key without a TTL.
             keeps_them = size.policy in (Policy.NOEVICTION, Policy.VOLATILE)
             if keeps_them and needed_bytes > size.size_bytes:
                 raise CommandFailed(
@@ -69,7 +71,11 @@ class SizeLimits:
                 )
 
     def warn(self, new_bytes: Mapping[int, int] | None, *, brings_all: bool) -> None:
-        """Say what follows from the sizes, by an estimate for each database. None is unknown."""
+        """Print what the limits mean for the new keys.
+
+        `new_bytes` estimates their size by database, and is None if that is unknown. `brings_all`
+        says that the limits are suspended while the keys are loaded.
+        """
         effect = _AFTER_ALL_KEYS if brings_all else _HALFWAY
         for database, size in self.sizes.items():
             if size.policy.evicts:

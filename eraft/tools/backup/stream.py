@@ -1,4 +1,4 @@
-"""A backup as one stream, which needs no room on this machine.
+"""A backup on standard output or input, which needs no disk space on this machine.
 
 The stream is a tar archive. Its first member has the format and the mode. Members with whole
 commands follow, as tar needs each size in advance. Then come the users and the manifest.
@@ -35,6 +35,7 @@ _HEADS: Final = {
 }
 """The contents of the first member."""
 _FORMATS: Final = {head: kind for kind, head in _HEADS.items()}
+# The name of a member with commands. It has the gid, and a running number within the group.
 _PIECE: Final = re.compile(r"group-(\d{1,10})\.\d+\.resp")
 
 
@@ -48,7 +49,9 @@ class Writer:
     def add(self, name: str, data: bytes) -> None:
         """Write a member."""
         member = tarfile.TarInfo(name)
-        member.size, member.mode, member.mtime = len(data), 0o600, int(time.time())
+        member.size = len(data)
+        member.mode = 0o600
+        member.mtime = int(time.time())
         self._file.write(member.tobuf() + data + bytes(-len(data) % tarfile.BLOCKSIZE))
 
     def copy_all(self, nodes: Nodes, bar: ProgressBar) -> tuple[Part, ...]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from random import Random
 from typing import Final
 
@@ -17,6 +17,11 @@ from eraft.tools.bench.load_generator import Command
 from eraft.tools.cluster_client import admin
 
 TAG: Final = "{bench}:"
+"""The start of the jobs' keys. `eraft bench` appends the name of its run."""
+WAITING: Final = "waiting"
+"""Behind the tag, this names the list in which the scripts keep the ids of their jobs."""
+JOB_START: Final = "job:"
+"""Behind the tag, this starts the key of each job of the scripts."""
 WAIT_S: Final = 20
 """The timeout of a worker. It ends the run of one whose job was never pushed."""
 BACKLOG: Final = 10_000
@@ -29,6 +34,7 @@ LIMITER: Final = (
     "if hits == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end "
     "return hits"
 )
+# The scripts imitate those of a job library, which keeps each job in a hash and its id in a list.
 _PRELUDE: Final = f"""
 local ids, waiting, active, delayed, stalled, marker, events, meta = unpack(KEYS)
 local prefix, trimming, now = ARGV[1], ARGV[2], 1800000000000
@@ -69,8 +75,7 @@ emit('completed', id)
 return fields
 """
 _SCRIPT_KEYS: Final = [
-    TAG + it
-    for it in ("ids", "waiting", "active", "delayed", "stalled", "marker", "events", "meta")
+    TAG + it for it in ("ids", WAITING, "active", "delayed", "stalled", "marker", "events", "meta")
 ]
 
 
@@ -91,6 +96,21 @@ class Job:
     """That of KEY, whose bucket is that of all the job's keys."""
     keys: int = 0
     """How many KEYs there are; 0 for as many as the load has."""
+
+    def with_tag(self, tag: str) -> Job:
+        """Return the same job on keys that begin with another tag."""
+        return replace(
+            self,
+            first=self.first.replace(TAG, tag),
+            then=self.then.replace(TAG, tag),
+            push=self.push.replace(TAG, tag),
+            before=tuple(it.replace(TAG, tag) for it in self.before),
+            prefix=self.prefix.replace(TAG, tag),
+        )
+
+    def words(self) -> list[str]:
+        """Return the words of all its commands."""
+        return " ".join((self.first, self.then, self.push, *self.before)).split()
 
 
 def _call(script: str, keys: list[str], *arguments: str) -> str:
@@ -126,8 +146,8 @@ JOBS: Final = {
         before=(f"DEL {TAG}zset", *map(_later_members, range(0, BACKLOG, 100))),
     ),
     "scripts": Job(
-        _call(_ADD_JOB, _SCRIPT_KEYS, f"{TAG}job:", "~", "VALUE"),
-        then=_call(_DO_JOB, _SCRIPT_KEYS, f"{TAG}job:", "~", "RANDOM"),
+        _call(_ADD_JOB, _SCRIPT_KEYS, TAG + JOB_START, "~", "VALUE"),
+        then=_call(_DO_JOB, _SCRIPT_KEYS, TAG + JOB_START, "~", "RANDOM"),
         scripts=(_ADD_JOB, _DO_JOB),
     ),
     "limiter": Job(_call(LIMITER, ["KEY"], "60000"), scripts=(LIMITER,), prefix="hits:"),
@@ -153,7 +173,8 @@ class JobEncoder:
     def commands(self, order: Iterable[int]) -> Iterator[Command]:
         """Yield the first command of a job, and the next one, for each key number."""
         job = self.job
-        first, then = self._encoder(job.first), self._encoder(job.then)
+        first = self._encoder(job.first)
+        then = self._encoder(job.then)
         needs_id = job.then.endswith(" ID")
         for number in order:
             key = b"%b%d" % (job.prefix.encode(), number % job.keys if job.keys else number)
@@ -162,7 +183,8 @@ class JobEncoder:
 
     def pushes(self) -> Iterator[Command]:
         """Yield the push of a job for ever."""
-        key, push = self.job.prefix.encode(), self._encoder(self.job.push)
+        key = self.job.prefix.encode()
+        push = self._encoder(self.job.push)
         while True:
             yield hashing.bucket_of(key), push(key), b""
 

@@ -35,9 +35,12 @@ from eraft.types import BUCKETS
 RETRY_DELAY_S = 0.01
 GIVE_UP_S = 30.0
 REFRESH_EVERY_S = 1.0
+DRAIN_S = 10.0
+"""A run that is cancelled waits so long for the replies to the commands that it has sent."""
 RETRIED = (b"TRYAGAIN", b"CLUSTERDOWN", b"LOADING", b"MASTERDOWN")
 
 _MINUS, _DOLLAR, _STAR = b"-$*"
+# The reply to a blocking command that has got nothing.
 _TIMED_OUT = b"*-1\r\n"
 _SIMPLE = b"+-:_#,"
 
@@ -65,7 +68,8 @@ class Workload:
     @staticmethod
     def make(name: str, command: bytes, keys: list[bytes], *rest: bytes) -> Workload:
         """Encode `command key *rest` for every key."""
-        start, tail = admin.encode(command, more=1 + len(rest)), b"".join(map(admin.bulk, rest))
+        start = admin.encode(command, more=1 + len(rest))
+        tail = b"".join(map(admin.bulk, rest))
         heads = [start + admin.bulk(key) for key in keys]
         return Workload(name, heads, tail, hashing.buckets_of(keys))
 
@@ -81,7 +85,9 @@ class Topology:
         self.nodes = list(nodes)
         self.owners: list[str] = [self.nodes[0]] * BUCKETS
         self.direct: dict[str, str] = {}
-        """Where nodes are dialled whose names are those of published ports."""
+        """Maps the advertised address of a node to the address to dial, where the two differ. A
+        node in a container may advertise a port that is published on the container's host.
+        """
         self._asked_s = 0.0
 
     def learn(self) -> None:
@@ -143,7 +149,8 @@ class Latencies:
         cells = ((count, micros * 1e-6) for micros, count in enumerate(self._fine))
         slow = ((count, millis * 1e-3) for millis, count in enumerate(self._coarse))
         found: list[float] = []
-        seen, value_s = 0, 0.0
+        seen = 0
+        value_s = 0.0
         parts = (part for cells_of in (cells, slow) for part in cells_of if part[0])
         for fraction in wanted:
             while seen < fraction * total:
@@ -162,7 +169,9 @@ class Outcome:
     elapsed_s: float = 0.0
     retries: int = 0
     late_s: float = 0.0
-    """The sum of the times by which commands missed their planned moment, with a client free."""
+    """The sum of the delays that the generator itself has added to commands. A delay counts from
+    the planned moment, or from when a client became free for the command, if that was later.
+    """
     errors: Counter[str] = field(default_factory=Counter)
     latencies: Latencies = field(default_factory=Latencies)
 
@@ -184,7 +193,8 @@ class LoadGenerator:
     ) -> None:
         """`order` is repeated unless it is an iterator. `per_s` is the rate of commands.
 
-        With `pushes` the commands are blocking pops, and one of these is sent for each.
+        If `pushes` is given, the workload's commands are blocking pops. For each pop, a producer
+        sends the next command of `pushes`.
         """
         self.topology = topology
         self.pipeline = pipeline
@@ -227,7 +237,13 @@ class LoadGenerator:
         self._free = deque((client, self._started_s) for client in self._clients)
         try:
             self._dispatch()
-            await self._all_done
+            await asyncio.shield(self._all_done)
+        except asyncio.CancelledError:
+            # Otherwise a write that is under way could create a key after its deletion.
+            self.stop()
+            self._dispatch()
+            await asyncio.wait([self._all_done], timeout=DRAIN_S)
+            raise
         finally:
             self._alarm.close()
 
@@ -238,6 +254,12 @@ class LoadGenerator:
     def stop(self) -> None:
         """Start no more commands."""
         self._left = 0
+
+    @property
+    def has_failures(self) -> bool:
+        """Whether a command was refused, has ended in an error, or still has no reply."""
+        is_waiting = len(self._free) < len(self._clients)
+        return bool(self.outcome.retries or self.outcome.errors or is_waiting)
 
     @property
     def share_done(self) -> float:
@@ -396,6 +418,7 @@ class _Worker(_Client):
 
     def start(self, window: list[Command], started_s: float) -> None:
         super().start(window, started_s)
+        # The window also waits for one push per pop. The producer reports those to `_finish`.
         self._waiting += len(window)
         self._producer.start(list(islice(self._pushes, len(window))), started_s)
 
@@ -450,7 +473,8 @@ class _Channel(asyncio.Protocol):
         self._write(data)
 
     def _on_ready(self, transport: asyncio.Transport) -> None:
-        self._ready, self._write = True, transport.write
+        self._ready = True
+        self._write = transport.write
         self._write(b"".join(self._unsent))
         self._unsent.clear()
 
@@ -510,6 +534,7 @@ class _Channel(asyncio.Protocol):
                     refused.append((command, data[start + 1 : end - 2]))
                 elif data[start] == _STAR and data.startswith(_TIMED_OUT, start):
                     refused.append((command, b"a worker has waited for a job in vain"))
+                # The command has a follow-up, and counts as finished only once that is answered.
                 elif then := command[2]:
                     encoded = then if isinstance(then, bytes) else then(data[start:end])
                     following.append((command[0], encoded, b""))
@@ -538,6 +563,7 @@ def reply_end(data: bytes, start: int) -> int:
     values = 1
     while values:
         end = data.find(b"\r\n", start) + 2
+        # `find` has returned -1: the line is not complete.
         if end == 1:
             if len(data) - start > limits.CLIENT_OUTPUT_BYTES:
                 raise ValueError("a reply without an end")
@@ -551,5 +577,6 @@ def reply_end(data: bytes, start: int) -> int:
             values += max(0, int(data[start + 1 : end - 2]))
         elif mark not in _SIMPLE:
             raise ValueError("not a value or an array")
-        start, values = end, values - 1
+        start = end
+        values = values - 1
     return start if start <= len(data) else 0

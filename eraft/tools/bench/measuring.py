@@ -1,4 +1,9 @@
-"""One run of a benchmark: its load, and the throughput, latency and CPU time that it finds."""
+"""One run of a benchmark: its load, and the throughput, latency and CPU time that it finds.
+
+An operation is either a command on numbered keys (`OPERATIONS`), or a *job*: the commands that
+count as one operation of a queue or a script (`JOBS`). An `impl` is an implementation of the nodes,
+compiled or pure Python.
+"""
 
 import asyncio
 import os
@@ -6,22 +11,25 @@ import socket
 import sys
 import time
 from collections.abc import Awaitable, Sequence
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from math import inf
 from pathlib import Path
 from random import Random
-from typing import Any
+from typing import Any, NamedTuple
 
 import uvloop
 
+from eraft import limits
 from eraft._impl import hashing
 from eraft.databases import STANDALONE
-from eraft.errors import ConfigError
-from eraft.tools.bench import jobs, operations, own_clusters, reports
+from eraft.errors import ConfigError, EraftError
+from eraft.tools.bench import interrupts, jobs, operations, own_clusters, reports
 from eraft.tools.bench.jobs import JOBS, Job, JobEncoder
 from eraft.tools.bench.load_generator import LoadGenerator, Outcome, StandaloneTopology, Topology
 from eraft.tools.bench.operations import OPERATIONS, Encoder, Operation
 from eraft.tools.bench.reports import Report
+from eraft.tools.bench.run_keys import RunKeys
 from eraft.tools.cluster_client import admin, credentials, status_report
 from eraft.tools.failures import CommandFailed, restated
 from eraft.tools.settings import address
@@ -31,16 +39,25 @@ DEFAULT_SECONDS = 5.0
 PERCENTILES = (0.5, 0.99, 0.999)
 PROGRESS_S = 0.2
 BAR_CHARS = 30
-FILL_CLIENTS, FILL_PIPELINE = 16, 64
+FILL_CLIENTS = 16
+FILL_PIPELINE = 64
 WARM_UP_S = 1.0
 VALUE_BYTES = 64
+DEFAULT_OPS = ("set", "get")
+STANDALONE_OPS = (*DEFAULT_OPS, "list")
+"""Standalone mode is that of job libraries, so its default includes a queue."""
+CONFIRMED_S = 2 * limits.TICKET_GRACE_S
+"""Within this time, a healthy node confirms a pop, after which its job cannot return."""
+RETURN_S = 1.5 * limits.EVICT_FILLED_S
+"""Within this time, the cluster puts back the jobs that were popped through a failed node."""
 
 
 @dataclass(slots=True, frozen=True)
 class Load:
     """The flags that describe a load. None stands for a default that depends on the others."""
 
-    ops: Sequence[str] = ("set", "get")
+    ops: Sequence[str] = ()
+    """Empty for the default of the cluster's mode."""
     clients: int = 64
     pipeline: int = 1
     keys: int = 10_000
@@ -69,14 +86,17 @@ def compare(load: Load) -> dict[str, Report]:
 
 
 def measure(status: status_report.Status, load: Load, impl: str | None) -> Report:
-    """Load the cluster that has this status, and return the report."""
+    """Load the cluster that has this status, delete the keys of the load, and return the report."""
     nodes = measurable([node for node in status["nodes"] if "error" not in node], impl)
+    require_majorities(status)
+    if not load.ops:
+        load = replace(load, ops=STANDALONE_OPS if status["mode"] == STANDALONE else DEFAULT_OPS)
     topology = topology_of(status, nodes)
+    # Some nodes may have to be dialled at another address than they advertise.
     topology.direct = status_report.direct(nodes)
     topology.learn()
     bench = Bench(load, topology, local_pids(nodes))
-    with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
-        rows = runner.run(bench.run())
+    rows = bench.run()
     return {
         "impl": "+".join(sorted({node["impl"] for node in nodes})),
         "nodes": len(nodes),
@@ -88,7 +108,29 @@ def measure(status: status_report.Status, load: Load, impl: str | None) -> Repor
         "rate_per_s": load.rate,
         "warm_up_s": bench.warm_up_s,
         "operations": rows,
+        "mode": status["mode"],
+        "nodes_down": nodes_down(status),
+        "keys_deleted": bench.are_keys_deleted,
     }
+
+
+def require_majorities(status: status_report.Status) -> None:
+    """Raise CommandFailed if a group that the load needs has too few nodes to elect a leader."""
+    for group in status["groups"]:
+        is_needed = 0 in group["databases"] if status["mode"] == STANDALONE else group["gid"] > 0
+        is_lost = 2 * len(group["down"]) >= len(group["members"])
+        if is_needed and is_lost and not (group["empty"] or status_report.leader_of(group)):
+            raise CommandFailed(
+                f"{reports.are_down(group['down'])}, so group {group['gid']} has no leader:"
+                " see `eraft status`"
+            )
+
+
+def nodes_down(before: status_report.Status) -> list[int]:
+    """Return the nodes that did not answer before the run, or that do not answer now."""
+    asked = {it["node_id"]: it["asked"] for it in before["nodes"] if "error" not in it}
+    answering = {it for it, now in status_report.ask_all(asked).items() if "error" not in now}
+    return [it["node_id"] for it in before["nodes"] if it["node_id"] not in answering]
 
 
 def topology_of(status: status_report.Status, nodes: list[dict[str, Any]]) -> Topology:
@@ -127,7 +169,8 @@ def measurable(nodes: list[dict[str, Any]], impl: str | None) -> list[dict[str, 
 
 def local_pids(nodes: list[dict[str, Any]]) -> list[int]:
     """Return the process ids of the nodes, or none unless all of them run on this machine."""
-    told, direct = [it["client"] or it["client_tls"] for it in nodes], status_report.direct(nodes)
+    told = [it["client"] or it["client_tls"] for it in nodes]
+    direct = status_report.direct(nodes)
     addresses = [direct.get(it, it) for it in told]
     if all(is_here(address.parse(where, "client address")[0]) for where in addresses):
         return [node["pid"] for node in nodes]
@@ -168,13 +211,29 @@ def waited_s() -> float:
         return 0.0
 
 
+class Times(NamedTuple):
+    """The times that the processes have used up to one moment."""
+
+    own_s: float
+    """The CPU time of the benchmark."""
+    waited_s: float
+    """How long the benchmark has waited for a core."""
+    nodes_s: dict[int, float]
+    """The CPU time of each node that runs, by its process id."""
+
+
 class Bench:
     """The operations of one `eraft bench`, measured one after the other."""
 
     def __init__(self, load: Load, topology: Topology, pids: list[int]) -> None:
+        self.are_keys_deleted = False
         self._load = load
         self._topology = topology
         self._pids = pids
+        self._keys = RunKeys(load.keys)
+        self._is_interrupted = False
+        self._returns_until_s = 0.0
+        """Until this time, a job that a worker has popped may return to its list."""
         ycsb = any(it.ycsb for it in on_keys(load.ops))
         self.value_bytes = load.value_bytes or (
             operations.YCSB_VALUE_BYTES if ycsb else VALUE_BYTES
@@ -182,7 +241,39 @@ class Bench:
         usual_s = 0.0 if load.requests else min(WARM_UP_S, load.seconds)
         self.warm_up_s = usual_s if load.warm_up is None else load.warm_up
 
-    async def run(self) -> list[dict[str, Any]]:
+    def run(self) -> list[dict[str, Any]]:
+        """Return a row for each operation. However the run ends, it deletes its keys."""
+        with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+            loop = runner.get_loop()
+            task = loop.create_task(self._measure_all())
+
+            def on_interrupt() -> None:
+                self._is_interrupted = True
+                loop.call_soon_threadsafe(task.cancel)
+
+            with interrupts.handled_by(on_interrupt):
+                loop.run_until_complete(asyncio.wait([task]))
+                self._delete_keys()
+        if self._is_interrupted:
+            raise KeyboardInterrupt
+        return task.result()
+
+    def _delete_keys(self) -> None:
+        """Delete the keys. A failure is only printed, so that it hides no result and no error."""
+        if sys.stderr.isatty():
+            progress_line.show("deleting the keys of this run")
+        time.sleep(max(self._returns_until_s - time.monotonic(), 0))
+        try:
+            self._keys.delete(self._topology)
+        except EraftError as error:
+            progress_line.clear()
+            left = f"keys whose names contain {self._keys.name} may be left"
+            print(f"eraft: {left}, as deleting them has failed: {error}", file=sys.stderr)
+        else:
+            progress_line.clear()
+            self.are_keys_deleted = True
+
+    async def _measure_all(self) -> list[dict[str, Any]]:
         names = self._load.ops
         rows = []
         filled = False
@@ -190,36 +281,68 @@ class Bench:
             if not filled and any(it.reads for it in on_keys(names[position:])):
                 await self._fill()
                 filled = True
-            # Two runs send the same commands, but no operation repeats the keys of the one before.
+            # Two runs draw the same numbers, but no operation repeats those of the one before.
             rows.append(await self._measure(name, Random(position + 1)))
             filled = filled and name != "del"
         return rows
 
     async def _fill(self) -> None:
+        """Write all keys once, for the operations that read them."""
         keys = self._load.keys
-        encoder = Encoder(OPERATIONS["set"], self.value_bytes, Random(0))
+        operation = self._keys.operation(OPERATIONS["set"])
+        encoder = Encoder(operation, self.value_bytes, Random(0))
+        numbers = self._keys.noting(operation.key, range(keys))
         generator = LoadGenerator(
-            self._topology, encoder, iter(range(keys)), FILL_CLIENTS, FILL_PIPELINE, keys, None
+            self._topology, encoder, numbers, FILL_CLIENTS, FILL_PIPELINE, keys, None
         )
         await with_progress("fill", generator, generator.run())
         if generator.outcome.errors:
             raise CommandFailed(f"the keys could not be written: {dict(generator.outcome.errors)}")
 
     async def _measure(self, name: str, chance: Random) -> dict[str, Any]:
-        load, pushes, usual = self._load, None, 0.0
+        zipf = self._load.zipf
+        if zipf is None:
+            is_ycsb = any(it.ycsb for it in on_keys([name]))
+            zipf = operations.YCSB_ZIPF if is_ycsb else 0.0
+        generator = self._generator(name, zipf, chance)
+        try:
+            if self.warm_up_s:
+                await with_progress("warm-up", generator, generator.warm_up(self.warm_up_s))
+            before = self._times()
+            await with_progress(name, generator, generator.run())
+        finally:
+            if name in JOBS and JOBS[name].push:
+                # A job that returns after the deletion would create its list again.
+                until_s = time.monotonic() + (RETURN_S if generator.has_failures else CONFIRMED_S)
+                self._returns_until_s = max(self._returns_until_s, until_s)
+        after = self._times()
+        nodes_s = [used_s - before.nodes_s[pid] for pid, used_s in after.nodes_s.items()]
+        own_s = after.own_s - before.own_s
+        wait_s = after.waited_s - before.waited_s
+        return {**report_row(name, generator.outcome, nodes_s, own_s, wait_s), "zipf": zipf}
+
+    def _generator(self, name: str, zipf: float, chance: Random) -> LoadGenerator:
+        """Prepare an operation on the keys of this run, and return its generator."""
+        load = self._load
+        numbers = operations.key_numbers(load.keys, zipf, chance)
+        pushes = None
         encoder: Encoder | JobEncoder
-        if job := JOBS.get(name):
+        if name in JOBS:
+            job = self._keys.job(JOBS[name])
             self._prepare(job)
             encoder = JobEncoder(job, self.value_bytes, chance)
             pushes = encoder.pushes() if job.push else None
+            # Only such a job has numbered keys. `RunKeys.job` has noted the keys of other jobs.
+            if JOBS[name].prefix != jobs.TAG:
+                numbers = self._keys.noting(job.prefix.encode() + b"%d", numbers)
         else:
-            encoder = Encoder(operations.named(name), self.value_bytes, chance)
-            usual = operations.YCSB_ZIPF if encoder.operation.ycsb else 0.0
-        zipf = usual if load.zipf is None else load.zipf
-        generator = LoadGenerator(
+            operation = self._keys.operation(operations.named(name))
+            encoder = Encoder(operation, self.value_bytes, chance)
+            numbers = self._keys.noting(operation.key, numbers)
+        return LoadGenerator(
             self._topology,
             encoder,
-            operations.key_numbers(load.keys, zipf, chance),
+            numbers,
             load.clients,
             load.pipeline,
             load.requests,
@@ -227,12 +350,6 @@ class Bench:
             load.rate or inf,
             pushes,
         )
-        if self.warm_up_s:
-            await with_progress("warm-up", generator, generator.warm_up(self.warm_up_s))
-        before = self._times_s()
-        await with_progress(name, generator, generator.run())
-        own_s, wait_s, *nodes_s = (b - a for a, b in zip(before, self._times_s(), strict=True))
-        return {**report_row(name, generator.outcome, nodes_s, own_s, wait_s), "zipf": zipf}
 
     def _prepare(self, job: Job) -> None:
         topology = self._topology
@@ -242,8 +359,13 @@ class Bench:
         with admin.Connection(topology.direct.get(leader, leader)) as connection:
             jobs.prepare(job, connection)
 
-    def _times_s(self) -> list[float]:
-        return [time.process_time(), waited_s(), *(cpu_s([pid]) for pid in self._pids)]
+    def _times(self) -> Times:
+        nodes_s = {}
+        for pid in self._pids:
+            with suppress(CommandFailed):  # The report names a node that has died.
+                nodes_s[pid] = cpu_s([pid])
+        self._pids = list(nodes_s)
+        return Times(time.process_time(), waited_s(), nodes_s)
 
 
 def report_row(

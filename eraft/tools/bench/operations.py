@@ -79,13 +79,15 @@ class Encoder:
 
     def commands(self, order: Iterable[int]) -> Iterator[Command]:
         """Yield a command for each key number."""
-        operation, size = self.operation, self.value_bytes
+        operation = self.operation
+        size = self.value_bytes
         get = admin.encode(b"GET", more=1) + b"$%d\r\n%b\r\n"
         own = admin.encode(operation.command, more=1 + operation.value) + b"$%d\r\n%b\r\n"
         own_with_value = own + b"$%d\r\n%%b\r\n" % size
         # If all keys had one value, the store would compress them to nothing.
         noise = self.chance.randbytes(_VALUE_OFFSETS + size)
-        bucket_of, random = hashing.bucket_of, self.chance.random
+        bucket_of = hashing.bucket_of
+        random = self.chance.random
         for number in order:
             key = operation.key % number
             bucket = bucket_of(key)

@@ -1,10 +1,13 @@
-"""The temporary clusters of `eraft bench --compare`."""
+"""The temporary clusters of `eraft bench --compare`.
+
+There is one cluster for each implementation of the nodes: the compiled one, and pure Python. The
+environment variable ERAFT_IMPL chooses between them.
+"""
 
 from __future__ import annotations
 
 import os
 import shutil
-import signal
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,13 +15,13 @@ from pathlib import Path
 
 from eraft import _impl
 from eraft.errors import ConfigError
+from eraft.tools.bench import interrupts
 from eraft.tools.cluster_client import credentials, status_report
 from eraft.tools.failures import interruptible, restated
 from eraft.tools.supervisor.local_cluster import cluster_file, cluster_nodes, cluster_start
 
 START_S = 60.0
 _VARIABLE = "ERAFT_IMPL"
-_INTERRUPTS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def check() -> None:
@@ -69,13 +72,9 @@ def _inherited(impl: str) -> Iterator[None]:
 
 def _remove(directory: Path) -> None:
     """Kill the nodes and remove their files. A second Ctrl-C does not stop this."""
-    handlers = {number: signal.signal(number, signal.SIG_IGN) for number in _INTERRUPTS}
-    try:
+    with interrupts.handled_by(lambda: None):
         if cluster_file.exists(directory):
             for node in cluster_file.read(directory).nodes:
                 if node.pid is not None:
                     cluster_nodes.kill(node)
         shutil.rmtree(directory)
-    finally:
-        for number, handler in handlers.items():
-            signal.signal(number, handler)

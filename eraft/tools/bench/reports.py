@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
+from eraft.diagnosis.advice import listed
 from eraft.tools.bench import chart
 from eraft.tools.terminal import layout
 
 Report = dict[str, Any]
 Row = dict[str, Any]
 
-COMPILED, PURE = "cython", "python"
+COMPILED = "cython"
+PURE = "python"
 IMPLS = {COMPILED: "compiled", PURE: "pure Python"}
 CHARTED = {
     "ops_per_s": "operations per second",
@@ -52,14 +54,21 @@ def _load(report: Report) -> str:
 
 
 def has_errors(report: Report) -> bool:
-    return any(row["errors"] for row in report["operations"])
+    return any(row["errors"] for row in report["operations"]) or not report["keys_deleted"]
+
+
+def are_down(node_ids: Sequence[int]) -> str:
+    """Return a text such as "nodes 2 and 3 are down"."""
+    return f"{listed('node', node_ids)} {'is' if len(node_ids) == 1 else 'are'} down"
 
 
 TITLES = (
     *("op", "operations", "ops/s", "p50 ms", "p99 ms", "p99.9 ms"),
     *("CPU us/op", "retries", "busiest node us/op"),
 )
+# Above this share of one core, the load generator may be the bottleneck.
 GENERATOR_BUSY = 0.9
+# A run counts as having reached its --rate if it has made this share of it.
 RATE_REACHED = 0.95
 NOTABLY_LATE = 0.25
 """The share of the median latency from which the generator's own delay is mentioned."""
@@ -81,11 +90,11 @@ def describe(report: Report) -> list[str]:
         )
         for row in report["operations"]
     ]
-    lines = [
-        summary(report),
-        "",
-        *layout.columns(TITLES, rows),
-    ]
+    lines = [summary(report), "", *layout.columns(TITLES, rows)]
+    if any(row["op"] == "list" for row in report["operations"]):
+        lines.append(
+            "list: each operation is one job of a queue, pushed by LPUSH and taken by BRPOP"
+        )
     if all(row["nodes_cpu_us_per_op"] is None for row in report["operations"]):
         lines.append("CPU: not all nodes run on this machine")
     return [*lines, *remarks(report)]
@@ -97,11 +106,14 @@ def _cpu(used_us: float | None) -> str:
 
 def remarks(report: Report) -> list[str]:
     """Return the errors, and the reasons why figures are not those of the cluster."""
-    return [
+    lines = [
         f"{row['op']}: {text}"
         for row in report["operations"]
         for text in _remarks(row, report["rate_per_s"])
     ]
+    if down := report["nodes_down"]:
+        lines.append(f"!! {are_down(down)}, so these are not the figures of a healthy cluster")
+    return lines
 
 
 def _remarks(row: Row, rate_per_s: int | None) -> Iterator[str]:

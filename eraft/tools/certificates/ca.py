@@ -1,4 +1,12 @@
-"""The cluster's certificate authority (CA): issuing, renewal and rotation."""
+"""The cluster's certificate authority (CA): issuing, renewal and rotation.
+
+`eraft certs` keeps the CA and the machines' certificates as files in one directory. A rotation
+has three steps: `renew` makes a new CA that is trusted beside the old one, `issue` replaces each
+certificate, and `drop_old` ends the trust in the old CA.
+
+The *link* is the new CA's key, cross-signed by the old CA. With it, peers that trust only the old
+CA accept the new certificates.
+"""
 
 from __future__ import annotations
 
@@ -31,10 +39,11 @@ DAYS: Final = 3650
 _MIN_VALIDITY: Final = timedelta(days=1)
 """A CA with less time left signs nothing."""
 PATH_LENGTH: Final = 1
-"""CAs made by 040397c have 0. Go clients count the cross-signed link as part of the path, and so
-reject certificates that come with a link if they trust only such a CA."""
+"""The path length limit of a new CA. It is 1 because Go clients count the cross-signed link as part
+of the path. They reject a certificate with a link if they trust only a CA whose limit is 0.
+"""
 _LINK: Final = "ca.link"
-"""No certificate of a machine can have this name."""
+"""The file of the cross-signed link. No certificate of a machine can have this name."""
 
 
 @dataclass(slots=True, frozen=True)
@@ -160,7 +169,8 @@ def read(directory: Path, cluster_id: str) -> CertificateAuthority | None:
         raise ConfigError(f"{error.filename}: {error.strerror}") from error
     except (ValueError, TypeError) as error:
         raise ConfigError(f"{path} or its key is damaged: {error}") from error
-    name, public = _name(cluster_id, NAME), key.public_key()
+    name = _name(cluster_id, NAME)
+    public = key.public_key()
     own = [it for it in known if it.subject == name and it.public_key() == public]
     if not own or not isinstance(key, ec.EllipticCurvePrivateKey):
         raise ConfigError(f"{path}: this is not the CA of cluster {cluster_id!r}")

@@ -36,6 +36,7 @@ def hosts_in(certificate: x509.Certificate) -> list[str]:
     """Return the addresses and host names that a certificate has."""
     found = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     hosts = [str(name.value) for name in found]
+    # A name that was given with a final dot is certified in both forms, and is returned once.
     return [host for host in hosts if f"{host}." not in hosts]
 
 

@@ -1,4 +1,9 @@
-"""A small blocking RESP client for admin ports and for single commands to client ports."""
+"""A small blocking RESP client for admin ports and for single commands to client ports.
+
+All tools talk to nodes through `Connection`, and the importer also to a Redis. An error reply
+raises `Refused`, and a broken connection `Unreachable`. The errors' texts are for the operator, so
+this module also recognizes a port of the wrong kind.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +23,12 @@ from eraft.tools.cluster_client.credentials import Credentials
 from eraft.tools.settings import address
 
 CONNECT_S = 2.0
+"""The default timeout for connecting."""
 ANSWER_S = 15.0
+"""The default timeout for a reply."""
 
 PEERS = "other nodes"
+"""The users of a peer port, as `WrongPort.of` and `whose_port` name them."""
 
 _IS_ADMIN = "is it an admin port?"
 _CUT = "the connection was closed in the middle of a reply"
@@ -56,7 +64,7 @@ class WrongPort(Unreachable):
 
 
 class Refused(EraftError):
-    """The node answered with an error, whose text this is."""
+    """The node has answered with an error. The message is the text of that error."""
 
 
 class Unsupported(Refused):
@@ -86,7 +94,7 @@ class Connection:
     ) -> None:
         self.where = where
         self.kept_bytes = 0
-        """If set, a longer string in a reply is cut off behind so many bytes."""
+        """If not 0, only this many bytes of each string in a reply are kept."""
         self._login = login
         self._socket = self._dial(connect_s)
         self._socket.settimeout(answer_s)
@@ -125,6 +133,7 @@ class Connection:
         try:
             self.call("AUTH", login.user, login.password)
         except Refused:
+            # A password file with a byte order mark can be read with or without that mark.
             other = login.other_password
             if not other:
                 raise
@@ -185,6 +194,7 @@ class Connection:
                 raise Unsupported(str(error)) from error
             if not str(error).startswith("unknown command"):
                 raise
+            # An admin port lists the commands that it knows. A client port does not.
             if _OTHER_COMMANDS in str(error):
                 if str(command[0]) in str(error).partition(_OTHER_COMMANDS)[2]:
                     raise  # only the arguments are wrong
@@ -218,13 +228,15 @@ class Connection:
 
     def _reply(self) -> Reply:
         line = self._line()
-        kind, rest = line[:1], line[1:]
+        kind = line[:1]
+        rest = line[1:]
         if kind == b"+":
             return rest
         if kind == b"-":
             text = rest.decode(errors="replace").removeprefix("ERR ")
             if text.startswith(_UNANSWERED):
                 raise Unanswered(text)
+            # The hints name this command's flags, so they do not fit any other login.
             own = self._login is credentials.mine
             raise Refused(text + (_hint(text.partition(" ")[0]) if own else ""))
         if kind not in b":$*" or not rest.lstrip(b"-").isdigit():
@@ -246,6 +258,7 @@ class Connection:
         return body[:-2]
 
     def _cut_off(self, size_bytes: int) -> bytes:
+        """Return the first `kept_bytes` of a string, and discard its rest."""
         kept = self._file.read(self.kept_bytes)
         left_bytes = size_bytes + 2 - len(kept)
         while left_bytes:

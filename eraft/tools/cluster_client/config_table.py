@@ -1,4 +1,8 @@
-"""Queries on the JSON form of the config table."""
+"""Queries on the config table in its JSON form, as STATUS TABLE and META QUERY return it.
+
+A cluster is *open* once its bootstrap has assigned the buckets. To *drain* a machine is to move all
+replicas off it. A group shrinks if no other machine can take its replica.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +60,7 @@ def unused_machines(table: Table) -> list[str]:
 
 
 def lacking_groups(table: Table) -> dict[int, int]:
-    """Return how many replicas those groups should have that drains have left with fewer."""
+    """Return the groups that a drain has left short of replicas, with the number they want."""
     groups = table["groups"].items()
     return {int(gid): it["wanted_replicas"] for gid, it in groups if "wanted_replicas" in it}
 

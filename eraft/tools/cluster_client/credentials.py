@@ -1,4 +1,8 @@
-"""The credentials of commands: user and password, and TLS files."""
+"""The credentials with which the tools log in: user, password and TLS files.
+
+The command line fills in `mine`, which every `admin.Connection` uses by default. A tool that runs
+for long, such as the archiver, calls `renew` to pick up rotated files.
+"""
 
 from __future__ import annotations
 
@@ -33,17 +37,19 @@ class Credentials:
 
     def read_tls(self, ca_file: str, cert: str, key: str) -> None:
         """Load the TLS files."""
-        self.context, self.tls_files = context(ca_file, cert, key), (ca_file, cert, key)
+        self.context = context(ca_file, cert, key)
+        self.tls_files = (ca_file, cert, key)
 
     def renew(self, check_dates: Callable[[Path, Path], None]) -> None:
-        """Read the files again that have changed. After a ConfigError, their old contents stay.
+        """Reload the files that have changed. After a ConfigError, their old contents stay in use.
 
         `check_dates` is that of `net.tls.tls_files`, which is too slow to import for each command.
         """
         password_file = self.from_file.file if self.from_file else ""
         try:
             self._renew_tls(check_dates)
-        finally:  # a password does not wait for a certificate's first date
+        # The password is renewed even if the new certificate is not valid yet.
+        finally:
             self._renew_password(password_file)
         files = filter(None, (*self.tls_files, password_file))
         if missing := [it for it in files if not os.path.exists(it)]:
@@ -73,7 +79,12 @@ class Credentials:
 
     @property
     def other_password(self) -> bytes:
-        """The other password that the same file may stand for, b"" if there is none."""
+        """The password to try if a node refuses `password`; b"" if there is no other.
+
+        A file that begins with a byte order mark gives two passwords: `from_file.text` without the
+        mark, and `from_file.earlier` with it. An earlier release took the mark as part of the
+        password, so the clusters that it has bootstrapped still expect the mark.
+        """
         known = self.from_file
         if known is None or not known.earlier:
             return b""
@@ -81,7 +92,8 @@ class Credentials:
 
     def keep(self, password: bytes) -> None:
         """Use this password of the file from now on, as a node has accepted it."""
-        self.password, known = password, self.from_file
+        self.password = password
+        known = self.from_file
         if known is not None and password == known.earlier:
             logger.warning(
                 "%s: the cluster's password includes this file's byte order mark: clients must"
@@ -96,7 +108,7 @@ mine = Credentials()
 
 def _contents_of(*files: str) -> dict[str, bytes]:
     contents = {}
-    for file in filter(os.path.isfile, files):  # a pipe is used up
+    for file in filter(os.path.isfile, files):  # a pipe cannot be read again
         with restated(OSError, ConfigError, file):
             contents[file] = Path(file).read_bytes()
     return contents

@@ -1,4 +1,4 @@
-"""Patience with changes of leader, which the balancer causes also in a healthy cluster."""
+"""Retries that outlast a change of leader. The balancer causes those even in a healthy cluster."""
 
 from __future__ import annotations
 
@@ -11,9 +11,12 @@ from eraft.tools.cluster_client import admin
 from eraft.tools.failures import Cancelled
 
 ELECTION_S: Final = 10.0
+"""How long an attempt is repeated by default."""
 _POLL_S: Final = 0.05
 _FORBIDDEN: Final = ("NOAUTH", "NOPERM", "DENIED")
-"""WRONGPASS is not among these codes: a node may not yet know the user of a restore."""
+"""The error codes that are never retried. WRONGPASS is retried, because a node may not yet know the
+user that a restore has just created.
+"""
 
 T = TypeVar("T")
 

@@ -1,7 +1,8 @@
-"""Nodes of commit b6acc8a that still run, although the program has been replaced by this one.
+"""Support for nodes of the first release (commit b6acc8a), so that `eraft status` can show them.
 
-They do not talk with nodes of this program: all of them have to stop before the first one of these
-starts. Later releases work together, see `eraft upgrade`.
+Such nodes may still run after the program was replaced. They cannot talk with nodes of later
+releases, so all of them have to stop before the first new one starts. Later releases work together:
+see `eraft upgrade`.
 """
 
 from eraft.diagnosis.from_status import Status

@@ -1,4 +1,7 @@
-"""A client for single commands on the keys of one database, which outlasts failovers."""
+"""A client for single commands on the keys of one database, for `eraft queues requeue`.
+
+It repeats a command through redirections and failovers.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +14,7 @@ from eraft.tools.cluster_client import admin
 from eraft.tools.failures import CommandFailed
 
 _RETRY_S: Final = 60.0
+"""How long one command is repeated."""
 _PAUSE_S: Final = 0.2
 _PASSING: Final = ("MOVED", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "TIMEOUT")
 """The codes of errors that an election or a move ends."""
@@ -20,7 +24,7 @@ class KeyClient:
     """One connection to a client port, as the user of the command line."""
 
     def __init__(self, addresses: Mapping[str, str], database: int) -> None:
-        """`addresses` has where each node is dialled, by the address that clients are told."""
+        """`addresses` maps each node's advertised client address to the address to dial."""
         self._dialled = addresses
         self._nodes = deque(addresses)
         self._database = database

@@ -1,4 +1,8 @@
-"""The part of `eraft status` about buckets on their way to another group."""
+"""The part of `eraft status` about buckets on their way to another group.
+
+The table lists the *open* moves, which have begun, and the `wanted` owners of buckets whose moves
+are still to come. A move copies rows in *passes*: first all, and then those that have changed.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +26,7 @@ def open_moves(
 
 
 def _unreported(move: Move, led: set[int]) -> dict[str, Any]:
+    """Return the row of a move of which the target's leader has not told anything yet."""
     waits = None if move.dst in led else f"group {move.dst} has no leader"
     phase = "begins" if move.dst in led else "waits"
     return {**move._asdict(), "phase": phase, "rows": 0, "bytes": 0, "passes": 0, "waits": waits}

@@ -44,6 +44,7 @@ class Nodes:
 
         A node that has replaced another one may have the same address.
         """
+        # An id of 0 or below marks an address whose node is not known.
         if all(known != where or it > 0 for it, known in self.addresses.items()):
             self.addresses[node_id] = where
 
@@ -54,6 +55,9 @@ def mode_of(nodes: Nodes) -> str:
 
 
 def is_hosted(status: dict[str, Any]) -> bool:
-    """Return whether a node's STATUS is that of a program. Older releases show no buckets then."""
+    """Return whether a STATUS comes from a node that a user's program runs with the library.
+
+    Older releases lack the field `hosted`. Their hosted groups report None as their buckets.
+    """
     groups = [it for it in status.get("groups", ()) if it["gid"] != METASERVER_GID]
     return "hosted" in status or any(it["buckets"] is None for it in groups)

@@ -1,7 +1,7 @@
-"""The records of the metaserver, as a tool reads them from a node's reply.
+"""The config table and the users, parsed from a node's reply.
 
-A node sends only valid records. So one that a tool cannot read is of another release, and a retry
-is useless.
+A node sends only valid records. If a tool cannot read one, the node runs another release. So the
+error is TooOld, which the callers do not retry.
 """
 
 from eraft import __version__

@@ -1,4 +1,8 @@
-"""Repeated reports, which tell a node that stays behind or cut off from a passing state."""
+"""The check for replicas that stay behind, and for nodes that stay cut off from each other.
+
+Under load, some replica always lacks the last entries, so a single status report cannot tell.
+`settled` compares several reports.
+"""
 
 from __future__ import annotations
 
@@ -10,23 +14,24 @@ from eraft.diagnosis.from_status import Status
 from eraft.tools.cluster_client.elections import through_elections
 
 PATIENCE_S = 3.0
-"""For which the nodes are asked again: they may be connecting, electing, or a moment behind."""
+"""How long the nodes are asked again. They may be connecting, electing, or a moment behind."""
 LAG_S = 1.0
-"""A replica is not behind if it has applied what was committed so long before."""
+"""A replica is behind if it has not applied what was committed this long before."""
 
 
 def settled(gather: Callable[[], Status]) -> Status:
-    """Return a report whose nodes have `behind` (gids) and `cut_from` (node ids).
+    """Return a report in which each node has `behind` (gids) and `cut_from` (node ids).
 
-    With either of them it does not count as `served`. Under load some replica always lacks the
-    last entries, so a single report cannot tell.
+    If any of these lists is not empty, the report's `served` is False.
     """
     history: list[tuple[float, Status]] = []
 
     def look() -> Status:
-        asked_s, report = time.monotonic(), gather()
+        asked_s = time.monotonic()
+        report = gather()
         old = [it for answered_s, it in history if asked_s - answered_s >= LAG_S]
         history.append((time.monotonic(), report))
+        # Compare with the newest report that is at least LAG_S old, or else with the first one.
         is_sound = from_status.mark_lagging(report, old[-1] if old else history[0][1])
         return report | {"served": report["served"] and is_sound}
 

@@ -1,4 +1,14 @@
-"""One report from the status of all nodes of a cluster, as `eraft status` shows it."""
+"""One report from the status of all nodes of a cluster, as `eraft status` shows it.
+
+`gather` asks each node for its STATUS, and joins the answers with the config table into a row
+for each node and each group. The report is a plain dict, as it is also printed as JSON. Other tools
+use it to find leaders, and to wait for a state of the cluster.
+
+A node's row has "error" if it does not answer. A group has a `hidden_leader` if its leader is on a
+node that cannot be reached from here. A node's *store id* names its data directory, so another id
+shows that the node was *formatted again*, and has lost its data. A cluster is *open* once its
+bootstrap has assigned the buckets.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +28,9 @@ from eraft.tools.failures import CommandFailed
 from eraft.types import METASERVER_GID
 
 STATUS_S = 3.0
+"""The timeout for a node's STATUS."""
 COUNT_S = 60.0
-"""The timeout for the number of keys: after a start a node reads a million in about a second."""
+"""The timeout for counting keys. After a start, a node counts about a million in a second."""
 
 Status = dict[str, Any]
 
@@ -50,6 +61,7 @@ def gather(addresses: dict[int, str], cluster_id: str = "", *, count_keys: bool 
     def known_version(node: Status) -> int:
         return int(node.get("table_version", -1))
 
+    # Ask the nodes that the newest table names. One of them may have an even newer table.
     version = -1
     while known_version(newest := max(nodes.values(), key=known_version)) > version:
         version = known_version(newest)
@@ -144,7 +156,7 @@ def leader_of(group: Status) -> int | None:
 
 
 def direct(nodes: Iterable[Status]) -> dict[str, str]:
-    """Return where this program reaches the client ports that are published on another host."""
+    """Map advertised client addresses to those that this program has to dial instead."""
     return {told: where for node in nodes for told, where in node.get("direct", {}).items()}
 
 
@@ -216,6 +228,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
         for group in node.get("groups", ()):
             replicas.setdefault(group["gid"], []).append({"node_id": node["node_id"], **group})
     states = {it["node_id"]: from_status.node_state(it) for it in nodes}
+    # These nodes do not answer here, but other nodes are connected to them.
     unreached = {node["node_id"] for node in nodes if node.get("connected_to")}
     rows = []
     for gid in sorted(replicas):
@@ -225,6 +238,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
         reported = sorted(replicas[gid], key=lambda it: it["node_id"])
         leaders = [it for it in reported if it["role"] == "leader"]
         sound = [it for it in reported if not it.get("quarantined")]
+        # The replica whose statistics stand for the group.
         speaker = max(
             leaders or sound or reported, key=lambda it: (it["term"], it["commit"]), default={}
         )

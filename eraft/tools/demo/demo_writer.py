@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import Any
 
 BACK_OFF_S = 0.005
+"""The pause after a write that was refused, or whose connection broke."""
 CLIENT_TIMEOUT_S = 3.0  # every command is answered within 2.5 s
 
 

@@ -23,10 +23,15 @@ from eraft.tools.supervisor.local_cluster.cluster_file import NodeEntry
 from eraft.types import BUCKETS
 
 KEYS = 3000
+"""The keys that are written before any fault."""
 WRITES_BEFORE = 300
+"""The writes that must be acknowledged before the leader is killed."""
 WRITES_AFTER = 300
+"""The writes that must be acknowledged while it is dead."""
 GAP_LIMIT_S = 3.0
+"""The demo fails if no write is acknowledged for this long after the kill."""
 WAIT_S = 15.0
+"""The demo fails if a condition for which it waits takes longer."""
 SEGMENT_SIZE_BYTES = 4 * 1024 * 1024
 READ_BATCH = 500
 BALANCE_INTERVAL_S = 1
@@ -265,13 +270,15 @@ class Demo:
 
     def _move_buckets(self, writer: Writer, *words: str) -> None:
         """Run a command that moves buckets, and show how long no group served them."""
-        before_s, version = time.monotonic(), self._report()["table_version"]
+        before_s = time.monotonic()
+        version = self._report()["table_version"]
         self._eraft("cluster", *words, "--dir", str(self._directory))
         answers = [admin.ask(node.admin, "STATUS") for node in self._cluster().nodes]
         frozen_ms = [
             move["frozen_ms"]
             for answer in answers
             for move in answer["moved"]
+            # An epoch is a version of the config table, so these moves are this command's.
             if move["epoch"] > version
         ]
         self._check(
@@ -316,7 +323,8 @@ class Demo:
     def _read_back(self, writer: Writer | None = None) -> None:
         """Read every acknowledged write and check that none is lost."""
         expected = self._expected | (dict(writer.acknowledged) if writer else {})
-        unread, lost = iter(expected), []
+        unread = iter(expected)
+        lost = []
         while keys := list(itertools.islice(unread, READ_BATCH)):
             values = self._client.mget_nonatomic(keys)
             lost += [key for key, got in zip(keys, values, strict=True) if got != expected[key]]

@@ -1,4 +1,8 @@
-"""Reader of a redis.conf, and of the files that it includes."""
+"""Reader of a redis.conf, and of the files that it includes.
+
+A *directive* is one setting: a line of the file, or the same as a flag. Mistakes go to a `Report`,
+so that the user sees all of them at once.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +18,11 @@ from eraft.tools.files import text_files
 
 STDIN: Final = "-"
 _FILE_BYTES: Final = 16 * limits.MIB
+"""A larger file is refused as not being text."""
 _NESTED_FILES: Final = 32
+"""The greatest depth of `include`."""
 _BINARY: Final = ("requirepass", "user", "masterauth", "primaryauth")
+"""The directives whose values may contain a null character, as a password may."""
 _UNBALANCED: Final = (
     'unbalanced quotes, or no space after a closing quote: escape quotes as in "it\'s \\"so\\""'
 )
@@ -31,7 +38,10 @@ def read(path: str | None, flags: Iterable[Directive], report: Report) -> list[D
 
 
 def lines_of(path: str, where: str, report: Report) -> Iterator[tuple[str, bytes]]:
-    """Yield position and text of each line that is no comment. `where` has named the file."""
+    """Yield the position and the text of each line that is not a comment.
+
+    `where` is the position of the directive that names the file, for errors.
+    """
     name = "standard input" if path == STDIN else path
     try:
         with open(0 if path == STDIN else path, "rb", closefd=path != STDIN) as file:
@@ -91,6 +101,7 @@ class _Reader:
         places = [self._directory, *map(os.path.dirname, parents[-1:])]
         found = (glob.glob(os.path.join(glob.escape(it), directive.text)) for it in places)
         paths = sorted(next(filter(None, found), []))
+        # A missing file is an error, which `read` reports. A pattern may match nothing.
         if not paths and glob.escape(directive.text) == directive.text:
             paths = [os.path.join(self._directory or ".", directive.text)]
         elif not paths:

@@ -1,4 +1,4 @@
-"""The users that `requirepass`, `user` and `aclfile` declare."""
+"""The users that Redis's directives `requirepass`, `user` and `aclfile` declare for `eraft dev`."""
 
 from __future__ import annotations
 
@@ -25,7 +25,8 @@ def only_default(password: bytes) -> Users:
 
 def read(settings: RedisSettings, report: Report) -> Users | None:
     """Return all users, None if the settings say nothing about users."""
-    required, file = settings.last.get("requirepass"), settings.path("aclfile")
+    required = settings.last.get("requirepass")
+    file = settings.path("aclfile")
     if not (required or file or settings.users):
         return None
     if required and not required.values[0]:
@@ -38,7 +39,7 @@ def read(settings: RedisSettings, report: Report) -> Users | None:
 
 @dataclass(slots=True, frozen=True)
 class ConfiguredAclFile:
-    """The `aclfile` of a node that runs: an `AclFile`."""
+    """The node's `AclFile`: ACL LOAD and ACL SAVE on the file that `aclfile` names."""
 
     settings: RedisSettings
 
@@ -50,7 +51,8 @@ class ConfiguredAclFile:
         return users
 
     def save(self, lines: Sequence[bytes]) -> None:
-        path, report = self.settings.path("aclfile"), Report()
+        path = self.settings.path("aclfile")
+        report = Report()
         if any(line.split() != line.split(b" ") or b"\0" in line for line in lines):
             raise ConfigError("no aclfile can have a name or a pattern with such a character")
         _with_default(self.settings, (directive_of(it.split(), path) for it in lines), report)
@@ -63,6 +65,7 @@ def _with_default(settings: RedisSettings, lines: Iterable[Directive], report: R
     """Return the users of these lines, and `default` with `requirepass` unless it is among them."""
     required = settings.last.get("requirepass")
     password = required.values[0] if required else b""
+    # This rule is put before the rules of each user.
     first = (b"allchannels",) if settings.get("acl-pubsub-default") == "allchannels" else ()
     declared = _declared([*lines], first, report)
     if required and password and DEFAULT in declared and not _takes(declared[DEFAULT], password):
@@ -113,6 +116,7 @@ def _check_rules(words: Sequence[bytes]) -> None:
 
 
 def _takes(rules: tuple[str, ...], password: bytes) -> bool:
-    """Return whether a user has this password, or lets nobody in."""
+    """Return whether a user with these rules has this password, or is disabled."""
     user = User().changed(rules)
+    # `read_rules` turns `>password` into `#digest`, and a user stores the digests.
     return not user.enabled or read_rules([b">" + password])[0][1:] in user.passwords

@@ -15,18 +15,20 @@ SUBDIRECTORY: Final = "eraft-data"
 
 
 def choose(directory: str, *, may_fill: bool, other_files: Iterable[str]) -> str:
-    """Return the directory itself or its subdirectory.
+    """Return the node's data directory: `directory` itself, or its SUBDIRECTORY.
 
-    With `may_fill`, an empty one is taken itself, unless one of the `other_files` will be in it.
+    `directory` is taken if it already has a node's data. With `may_fill`, it is also taken if it is
+    empty, and none of the `other_files` will be in it.
     """
     try:
         names = names_in(directory) if os.path.lexists(directory) else set()
     except OSError as error:
         raise _unusable(directory, error.strerror or "") from error
-    # A directory that has lost its identity must not be mistaken for one without data.
+    # A directory that has lost its identity.json must not be mistaken for one without data.
     if is_formatted(directory) or {"log", "state"} <= names:
         return directory
     whole = Path(directory).resolve()
+    # Other files, such as a log file or a socket, must not lie among the node's own.
     is_shared = any(Path(it).resolve().is_relative_to(whole) for it in other_files if it)
     is_own = may_fill and not names and not is_shared
     return directory if is_own else os.path.join(directory, SUBDIRECTORY)

@@ -1,4 +1,8 @@
-"""The node of `eraft dev`, which bootstraps its own cluster before it admits clients."""
+"""The node of `eraft dev`, which bootstraps its own cluster before it admits clients.
+
+The cluster has this one node, the metaserver, and one group in standalone mode. To *open* the
+cluster is to assign its buckets, which is the last step of a bootstrap.
+"""
 
 from __future__ import annotations
 
@@ -39,14 +43,16 @@ _METASERVER: Final = {_NODE: "127.0.0.1:16379"}
 _POLL_S: Final = 0.005
 
 Work = Callable[[Server], Coroutine[Any, Any, None]]
-"""Opens the ports of a node that serves. The node stops when this returns."""
+"""Runs once the cluster serves, and opens the ports. The node stops when it returns."""
 
 
 def run(options: NodeOptions, work: Work) -> int:
     """Serve a directory, which is formatted if it is new; return the exit status."""
-    path, size_bytes = options.data_dir, min(options.segment_size_bytes, QUICK_SEGMENT_BYTES)
+    path = options.data_dir
+    size_bytes = min(options.segment_size_bytes, QUICK_SEGMENT_BYTES)
     if not is_formatted(path):
         format_directory(path, CLUSTER_ID, _NODE, _METASERVER, segment_size_bytes=size_bytes)
+    # This and `trim_when_idle` tune the C allocator of the process.
     reuse_blocks()
     with open_directory(path) as directory:
         if directory.identity.cluster_id != CLUSTER_ID:
@@ -66,7 +72,8 @@ async def _serve(server: Server, work: Work) -> int:
     if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # the terminal may be closed
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, server.stop, "SIGHUP")
     trim_when_idle()
-    running, working = asyncio.create_task(server.run()), asyncio.create_task(_work(server, work))
+    running = asyncio.create_task(server.run())
+    working = asyncio.create_task(_work(server, work))
     await asyncio.wait((server.shell.ended, working), return_when=asyncio.FIRST_COMPLETED)
     if not server.shell.ended.done():
         server.stop("its work has ended")
@@ -106,6 +113,7 @@ async def _read_users(server: Server) -> None:
 async def _open(server: Server) -> None:
     """Do the bootstrap steps that the config table lacks, and wait until the node serves."""
     node = server.node
+    # Wait until the node has registered its present addresses with the metaserver.
     await _until(lambda: node.table.nodes[_NODE] == node.address)
     if _GID not in node.table.groups:
         await _request(server, Join(_GID, (_NODE,)))
@@ -118,6 +126,7 @@ async def _open(server: Server) -> None:
 
 def _serves(node: Node) -> bool:
     replica = node.replicas.get(_GID)
+    # The revision is negative until the node has a copy of the users.
     if not isinstance(replica, ShardReplica) or node.authenticator.revision < 0:
         return False
     return replica.serving and all(replica.state_machine.ownership.served)
@@ -125,6 +134,8 @@ def _serves(node: Node) -> bool:
 
 async def _request(server: Server, operation: Operation) -> Answer:
     answers: asyncio.Queue[Answer] = asyncio.Queue()
+    # The shell has not made this call. So the node must be told the time first, and must be given a
+    # turn afterwards.
     server.shell.set_time()
     server.node.meta.request(operation, answers.put_nowait)
     server.shell.schedule()

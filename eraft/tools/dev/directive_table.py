@@ -1,4 +1,8 @@
-"""The fate of each directive of Redis and Valkey: honoured, needless here, or refused."""
+"""The directives of Redis and Valkey, by what `eraft dev` does with each.
+
+A directive is *honoured*, is accepted as *needless* with a remark, or is *refused*, which prevents
+the start. `redis_settings.py` looks them up here.
+"""
 
 from __future__ import annotations
 
@@ -74,7 +78,7 @@ _NEEDLESS: Final = {
 
 
 class Refusal(NamedTuple):
-    """The way out for a directive, and the values with which it asks for nothing."""
+    """The advice for a refused directive, and the values with which it is accepted anyway."""
 
     way_out: str
     harmless: tuple[bytes, ...] = ()
@@ -128,7 +132,8 @@ def is_known(name: str) -> bool:
 def misspelt(name: str) -> str:
     """Return the directive that a name resembles, "" if there is none.
 
-    A pattern would hide a misspelt `cluster-enabled` or `tls-port`, so those count too.
+    A name that matches a needless pattern is still compared with the refused directives. Otherwise
+    `cluster-*` would accept a misspelt `cluster-enabled`.
     """
     if name in HONOURED or name in REFUSED or name in _REASONS:
         return ""

@@ -20,7 +20,7 @@ class Directive:
     name: str
     """In lower case."""
     values: tuple[bytes, ...] = field(repr=False)
-    """They may be passwords."""
+    """They may be passwords, so `repr` leaves them out."""
     where: str = COMMAND_LINE
     """The file and the line, for messages."""
 
@@ -46,7 +46,7 @@ class Report:
         """By reason, the names of its directives."""
 
     def refuse(self, directive: Directive, why: str) -> None:
-        """Prevent the start. `why` has the way out, and no password."""
+        """Prevent the start. `why` says how to mend the directive, and must show no password."""
         self.refuse_at(directive.where, f"{directive.name}: {why}")
 
     def refuse_at(self, where: str, why: str) -> None:

@@ -1,4 +1,4 @@
-"""The sockets for clients that `port`, `bind` and `unixsocket` ask for."""
+"""The client sockets of `eraft dev`, as Redis's `port`, `bind` and `unixsocket` ask for them."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Endpoints:
     """Where clients without TLS connect."""
 
     hosts: tuple[str, ...] = ()
-    """As `bind` has them: one with `-` may be absent. Without any there is no TCP port."""
+    """The words of `bind`. The machine may lack a host that begins with `-`. Empty for no TCP."""
     port: int = 0
     """0 for a free one."""
     path: str = ""
@@ -74,6 +74,7 @@ def _bind(word: str, port: int) -> list[socket.socket]:
         return binding.bind_exactly(_WILDCARDS.get(host, host), port)
     except (OSError, UnicodeError) as error:
         number = getattr(error, "errno", None)
+        # As in Redis, a leading `-` means that the address may be missing.
         if word != host and (number in _ABSENT or isinstance(error, socket.gaierror)):
             return []
         if number in (errno.EADDRINUSE, errno.EACCES):

@@ -1,4 +1,9 @@
-"""The plan of a start, which follows from Redis's directives and eraft's own settings."""
+"""The plan of a start of `eraft dev`, from Redis's directives and eraft's own settings.
+
+`eraft.cli.dev.planning` makes the plan, and `serving.py` carries it out.
+
+A *directive* is a line of a redis.conf, or the same as a flag.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,8 @@ from eraft.tools.dev.endpoints import Endpoints
 from eraft.tools.dev.redis_settings import RedisSettings
 from eraft.tools.supervisor.local_cluster.cluster_file import HOST
 
-DEV_SEGMENT_BYTES: Final = 16 * limits.MIB  # a first start writes a spare one
+DEV_SEGMENT_BYTES: Final = 16 * limits.MIB
+"""The size of a log segment. It is small, because the first start writes a spare segment."""
 ANY_PORT: Final = f"{HOST}:0"
 
 
@@ -26,7 +32,7 @@ class StartPlan:
     endpoints: Endpoints
     has_admin: bool
     users: Users | None
-    """None if the stored ones stay."""
+    """The users that the directives declare. None if the stored users stay."""
     redis_directory: str
     """Where Redis's files may be, "" if they are not looked for."""
     has_file: bool

@@ -67,7 +67,7 @@ def notify_systemd() -> None:
 
 
 class Daemon:
-    """A child in a session of its own. It has the terminal for errors until it serves."""
+    """`daemonize yes`: a child in its own session. It keeps the terminal until it serves."""
 
     def __init__(self) -> None:
         """Fork, which has to precede the first thread. Both processes return."""

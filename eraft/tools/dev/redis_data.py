@@ -1,4 +1,9 @@
-"""The one-time load of the data that a Redis has left in the directory."""
+"""The load of a Redis's dump or append-only file, at the first start of `eraft dev`.
+
+`serving.py` calls `find`, and then `load`. That runs a private node in a staging directory, and
+`eraft import` against it. The directory gets its final name only after the import has succeeded, so
+a start never serves a part of the keys.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +41,8 @@ _ANEW: Final = f"start without {data_directory.SUBDIRECTORY}, which has the curr
 def find(directory: str, settings: RedisSettings) -> Path | None:
     """Return the file or directory from which Redis would load its keys.
 
-    ConfigError if that might leave a newer append-only file aside: no later start loads one.
+    Raise ConfigError if an append-only file that is not chosen may be newer than the dump, because
+    no later start would load it.
     """
     log, dump = _files(directory, settings)
     if log and settings.get("appendonly") == "yes":
@@ -101,9 +107,10 @@ def load(source: Path, settings: RedisSettings, options: NodeOptions) -> None:
     work = target.with_name(f"{target.name}.loading")
     with _locked(target.parent):
         if is_formatted(options.data_dir):
-            return  # by another start, for which this one has waited
+            # Another start has loaded the files while this one waited for the lock.
+            return
         say(f"loading {source}; the file is not changed")
-        shutil.rmtree(work, ignore_errors=True)  # of a start that was killed
+        shutil.rmtree(work, ignore_errors=True)  # left by a start that was killed
         work.mkdir(mode=0o700)
         try:
             filled = Event()
@@ -119,7 +126,8 @@ def load(source: Path, settings: RedisSettings, options: NodeOptions) -> None:
 
 
 def _waivers(settings: RedisSettings) -> list[Waiver]:
-    """The settings have chosen the file, so accept it if Redis would start with it."""
+    """Return the flags with which the import accepts each file that Redis would start with."""
+    # With these settings Redis refuses a truncated file, so --allow-partial is left out.
     is_strict = settings.get("appendonly") == "yes" and settings.get("aof-load-truncated") == "no"
     return [Waiver.STALE] if is_strict else [*Waiver]
 
@@ -160,6 +168,7 @@ async def _fill(
             f"{source} cannot be loaded completely, so the node does not start. Fix the error"
             " above, or move the file away to start without its keys"
         )
+    # The import's temporary password must not stay in the data.
     await dev_node.set_users(server, configured_users.only_default(b""))
     say(output)
     filled.set()

@@ -1,4 +1,8 @@
-"""Validation of directives, and the value that each has in the end."""
+"""The validation of Redis's directives for `eraft dev`, and the final value of each.
+
+`directive_table.py` says which directives are honoured, needless or refused. All mistakes go to a
+`Report`, so that the user sees them at once.
+"""
 
 from __future__ import annotations
 
@@ -86,7 +90,7 @@ _READERS: Final[dict[str, Read]] = {
     "supervised": one_of(b"no", b"auto", b"systemd", b"upstart"),
     "unixsocketperm": _matching(rb"0*[0-7]{1,3}", b"an octal mode, such as 770"),
 }
-"""The directives whose values the node's CONFIG SET would not take, or does not know."""
+"""The validators of those directives that the node's own CONFIG SET cannot validate."""
 
 
 class RedisSettings:
@@ -94,11 +98,12 @@ class RedisSettings:
 
     def __init__(self, directives: Iterable[Directive], report: Report) -> None:
         self.last: dict[str, Directive] = {}
-        """By name. Each has one value, in canonical form, unless it is in the table of refusals."""
+        """The last directive of each name. It has one canonical value, unless it is in REFUSED."""
         self.users: list[Directive] = []
         self.live: dict[bytes, bytes] = {}
         """The changes for the node's `Settings`."""
         self._report = report
+        # These settings belong to no node. They only validate values, as CONFIG SET would.
         self._node = Settings(NodeOptions(""), "", Turn(0, 0.0))
         self._node_names = set(self._node.values)
         for it in directives:
@@ -145,6 +150,7 @@ class RedisSettings:
             return _READERS[name](value)
         if name == _OUTPUT:
             value = self._of_subscribers(value)
+        # The output limits are empty if they had only classes of clients that eraft ignores.
         if name.encode() in self._node_names and (value or name != _OUTPUT):
             changed = self._node.check([(name.encode(), value)])
             if isinstance(changed, resp.ReplyError):
@@ -153,19 +159,24 @@ class RedisSettings:
         return value
 
     def _of_subscribers(self, value: bytes) -> bytes:
-        """Return the output limits without those that are fixed here."""
+        """Return the output limits without the fixed ones of normal clients and replicas."""
         words = value.lower().split()
         kept: list[bytes] = []
         for group in (words[at : at + 4] for at in range(0, len(words), 4)):
             if len(group) == 4 and group[0] in (b"normal", b"replica", b"slave"):
-                _size(group[1]), _size(group[2]), number()(group[3])
+                client_class, hard, soft, seconds = group
+                # The values have no effect, but they are validated.
+                _size(hard)
+                _size(soft)
+                number()(seconds)
                 why = directive_table.why_needless("maxmemory-clients")
-                self._report.remark(f"{_OUTPUT} {group[0].decode()}", why)
+                self._report.remark(f"{_OUTPUT} {client_class.decode()}", why)
             else:
                 kept += group
         return b" ".join(kept)
 
     def _classify(self, directive: Directive) -> None:
+        """Refuse a directive that eraft cannot follow, or remark on one that has no effect."""
         name = directive.name
         refusal = directive_table.REFUSED.get(name)
         if refusal and b" ".join(directive.values).lower() not in refusal.harmless:
@@ -174,7 +185,7 @@ class RedisSettings:
             self._report.remark(name, directive_table.why_needless(name))
 
     def _warn(self) -> None:
-        """Point out the directives whose lack an application may notice."""
+        """Warn of the directives whose missing effect an application may notice."""
         remark = self._report.remark
         if (size_bytes := int(self.get("maxmemory", "0"))) and not self.get("database-sizes"):
             why = "no key is evicted for it, and no write refused: only stored sizes do that"

@@ -1,4 +1,8 @@
-"""The start of `eraft dev` by its plan, up to the line that says where the node serves."""
+"""The run of `eraft dev`: it carries out a `StartPlan`, and serves until it is stopped.
+
+`Start.run` binds the sockets, loads Redis's files at a first start, and starts the node. The ports
+open only when the users and the settings are in force. Then it prints where the node serves.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,7 @@ class Start:
     as_json: bool
     as_redis: bool
     parent: int | None
-    """The process with which the node ends."""
+    """The pid of the parent, if the node is to stop when that process ends."""
     daemon: Daemon | None
 
     def run(self) -> int:
@@ -69,26 +73,33 @@ class Start:
             redis_data.load(source, self.plan.settings, options)
 
     def _options(self, sockets: Sockets, stack: ExitStack) -> NodeOptions:
-        options, port = self.plan.options, self.plan.endpoints.port
+        options = self.plan.options
+        port = self.plan.endpoints.port
         admin = port + OFFSETS["admin"]
+        # The admin port has the same distance from the client port as with `eraft up`, if possible.
         is_usual = sockets.tcp and port and admin < PORTS_BELOW and is_free(admin)
         return replace(
             capacity.with_shares(options),
             data_dir=options.data_dir or temporary_data.make(stack, self._home_of_data()),
             advertise_client=options.advertise_client or sockets.address,
             admin=f"{HOST}:{admin}" if is_usual and options.admin == ANY_PORT else options.admin,
-            cache_bytes=options.cache_bytes,  # the caches stay small: the machine is its user's
+            # The caches stay small, because the machine is not dedicated to this node.
+            cache_bytes=options.cache_bytes,
         )
 
     def _home_of_data(self) -> str | None:
-        """Return Redis's `dir` if it is plainly meant for data, so that temporary data can stay."""
+        """Return Redis's `dir` as the place for temporary data, if it is plainly meant for data.
+
+        There the data is on the right file system, should CONFIG SET make it permanent.
+        """
         directory = self.plan.redis_directory
         if directory and (image.is_inside() or redis_data.has_files(directory, self.plan.settings)):
             return directory
         return None
 
     def _describe_persistence(self, server: Server) -> None:
-        plan, context = self.plan, server.node.service.context
+        plan = self.plan
+        context = server.node.service.context
         is_temporary = not plan.options.data_dir
         context.persistence = Persistence(
             keep_data=partial(self._keep_data, server.options.data_dir) if is_temporary else None,
@@ -108,7 +119,8 @@ class Start:
         if plan.users is not None:
             await dev_node.set_users(server, plan.users)
         await dev_node.change_settings(server, plan.settings.live | self._shown_log_level())
-        # Only now: a start that finds the directory in use must leave the other one's file alone.
+        # The pid file is written late, so that a start which finds the data directory in use leaves
+        # the running node's file alone.
         if path := plan.settings.path("pidfile"):
             stack.enter_context(process_setup.pid_file(path))
         self._open_ports(server, sockets)
@@ -122,7 +134,8 @@ class Start:
         return {} if level == "nothing" else {b"loglevel": level.encode()}
 
     def _open_ports(self, server: Server, sockets: Sockets) -> None:
-        listeners, accepts = server.listeners, server.ports.accepts
+        listeners = server.listeners
+        accepts = server.ports.accepts
         listeners.replace("client", sockets.tcp)
         listeners.replace("unix", sockets.unix)
         for name in ("admin", "http") if self.plan.has_admin else ("http",):
@@ -132,7 +145,8 @@ class Start:
         listeners.resume("unix", accepts["client"])
 
     def _announce(self, server: Server, sockets: Sockets) -> None:
-        plan, address = self.plan, server.node.address
+        plan = self.plan
+        address = server.node.address
         path = plan.endpoints.path and os.path.abspath(plan.endpoints.path)
         urls = [
             f"{scheme}://{where}"

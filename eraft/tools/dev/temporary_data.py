@@ -13,7 +13,8 @@ from eraft.errors import ConfigError
 from eraft.storage.log_files import sync_directory
 from eraft.tools.dev.data_directory import SUBDIRECTORY
 
-_AT_FDCWD, _RENAME_EXCHANGE = -100, 2
+_AT_FDCWD = -100
+_RENAME_EXCHANGE = 2
 _RESTART: Final = "start the node with --appendonly yes; `eraft export` saves its present keys"
 
 
@@ -35,7 +36,8 @@ def _below(stack: ExitStack, parent: TemporaryDirectory[str]) -> str:
 def keep(path: str, directory: str) -> str:
     """Move the data to where `appendonly yes` finds it in Redis's `dir`; return that place.
 
-    The node goes on using `path`, so a link to the new place takes its name in the same step.
+    The node goes on using `path`. So a link to the new place is first made at that very place, and
+    is then swapped atomically with the directory.
     """
     target = os.path.abspath(os.path.join(directory, SUBDIRECTORY))
     try:

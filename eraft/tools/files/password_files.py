@@ -22,8 +22,9 @@ class Password(NamedTuple):
     file: str
     text: bytes = b""
     earlier: bytes = b""
-    """The password as 040397c read it, if that differs: clusters bootstrapped by it have this
-    one."""
+    """The first line with its byte order mark, if the file has one. Release 040397c read the
+    password so, and clusters that it has bootstrapped still have that password.
+    """
 
     @property
     def remark(self) -> str:
@@ -58,7 +59,8 @@ def read(file: str) -> Password:
         raise ConfigError(
             f"{file}: others can read this password; run: {own}chmod 600 {shlex.quote(file)}"
         )
-    text, earlier = _first_line(text_files.as_utf8(data)), _first_line(data)
+    text = _first_line(text_files.as_utf8(data))
+    earlier = _first_line(data)
     if not text:
         raise ConfigError(f"{file}: its first line must be the password, but is empty")
     return Password(file, text, earlier if earlier != text else b"")
@@ -80,11 +82,12 @@ def _is_exposed(file: str) -> bool:
 def _others_have(permission: int, status: os.stat_result) -> bool:
     """Whether anyone but root, the owner and this user has a permission.
 
-    A group permission on a file of root is deliberate. For any other file, the group's members
-    count.
+    `permission` is the bit for others. The same bit for the group counts if the group has further
+    members. It does not count on a file of root, where it is taken as deliberate.
     """
     if status.st_mode & permission:
         return True
+    # The group's bit is three places above that of the others.
     if not status.st_mode & permission << 3 or status.st_uid == 0:
         return False
     insiders = {"root", _name(status.st_uid), _me()}
@@ -92,7 +95,7 @@ def _others_have(permission: int, status: os.stat_result) -> bool:
 
 
 def _is_mounted_secret(file: str, status: os.stat_result) -> bool:
-    """Whether a file is mounted read-only, as a container's secrets are: it has no other users."""
+    """Whether a file is on a read-only mount, as a secret is in a container with one user."""
     read_only = os.statvfs(file).f_flag & os.ST_RDONLY
     return bool(read_only) and status.st_dev != os.stat("/").st_dev
 

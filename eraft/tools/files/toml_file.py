@@ -43,7 +43,8 @@ def _better(line: str, kinds: Mapping[str, type]) -> str:
     kind = kinds.get(found[1].replace("-", "_")) if found else None
     if found is None or kind is None:
         return ""
-    name, value = found[1].replace("-", "_"), found[2].strip(_QUOTES)
+    name = found[1].replace("-", "_")
+    value = found[2].strip(_QUOTES)
     if kind is not str:
         return f"; {name} has to be {EXPECTED[kind]}, without quotes and units"
     if name in LISTS and (array := _ARRAY.fullmatch(value)):

@@ -1,13 +1,17 @@
 """Moving in from Redis: `eraft check-redis` and `eraft import`.
 
-`check/` finds out whether an application will work on eraft.
+The *source* is the Redis, or its files. Keys that cannot be imported are *left behind*.
 
-An import reads a file (`file_import.py`, `rdb/`) or a running server (`access/`, `source.py`,
-`redis_import.py`, `redis_collections.py`), and gives the keys to its `destination.py`, which maps
-the databases. `left_behind.py` names what does not arrive. `soundness/` first checks that the
-source is whole and current, and `redis_files.py` tells the kinds of files apart. `volumes.py`
-measures the source if a database of the cluster has a size.
-
-An append-only file (`append_only.py`) and a server that is followed (`follow/`) are a snapshot and
-then a stream of writes. `replay/` applies those.
+check/           whether an application will work on eraft
+soundness/       whether the source is whole and current, checked before an import
+target.py        the cluster that an import fills; `volumes.py` checks that the keys will fit
+destination.py   takes the source's keys, maps their databases, and sends them
+left_behind.py   the report of all that does not arrive
+file_import.py   the import of a file, whose kind `redis_files.py` tells
+rdb/             the reader of RDB files
+append_only.py   the import of an append-only file
+source.py        a running source, to which `access/` connects
+redis_import.py  the copy of its keys, with `redis_collections.py`; `users.py` copies its users
+follow/          a live import, as a replica of the source
+replay/          applies a snapshot and the writes after it, for `append_only.py` and `follow/`
 """

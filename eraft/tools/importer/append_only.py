@@ -1,4 +1,11 @@
-"""Import of Redis's append-only files: a manifest with its parts, or the single file before 7.0."""
+"""Import of Redis's append-only files: a manifest with its parts, or the single file before 7.0.
+
+`file_import.py` first calls `check`, which reads every part to its end, and then `load`. A part
+has a snapshot in the RDB format, or commands, or both. A `Replayer` applies them.
+
+A `Waiver` is a flag, such as --allow-partial, with which the user accepts a flaw of the file. A
+`Shard` collects signs that the file is from only one master of a Redis Cluster.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +40,7 @@ class Part(NamedTuple):
 class _Checked(NamedTuple):
     snapshot: records.Layout | None
     commands: range
-    """Their offsets. A server may append further ones meanwhile."""
+    """The offsets of the whole commands. Those that a server appends later are not loaded."""
 
 
 def open_log(path: Path, stack: ExitStack) -> list[Part]:
@@ -55,7 +62,7 @@ def open_parts(manifest: Path, stack: ExitStack) -> list[Part]:
 def check(parts: Sequence[Part], waivers: Collection[Waiver]) -> list[_Checked]:
     """Read all parts to their ends; Damaged if one is cut off or damaged.
 
-    A crash can cut off only the last part. So no waiver covers another one, as in Redis.
+    A crash can cut off only the last part. So --allow-partial excuses only that one, as in Redis.
     """
     bar = ProgressBar("check", sum(os.fstat(it.file.fileno()).st_size for it in parts))
     *earlier, last = parts
@@ -63,10 +70,12 @@ def check(parts: Sequence[Part], waivers: Collection[Waiver]) -> list[_Checked]:
 
 
 def _check(part: Part, bar: ProgressBar, waivers: Collection[Waiver] | None) -> _Checked:
+    """Read one part to its end. `waivers` is None unless it is the last part."""
     file, name = part
     end = file.seek(0, os.SEEK_END)
     snapshot = None
     try:
+        # A base is a snapshot alone. Any other snapshot is followed by commands in the same file.
         if redis_files.kind_of(file) is Kind.BASE:
             snapshot = records.verify(file)
         elif records.is_rdb(os.pread(file.fileno(), records.FIELDS_BYTES, 0)):

@@ -1,4 +1,13 @@
-"""The cluster as an import sees it: the source's databases are mapped to those of its mode."""
+"""The destination of an import, which takes the source's keys and sends them to the cluster.
+
+The readers of files and of a running Redis all give their keys to a `Destination`. It adds the tag
+of the target database to each key, batches small keys, and cuts large collections into *pieces*. A
+key that exceeds eraft's limits is reported as left behind, and no part of it stays.
+
+A string that is too large for one value is sent in pieces too, as a *paged string*. A `Cutter`
+gathers the elements of one key, and returns a piece whenever one is full. Its `offset` is the
+number of elements in the earlier pieces.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +27,8 @@ from eraft.tools.backup.command_reader import Command
 from eraft.tools.cluster_client import admin
 from eraft.tools.importer.left_behind import FIELD_TTLS, TOO_LARGE, LeftBehind, Reason, Unsupported
 
-IMPORT_BATCH_BYTES = 1 * limits.MIB  # of whole keys that an import sends together
+IMPORT_BATCH_BYTES = 1 * limits.MIB
+"""Whole keys are sent together once they have this size."""
 
 
 class Sender(Protocol):
@@ -45,8 +55,9 @@ class Destination:
         self.only = only
         self.max_value_bytes = sender.max_value_bytes()
         self.left = LeftBehind()
-        self.keys = self.libraries = 0
-        """How many the cluster has acknowledged."""
+        self.keys = 0
+        self.libraries = 0
+        """How many keys and function libraries the cluster has acknowledged."""
         self.is_upgraded = True
         """Whether the cluster takes paged strings, and fields that expire."""
         self.on_send: Callable[[int], None] = lambda _size_bytes: None
@@ -65,7 +76,10 @@ class Destination:
         self.database = database
 
     def admit(self, keys: int) -> bool:
-        """Return whether the selected database is imported; if not, so many keys stay behind."""
+        """Return whether the selected database is imported.
+
+        If it is not, `keys` keys count as left behind, unless the user has chosen another database.
+        """
         number = self.database
         if number in self.tags:
             return True
@@ -92,6 +106,7 @@ class Destination:
         args = next(row_commands.split(command.data)) if is_large else []
         if max(map(len, args), default=0) <= self.max_value_bytes:
             self._add(command)
+        # The value is too large for a SET, so it becomes a paged string.
         elif args[0].upper() == b"SET" and len(args) == 3:
             self.add_string(command.key, args[2])
         elif args[0].upper() == b"SET" and len(args) == 5 and args[4].isdigit():
@@ -103,6 +118,7 @@ class Destination:
                 self._remove_part(command.key)
 
     def _remove_part(self, key: bytes) -> None:
+        """Delete a key of which only the first pieces were sent."""
         self._send_piece(Command(key, row_commands.encode([b"DEL", key]), begins_key=False))
 
     def _add(self, command: Command) -> None:
@@ -116,7 +132,8 @@ class Destination:
                 self.flush()
         else:
             self._send_piece(command)
-            self.keys += command.ends_key
+            if command.ends_key:
+                self.keys += 1
 
     def add_string(
         self, key: bytes, value: bytes, time_ms: int = 0, end: bytes = pieces.AT
@@ -147,7 +164,8 @@ class Destination:
                     raise Unsupported(TOO_LARGE)
                 if cutter.type is HASH and len(element) > 2 and not self.is_upgraded:
                     raise Unsupported(FIELD_TTLS)
-                if piece := cutter.add(element):  # a scan may return an element twice
+                # The cluster's count is the next offset, as a scan may return an element twice.
+                if piece := cutter.add(element):
                     cutter.offset = self._send_piece(command_of(piece)) or cutter.offset
             if not is_empty and (piece := last()):
                 self._add(command_of(piece))
@@ -171,7 +189,8 @@ class Destination:
         self._sender.send(self._batch)
         self.on_send(self._batch_bytes)
         self.keys += len(self._batch)
-        self._batch, self._batch_bytes = [], 0
+        self._batch = []
+        self._batch_bytes = 0
 
     def _send_piece(self, piece: Command) -> int | None:
         self.flush()
@@ -186,16 +205,19 @@ class Destination:
         if not tag:
             return command
         key = tag + command.key
+        # The fourth line of the encoded command is the key's length, and the key follows it.
         *head, _key_size, rest = command.data.split(b"\r\n", 4)
         return Command(key, b"\r\n".join((*head, b"$%d" % len(key), tag + rest)), *command[2:])
 
 
 def fits(value_type: TreeType, element: Element, max_value_bytes: int) -> bool:
-    """Return whether a piece can have an element, and a collection too."""
+    """Return whether an element is within the limits of a command, and of its collection."""
     if max(map(len, element)) > max_value_bytes:
         return False
     if value_type is not STREAM:
         return sum(map(len, element)) < limits.COMMAND_SIZE_BYTES - 4 * limits.KEY_SIZE_BYTES
+    # The elements of a stream are `GROUP name ...`, `CONSUMER group name ...`, `ENTRY id
+    # number-of-fields field value...`, and others that need no further check.
     if element[0] in (GROUP, CONSUMER):
         return len(element[1 if element[0] == GROUP else 2]) <= limits.CONSUMER_NAME_BYTES
     return element[0] != ENTRY or (

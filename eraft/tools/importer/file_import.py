@@ -1,4 +1,13 @@
-"""Import of a file or of standard input: an export, an RDB file, or an append-only file."""
+"""Import of a file or of standard input: an export, an RDB file, or an append-only file.
+
+`eraft import` calls `load`, which tells the kind of the file by its content. Redis's own files
+are checked completely before the first key is sent. An export of eraft, whose kind is None here, is
+loaded while it is read. The errors say how many keys were loaded.
+
+A *flaw* is a reason why a file may lack keys or writes, and a `Waiver` is a flag that accepts one.
+A `Shard` collects signs that the file is from only one master of a Redis Cluster. An export stands
+between two *marks*, which show whether it is complete.
+"""
 
 from __future__ import annotations
 
@@ -93,6 +102,7 @@ def _load(
         with _before_any_effect(name):
             target.check_fit(partial(_dry_run, file, name, kind))
     else:
+        # A pipe cannot be measured in advance, so the user is only told the databases' limits.
         target.size_limits.warn(None, brings_all=False)
     with _counting_keys(name, destination):
         if kind is None:
@@ -122,6 +132,7 @@ def _opened(name: str) -> BinaryIO:
 
 @contextmanager
 def _before_any_effect(name: str) -> Iterator[None]:
+    """Let errors say that no key was loaded."""
     try:
         yield
     except FileNotFoundError:
@@ -158,7 +169,8 @@ class _Rejoined(io.RawIOBase):
     """A pipe, with the bytes that were read from it already."""
 
     def __init__(self, head: bytes, rest: BinaryIO) -> None:
-        self._head, self._rest = head, rest
+        self._head = head
+        self._rest = rest
 
     def read(self, size_bytes: int = -1) -> bytes:
         head, self._head = self._head, b""
@@ -169,7 +181,7 @@ class _Rejoined(io.RawIOBase):
 
 
 def _rewound(file: BinaryIO, head: bytes, stack: ExitStack, *, seeks: bool) -> BinaryIO:
-    """Return a file from its start. A pipe is copied first if its reader `seeks`."""
+    """Return a file from its start. With `seeks`, a pipe is first copied to a temporary file."""
     if file.seekable():
         file.seek(-len(head), os.SEEK_CUR)
         return file
@@ -195,6 +207,8 @@ def _replay(
         checked = append_only.check(parts, waivers)
     target.size_limits.warn(None, brings_all=True)  # only the replay shows what its writes leave
     try:
+        # Each database gets a checkpoint, by which each write takes effect exactly once. This needs
+        # empty databases, so `discard` may simply empty them after a failure.
         replayer.checkpoints.begin(replayer.tags.values(), secrets.token_hex(8))
         bar = append_only.load(parts, checked, replayer, shard)
         replayer.checkpoints.flush()
@@ -246,7 +260,7 @@ def _add_export(
 
 def _add(command: Command, name: str, destination: Destination) -> None:
     if command.name not in (SELECT, FUNCTION):
-        if destination.admit(command.ends_key):
+        if destination.admit(1 if command.ends_key else 0):
             destination.add(command)
         return
     match next(row_commands.split(command.data)):

@@ -1,4 +1,9 @@
-"""The collections of a running Redis, read a few elements at a time."""
+"""The collections of a running Redis, read a few elements at a time.
+
+`SOURCES` has the commands that read each type, for `redis_import.py` and the survey of `eraft
+check-redis`. The elements have the form of `eraft.shardkv.types.elements`. A large string counts as
+a collection of its pieces.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +34,7 @@ Ask: TypeAlias = Callable[..., Any]
 _COUNT: Final = 256
 """The elements that one command asks for."""
 _STRING_PIECES: Final = 2048
+"""How many pieces of a large string one GETRANGE reads."""
 _NO_EXPIRY: Final = -1
 
 
@@ -43,10 +49,11 @@ class Source(NamedTuple):
 
 def _scanned(command: str, elements: Callable[[list[bytes]], Iterator[Element]]) -> Source:
     def scan(ask: Ask, key: bytes, reply: Any) -> Iterator[Element]:
-        yield from elements(reply[1])
-        while reply[0] != b"0":
-            reply = ask(command, key, reply[0], "COUNT", _COUNT)
-            yield from elements(reply[1])
+        cursor, words = reply
+        yield from elements(words)
+        while cursor != b"0":
+            cursor, words = ask(command, key, cursor, "COUNT", _COUNT)
+            yield from elements(words)
 
     return Source(lambda key: (command, key, 0, "COUNT", _COUNT), scan)
 
@@ -54,10 +61,11 @@ def _scanned(command: str, elements: Callable[[list[bytes]], Iterator[Element]])
 def with_field_ttls(
     ask: Ask, key: bytes, pairs: Iterator[Element], shift_ms: int
 ) -> Iterator[Element]:
-    """Yield the elements of a hash with their expiry times, but for those that have gone."""
+    """Yield the fields of a hash with their expiry times. Fields that have gone are left out."""
     while page := list(islice(pairs, _COUNT)):
         times_ms = ask("HPEXPIRETIME", key, "FIELDS", len(page), *(it[0] for it in page))
         for pair, time_ms in zip(page, times_ms, strict=False):
+            # HPEXPIRETIME answers -2 for a field that no longer exists.
             if time_ms >= _NO_EXPIRY:
                 yield pair if time_ms == _NO_EXPIRY else (*pair, b"%d" % max(time_ms + shift_ms, 1))
 
@@ -88,7 +96,8 @@ def _list(ask: Ask, key: bytes, reply: Any) -> Iterator[Element]:
 
 def _stream(ask: Ask, key: bytes, groups: Any) -> Iterator[Element]:
     for group in map(as_dict, groups):
-        name, entries_read = group[b"name"], group.get(b"entries-read")
+        name = group[b"name"]
+        entries_read = group.get(b"entries-read")
         entries_read = UNKNOWN if entries_read is None else entries_read
         yield GROUP, name, group[b"last-delivered-id"], b"%d" % entries_read
         yield from _consumers(ask, key, name)
@@ -109,6 +118,7 @@ def _consumers(ask: Ask, key: bytes, group: bytes) -> Iterator[Element]:
         yield CONSUMER, group, consumer[b"name"], _before(consumer[b"idle"])
     pending = _by_id(lambda start: ask("XPENDING", key, group, start, "+", _COUNT))
     for entry_id, name, idle_ms, deliveries in pending:
+        # This consumer has appeared since XINFO CONSUMERS, and must come before its entries.
         if name not in known:
             known.add(name)
             yield CONSUMER, group, name, _before(idle_ms)
@@ -116,7 +126,7 @@ def _consumers(ask: Ask, key: bytes, group: bytes) -> Iterator[Element]:
 
 
 def _by_id(page: Callable[[bytes], Any]) -> Iterator[Any]:
-    """Yield the rows of pages that begin at an id, each of which begins with its id."""
+    """Yield all rows of a paged reply. `page` takes the first id, and a row begins with its id."""
     start = 0
     while start <= MAX_ID:
         rows = page(id_text(start))
@@ -127,6 +137,7 @@ def _by_id(page: Callable[[bytes], Any]) -> Iterator[Any]:
 
 
 def _before(idle_ms: int) -> bytes:
+    """Return the Unix time at which an idle time began."""
     if idle_ms < 0:  # XNACK has released the entry, so that anybody may claim it at once
         return b"0"
     return b"%d" % max(now_ms() - idle_ms, 0)

@@ -1,4 +1,9 @@
-"""The kinds of Redis's files, told apart by their content: people copy and rename them."""
+"""The kinds of Redis's data files, and the search for them in a directory.
+
+Files are told apart by their content, because people copy and rename them. From Redis 7 on, an
+append-only file (here also *log*) has several *parts*: a base and increments, which a manifest
+lists.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +43,7 @@ class Kind(Enum):
 
 
 _BY_SUFFIX: Final = {".rdb": Kind.DUMP, ".aof": Kind.COMMANDS, ".manifest": Kind.MANIFEST}
-"""For a file that is damaged or unreadable, which must not be passed over in silence."""
+"""The kind of a file whose content cannot be recognized. It must not be skipped in silence."""
 
 
 def kind_by_head(head: bytes) -> Kind | None:
@@ -92,10 +97,12 @@ def find(directory: Path) -> Found:
     def of(*wanted: Kind) -> list[Path]:
         return [path for path, kind in kinds.items() if kind in wanted]
 
-    manifests, below = of(Kind.MANIFEST), directory / _USUAL_DIRECTORY
+    manifests = of(Kind.MANIFEST)
+    below = directory / _USUAL_DIRECTORY
     nested = sorted({*_entries(below), *directory.glob("*/*.manifest")})
     logs = manifests or [it for it in nested if kind_at(it) is Kind.MANIFEST]
     if not logs:
+        # If there are parts but no manifest, their directory is returned, for the error message.
         singles = of(Kind.COMMANDS, Kind.BASE)
         has_parts = len(singles) > 1 and any(_PART.search(it.name) for it in singles)
         is_unlisted = _entries(below) or (os.path.isdir(below) and not os.access(below, os.R_OK))
@@ -152,8 +159,9 @@ def listed(manifest: Path) -> list[Path]:
         name, kind, seq = (fields.get(it, b"") for it in (b"file", b"type", b"seq"))
         if not name or b"/" in name or kind not in (b"b", b"h", b"i") or not seq.isdigit():
             raise Damaged(f"{manifest}: line {number} is not `file NAME seq NUMBER type b|h|i`")
+        # The types are base, history and increment. A rewrite has replaced the history files.
         if kind != b"h":
             parts.append((kind, int(seq), manifest.parent / os.fsdecode(name)))
-    if not parts or [it[0] for it in parts].count(b"b") > 1 or len({*parts}) < len(parts):
+    if not parts or [kind for kind, _, _ in parts].count(b"b") > 1 or len({*parts}) < len(parts):
         raise Damaged(f"{manifest} is invalid: it lists no file, two base files, or a file twice")
     return [path for _, _, path in sorted(parts)]

@@ -1,4 +1,12 @@
-"""Import of the keys of a running Redis, Valkey or Redis Cluster."""
+"""Import of the keys of a running Redis, Valkey or Redis Cluster.
+
+`copy` scans each master, and reads its keys with ordinary commands. It is not a snapshot: writes
+during the copy may be missed. A live import uses `copy_keys` for the keys that it could not replay.
+
+The keys go to a `Destination`, which sends them to the cluster. A `Cutter` cuts a collection into
+pieces that each fit one command. A *flaw* is a reason why the copy may lack keys or writes, and a
+`Waiver` is a flag that accepts one.
+"""
 
 from __future__ import annotations
 
@@ -35,18 +43,19 @@ _NOT_NOW: Final = ("BUSY", "LOADING", "MASTERDOWN")
 _GONE: Final = -2
 """The answer to PTTL for a key that does not exist."""
 _FIELDS_EXPIRE: Final = ("subexpiry", "keys_with_volatile_items")
-"""In INFO of Redis and of Valkey."""
+"""The counts in INFO, of Redis and of Valkey, which show that some hash fields expire."""
 
 
 def copy(
     server: Server, destination: Destination, ahead_ms: int = 0, waivers: Collection[Waiver] = ()
 ) -> ProgressBar:
-    """Copy the keys and the functions. The cluster's wall clock is `ahead_ms` of this one."""
+    """Copy the keys and functions. The cluster's wall clock is `ahead_ms` ahead of this one."""
     masters, found = servers.inspect(server)
     flaws.enforce(found, waivers, CommandFailed)
     bar = ProgressBar("import")
     shares = [0.0] * len(masters)
-    destination.on_send, bar.share = bar.add, lambda: sum(shares) / len(shares)
+    destination.on_send = bar.add
+    bar.share = lambda: sum(shares) / len(shares)
     libraries: set[bytes] = set()
     for done, master in enumerate(masters):
         with source.connect(master, server) as connection:
@@ -82,7 +91,10 @@ def _changes(server: Server, masters: list[Master], waivers: Collection[Waiver])
 
 
 def _sizes(connection: admin.Connection, info: Info) -> dict[int, int]:
-    """Return the number of keys by database. eraft's own INFO may lack the last second."""
+    """Return the number of keys by database.
+
+    Databases that INFO does not list are asked too, as the INFO of an eraft source may lag.
+    """
     sizes = {0: 0} | info.sizes
     with suppress(admin.Refused):  # the source has no more databases
         for database in sorted(range(DATABASES) - sizes.keys()):
@@ -126,13 +138,16 @@ class _Copier:
         self._ahead_ms = ahead_ms
         shift_ms = ahead_ms - source.clock_ahead_ms(lambda: connection.call("TIME"))
         self._shift_ms = shift_ms if abs(shift_ms) > limits.CLOCKS_AGREE_MS else 0
+        # Redis has PEXPIRETIME only from version 7 on. A redirection also shows that it is known.
         (reply,) = self._ask_all([("PEXPIRETIME", "")])
         is_lacking = isinstance(reply, admin.Refused) and not servers.is_redirect(reply)
         self._expiry = "PTTL" if is_lacking else "PEXPIRETIME"
 
     def copy_all(self) -> Iterator[float]:
         """Copy the databases that the destination takes; yield the share that is done."""
-        connection, destination, only = self._connection, self._destination, self._destination.only
+        connection = self._connection
+        destination = self._destination
+        only = self._destination.only
         sizes = _sizes(connection, self._info) if only is None else {only: 0}
         total = sum(
             keys for it, keys in (sizes | self._info.sizes).items() if it in destination.tags
@@ -140,6 +155,7 @@ class _Copier:
         done = 0
         for database, keys in sorted(sizes.items()):
             destination.select(database)
+            # If the database is not imported, its keys may count as left behind.
             if destination.admit(keys):
                 if database:
                     source.select(connection, database)
@@ -160,7 +176,8 @@ class _Copier:
         for name in [it for it in names if len(it) > limits.KEY_SIZE_BYTES]:
             self._destination.leave(name, TOO_LARGE)
             names.remove(name)
-        others, cutters = self._read_strings(names), []
+        others = self._read_strings(names)
+        cutters = []
         types = self._ask_all([("TYPE", it) for it in others])
         for name, kind in zip(others, types, strict=True):
             if servers.is_redirect(kind):
@@ -180,7 +197,8 @@ class _Copier:
 
     def _read_strings(self, names: list[bytes]) -> list[bytes]:
         """Return the keys that have other types, or are too large for one command."""
-        small, others = list[bytes](), list[bytes]()
+        small = list[bytes]()
+        others = list[bytes]()
         for name, size in zip(names, self._ask_all([("STRLEN", it) for it in names]), strict=True):
             fits = isinstance(size, int) and size <= self._destination.max_value_bytes
             (small if fits else others).append(name)
@@ -200,7 +218,8 @@ class _Copier:
         return others
 
     def _read_collection(self, cutter: Cutter, first: Any, expiry_ms: int) -> None:
-        key, call = cutter.key, self._connection.call
+        key = cutter.key
+        call = self._connection.call
         asked_again = False
 
         def ask(*command: Any) -> Any:
@@ -209,6 +228,7 @@ class _Copier:
             return call(*command)
 
         def last() -> Piece | None:
+            # If reading took further commands, the key may have changed its TTL or gone meanwhile.
             if not asked_again:
                 return cutter.finish(expiry_ms)
             reply: Any = call(self._expiry, key)
@@ -226,6 +246,7 @@ class _Copier:
             if cutter.type is STREAM and has_producer_ids(ask, key):
                 self._destination.left.notes.add(PRODUCER_IDS)
         except admin.Refused as error:
+            # An error is expected if the key was deleted while it was read.
             if ask("PTTL", key) != _GONE:
                 raise CommandFailed(f"the key {shown(key)} cannot be copied: {error}") from error
 

@@ -1,4 +1,8 @@
-"""A running Redis, Valkey or Redis Cluster: its address, its masters, and what INFO tells."""
+"""The source of an import: a running Redis, Valkey or Redis Cluster.
+
+`parse` makes a `Server` from a URL. A `Master` is one of its nodes that has keys, and `Info` is a
+parsed reply to INFO. The import, the live import and `eraft check-redis` all connect through here.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +24,9 @@ from eraft.tools.settings import address
 from eraft.tools.times import now_ms
 
 ANSWER_S: Final = 60.0
-"""As Redis's own `repl-timeout`."""
+"""The default timeout for the source's replies. It equals Redis's own `repl-timeout`."""
 _LONGEST_WAIT_S: Final = 86400.0
+"""The greatest timeout that the URL can set."""
 _KEYS: Final = 500
 """The COUNT of each SCAN."""
 
@@ -37,14 +42,14 @@ class Server(NamedTuple):
     """The source of an import."""
 
     where: str
-    """host:port, or the path of a Unix socket. With `sentinel`, that one listens there."""
+    """host:port, or the path of a Unix socket. If `sentinel` is set, this is the sentinel's."""
     login: Credentials
     database: int | None
     """None unless the URL names one."""
     dialing: Dialing
     sentinel: Sentinel | None
     url: str
-    """Without its secrets."""
+    """The URL without its secrets, for messages."""
 
     @property
     def name(self) -> str:
@@ -119,7 +124,7 @@ def parse(source: str) -> Server:
         return Credentials(user, password, context)
 
     def wait_s(name: str, default_s: float) -> float:
-        """An application's timeout is too short for large keys, so it can only raise this one."""
+        """Return a timeout. The URL can only raise it, as an application's is too short here."""
         return min(max(default_s, options.read(name, float, "seconds") or 0), _LONGEST_WAIT_S)
 
     name = options.get("master_name")
@@ -250,7 +255,8 @@ def clock_ahead_ms(ask_time: Callable[[], Any]) -> int:
     """Return how far the wall clock of a server is ahead of this one; 0 if it refuses TIME."""
     try:
         ask_time()  # this may have to connect first
-        before_ms, reply = now_ms(), ask_time()
+        before_ms = now_ms()
+        reply = ask_time()
     except admin.Refused:
         return 0
     return int(reply[0]) * 1000 + int(reply[1]) // 1000 - (before_ms + now_ms()) // 2

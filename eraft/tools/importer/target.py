@@ -1,4 +1,9 @@
-"""The cluster that an import fills."""
+"""The target of an import: the cluster, and the connection to it.
+
+`eraft import` enters `opened`. The `Target` then makes a `Destination` for a plain copy of keys, or
+a `Replayer` for a snapshot with later writes. It also checks that the keys will fit the sizes of
+the databases.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +48,8 @@ class Target:
     def destination(self) -> Destination:
         """Return the destination for whole keys, which replace those of the same names."""
         made = Destination(self.sender, self.mode, self.only, self.into)
-        made.is_upgraded, made.left.file = self.is_upgraded, self.report
+        made.is_upgraded = self.is_upgraded
+        made.left.file = self.report
         self.sender.offsets_ms = clock_offsets.by_bucket(self.nodes)
         return made
 
@@ -83,9 +89,11 @@ class Target:
 def opened(
     nodes: Nodes, only: int | None, into: int | None, report: ReportFile
 ) -> Iterator[Target]:
-    """Yield the target. A collection within which the block fails is removed."""
-    mode, addresses = mode_of(nodes), restoring.client_addresses(nodes)
+    """Yield the target. If the block fails in the middle of a collection, that key is deleted."""
+    mode = mode_of(nodes)
+    addresses = restoring.client_addresses(nodes)
     size_limits = SizeLimits.of_cluster(nodes, only if into is None else into, keeps_keys=True)
+    # A cluster with the newest format takes large strings, and hash fields that expire.
     is_upgraded = backup_format.format_of(nodes) == backup_format.FORMAT
     with _connected(nodes, addresses, mode, is_upgraded) as sender, _only_whole_keys(sender):
         yield Target(nodes, sender, mode, is_upgraded, only, into, report, size_limits)
@@ -104,10 +112,12 @@ def _connected(
         if mine.user or not sender.wants_login():
             yield sender
             return
-    user, password = f"eraft-import-{secrets.token_hex(4)}", secrets.token_hex(32).encode()
+    user = f"eraft-import-{secrets.token_hex(4)}"
+    password = secrets.token_hex(32).encode()
     digest = hashlib.sha256(password).hexdigest()
     rules = ["~*", "+set", "+cluster|slots", "+time"]
-    rules += ("+@write", "+eraft.replay", "+function") if is_upgraded else ()
+    if is_upgraded:
+        rules += ("+@write", "+eraft.replay", "+function")
     if backup_format.format_of(nodes) > 1:  # an earlier release refuses rules for unknown commands
         rules += ("+eraft.fill", "+eraft.once", "+del", "+function|load", "+config|get")
     if mode == STANDALONE:
@@ -117,6 +127,7 @@ def _connected(
     try:
         for where in addresses.values():
             with contextlib.suppress(admin.Unreachable):
+                # This waits until the node knows the new user.
                 restoring.logged_in(where, user, password).close()
         yield sender
     finally:
@@ -126,7 +137,7 @@ def _connected(
 
 @contextlib.contextmanager
 def _only_whole_keys(sender: CommandSender) -> Iterator[None]:
-    """Remove the collection within which an import fails, and name it in the error."""
+    """If an import fails within a collection, delete that key, and name it in the error."""
     try:
         yield
     except (EraftError, OSError, KeyboardInterrupt) as error:

@@ -1,4 +1,11 @@
-"""The users of a running Redis, for a cluster."""
+"""The import of a running Redis's ACL users into a cluster.
+
+A user that the cluster already has is kept, except for a default user without a password. No change
+may leave the cluster without a user who can operate it.
+
+An *operator* is a user whose rights allow the admin commands. An *open* default user is one that
+lets clients in without a password.
+"""
 
 from __future__ import annotations
 
@@ -36,18 +43,21 @@ def read(server: Server) -> dict[bytes, list[bytes]]:
 
 def as_user(rules: list[bytes]) -> User:
     """Return the user with these rules; ProtocolError if eraft lacks one."""
-    user = User().changed(read_rules(rules))  # first, as it names a selector for what it is
+    # This comes first, because it has the clearer error for a selector.
+    user = User().changed(read_rules(rules))
     check_command_rules(read_rules(rules))
     return user
 
 
 def bring(users: dict[bytes, list[bytes]], nodes: Nodes, notes: set[str]) -> int:
     """Add users to a cluster, and return how many it has taken. No password there is replaced."""
-    known, count = dict(group_copies.copy_accounts(nodes).users), 0
+    known = dict(group_copies.copy_accounts(nodes).users)
+    count = 0
     # `default` comes last: this command may have logged in as that user.
     for name, rules in sorted(users.items(), key=lambda it: it[0] == _DEFAULT):
         try:
-            user, key = as_user(rules), name.decode("latin-1")
+            user = as_user(rules)
+            key = name.decode("latin-1")
             if known.get(key) != user:
                 _check_change(key, user, known)
                 group_copies.ask_metaserver(nodes, "SETUSER", name, "reset", *rules)

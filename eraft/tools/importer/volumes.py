@@ -1,4 +1,10 @@
-"""The size of a source's keys by database, which an import compares with the cluster's sizes."""
+"""The size of a source's keys by database, to be compared with the limits of the databases.
+
+`target.py` measures a file by a dry run into a `Volume`, and estimates a server with `of_server`.
+
+A collection arrives in *pieces*, each an ERAFT.FILL command. Its first piece has the offset 0. Its
+last one ends with `LAST` if the key has no TTL.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""The source of the function that decides a lesson."""
+"""The source code that `eraft learn` shows with a lesson: the function that decides it.
+
+A lesson plays a scene with the real Raft core. Its `code` is the function of that core whose rule
+it teaches, and its `line` is a text in the decisive line.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,11 @@
-"""The stateless HTTP server of `eraft learn`: the page, and traces of lessons."""
+"""The stateless HTTP server of `eraft learn`: the page, and traces of lessons.
+
+A link has the lesson, the seed and all clicks of the user. Each request plays the lesson anew
+from these, so the server keeps nothing.
+
+A *scene* is the function that scripts a lesson, and a *trace* is the record of one play of it.
+`mistakes_in` ends a scene that loops for ever, by a timer signal.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +53,8 @@ def answer(query: dict[str, str]) -> dict[str, Any]:
     clicks = clicks_of(query.get("do", ""), lesson.size, lesson.groups)
     seed = _number(query, "seed", 1, 999_999)
     until_ms = _number(query, "until", 0, 999_999)
-    version, note = query.get("version") or eraft.__version__, ""
+    version = query.get("version") or eraft.__version__
+    note = ""
     if version != eraft.__version__:
         note = (
             f"This link was made by eraft {version}. This is eraft {eraft.__version__}, so the"
@@ -97,7 +105,7 @@ class _Request(BaseHTTPRequestHandler):
 
 
 class PageServer(ForkingTCPServer):
-    """Serves the page on loopback. Each request has a process, in which `mistakes_in` works."""
+    """Serves the page on loopback. Each request is forked, as `mistakes_in` needs signals."""
 
     allow_reuse_address = True
     block_on_close = False

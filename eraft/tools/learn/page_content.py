@@ -38,7 +38,8 @@ def run_of(
         CommandFailed: the scene does not work, perhaps only with these random times.
     """
     with mistakes_in(inspect.getfile(lesson.scene)):
-        world, code = play(lesson, seed, clicks, until_ms), code_of(lesson)
+        world = play(lesson, seed, clicks, until_ms)
+        code = code_of(lesson)
     return {
         **world.recording.trace(),
         "version": eraft.__version__,

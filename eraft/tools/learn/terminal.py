@@ -1,4 +1,8 @@
-"""A lesson as plain text, for `eraft learn --text`: its events, and the logs of its nodes."""
+"""A lesson as plain text, for `eraft learn --text`: its events, and the logs of its nodes.
+
+A *scene* is the function that scripts a lesson. Playing it gives a *trace*: events as sentences,
+and *frames* with the states of the nodes. Each has its time in ms under the key "t".
+"""
 
 import textwrap
 from typing import Any

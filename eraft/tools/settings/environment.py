@@ -19,7 +19,9 @@ _TRUTHS: Final = {
     **dict.fromkeys(("false", "no", "off", "0"), False),
 }
 _SIMILAR: Final = 0.9
-"""Of a misspelt name. Kubernetes makes variables such as ERAFT_PORT, which are nobody's mistake."""
+"""How closely a variable must resemble a setting to count as misspelt. The bar is high, because
+Kubernetes sets variables such as ERAFT_PORT, which are no mistake.
+"""
 
 
 def variable(name: str) -> str:
@@ -29,7 +31,7 @@ def variable(name: str) -> str:
 
 def text(name: str) -> str:
     """Return a setting in the environment, "" if it is not there."""
-    # A file of them may have Windows' line ends, and a byte order mark before its first name.
+    # An .env file may have Windows' line ends, and a byte order mark before its first name.
     return os.environ.get(variable(name), os.environ.get(f"\ufeff{variable(name)}", "")).strip()
 
 
@@ -39,7 +41,8 @@ def read(settings: Mapping[str, Setting]) -> dict[str, Any]:
 
 
 def _typed(name: str, setting: Setting) -> Any:
-    given, kind = text(name), setting.kind
+    given = text(name)
+    kind = setting.kind
     if setting.is_path:
         return text_files.path(given)
     try:

@@ -1,4 +1,9 @@
-"""A node's settings, from a TOML file and from flags. Flags override the file."""
+"""A node's settings, from a TOML file and from flags. Flags override the file.
+
+`SETTINGS` describes each setting. Its `takes` is a range of numbers, a choice such as "a|b", or a
+placeholder such as "H:P" for an address. If `zero` is set, it says what the value 0 means, which is
+then allowed besides the range.
+"""
 
 import difflib
 import os
@@ -29,7 +34,7 @@ def flag_words(name: str, value: object) -> list[str]:
 
 
 def misplaced(given: str) -> str:
-    """Return how to set the setting of the cluster that a key or a flag names, or else ""."""
+    """Return advice if a key or a flag names a setting of the whole cluster, or else ""."""
     name = given.partition("=")[0].lstrip("-").replace("_", "-").lower()
     advice = f"is a setting of the whole cluster: run `CONFIG SET {name} VALUE` once, at any node"
     return advice if os.fsencode(name) in CLUSTER_SETTINGS else ""
@@ -77,7 +82,7 @@ def read_file(path: str, settings: Mapping[str, Setting] = SETTINGS) -> dict[str
 def _typed(path: str, name: str, value: Any, kind: type) -> Any:
     if kind is float and type(value) is int:
         return float(value)
-    # A list and a table say the same as the text.
+    # A TOML array or table is turned into the text that the flag would have.
     if name == "machines" and isinstance(value, dict):
         value = [f"{machine}={where}" for machine, where in value.items()]
     if name in toml_file.LISTS and isinstance(value, list):
@@ -99,6 +104,7 @@ def check(options: NodeOptions, named: Mapping[str, str]) -> None:
             address.parse(where, what)
             if name in dict(listed[:index]):
                 raise ConfigError(f"{what}: {name} is listed twice")
+    # This is called only for its ConfigError.
     skipped_commands.parse(options.skip_commands, named["skip_commands"])
     bound = [getattr(options, name) for name in PORTS]
     for n, text in enumerate(bound):

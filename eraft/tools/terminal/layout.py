@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 
 def columns(titles: tuple[str, ...], rows: Sequence[tuple[str, ...]]) -> list[str]:
+    """Return the lines of a table with aligned columns, the titles first."""
     widths = [max(len(row[n]) for row in [titles, *rows]) for n in range(len(titles))]
     return [
         "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()

@@ -12,14 +12,16 @@ from eraft.tools.terminal import progress_line
 from eraft.tools.terminal.layout import size
 
 _SHOW_S = 0.2
+"""The shortest interval between two updates on a terminal."""
 _LINE_S = 10.0
+"""The same without a terminal, where each update is a line of its own."""
 
 
 class ProgressBar:
     """A thread-safe byte counter that shows progress on standard error."""
 
     def __init__(self, name: str, total_bytes: int = 0, bytes_per_s: int = 0) -> None:
-        """0 for `total_bytes` if it is unknown, for `bytes_per_s` if there is no limit."""
+        """`total_bytes` is 0 if it is unknown, and `bytes_per_s` is 0 for no rate limit."""
         self.done_bytes = 0
         self.stopped = False
         """Set by a thread that has failed, to end the work of the others."""
@@ -74,7 +76,8 @@ class ProgressBar:
 
     def show(self, text: Callable[[], str]) -> None:
         """Show how far the work is, unless that was just done; without a terminal, as a line."""
-        now_s, terminal = time.monotonic(), sys.stderr.isatty()
+        now_s = time.monotonic()
+        terminal = sys.stderr.isatty()
         if now_s - self._shown_s < (_SHOW_S if terminal else _LINE_S):
             return
         self._shown_s = now_s

@@ -3,11 +3,13 @@
 import shutil
 import sys
 from collections import deque
+from typing import NamedTuple
 
 WINDOW_S = 60.0
 """The rate is measured over this window, as the sizes of work items vary."""
 _BAR_CHARS = 20
 _LEAST_SHARE = 0.01
+"""No remaining time is estimated until more than this share is done."""
 
 
 def show(line: str) -> None:
@@ -30,6 +32,11 @@ def clear() -> None:
         sys.stderr.write("\r\x1b[K")
 
 
+class _Sample(NamedTuple):
+    time_s: float
+    left: int
+
+
 class Estimate:
     """The speed of work, and an estimate of the time that the rest takes."""
 
@@ -37,16 +44,16 @@ class Estimate:
         self.total = left
         self.changed_s = now_s
         """Time of the last progress."""
-        self._seen = deque([(now_s, left)])
+        self._seen = deque([_Sample(now_s, left)])
 
     def line(self, left: int, now_s: float) -> str:
         """Return the progress text, given the remaining work."""
         self.total = max(self.total, left)
-        while len(self._seen) > 1 and self._seen[1][0] <= now_s - WINDOW_S:
+        while len(self._seen) > 1 and self._seen[1].time_s <= now_s - WINDOW_S:
             self._seen.popleft()
-        if left != self._seen[-1][1]:
+        if left != self._seen[-1].left:
             self.changed_s = now_s
-        self._seen.append((now_s, left))
+        self._seen.append(_Sample(now_s, left))
         then_s, before = self._seen[0]
         done = f"{self.total - left} of {self.total}"
         if not left:

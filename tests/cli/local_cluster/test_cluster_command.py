@@ -60,6 +60,12 @@ def test_start_returns_when_the_cluster_serves(local, client):
     assert [client.get(f"key{n}") for n in range(20)] == [str(n) for n in range(20)]
 
 
+def test_start_names_the_mode_and_the_one_for_job_libraries(made):
+    mode = made.start().stdout.splitlines()[-2]
+    assert mode.startswith("cluster mode: ")
+    assert mode.endswith("--mode standalone")
+
+
 def test_cluster_json_has_the_present_state(local):
     stored = local.file()
     assert stored["metaserver"] == ["n1", "n2", "n3"]

@@ -2,7 +2,10 @@
 
 from argparse import Namespace
 
+import pytest
+
 from eraft.cli.flags import cluster_flags
+from eraft.cli.machines import machine_command
 from eraft.cli.machines.machine_command import access, machine_rows
 from eraft.tools.cluster_client import status_report
 from eraft.tools.supervisor.lifecycle.member_changes import Members
@@ -24,3 +27,10 @@ def test_a_node_that_is_cut_off_is_asked_after_the_others(monkeypatch):
 def test_the_list_has_no_removed_machine_though_its_node_was_asked():
     nodes = [{"node_id": 1, "machine": "m1", "removed": True}, {"node_id": 2, "machine": "m2"}]
     assert [it["machine"] for it in machine_rows({"nodes": nodes, "groups": []})] == ["m2"]
+
+
+def test_an_interrupted_command_names_its_local_cluster_in_the_hint():
+    args = Namespace(node=None, dir="my cluster")
+    hint = "to continue, run: eraft machine drain m1 --dir 'my cluster'"
+    with pytest.raises(KeyboardInterrupt, match=hint), machine_command._resumable("drain m1", args):
+        raise KeyboardInterrupt

@@ -10,6 +10,7 @@ from eraft.cli.status import status_command
 from eraft.diagnosis import from_status
 from eraft.diagnosis.advice import buckets_to_move, duration
 from eraft.diagnosis.job_records import Figures, JobQueue, Jobs
+from eraft.diagnosis.summary import summary
 from eraft.diagnosis.usage_records import CacheUsage, Database, Disk, Queue, Usage
 from eraft.node.monitoring.usage import view
 from eraft.tools import recovery
@@ -70,7 +71,9 @@ def table(node_ids, *owners):
 
 
 def report(*nodes, known=None):
+    groups = status_report.group_rows(list(nodes), known)
     return {
+        "served": from_status.is_served(groups),
         "table_version": 6,
         "opened": True,
         "mode": "cluster",
@@ -80,7 +83,7 @@ def report(*nodes, known=None):
         "moves": [],
         "moved": [],
         "nodes": list(nodes),
-        "groups": status_report.group_rows(list(nodes), known),
+        "groups": groups,
     }
 
 
@@ -126,9 +129,29 @@ def test_the_report_as_text():
     assert lines[-1] == "16384 of 16384 buckets owned"
 
 
+def test_a_healthy_report_opens_with_the_headline_and_the_counts():
+    healthy = report(node(1, group(0, "leader"), group(1, "leader")), node(2))
+    assert status_command.describe(healthy)[:3] == [
+        "Everything is served",
+        "2 of 2 nodes up, 1 of 1 groups led, metaserver led",
+        "",
+    ]
+
+
+def test_the_counts_name_standalone_mode():
+    counts = summary([True], {0: 1, 1: 1}, standalone=True)
+    assert counts == "1 of 1 nodes up, 1 of 1 groups led, metaserver led, standalone mode"
+
+
+@pytest.mark.parametrize("change", [{"served": False}, {"push_refusal": "the disks are full"}])
+def test_a_report_that_is_not_healthy_has_no_headline(change):
+    found = report(node(1, group(0, "leader"), group(1, "leader"))) | change
+    assert "Everything is served" not in status_command.describe(found)
+
+
 def test_nodes_of_different_versions_are_named_without_an_alarm():
     nodes = (node(1, group(0, "leader"), group(1, "leader")), node(2) | {"version": "0.10.0"})
-    assert status_command.describe(report(*nodes))[:2] == [
+    assert status_command.describe(report(*nodes))[3:5] == [
         "config table version 6, open",
         "the nodes run different versions: eraft 0.2.0 on node 1; eraft 0.10.0 on node 2",
     ]

@@ -17,7 +17,7 @@ from tests.allowed_skips import report_skip
 from tests.chaos.namespaces import Network
 from tests.clients.suites.runners import BULLMQ_VARIABLE, PORT, SUITES, Outcomes
 from tests.clients.suites.unrest import FRONT, Unrest
-from tests.clients.suites.verdict import Verdict, judge, left_out_of
+from tests.clients.suites.verdict import Excuses, Verdict, judge
 from tests.cluster.nodes import Cluster, running
 
 RESULTS = Path("build/suites").resolve()
@@ -69,7 +69,7 @@ def check(name: str, tests: Sequence[str], calm: bool) -> Iterator[str]:
         forking.install()
         unrest = Unrest(cluster, suite.database)
         with nullcontext() if calm else unrest.running():
-            verdict = judge(run, tests or suite.files, left_out_of(name))
+            verdict = judge(run, tests or suite.files, Excuses.of(name))
         show(name, verdict, unrest)
         yield from signs_of_failovers(cluster)
         on_calm = run([*verdict.failed]) if verdict.failed else {}

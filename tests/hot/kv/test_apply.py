@@ -28,6 +28,7 @@ class Entry:
     left_bytes: int = limits.REPLY_SIZE_BYTES
     room_bytes: int = limits.ENTRY_REPLY_BYTES
     weighed: tuple = ()
+    weighs_all: bool = False
     begun: Any = None
     tag: bytes = b""
     tickets: Any = None

@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from eraft.net.node_ports import describe_links
-from eraft.node.commands.context import Link
+from eraft.node.observers import Link
 from eraft.node.peers.handshake import BULK, MAIN
 
 

@@ -7,9 +7,10 @@ import pytest
 
 from eraft import limits
 from eraft._impl import resp
-from eraft.node.commands.context import Link, Usage
+from eraft.node.commands.context import Usage
 from eraft.node.commands.error_texts import NO_REPLY
 from eraft.node.commands.statistics import Rates, Statistics
+from eraft.node.observers import Link
 from eraft.node.routing.cluster_view import node_name
 from eraft.node.session.session import ReplyMode, Session
 from eraft.shardkv.command_table.specs import ALL_COMMANDS, COMMANDS
@@ -450,7 +451,7 @@ def test_cluster(do: Do, node: LocalNode) -> None:
 
 def test_cluster_links(do: Do, node: LocalNode) -> None:
     links = [Link(node.leader, True, 1234, 30), Link(node.leader, False, 1236, 0)]
-    node.context.describe_links = lambda: links
+    node.context.observers.describe_links = lambda: links
     to, back = do("CLUSTER LINKS")
     assert to == {
         b"direction": b"to",
@@ -465,7 +466,7 @@ def test_cluster_links(do: Do, node: LocalNode) -> None:
 
 def test_the_two_links_of_a_node_follow_each_other(do: Do, node: LocalNode) -> None:
     links = [Link(node_id, outgoing, 1, 0) for outgoing in (True, False) for node_id in (2, 3)]
-    node.context.describe_links = lambda: links
+    node.context.observers.describe_links = lambda: links
     assert [(link[b"node"].decode(), link[b"direction"]) for link in do("CLUSTER LINKS")] == [
         (node_name("test", node_id), way) for node_id in (2, 3) for way in (b"to", b"from")
     ]

@@ -163,3 +163,27 @@ def test_a_search_covers_huey_s_running_jobs_only_with_acknowledgements(site: Si
     plain, acked = (page(site, "job", queue=f"huey {it}") for it in ("plain", "acked"))
     assert (plain["omits_active"], acked["omits_active"]) == (True, False)
     assert [it["state"] for it in acked["jobs"]] == ["active"]
+
+
+def test_a_job_is_shown_without_the_details_that_its_user_may_not_read(site: Site) -> None:
+    site.do("ZADD arq:queue 5000 7", "SET arq:job:7 job", "SET arq:retry:7 2")
+    site.do("ACL SETUSER narrow on >any +@admin +select +@read ~arq:queue ~arq:job:*")
+    site.do("XADD events 6000-0 a b", "XGROUP CREATE events all 0")
+    site.do("XREADGROUP GROUP all one STREAMS events >")
+    site.queues()
+    for user, attempts in (("default", 2), ("narrow", None)):
+        (job,) = page(site, queue="arq arq:queue", user=user)["jobs"]
+        assert (job["due_ms"], job["attempts"]) == (5000, attempts)
+    (entry,) = page(site, queue="stream events/all", state="active")["jobs"]
+    assert (entry["created_ms"], entry["attempts"]) == (6000, 1)
+
+
+def test_large_details_end_a_page_as_large_jobs_do(site: Site, monkeypatch) -> None:
+    monkeypatch.setattr(limits, "JOBS_SEARCHED_BYTES", 1000)
+    for number in range(5):
+        site.do(f"ZADD arq:queue 5000 {number}", f"SET arq:job:{number} job")
+        site.do(f"SET arq:retry:{number} {'1' * 600}")
+    site.queues()
+    found = page(site, queue="arq arq:queue")
+    assert len(found["jobs"]) == 2
+    assert found["cursor"] is not None

@@ -32,6 +32,7 @@ def test_a_node_has_an_event_once_it_is_back_and_not_before() -> None:
         cluster.world.crash(node_id)
         cluster.tick(120)
     found = overview(cluster)
+    assert found["summary"] == "1 of 3 nodes up, 0 of 1 groups led, metaserver not led"
     assert past(cluster, "could not be reached") == []
     assert [it["elsewhere"] for it in found["problems"]] == [False, True]
     assert found["alarms"] == [it["what"] for it in found["problems"]]

@@ -22,7 +22,8 @@ def test_a_final_refusal_ends_a_node_that_is_not_registered(
 ) -> None:
     world, reasons = opened(), []
     catalog = world.nodes[world.others(world.leader(0))[0]].catalog
-    catalog._address, catalog.on_shut_out = replace(catalog._address, **changes), reasons.append
+    catalog._address = replace(catalog._address, **changes)
+    catalog._observers.on_shut_out = reasons.append
     world.until(lambda: catalog.refusal)
     assert why in catalog.refusal
     assert reasons == [catalog.refusal] * ends

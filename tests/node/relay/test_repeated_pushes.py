@@ -16,6 +16,16 @@ JOB = payloads.sidekiq()
 PUSH = encoded(b"LPUSH", b"q", JOB)
 RQ = ["MULTI", "SADD rq:queues q", "HSET rq:job:1 data x", "RPUSH rq:queue:q 1", "EXEC"]
 SCRIPT = "EVAL 'return 1' 0"
+WITHOUT_IDS = (
+    b"plain",
+    b'{"class":"Mail","args":[]}',
+    payloads.sidekiq(jid=None),
+    payloads.sidekiq(jid=""),
+    payloads.celery(id=None),
+    payloads.celery().replace(b'"id": "c-1", ', b""),
+    payloads.laravel().replace(b'"uuid":"l-1",', b""),
+)
+"""Elements that other programs may push. Most of them are a library's job but for the id."""
 
 
 class Outage:
@@ -72,6 +82,20 @@ def test_only_closed_connections_lose_copies_of_jobs_with_ids(commands, end, cop
     for _ in range(3):
         outage.send(*commands, end=end)
     assert outage.heal("LLEN rq:queue:q" if RQ[3] in commands else "LLEN q") == replies(copies)
+
+
+def test_equal_pushes_without_a_job_id_are_all_executed(monkeypatch):
+    monkeypatch.setattr(limits, "JOB_PARSED_BYTES", 500)  # a larger job is only searched for its id
+    large = b'{"class":"Mail","args":["%b"]}' % (b"x" * limits.JOB_PARSED_BYTES)
+    queues = {b"q%d" % number: it for number, it in enumerate((*WITHOUT_IDS, large))}
+    outage = Outage()
+    for queue, element in queues.items():
+        for _ in range(2):
+            outage.send(encoded(b"LPUSH", queue, element), end="FIN")
+    for _ in range(2):
+        outage.send(PUSH, end="FIN")
+    lengths = outage.heal(*(encoded(b"LLEN", it) for it in queues), "LLEN q")
+    assert lengths == replies(*[2] * len(queues), 1)
 
 
 def test_celery_repeats_a_task_with_another_tag():

@@ -52,7 +52,7 @@ def test_a_test_keeps_its_clock_and_a_leader_that_it_knows(kind, monkeypatch):
 @pytest.mark.parametrize("kind", [None, *KINDS])
 def test_only_a_restless_cluster_shows_a_front_that_forgets_scripts(kind, monkeypatch):
     forgetful = type("Forgetful", (Scripts,), {"try_add": lambda *_: None})
-    monkeypatch.setattr("eraft.node.commands.context.Scripts", forgetful)
+    monkeypatch.setattr("eraft.node.assembly.Scripts", forgetful)
     world = standalone()
     if kind:
         Restless(kind, "", monkeypatch)

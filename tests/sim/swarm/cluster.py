@@ -81,6 +81,7 @@ class Cluster:
     def __init__(self, setup: Setup) -> None:
         self.setup = setup
         self.world = _open(setup)
+        self.world.checks.invariants.is_on = True
         self.requests: list[Request] = []
         self.clients: list[Client] = []
         self._pipelines: dict[int, Client] = {}

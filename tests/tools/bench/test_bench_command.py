@@ -94,6 +94,7 @@ def test_a_run_reports_every_operation(local, tmp_path):
         assert f"\n{row['op']} " in result.stdout
         assert row["zipf"] == (0.99 if row["op"].startswith("ycsb") else 0)
     assert "3 nodes" in result.stdout
+    assert (report["nodes_down"], report["keys_deleted"]) == ([], True)
     assert "values of 1000 bytes, zipf 0.99 for YCSB" in result.stdout
 
 

@@ -26,6 +26,7 @@ def report(rate_per_s=None, **figures):
         "bench_late_ms": 0.1,
     }
     head = dict.fromkeys(("nodes", "impl", "clients", "pipeline", "keys", "value_bytes"), 1)
+    head |= {"nodes_down": [], "keys_deleted": True}
     return {**head, "tls": False, "rate_per_s": rate_per_s, "operations": [row | figures]}
 
 

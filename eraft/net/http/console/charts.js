@@ -1,10 +1,12 @@
-// The last hour: one point for each interval, with the busiest and the slowest second in it.
+// The console's charts of the last hour. Each interval has one point, which also shows the busiest
+// and the slowest second in it.
 
-const COMMANDS = 0, PEAK = 1, READ = 2, WRITE = 4, SYNC = 6, UNSERVED = 10, SEEN = 11;  // of a point
+// The indices of a point's fields, in the order of `Point` in node/monitoring/cluster_history.py.
+const COMMANDS = 0, PEAK = 1, READ = 2, WRITE = 4, SYNC = 6, UNSERVED = 10, SEEN = 11;
 const LEFT = 60, RIGHT = 6, TOP = 8, BOTTOM = 20;
-const MIN_POINTS = 12;  // that a chart has room for, also right after the start
+const MIN_POINTS = 12;  // A chart has room for this many points, even right after the start.
 
-// The first line of a chart is the faint one.
+// Of two lines in a chart, the first is the faint one.
 const commands = [[PEAK, "busiest second"], [COMMANDS, "mean"]];
 const latencies = (first) => [[first, "p50"], [first + 1, "p99"]];
 const CHARTS = [
@@ -59,7 +61,8 @@ function runs(points, there) {
   return found;
 }
 
-function chart(kind, { points, interval, end }, width, height) {
+// Draw one of CHARTS. Its points are `interval` ms apart, and the last one is at the time `end`.
+function chart(kind, { points, interval, end, pointed = null }, width, height) {
   const columns = kind.lines.map(([column]) => column);
   if (kind.log && !points.some((point) => point[columns[1]])) {
     return make("p.none", { style: `height: ${height}px` }, "none in this time");
@@ -86,7 +89,7 @@ function chart(kind, { points, interval, end }, width, height) {
     const box = { x: left, width: right - left, y: TOP, height: height - TOP - BOTTOM };
     if (point[UNSERVED]) parts.push(make("rect.unserved", box));
   });
-  const [faint, main] = columns.map((column) =>
+  const [faint, main = faint] = columns.map((column) =>
     runs(points, (point) => point[SEEN] && (!kind.log || point[column] > 0))
       .map((run) => run.map((n) => `${x(n).toFixed(1)},${y(points[n][column]).toFixed(1)}`)));
   const between = faint.map((run, n) => (main[n]?.length === run.length
@@ -100,6 +103,8 @@ function chart(kind, { points, interval, end }, width, height) {
   return make("svg", { viewBox: `0 0 ${width} ${height}`, height, "aria-hidden": "true" }, parts);
 }
 
+// A chart with its caption, which has the values of the newest point or of the one that is pointed
+// at.
 function panel(kind, found, width, height) {
   const { points, interval, end } = found;
   const when = (n) => clock(end - (points.length - 1 - n) * interval);
@@ -117,5 +122,5 @@ function panel(kind, found, width, height) {
       make("h3", kind.title, make("small", pointed === null ? ` ${kind.unit}` : ` at ${when(at)}`)),
       idle ? make("p.soft", pointed === null ? "none just now" : "none")
         : make("p", make("span", main), make("span.faint", faint))),
-    chart(kind, found, width, height));
+    chart(kind, { ...found, pointed }, width, height));
 }

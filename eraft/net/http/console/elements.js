@@ -1,4 +1,5 @@
-// Elements, and numbers and times as text. Names from nodes and users are never HTML.
+// Helpers that all pages share: they build elements, and format numbers and times. Names from nodes
+// and users are always inserted as text, never as HTML.
 
 const SVG = ["svg", "g", "path", "line", "rect", "circle", "text"];
 
@@ -41,10 +42,10 @@ function fill(parent, children) {
   known.slice(children.length).forEach((it) => it.remove());
 }
 
-// Commands stand in backticks.
+// Show the parts of a text that stand in backticks as code.
 const prose = (text) => text.split("`").map((part, n) => (n % 2 ? make("code", part) : part));
 
-// Made once, as that takes long.
+// The formatters are slow to create, so they are created only once.
 const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const DAY = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
 const TIME = { hour: "2-digit", minute: "2-digit", hourCycle: "h23" };
@@ -74,7 +75,7 @@ function duration(ms) {
   return `${Math.floor(h / 24)} days`;
 }
 
-// A time of day, with the date if that is another one; logs have it as in the tooltip.
+// A time of day, with its date unless that is today. The tooltip has it in UTC, as the logs do.
 function time(ms, now) {
   const utc = new Date(ms).toISOString(), day = DAY.format(ms);
   return make("time", { datetime: utc, title: utc }, day === DAY.format(now) ? "" : `${day}, `, clock(ms));

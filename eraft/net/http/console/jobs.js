@@ -1,9 +1,11 @@
-// Job queues, and a look into one. Names and payloads are users' text, and never HTML.
+// The console's table of job queues, and its view of the jobs in one queue. Names and payloads come
+// from users, so they are always inserted as text, never as HTML.
 
 const MANY_QUEUES = 12, SEARCH_STEPS = 100;
-const QUEUE_TITLES = ["Waiting", "Oldest", "In progress", "Scheduled", "Failed", "Workers", "In/min", "Out/min"];
+const QUEUE_TITLES = ["Backlog", "Waiting", "Oldest", "In progress", "Scheduled", "Failed", "Workers", "In/min", "Out/min"];
 const STATES = { waiting: "Waiting", active: "In progress", scheduled: "Scheduled", failed: "Failed", dead: "Dead" };
 const LIBRARIES = { celery: "Celery", rq: "RQ", sidekiq: "Sidekiq", bullmq: "BullMQ", bull: "Bull", laravel: "Laravel", asynq: "Asynq", stream: "consumer group", unknown: "" };
+const TIMES = { created_ms: "created", enqueued_ms: "enqueued", started_ms: "started", ended_ms: "ended", due_ms: "due" };
 let look = null;  // the queue that is open, with the jobs that were read
 
 const known = (value) => (value === null ? make("span.soft", { title: "unknown" }, "–") : count(value));
@@ -37,7 +39,7 @@ function remark(it) {
 function queueRow(it, found) {
   const oldest = it.waiting || it.oldest_s ? `${it.oldest_predates_history ? "≥ " : ""}${duration(it.oldest_s * 1000)}` : make("span.soft", "–");
   const workers = it.workers === null && it.idle_workers ? `${count(it.idle_workers)} idle` : known(it.workers);
-  const cells = [known(it.waiting), it.old ? make("b.stuck", oldest) : oldest, ...[it.active, it.scheduled, it.failed].map(known),
+  const cells = [smallBacklog(it), known(it.waiting), it.old ? make("b.stuck", oldest) : oldest, ...[it.active, it.scheduled, it.failed].map(known),
     workers, known(it.in_per_minute), known(it.out_per_minute)];
   return make("tr", { role: "row" },
     make("th", { scope: "row", role: "rowheader" }, queueName(it, found), " ", make("small", kindOf(it, found)), " ", remark(it), " ", deadJobs(it, found)),
@@ -62,10 +64,23 @@ function whyDead(it) {
   return `Set aside${when}${it.returns === null ? "" : `, after ${count(it.returns)} returns`}: ${it.why}.`;
 }
 
+// The times and attempts of a job, as far as its library stores them.
+function life(it) {
+  const now = last?.time_ms ?? Date.now();
+  const parts = [
+    ...Object.entries(TIMES).map(([field, name]) => it[field] && [`${name} `, time(it[field], now)]),
+    it.attempts > 0 && `${count(it.attempts)} ${it.attempts === 1 ? "attempt" : "attempts"}`,
+    it.retries_left !== null && `${count(it.retries_left)} ${it.retries_left === 1 ? "retry" : "retries"} left`,
+  ].filter(Boolean);
+  return parts.length > 0 && make("p.soft", parts.map((part, n) => [n > 0 && " · ", part]));
+}
+
 function jobItem(it) {
   return make("li",
     make("p", make("b", it.name), " ", make("span.key", it.id), " ",
       make("small", { title: it.key }, STATES[it.state] ?? it.state, `, ${count(it.size_bytes)} bytes`)),
+    life(it),
+    it.error && make("p.gone", it.error),
     it.why && make("p.soft", whyDead(it)),
     make("pre", it.text));
 }
@@ -82,13 +97,20 @@ function progress() {
     + (look.isPartial ? "; you may not read the keys that it shares with other queues" : "");
 }
 
+function showBacklog() {
+  const isOpen = ({ database, library, name }) =>
+    String(database) === look.queue.database && library === look.queue.library && name === look.queue.queue;
+  const queue = look && last?.job_queues.find(isOpen);
+  fill($("look-backlog"), queue ? largeBacklog(queue, last, $("look-backlog").clientWidth) : []);
+}
+
 function showJobs() {
   fill($("look-progress"), [progress()]);
   fill($("look-jobs"), [...look.jobs.values()].map(jobItem));
   $("look-more").hidden = look.isReading || look.cursor === null || Boolean(look.error);
 }
 
-// Read a page, or search until there is one.
+// Read the next page of jobs. A search goes on until it finds a job, for at most SEARCH_STEPS pages.
 async function readJobs(mine) {
   const before = mine.jobs.size;
   mine.isReading = true;
@@ -99,7 +121,7 @@ async function readJobs(mine) {
       const answer = await fetch(`${location.origin}/jobs.json?${request}`, { cache: "no-store" });
       const page = await answer.json();
       if (!answer.ok) throw new Error(page.error);
-      // A push lets a search read some jobs again.
+      // A push shifts the queue, so a search may read a job twice. The key removes such duplicates.
       page.jobs.forEach((it) => mine.jobs.set(mine.text && it.id ? JSON.stringify(it) : mine.jobs.size, it));
       mine.hasMoved ||= mine.searched > 0 && mine.total !== page.total;
       Object.assign(mine, { cursor: page.cursor, total: page.total, searched: mine.searched + page.searched });
@@ -112,6 +134,7 @@ async function readJobs(mine) {
   if (mine === look) showJobs();
 }
 
+// Each look is a new object, so that the reads of an earlier one notice that they are outdated.
 function beginLook(queue) {
   const text = $("look-text").value, state = $("look-state").value;
   look = { queue, text, state, cursor: "", jobs: new Map(), searched: 0, total: 0 };
@@ -128,5 +151,6 @@ function followAddress() {
   $("look-form").reset();
   if (Object.hasOwn(STATES, queue.state)) $("look-state").value = queue.state;
   beginLook(queue);
+  showBacklog();
   $("look").scrollIntoView({ block: "nearest" });
 }

@@ -1,6 +1,9 @@
-// The console: it asks its node every two seconds, and shows the answer.
+// The console's main script. It fetches /cluster.json from its node every two seconds, and shows it.
+// node/monitoring/overview.py makes that document, which the functions here call `found`.
 
+// The pause between requests while the tab is shown or hidden, and the timeout of a request.
 const SHOWN_MS = 2000, HIDDEN_MS = 20000, ANSWER_MS = 5000;
+// Lists with more items than these are folded or cut.
 const MANY = 16, MANY_MOVES = 6, MANY_EVENTS = 8, MANY_LINKS = 8;
 const METASERVER = 0;  // its gid
 const $ = (id) => document.getElementById(id);
@@ -60,19 +63,13 @@ function problem(it, found) {
 }
 
 function status(found) {
-  const { node, nodes, headline, problems, events, time_ms: now } = found;
+  const { node, headline, problems, events, time_ms: now } = found;
   $("status").className = !headline ? "note" : problems[0]?.level ?? "good";
   fill($("headline"), [headline || `Node ${node} has just started, and looks for the others`]);
-  const groups = found.groups.filter(isData), led = groups.filter((it) => it.leader);
-  const metaserver = found.groups.find((it) => !isData(it));
   const since = events.find(isOutage)?.until_ms ?? found.watches_since_ms;
   const quiet = headline && found.opened && !problems.some(isOutage);
-  const up = nodes.filter((it) => it.up);
   fill($("summary"), [
-    `${up.length} of ${nodes.length} nodes up, ${led.length} of ${groups.length} groups led`
-    + `, metaserver ${metaserver?.leader ? "led" : "not led"}`
-    + (isStandalone(found) ? ", standalone mode" : "")
-    + (quiet ? `, no outage seen for ${duration(now - since)}` : ""),
+    found.summary + (quiet ? `, no outage seen for ${duration(now - since)}` : ""),
     ...(found.archive ? [", archived up to ", time(found.archive.archived_ms, now)] : []),
   ]);
   fill($("problems"), problems.map((it) => problem(it, found)));
@@ -143,7 +140,7 @@ const RECENT_S = 600;  // for so long after its start, a node's row says when th
 const heading = (title) => make("th", { scope: "col", role: "columnheader" }, title);
 const cell = (title, content) => make("td", { role: "cell", "data-title": title }, content);
 
-// The roles keep a table one for screen readers where a narrow window lays it out as cards.
+// A narrow window lays this table out as cards. The roles tell screen readers that it is a table.
 const cards = (titles, bodies) => make("table.cards", { role: "table" },
   make("thead", { role: "rowgroup" }, make("tr", { role: "row" }, titles.map(heading))),
   bodies.map((rows) => make("tbody", { role: "rowgroup" }, rows)));
@@ -156,7 +153,8 @@ function leads(node, found) {
 }
 
 function statistics(node, found) {
-  // The event loop has one core, so that is its headroom. The CPU time is that of all threads.
+  // The event loop can use only one core, so its busy time shows the headroom. The CPU time
+  // covers all threads.
   const core = Math.min(node.busy_percent, 100);
   const bar = core >= 10 && make("i.busy", { style: `width: ${core / 40}rem` });
   return [
@@ -168,7 +166,8 @@ function statistics(node, found) {
   ];
 }
 
-// The release of a node, and the version of its formats if that says more.
+// The release of a node. The version of its formats is added if the release is unknown, or if the
+// nodes differ in that version.
 function version(node, found) {
   const formats = !node.version || found.nodes.some((it) => it.protocol !== node.protocol);
   return [node.version, formats && `formats ${node.protocol}`].filter(Boolean).join(", ");
@@ -206,7 +205,7 @@ function row(node, found, machine) {
       : make("td.silence", { colspan: TITLES.length, role: "cell" }, silence(node, found)));
 }
 
-// The nodes by zone and machine. Among many, the machines that need somebody come first.
+// The nodes by zone and machine. Among many, the machines with a node that is down come first.
 function byMachine(nodes) {
   const machines = new Map();
   for (const node of nodes) {
@@ -313,6 +312,7 @@ function show(found) {
   status(found);
   section("moving", moving(found));
   section("queues", queues(found));
+  showBacklog();
   section("collections", collections(found));
   section("databases", databases(found));
   load(found);
@@ -322,6 +322,7 @@ function show(found) {
   section("events", events(found));
 }
 
+// Show that the node gives no document, and keep the last one on the page.
 function lose(why) {
   document.body.classList.add("lost");
   document.title = "(?) eraft";
@@ -337,7 +338,7 @@ function lose(why) {
 async function ask() {
   clearTimeout(timer);
   try {
-    // Without the login that the address of the page may have: fetch refuses that.
+    // The page's address may contain a login, which fetch would refuse. So use only its origin.
     const address = `${location.origin}/cluster.json`;
     const answer = await fetch(address, { cache: "no-store", signal: AbortSignal.timeout(ANSWER_MS) });
     if (answer.status === 401) {
@@ -359,11 +360,12 @@ async function ask() {
 }
 
 document.addEventListener("visibilitychange", () => document.hidden || ask());
-window.addEventListener("resize", () => last && load(last));
+window.addEventListener("resize", () => last && show(last));
 $("ranges").addEventListener("click", (event) => {
   if (event.target.tagName !== "BUTTON") return;
   range = event.target.textContent;
-  lookAt(null);
+  pointed = null;
+  show(last);
 });
 $("charts").addEventListener("pointermove", point);
 $("charts").addEventListener("pointerleave", () => lookAt(null));

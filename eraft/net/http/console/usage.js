@@ -1,4 +1,4 @@
-// What clients keep: large collections and databases, and the disks that they fill.
+// The console's tables of the largest collections, the databases and the disks.
 
 const MANY_KEYS = 5, FILLS_S = 4 * 3600;
 const TYPES = { list: "list", zset: "sorted set", stream: "stream" };

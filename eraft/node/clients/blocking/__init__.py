@@ -1,5 +1,5 @@
 """Blocking commands, in both modes.
 
-blocked_command.py  the handler, and the command of a blocked connection
-blocked_clients.py  all of these on a node, with their timeouts
+blocked_command.py  the handler, and the command for which a blocked connection waits
+blocked_clients.py  all blocked commands of a node, with their timeouts
 """

@@ -1,4 +1,8 @@
-"""The blocked clients of a node: their timeouts, and how many keys they wait for."""
+"""The blocked clients of a node: their timeouts, and how many keys they wait for.
+
+A `Blocked` command adds itself when it begins to wait, and removes itself when it ends.
+`Service.tick_blocked` calls `tick`. The count of keys serves to enforce limits.WAITED_KEYS.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +11,9 @@ from math import inf
 
 from eraft.node.session.session import BlockedCommand
 
-_SPARE_TIMEOUTS = 64  # or a single worker would have the heap rebuilt for each job
+# The heap is rebuilt when it has this many items more than twice the number of commands. Without
+# this slack, a single worker would have the heap rebuilt for each job.
+_SPARE_TIMEOUTS = 64
 
 
 class BlockedClients:
@@ -15,15 +21,15 @@ class BlockedClients:
 
     def __init__(self) -> None:
         self.keys = 0
-        """How many keys they wait for, each as often as it is named."""
+        """How many keys the commands wait for. A key counts as often as it is named."""
         self._commands: dict[int, BlockedCommand] = {}
-        """By the id of the client."""
+        """The commands by the id of their client."""
         self._timeouts: list[tuple[float, int]] = []
-        """A heap of deadlines with the ids of clients. About half may be of commands that have
-        ended."""
+        """A heap of (deadline, client id). `remove` leaves its item here, so about half of the
+        items may belong to commands that have ended."""
 
     def add(self, client_id: int, command: BlockedCommand, keys: int, deadline_s: float) -> None:
-        """Begin to watch the deadline of a command that waits for so many keys."""
+        """Begin to watch the deadline of a command. `keys` is the number of its keys."""
         self._commands[client_id] = command
         self.keys += keys
         if deadline_s < inf:
@@ -45,5 +51,6 @@ class BlockedClients:
             self._timeouts.clear()
         while self._timeouts and self._timeouts[0][0] <= now_s:
             command = self._commands.get(heappop(self._timeouts)[1])
+            # The item may be left from an earlier command of the same client.
             if command is not None and command.deadline_s <= now_s:
                 command.time_out()

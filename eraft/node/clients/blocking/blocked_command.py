@@ -1,10 +1,15 @@
-"""The handler of blocking commands, and the command of a blocked connection.
+"""The handler of blocking commands such as BLPOP, and the command of a blocked connection.
 
-A command waits as a ticket in the log of its group: see `eraft.node.tickets`. The rules here:
+`command_handlers.py` calls `block`, which makes a `Blocked` for the command. The command then waits
+as a ticket, which is a replicated row of its group: see `eraft.node.tickets`. In a cluster that is
+too old for tickets, it waits as a poller (`legacy/polling.py`). Its hold on either one is its
+claim. These rules apply:
 
-- It begins when all earlier commands of its connection are answered. Later ones wait for it.
+- The command begins when all earlier commands of its connection are answered. Later commands wait
+  for it.
 - No element goes to a client that has hung up, or whose user has lost the permission.
-- In cluster mode it waits only while this node leads. Then it gets its element, or is redirected.
+- In cluster mode, the command waits only while this node leads the group. When that ends, the
+  command either gets its element or is redirected.
 """
 
 from __future__ import annotations
@@ -28,7 +33,8 @@ from eraft.shardkv.tickets.returns import RETURNED
 from eraft.shardkv.waits import BLOCKING_COMMANDS, MOVES, BlockingRequest
 
 _NOTHING: Final = resp.NO_ARRAY
-_RESOLVED_ID_BYTES: Final = 41  # by which a call grows at most when an id replaces `$`
+# When an id replaces the `$` of XREAD, the encoded command grows by at most this much.
+_RESOLVED_ID_BYTES: Final = 41
 _TOO_MANY_KEYS: Final = limit_error(b"a command can wait for at most %d keys" % limits.WAIT_KEYS)
 _TOO_MANY_WAITS: Final = limit_error(
     b"the blocked clients of a node can wait for at most %d keys together" % limits.WAITED_KEYS
@@ -39,12 +45,14 @@ _TOO_LONG: Final = limit_error(
 
 
 def block(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
-    """Block the connection until its command gets something; False if that takes no ticket.
+    """Block the connection until its command has a reply; return False if it takes no ticket.
 
-    A pop that never waits takes one only with `redeliver` as `all`.
+    The caller then executes the command as an ordinary one. A pop that never waits, such as LPOP,
+    takes a ticket only if the setting `redeliver` is `all`.
     """
     request = None
     if spec.name in BLOCKING_COMMANDS:
+        # There is no request if the arguments ask for no wait, as in XREAD without BLOCK.
         if (request := BLOCKING_COMMANDS[spec.name](_stored(connection, spec, args))) is None:
             return False
     elif connection.service.context.redeliver is not Redeliver.ALL:
@@ -61,28 +69,30 @@ def block(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
 
 
 def _stored(connection: Connection, spec: CommandSpec, args: list[bytes]) -> list[bytes]:
+    """Return the command with its keys as they are stored: in standalone mode, with their tag."""
     return tags.add(spec, args, connection.parser.tag) if connection.session.standalone else args
 
 
 class Claim(Protocol):
-    """The place of a command among those that wait: a ticket, or a poller."""
+    """A command's position among the commands that wait. It is a ticket or a poller."""
 
     @property
     def can_cancel(self) -> bool:
         """Whether `cancel` is sure to succeed."""
 
     def leave(self) -> None:
-        """Let it wait no longer."""
+        """Ask to end the wait. If an element is popped first, the command still gets it."""
 
     def cancel(self) -> bool:
-        """Give it up. Return False if that is too late: then its claimant is still called."""
+        """Give the claim up. Return False if it is too late: the command is then still called."""
 
 
 class Blocked:
-    """An admitted command that takes a ticket: a `Claimant` and a `BlockedCommand`.
+    """An admitted command that takes a ticket.
 
-    A worker sends the same one for each job. So this looks everything up once, and can begin again
-    when it is answered.
+    It is a `Claimant` for the ticket, and a `BlockedCommand` for the session. A worker sends the
+    same command for each job. So the constructor looks everything up once, and `begin` can be
+    called again after each reply.
     """
 
     def __init__(
@@ -92,16 +102,31 @@ class Blocked:
         args: list[bytes],
         request: BlockingRequest | None,
     ) -> None:
-        """`request` is None for a pop that never waits. CommandError if it exceeds a limit."""
-        service, session = connection.service, connection.session
-        self.connection, self.client_id, self.tag = connection, session.id, connection.parser.tag
-        self._spec, self.name, self.args = spec, spec.name, args
+        """Raise CommandError if the command exceeds a limit.
+
+        `request` is None for a pop that never waits.
+        """
+        service = connection.service
+        session = connection.session
+        self.connection = connection
+        self.client_id = session.id
+        self.tag = connection.parser.tag
+        self._spec = spec
+        self.name = spec.name
+        self.args = args
         self._admitted = _stored(connection, spec, args) if request is None else request.args
-        """With the names of the stored keys. `on_gone` may change `stored`, until its end."""
+        """The command with the names of the stored keys. Each wait begins with a copy in `stored`,
+        which `on_gone` may replace for the rest of that wait."""
         self._call = calls.encode(self.tag, self._admitted)
-        self.keys, self._timeout_s, self._renewal_s, growth_bytes = 0, 0.0, NEVER, 0
+        self.keys = 0
+        self._timeout_s = 0.0
+        # XREADGROUP with CLAIM can get an entry merely because time passes. So such a command gives
+        # up its claim at this interval, and is executed anew.
+        self._renewal_s = NEVER
+        growth_bytes = 0
         if request is not None:
-            self.keys, self._timeout_s = len(request.conditions), request.timeout_ms / 1000 or NEVER
+            self.keys = len(request.conditions)
+            self._timeout_s = request.timeout_ms / 1000 or NEVER
             self._renewal_s = request.renewal_ms / 1000 or NEVER
             growth_bytes = self.keys * _RESOLVED_ID_BYTES if request.resolve_ids else 0
         if self.keys > limits.WAIT_KEYS:
@@ -109,42 +134,57 @@ class Blocked:
         if len(self._call) + growth_bytes > limits.TICKET_CALL_BYTES:
             raise CommandError(_TOO_LONG)
         self.bucket = validation.bucket_of_command(spec, self._admitted)
-        self.takes_elements, self.is_move = spec.name in RETURNED, spec.name in MOVES
-        self.is_write, self.follows_leader = spec.kind is Kind.WRITE, session.standalone
-        self._service, self._turn = service, connection.turn
-        self._front, self._others = service.tickets, service.blocked
+        # Whether the command removes elements that return to their key if the client never gets
+        # them.
+        self.takes_elements = spec.name in RETURNED
+        self.is_move = spec.name in MOVES
+        self.is_write = spec.kind is Kind.WRITE
+        # In standalone mode, the command goes on waiting here whichever node leads its group.
+        self.follows_leader = session.standalone
+        self._service = service
+        self._turn = connection.turn
+        self._front = service.tickets
+        self._others = service.blocked
         self._availability = service.context.availability
         self._authenticator = service.authenticator
         self._has_tickets = service.router.protocol >= features.TICKETS
         self._account = session.account
-        """The user that was authorized to call it."""
+        """The user that was authorized to call the command."""
 
     def has_room(self) -> bool:
-        """Return whether the blocked clients of this node may wait for its keys too."""
+        """Return whether the node's limit on waited keys leaves room for this command's keys."""
         return self._others.keys + self.keys <= limits.WAITED_KEYS
 
     def remember(self, sent: list[bytes]) -> None:
-        """Let these arguments repeat it. A poller may call its claimant after the end."""
+        """Let the connection reuse this object when the client sends the same arguments again.
+
+        A poller rules that out, because it may still call this object after the wait has ended.
+        """
         if self._has_tickets and len(self._call) <= calls.CACHED_CALL_BYTES:
             self.sent = sent
             self.connection.remember(self, sent)
 
     def begin(self) -> None:
-        """Block the connection, all of whose commands are answered."""
-        connection, now_s = self.connection, self._turn.now_s
-        self.stored, self._encoded = self._admitted, self._call
+        """Block the connection. All of its earlier commands must be answered."""
+        connection = self.connection
+        now_s = self._turn.now_s
+        self.stored = self._admitted
+        self._encoded = self._call
+        # A worker that has asked again at once is expected to do so after the next job too. The
+        # front's messages to the leader linger for such workers.
         self.is_prompt = now_s - connection.unblocked_s < linger.PROMPT_S
         self._end_s = now_s + self._timeout_s
         self.deadline_s = min(self._end_s, now_s + self._renewal_s)
-        """When it leaves its place. Before `_end_s`, it then takes a new one."""
+        """When the command gives up its claim. If that is before `_end_s`, the client's timeout,
+        the command then takes a new claim."""
         self.pending = connection.open_reply(NEVER)
         self._claim: Claim | None = None
         self._last_reply: resp.Reply = _NOTHING
-        """Its reply if it leaves without anything."""
+        """The reply if the wait ends without an element."""
         self._stuck_s = NEVER
         """Since when no leader has been known."""
         self._has_waited = False
-        """Whether `WaitingClients` may have it."""
+        """Whether `WaitingClients` may have this command in one of its queues."""
         self._ended = False
         connection.block(self, self._spec, self.stored)
         self._others.add(self.client_id, self, self.keys, self.deadline_s)
@@ -152,6 +192,7 @@ class Blocked:
 
     def resume(self) -> None:
         """Take the next step, if one is possible."""
+        # A popped element can still return to its key, but any other write cannot be undone.
         if self._ended or self._close_if_gone(asks_kernel=not self.takes_elements):
             return
         self._turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES * self.keys
@@ -167,9 +208,11 @@ class Blocked:
             self._claim.leave()
 
     def _may_begin(self) -> bool:
-        """Return whether it can take its place now. Otherwise hold the command, or answer it."""
-        is_stopping = self._availability.stopping  # then the node waits for the end of all graces
+        """Return whether the command may take a claim now. If not, hold it or answer it."""
+        # A node that stops waits for the end of all graces, so it must not begin another pop.
+        is_stopping = self._availability.stopping
         if self.follows_leader:
+            # CLIENT PAUSE turns the fast path off, so a client on the fast path is not paused.
             may_pause = not self.connection.parser.fast
             if not (
                 is_stopping or (may_pause and self._service.context.pause.stops(self.is_write))
@@ -193,9 +236,10 @@ class Blocked:
     def _close_if_gone(self, asks_kernel: bool) -> bool:
         """Close the connection if its client has hung up; return whether that is so.
 
-        One that has closed only its own side still gets a reply that takes nothing from others, or
-        for which it need not wait. A busy node reads the end of the input late, so the kernel is
-        asked before a step that cannot be undone.
+        A client may have closed only its sending side. That counts as a hang-up only for a blocking
+        write, which would take an element from other clients. A busy node reads the end of the
+        input late. So before a step that cannot be undone, the caller sets `asks_kernel` to check
+        the socket itself.
         """
         connection = self.connection
         is_gone = connection.gone
@@ -212,8 +256,10 @@ class Blocked:
         return self.connection.session.patience_s
 
     def takes_reply(self) -> bool:
+        """Return whether the client may get a reply now. If not, give the claim up."""
         if self._close_if_gone(asks_kernel=True):
             return False
+        # The user has changed during the wait, or a restore admits `only` one user.
         if self.connection.session.account is not self._account or self._authenticator.only:
             try:
                 authorize(self.connection, self._spec, self.args)
@@ -223,19 +269,22 @@ class Blocked:
         return True
 
     def on_filled(self, reply: Any, receipt: Receipt) -> None:
+        """Send the reply. `receipt` is later told whether the kernel has taken it."""
         self.on_encoded(self._encode(reply))
         self.connection.replies.add_receipt(receipt)
 
     def on_encoded(self, data: bytes) -> None:
-        """Called with its reply in RESP."""
+        """Called with the command's reply, encoded in RESP."""
         self._end()
         self.pending.fill(data)
 
     def on_left(self) -> None:
+        """Called when the claim has ended without an element, as `Claim.leave` has asked."""
         is_early = self._turn.now_s < self._end_s
         if self.connection.session.input_ended and is_early:
             self.connection.close("the client has hung up while it was blocked")
         elif is_early and self.deadline_s < self._end_s and not self._ended:
+            # Only the interval of renewal is over, not the client's timeout. Take a new claim.
             self._others.remove(self.client_id, self.keys)
             self.deadline_s = min(self._end_s, self._turn.now_s + self._renewal_s)
             self._others.add(self.client_id, self, self.keys, self.deadline_s)
@@ -244,25 +293,29 @@ class Blocked:
         self._answer(self._last_reply)
 
     def on_gone(self, args: list[bytes] | None = None) -> None:
+        """Called when the command needs a new claim, with `args` in place of its own if given."""
         self._claim = None
         if self._ended or self._last_reply is not _NOTHING:
             self._answer(self._last_reply)
             return
         if args is not None:
-            self.stored, self._encoded = args, calls.encode(self.tag, args)
+            self.stored = args
+            self._encoded = calls.encode(self.tag, args)
         self._resume_later()
 
     def on_failed(self, error: resp.ReplyError) -> None:
+        """Called when no leader can tell the outcome. An element that was popped will return."""
         self._answer(OUTCOME_UNKNOWN if error is CLUSTER_DOWN and self._may_last else error)
 
     @property
     def _may_last(self) -> bool:
-        """Whether it can keep an effect although its ticket is cancelled."""
+        """Whether the command's effect can last although its ticket is cancelled."""
         return self.is_move or (self.is_write and not self.takes_elements)
 
     # As a `BlockedCommand`
 
     def time_out(self) -> None:
+        """Let the command time out now. It still has to leave its claim before it is answered."""
         self.deadline_s = min(self.deadline_s, self._turn.now_s)
         self._resume_later()
 
@@ -271,17 +324,22 @@ class Blocked:
         self._service.waiting.resume_later(self)
 
     def unblock(self, reply: resp.Reply) -> bool:
+        """End the wait with this reply, as for CLIENT UNBLOCK; return False if it is too late."""
         claim = self._claim
         if not self.keys or not (claim is None or claim.can_cancel):
             return False
         if claim is not None and self._may_last:
-            self._last_reply, self._end_s = reply, self._turn.now_s
+            # The command may already have taken effect. So it leaves its claim as at a timeout, and
+            # gets `reply` only if it has not.
+            self._last_reply = reply
+            self._end_s = self._turn.now_s
             self.time_out()
         else:
             self._give_up(self._encode(reply))
         return True
 
     def abandon(self) -> None:
+        """End the wait, as the connection is closed."""
         self._give_up(b"")
 
     def close_on_error(self, error: Exception) -> None:
@@ -291,6 +349,7 @@ class Blocked:
     # The end
 
     def _give_up(self, data: bytes) -> None:
+        """Cancel the claim, and answer with `data`. If that is too late, the claim answers."""
         if self._claim is None or self._claim.cancel():
             self.on_encoded(data)
         else:
@@ -304,7 +363,8 @@ class Blocked:
 
     def _end(self) -> None:
         if not self._ended:
-            self._ended, self._claim = True, None
+            self._ended = True
+            self._claim = None
             self._others.remove(self.client_id, self.keys)
             if self._has_waited:
                 self._service.waiting.forget(self)

@@ -1,10 +1,18 @@
 """Requests that a leader had admitted, but not executed, when it ceased to lead.
 
-They wait until the next leader is known, and are redirected to it. Every client follows a MOVED,
-but some pass a TRYAGAIN on to the application.
+Such requests wait until the next leader is known, and are then redirected there. The node does not
+simply answer TRYAGAIN: every client follows a MOVED, but some pass a TRYAGAIN on to the
+application.
 
-A patient client waits until the outage is over, and is not to get an error then. So it is also
-redirected if the same node leads again, or if another leader has overwritten its entry.
+A patient client (`patience_s`) waits until the outage is over, and must not get an error at its
+end. So it is also redirected if the same node leads again, or if another leader has overwritten the
+entry with its writes.
+
+`replica_events.py` calls `redirect_if_overwritten` when a leader sees a later term, and
+`take_writes` when it is deposed. `WaitingClients` then retries each `Deposed`.
+
+A *waiter* receives the replies to `count` consecutive commands of a batch or an entry. `postponed`
+adds the patience of its client to a time.
 """
 
 from __future__ import annotations
@@ -29,15 +37,16 @@ from eraft.shardkv.tickets import takes
 
 
 class Deposed:
-    """The pending reply to a run of such commands, with the bucket of each."""
+    """The pending reply to consecutive commands for a deposed leader, with the bucket of each."""
 
     def __init__(self, pending: PendingReply, buckets: list[int], turn: Turn) -> None:
         self._pending = pending
         self._buckets = buckets
+        # The wait for a leader ends early enough to leave PROPOSED_S for the commit of a write.
         self._late_s = min(turn.now_s + turn.hold_s, pending.deadline_s - PROPOSED_S)
 
     def retry(self, router: Router, _: WriteBatches, now_s: float) -> bool:
-        """Redirect the commands, or else refuse all; return False while they are held."""
+        """Redirect all commands, or refuse all; return False if they have to wait longer."""
         session = session_of(self._pending)
         encrypted = session is not None and session.encrypted
         replies = []
@@ -59,7 +68,9 @@ class _Undecided:
     """The waiter for a patient client's writes in an entry that may be overwritten."""
 
     def __init__(self, waiter: Waiter, on_overwritten: Callable[[], None], queue: object) -> None:
-        self.count, self.deadline_s, self.queue = waiter.count, waiter.deadline_s, queue
+        self.count = waiter.count
+        self.deadline_s = waiter.deadline_s
+        self.queue = queue
         self._waiter = waiter
         self._on_overwritten = on_overwritten
 
@@ -74,7 +85,11 @@ class _Undecided:
 
 
 def redirect_if_overwritten(shard: ShardReplica, hold: Callable[[Deposed], None]) -> None:
-    """Note the buckets of patient clients' proposals, while the log still has their entries."""
+    """Wrap the waiters of patient clients, so that an overwritten entry redirects them.
+
+    A redirect needs the bucket of each command. So this reads the buckets now, while the log still
+    has the entries. `hold` is called later, for each request that was overwritten.
+    """
     entries = shard.entries
 
     def guarded(waiter: Waiter, own: list[list[bytes]]) -> Waiter:
@@ -88,7 +103,8 @@ def redirect_if_overwritten(shard: ShardReplica, hold: Callable[[Deposed], None]
         )
 
     for proposal in shard.proposals.pending:
-        index, waiters = proposal.index, proposal.waiters
+        index = proposal.index
+        waiters = proposal.waiters
         is_kept = entries.first_index <= index <= entries.last_index
         if is_kept and entries.term(index) == proposal.term and any(map(session_of, waiters)):
             commands = transactions.split(entries.payload(index)[apply.COMMANDS_OFFSET :])
@@ -117,6 +133,11 @@ def take_writes(shard: ShardReplica) -> list[Deposed]:
 
 
 def _bucket_of(args: list[bytes]) -> int:
+    """Return the bucket of a command in the log.
+
+    The internal commands have their own rules. A message names a key of its bucket first, and the
+    pop of a script (`_TAKE`) has the bucket in the owner of its ticket.
+    """
     if args[0] in pubsub.LOGGED:
         return hashing.bucket_of(args[1])
     if args[0] == takes.TAKE:

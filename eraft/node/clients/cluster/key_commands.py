@@ -1,4 +1,11 @@
-"""The handler of reads and writes of keys: it routes them to the group that owns their bucket."""
+"""The handlers of reads and writes of keys in cluster mode, on the slow path.
+
+`execute` routes a command by its bucket. If this node serves the bucket, a read joins the replica's
+read queue, and a write takes the path that `classify` chooses. Otherwise the client gets MOVED or
+an error, or the command is held until a leader is known.
+
+`command_handlers.py` calls these handlers, and `routed_transactions.py` calls `execute`.
+"""
 
 from __future__ import annotations
 
@@ -27,10 +34,14 @@ def execute(
 ) -> None:
     """Admit a read or write of the keys of one bucket, or hold it.
 
-    From `since_s` on, it is held for at most `Turn.hold_s` and answered within `Turn.answer_s`.
-    `is_small` is for `classify`, and `logged` is the command for the log if that is another one.
+    From `since_s` on, the command is held for at most `Turn.hold_s`, and answered within
+    `Turn.answer_s`. `logged` is the command for the log, if that differs from `args`.
+
+    A transaction `is_small` if all its commands are known to be cheap and bounded, so that
+    `classify` need not estimate their cost.
     """
     write = spec.kind is not Kind.READ
+    # A write must not overtake the connection's unanswered reads, which would see its effect.
     if write and connection.reads:
         connection.hold(spec, args)
         return
@@ -43,6 +54,7 @@ def execute(
         if write:
             _write(connection, shard, spec, args, since_s, is_small, logged or args)
         else:
+            # If the connection has unanswered writes, the read has to wait until they are applied.
             after_writes = connection.begin_read()
             connection.count_unanswered(sum(map(len, args)) + ARGUMENT_BYTES * len(args))
             pending = connection.open_reply(since_s)
@@ -50,13 +62,15 @@ def execute(
     elif isinstance(decision, router.Hold):
         connection.hold_for_route(spec, args, since_s, decision)
     else:
+        # Cache the redirect, so that the parsers can answer the bucket's next commands themselves.
         if isinstance(decision, router.Moved):
             service.redirects.add(bucket, connection.session.encrypted, decision.reply)
         connection.reply(decision.reply)
 
 
 def publish(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
-    """Write the message of SPUBLISH to the bucket of its channel, so it scales with the groups."""
+    """Write the message of SPUBLISH to the bucket of its channel, so that groups share the load."""
+    # The cluster's mode and protocol are not known until the config table shows it as opened.
     if connection.service.router.table.opened:
         logged = pubsub.logged(spec, args, args[1], connection.service.count_receivers)
         execute(connection, spec, args, since_s, logged=logged)
@@ -79,21 +93,27 @@ def _write(
     logged: list[bytes],
 ) -> None:
     """Queue a write at its group, or hold it until there is space."""
-    # In standalone mode, only the tools write this way.
+    # A database of a standalone cluster may have a size limit. `book_direct` counts the write
+    # against that limit, and returns False if it has to wait. This concerns only tools such as
+    # `eraft import`, which address such a cluster as in cluster mode, after ERAFT.STORED.
     if shard.sized and not shard.sizes.book_direct(logged):
         _wait_for_batch(connection, shard, spec, args, since_s)
         return
     estimate = classify(shard, logged, is_small)
-    path, reply_bytes = estimate.path, estimate.reply_bytes
+    path = estimate.path
+    reply_bytes = estimate.reply_bytes
     if path is WritePath.WRITE_SET:
         request = WriteSetRequest(connection.caller, logged)
         script_commands.submit(connection, request, spec, args, hashing.bucket_of(args[1]), since_s)
     elif refusal := shard.refusal_of(logged):
         connection.reply(refusal)
+    # The reply may be large. If the connection has no room for it now, the write is held.
     elif reply_bytes and connection.hold_for_room(spec, args):
         return
     elif path is WritePath.EXPENSIVE:
         connection.reserve(reply_bytes)
+        # Later commands of the connection must not overtake the write while it is in the queue. So
+        # it also counts as held, until an entry takes it.
         connection.hold_for_group(spec, args, since_s)
         shard.expensive.add(logged, connection.open_reply(since_s), connection)
     elif not shard.batch.full:
@@ -111,6 +131,7 @@ def _wait_for_batch(
     since_s: float,
 ) -> None:
     """Hold a write until its group has room again, unless it has waited for too long."""
+    # No write is refused while its group is merely busy, as with a long script or a backlog.
     if connection.is_late(since_s) and not (shard.has_extended_deadlines or shard.is_busy):
         connection.reply(CLUSTER_DOWN)
     else:

@@ -1,4 +1,14 @@
-"""Scripts and transactions that name no key: a dry run finds their bucket, or their reply."""
+"""Scripts and transactions that name no key, in cluster mode.
+
+Such a request has no bucket by which the node could route it. So the node first makes a dry run,
+which has no data and stops at the first key that the script uses. The request then goes to the
+group of that key, and runs again there. If the script uses no key, the dry run gives its reply.
+
+`script_commands.py` and `routed_transactions.py` call `execute`.
+
+In this file, `calls.bucket` is -1 until the script has used a key. A script that is too much for
+one turn raises `TooLong`, and runs again in slices, with `LongCalls`.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +30,7 @@ from eraft.shardkv.errors import Aborted
 from eraft.shardkv.fiber import YieldTurn
 
 Submit: TypeAlias = Callable[[int, float], object]
-"""Queues a request at the group of a bucket; the second argument is the time when its turn came."""
+"""Queues a request at the group of a bucket. The second argument is the request's `since_s`."""
 
 _KILLED: Final = Aborted(Stopped(KILLED).text).reply
 
@@ -35,10 +45,11 @@ def execute(
     *,
     is_killable: bool = True,
 ) -> None:
-    """Answer a script that uses no key, or submit it with the bucket of its first one.
+    """Answer a script that uses no key, or else submit it with the bucket of its first key.
 
-    It is held if that takes several turns. No group waits for it meanwhile.
+    If the dry run takes several turns, the command is held. No group waits for it meanwhile.
     """
+    # A dry run has no write set and no bucket. It needs no epochs, so `int` fills that argument.
     calls = ScriptCalls(None, -1, int, connection.turn.wall_ms)
     try:
         reply = request.run(calls)
@@ -46,9 +57,11 @@ def execute(
         if connection.reads:
             connection.hold(spec, args)
         else:
+            # The connection parses nothing more until `conclude` ends the dry run.
             connection.hold_for_group(spec, args, since_s)
             held_s = since_s if since_s < connection.turn.now_s else NEVER
-            scripts, dry_run = connection.service.context.scripts, DryRun()
+            scripts = connection.service.context.scripts
+            dry_run = DryRun()
             if is_killable:
                 scripts.killable_dry_runs.add(dry_run)
             scripts.dry_runs.add(partial(_slices, connection, request, submit, held_s, dry_run))
@@ -64,8 +77,9 @@ def execute(
 
 
 def _place_messages(connection: Connection, calls: ScriptCalls) -> None:
-    """Give a script that has only published a bucket: if possible one that is served here."""
+    """Choose a bucket for a script that has only published, if possible one that is served here."""
     if calls.writes.count:
+        # Each of these tables has a byte for each bucket, which is 1 if the group serves it.
         served = (it.state_machine.ownership.served for it in connection.service.batches.led)
         calls.bucket = next((it.index(1) for it in served if 1 in it), 0)
 
@@ -73,7 +87,11 @@ def _place_messages(connection: Connection, calls: ScriptCalls) -> None:
 def _slices(
     connection: Connection, request: WriteSetRequest, submit: Submit, held_s: float, dry_run: DryRun
 ) -> Generator[None, None, None]:
-    """`held_s` is since when it waits for a leader, NEVER before its first dry run has ended."""
+    """Make a long dry run, one slice at each step. Then answer the request, or submit it.
+
+    `held_s` is the time since which the request has waited for a leader. It is NEVER during the
+    request's first dry run.
+    """
     scripts = connection.service.context.scripts
     calls = LongCalls(None, -1, int, connection.turn.wall_ms)
 
@@ -92,14 +110,17 @@ def _slices(
     def conclude(reply: Any) -> None:
         if connection.session.transaction is not None:  # the held command is its EXEC
             connection.end_transaction()
-        connection.held, connection.awaits = None, RESUMED[DONE[connection.awaits]]
+        connection.held = None
+        # End the wait that `hold_for_group` began. `submit` may then begin another one.
+        connection.awaits = RESUMED[DONE[connection.awaits]]
         if dry_run.is_killed:
             connection.reply(_KILLED)
         elif calls.bucket < 0:
             connection.reply(reply)
         else:
             submit(calls.bucket, held_s)
-        if connection.held is None:  # a held script would only repeat its dry run
+        # If `submit` has held the script again, resuming now would only repeat its dry run.
+        if connection.held is None:
             connection.resume_later()
 
     try:
@@ -108,4 +129,6 @@ def _slices(
             conclude(reply)
     except Exception as error:
         connection.close_on_error(error)
-    scripts.killable_dry_runs.discard(dry_run)  # not in `finally`: a dropped trial waits again
+    # This is not in a `finally`. `LongReads` may close this generator after a trial and begin it
+    # again later, and SCRIPT KILL has to find the dry run meanwhile.
+    scripts.killable_dry_runs.discard(dry_run)

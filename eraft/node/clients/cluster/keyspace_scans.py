@@ -1,8 +1,11 @@
-"""Commands on all keys of this node, such as SCAN, DBSIZE and FLUSHALL.
+"""The handler of commands on all keys in cluster mode, such as SCAN, DBSIZE and FLUSHALL.
 
-A read first gets the read index of each group that the node leads. Then it goes through their
-keys, a slice in each turn. If a group gets another leader meanwhile, the node reads it as a
-follower. `routing/masters.py` sees to it that the client asks all nodes that lead.
+A cluster client sends such a command to each master, so a node covers only the groups that it
+leads. `routing/masters.py` makes sure that the client asks all nodes that lead.
+
+A read first gets the read index of each of these groups. Then it goes through their keys, one slice
+in each turn. If a group gets another leader meanwhile, the node goes on reading it as a follower. A
+flush is logged once in each group.
 """
 
 from __future__ import annotations
@@ -38,10 +41,13 @@ SCAN_LOST = resp.ReplyError(b"ERR a group of this scan has left the node, scan a
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Execute a command over the groups that this node leads, or hold it."""
-    service, now_s = connection.service, connection.turn.now_s
+    service = connection.service
+    now_s = connection.turn.now_s
     write = "write" in spec.flags
     cursor = _cursor_of(args)
     shards = _covered(service, cursor)
+    # The client sends this command to each master on its list, and misses a group if that list is
+    # outdated. So the command waits out elections, and the client is told of any change of masters.
     asks_all_masters = not cursor and (write or spec.name in scan.OF_BUCKET)
     if service.context.pause.stops(write):
         connection.hold_for_route(spec, args, since_s, PAUSED)
@@ -70,14 +76,14 @@ def _cursor_of(args: list[bytes]) -> int:
 
 
 def _covered(service: Service, cursor: int) -> list[ShardReplica] | None:
-    """Return the replicas that lead, or that a scan has read so far; None if one is gone."""
+    """Return the replicas that lead, and those that this scan began with; None if one is gone."""
     local = service.router.groups
     gids = service.scans.groups(cursor) | {shard.gid for shard in service.batches.led}
     return [local[gid] for gid in sorted(gids)] if gids <= local.keys() else None
 
 
 def _frozen(shards: list[ShardReplica]) -> bool:
-    """Return whether keys move between groups now: neither group would show or delete them."""
+    """Return whether keys are moving between groups. Neither group would show or delete them."""
     return any(State.FROZEN in shard.state_machine.ownership.states for shard in shards)
 
 
@@ -114,7 +120,8 @@ class _KeyspaceRead:
         """The replicas that have yet to be asked for a read index."""
         self._begun_s = client.turn.now_s
         self._times_ms: list[int] = []
-        """That of each group at the first attempt, so that one tick of its log is enough."""
+        """The time of each group at the first attempt. Later attempts use the same times, so one
+        new entry brings a group's clock far enough."""
         self._ended = False
         self._large = LargeReply(client.replies)
 
@@ -125,6 +132,7 @@ class _KeyspaceRead:
             self._scan()
 
     def _ask(self) -> None:
+        """Ask the replicas that have no read index yet, and no request for one under way."""
         shards, self._unasked = self._unasked, []
         for shard in shards:
             shard.read(_ReadIndex(self._client, self._pending, self, shard))
@@ -155,7 +163,8 @@ class _KeyspaceRead:
 
     def _scan(self) -> None:
         """Go through the keys, a slice in each turn."""
-        service, client = self._client.service, self._client
+        service = self._client.service
+        client = self._client
         state_machines = [shard.state_machine for shard in self._shards]
         self._times_ms = self._times_ms or [shard.now_ms for shard in self._shards]
         begin = partial(self._execute, state_machines, service.random.getrandbits(64))
@@ -169,14 +178,16 @@ class _KeyspaceRead:
         slices = scan.execute(self._args, state_machines, random_u64, encoder, self._times_ms)
         reply: Any = yield from slices
         if self._args[0] == b"SCAN" and type(reply) is list:
-            service, gids = self._client.service, frozenset(it.gid for it in self._shards)
+            service = self._client.service
+            gids = frozenset(it.gid for it in self._shards)
             service.scans.advance(_cursor_of(self._args), int(reply[0]), gids, service.turn.now_s)
         return reply
 
     def _guarded(self, steps: Generator[object, None, Any]) -> Generator[object, None, Any]:
-        """Yield the same steps, unless a replica gives up its rows, which may stay torn for good.
+        """Yield the same steps, but stop if a replica gives up its rows, or a database is fenced.
 
-        An error in them closes the client's connection.
+        Rows that a replica has given up may stay torn for good. An error in a step closes the
+        client's connection.
         """
         scanned = [(shard, shard.rows) for shard in self._shards]
         try:
@@ -194,13 +205,23 @@ class _KeyspaceRead:
             self._client.replies.close_on_error(error)
 
     def _on_scanned(self, reply: Any) -> None:
+        """Answer the client, or begin again if the log's clock was behind.
+
+        In that case, the scan has met a key whose expiry time has passed, but not yet by the time
+        of the group's last entry. Each group logs a new entry first, so that the key cannot
+        reappear.
+        """
         if reply is not Deferred.BEHIND_CLOCK:
             self.answer(reply)
             return
-        client, turn = self._client, self._client.turn
+        client = self._client
+        turn = self._client.turn
         self._large.close()
-        self._large, self._waiting = LargeReply(client.replies), len(self._shards)
-        self._begun_s = turn.now_s  # a long KEYS has used its time, but not by waiting
+        self._large = LargeReply(client.replies)
+        self._waiting = len(self._shards)
+        # A long KEYS has spent its time on work, so it may still wait for a leader as long as
+        # usual.
+        self._begun_s = turn.now_s
         for shard in self._shards:
             read = _ReadIndex(client, self._pending, self, shard)
             read.deadline_s = turn.now_s + turn.answer_s
@@ -215,7 +236,9 @@ class _KeyspaceRead:
                 self._client.replies.close_on_error(error)
 
     def _send(self, reply: Any) -> None:
-        turn, session = self._client.turn, self._client.session
+        turn = self._client.turn
+        session = self._client.session
+        # A command's deadline is `answer_s` after its arrival, so this is the time since then.
         duration_s = turn.now_s + turn.answer_s - self._pending.deadline_s
         if duration_s >= turn.slow_s:
             turn.timings.slow.add(turn.wall_ms, duration_s, self._args, session.addr, session.name)

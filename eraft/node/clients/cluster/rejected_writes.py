@@ -1,8 +1,15 @@
 """Writes that their group did not execute, because their buckets move to another group.
 
-They are sent to the group that serves the bucket now, before any later write of their connections:
-a client that sends two values for a key finds the second one. No riding read is among them:
-none rides once the move of its bucket has begun, and earlier ones are logged before the freeze.
+When a group applies such a write, its reply is `NotOwned`. `replica_events.py` then makes a
+`Rejected`, and `WaitingClients` calls `retry` until each write is resent, redirected or refused.
+The writes reach the new group before any later write of their connections. So a client that sets a
+key twice finds the second value.
+
+No riding read is among these commands. No read rides once the move of its bucket has begun, and
+earlier ones are logged before the bucket is frozen.
+
+A *waiter* receives the replies to consecutive commands of an entry. `postponed` adds the patience
+of its client to a time.
 """
 
 from __future__ import annotations
@@ -23,11 +30,12 @@ from eraft.shardkv.shard_state_machine import NotOwned
 
 
 class Rejected:
-    """The replies to a run of commands, some of which another group has to execute."""
+    """The replies to a waiter's commands, some of which another group still has to execute."""
 
     def __init__(self, waiter: Waiter, replies: list[Any], turn: Turn) -> None:
         self._waiter = waiter
         self._replies = replies
+        # The wait for a route ends early enough to leave PROPOSED_S for the commit of a write.
         self._late_s = min(turn.now_s + turn.hold_s, waiter.deadline_s - PROPOSED_S)
         self._waiting = {
             index: reply for index, reply in enumerate(replies) if type(reply) is NotOwned
@@ -62,13 +70,16 @@ class Rejected:
             self.fill(index, refusal)
         elif shard.batch.size_bytes + len(resp.encode_command(args)) > limits.ENTRY_COMMAND_BYTES:
             self.fill(index, TRY_AGAIN)
-        else:  # also an expensive one: later writes would overtake it in its queue
+        else:
+            # An expensive write goes straight into the batch too. If it waited in the queue of
+            # expensive writes, later writes would overtake it.
             waiter = _RetriedWrite(self, index, postponed(self._waiter, self._waiter.deadline_s))
             add_to_batch(shard, args, waiter, classify(shard, args))
 
     def fill(self, index: int, reply: Any) -> None:
         """Take the reply to the command at `index`."""
-        if type(self._replies[index]) is NotOwned:  # after an error a reply may still come
+        # A reply may still come after an error. Only the first of the two counts.
+        if type(self._replies[index]) is NotOwned:
             self._replies[index] = reply
             self._missing -= 1
             if not self._missing:

@@ -1,4 +1,11 @@
-"""Reads that a replica was to serve, but could not: they are routed again."""
+"""Reads that are routed again, because their replica could not serve them.
+
+That happens when the replica loses its leadership or its leader, or when the bucket moves away.
+`command_handlers.py` then calls `reroute`, and `WaitingClients` retries the reads.
+
+Several fast-path reads can share one pending reply, but may now go to different groups. So each
+read gets a `_Part`, and `_Replies` joins the parts in their order.
+"""
 
 from __future__ import annotations
 
@@ -21,8 +28,8 @@ def reroute(connection: Connection, pending: PendingReply, commands: list[list[b
     connection.wait_for_reads()
     reads = ReroutedReads(connection, pending, commands, connection.turn)
     waiting = connection.service.waiting
-    # Routing may keep choosing the same replica until the new leader is known,
-    # so retry only once per tick.
+    # A `_Part` has been rerouted before. Routing may keep choosing the same replica until the new
+    # leader is known, so such a read is retried only once per tick.
     (waiting.unroutable if isinstance(pending, _Part) else waiting.rerouted).append(reads)
 
 
@@ -39,7 +46,8 @@ class ReroutedReads:
         self._deadline_s = min(turn.now_s + turn.hold_s, pending.deadline_s)
 
     def retry(self, router: Router, batches: WriteBatches, turn: Turn) -> bool:
-        """Route again; return False while no node is known that serves one of the buckets."""
+        """Route the reads again; return False while one of their buckets has no known server."""
+        # The client's patience postpones the deadline.
         late = turn.now_s >= self.client.session.postponed(self._deadline_s)
         decisions = []
         turn.answer_budget.left_bytes -= limits.REQUEST_WORK_BYTES
@@ -60,6 +68,8 @@ class ReroutedReads:
             self._commands, self._parts(), decisions, strict=True
         ):
             if isinstance(decision, Serve):
+                # The last argument is `after_writes`: the read has to see all writes admitted so
+                # far.
                 batches.shard(decision.gid).read(_PartRead(self.client, part, args, bucket, True))
             else:
                 part.fail(decision.reply)
@@ -97,7 +107,7 @@ class _Replies:
     def add_piece(self, number: int, piece: bytes) -> None:
         if number:
             self._parts[number].append(piece)
-        else:  # nothing has to come before it
+        else:  # the first command's reply can leave at once
             self._client.replies.send_before(self.pending, piece)
 
     def fill(self, number: int, data: bytes) -> None:
@@ -113,7 +123,8 @@ class _Part(PendingReply):
 
     def __init__(self, replies: _Replies, number: int, name: bytes) -> None:
         pending = replies.pending
-        name = b"" if pending.name else name  # with a name, it counts errors by itself
+        # A shared reply that has a name counts its errors by itself, so its parts must not.
+        name = b"" if pending.name else name
         super().__init__(pending.queue, 1, pending.protocol, pending.deadline_s, name=name)
         self._replies = replies
         self._number = number

@@ -1,4 +1,10 @@
-"""The handlers of WATCH, EXEC and ERAFT.ONCE in cluster mode."""
+"""The handlers of WATCH, EXEC and ERAFT.ONCE in cluster mode.
+
+A transaction, or a command with an idempotency token, becomes one request. If that can be logged as
+it is, it goes to `key_commands.py` like any other command. If the leader has to execute it on a
+write set first, it goes to `script_commands.py`. The rules that both modes share are in
+`transaction_commands.py`.
+"""
 
 from eraft import limits
 from eraft._impl import hashing
@@ -28,6 +34,7 @@ def execute(
 ) -> None:
     """Execute the connection's transaction, as one command."""
     watched = connection.session.watched
+    # Without a bucket, `end` has already answered the EXEC.
     if (bucket := transaction_commands.end(connection, transaction)) is None:
         return
     if transaction.needs_write_set:
@@ -47,13 +54,15 @@ def _submit_to_write_set(
     args: list[bytes],
     since_s: float,
 ) -> None:
-    """Have the leader execute a transaction on a write set. Its bucket is -1 if it names no key."""
+    """Have the leader execute a transaction on a write set. `bucket` is -1 if it names no key."""
     command = transactions.command(transactions.EXEC, b"", transaction.commands, watched)
     request = WriteSetRequest(connection.caller, command, transaction.once)
 
     def keep_while_held() -> None:
+        """Restore the transaction if its EXEC is held, because that EXEC may be executed anew."""
         if connection.held is not None:
-            connection.session.transaction, connection.session.watched = transaction, watched
+            connection.session.transaction = transaction
+            connection.session.watched = watched
 
     def submit(bucket: int, since_s: float) -> None:
         script_commands.submit(connection, request, spec, args, bucket, since_s)
@@ -72,6 +81,7 @@ def once(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: 
     """Execute a command, unless that was done before for the same token."""
     inner, command, token = transaction_commands.unwrap_once(connection, args)
     if inner.kind is Kind.SCRIPT:
+        # ERAFT.ONCE begins with a key, whose bucket stores the token. All keys have to be in it.
         validation.check_bucket([args[1], *validation.keys_of(inner, command)])
         script = WriteSetRequest(connection.caller, command, token)
         script_commands.submit(connection, script, spec, args, hashing.bucket_of(args[1]), since_s)

@@ -1,7 +1,15 @@
 """The handlers of standalone mode, which put commands into the relay of their database.
 
-The unanswered commands of a connection are all in one queue, which keeps their order. A command is
-held with the client's names for its keys, and gets the tag only as it leaves.
+A database has separate relay queues for writes, reads and long reads. A handler first calls
+`enter`, which returns the queue, or else holds or refuses the command. Then it calls `send`. All
+unanswered commands of a connection are in the same queue, which keeps their order. So a command for
+another queue is held until the earlier ones are answered.
+
+A held command keeps the client's names for its keys. The keys get the database's tag only when the
+command is sent. `command_handlers.py` and `shortcuts.py` call these handlers.
+
+`connection.replies.writing` is the `mark` of the queue that has the connection's unanswered
+commands, or 0 if there are none. A mark is RELAYED_WRITES plus the kind of the queue.
 """
 
 from __future__ import annotations
@@ -29,10 +37,13 @@ from eraft.shardkv.errors import Aborted
 from eraft.shardkv.flushes import FLUSHALL, FLUSHDB
 
 _ALL_QUEUES: Final = resp.RELAYED_WRITES + KINDS
-"""`Queue.writing` during FLUSHALL, for which any command waits."""
+"""The value of `ReplyQueue.writing` during FLUSHALL. No queue has this mark, so every later command
+waits."""
 _TOO_LARGE: Final = b"the request and its scripts exceed %d bytes" % limits.ENTRY_COMMAND_BYTES
-_KEYSPACE, _WRITE = Kind.KEYSPACE, Kind.WRITE
-_SHORT_KEY_BYTES: Final = limits.KEY_SIZE_BYTES // 2  # which passes all checks, also with a tag
+_KEYSPACE = Kind.KEYSPACE
+_WRITE = Kind.WRITE
+# A key that is shorter than this passes all checks, even with a tag.
+_SHORT_KEY_BYTES: Final = limits.KEY_SIZE_BYTES // 2
 
 
 def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
@@ -50,9 +61,15 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
 
 
 def reroute(connection: Connection, pending: PendingReply, commands: list[list[bytes]]) -> None:
-    """Relay a direct read that the replica of this node could not serve."""
-    turn, (args,) = connection.turn, commands
-    pending.names, waited_s = args[:1], turn.now_s + turn.answer_s - pending.deadline_s
+    """Relay a direct read that the replica of this node could not serve.
+
+    A direct read is one that has skipped the relay, because this node led its database.
+    """
+    turn = connection.turn
+    (args,) = commands
+    pending.names = args[:1]
+    # A command's deadline is `answer_s` after its arrival, so this is the time since then.
+    waited_s = turn.now_s + turn.answer_s - pending.deadline_s
     queue = connection.relays.queue(connection.session.database, READS)
     queue.adopt([Run(pending, [resp.encode_command(args)])], waited_s)
     connection.on_read_done()
@@ -68,7 +85,8 @@ def flush_all(connection: Connection, spec: CommandSpec, args: list[bytes], sinc
 
 def flush_others(connection: Connection, answer: Callable[[Any], None]) -> None:
     """Flush all databases but the connection's own, and call back with the reply."""
-    turn, own = connection.turn, connection.session.database
+    turn = connection.turn
+    own = connection.session.database
     pending = _Callback(connection.replies, 1, 2, turn.now_s + turn.answer_s)
     pending.answers = [answer]
     _flush(connection, pending, [it for it in range(databases.DATABASES) if it != own])
@@ -82,7 +100,7 @@ def _flush(connection: Connection, pending: PendingReply, numbers: Sequence[int]
 
 
 class _Callback(PendingReply):
-    """A pending reply outside of the queue, whose first answer goes to a function."""
+    """A pending reply that is in no reply queue. It passes its first answer to a function."""
 
     __slots__ = ("answers",)
     answers: list[Callable[[Any], None]]
@@ -98,6 +116,7 @@ def run_script(
     """Relay a script or function."""
     name = spec.name
     if name not in BY_SHA1:
+        # The result is not needed. The constructor refuses a wrong command before it is relayed.
         Invocation(connection.caller, spec, args)
     keys = args[KEYS_AT : KEYS_AT + invocation.count_keys(args)]
     for key in keys:
@@ -106,14 +125,17 @@ def run_script(
             break
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
         command = args if args[0] == name else [name, *args[1:]]
+        # A script that may pop a job gets the serial number of a ticket; any other gets 0.
         serial = script_tickets.reserve(connection, keys)
         send_to_write_set(connection, queue, command, [command], since_s, serial)
 
 
 def publish(connection: Connection, spec: CommandSpec, args: list[bytes], since_s: float) -> None:
     """Put a message into the relay of the connection's database, which is 0 in cluster mode."""
-    service, session = connection.service, connection.session
-    if not service.router.table.opened:  # older nodes may know no relay
+    service = connection.service
+    session = connection.session
+    # The cluster's protocol is not known yet, and older nodes may have no relay.
+    if not service.router.table.opened:
         connection.hold_for_route(spec, args, since_s, HOLD)
     elif not session.standalone and has_unrelayed(connection):
         connection.hold_for_replies(spec, args)
@@ -136,7 +158,7 @@ def write(
     logged: list[bytes],
     since_s: float,
 ) -> None:
-    """Relay the write that stands for a command, or hold that command."""
+    """Relay `logged`, which is the write for the client's command `args`, or hold that command."""
     if (queue := enter(connection, WRITES, spec, args, since_s)) is not None:
         send(connection, queue, logged, since_s)
 
@@ -145,13 +167,16 @@ def enter(
     connection: Connection, kind: int, spec: CommandSpec, args: list[bytes], since_s: float
 ) -> RelayQueue | None:
     """Return the queue that takes a command now. Otherwise hold the command, or refuse it."""
-    service, database = connection.service, connection.session.database
+    service = connection.service
+    database = connection.session.database
     if kind != LONG_READS:
         queue = connection.relays.queue(database, kind)
     elif LONG_READS <= (own := connection.replies.writing - resp.RELAYED_WRITES) < KINDS:
+        # The connection has unanswered commands in a queue of long reads, so it stays there.
         queue = connection.relays.queue(database, own)
     else:
         queue = connection.relays.for_long_reads(database)
+    # CLIENT PAUSE turns the fast path off, so a client on the fast path is not paused.
     may_pause = not connection.parser.fast
     if may_pause and service.context.pause.stops(kind == WRITES and "readonly" not in spec.flags):
         connection.hold_for_route(spec, args, since_s, PAUSED)
@@ -189,11 +214,13 @@ def send_to_write_set(
     since_s: float,
     serial: int = 0,
 ) -> None:
-    """Send a command that needs a write set, and may run these scripts or take this ticket.
+    """Send a command that needs a write set, wrapped in an `_AS` that names its user.
 
-    This node caches each text too, because the next leader may lack it.
+    `scripts` are the script calls in the command, and `serial` is the number of the ticket that it
+    may take. This node caches the text of each script too, because the next leader may lack it.
     """
-    known, encoded = connection.scripts, resp.encode_command(command)
+    known = connection.scripts
+    encoded = resp.encode_command(command)
     sha1s: list[bytes] = []
     texts: list[bytes] = []
     size_bytes = len(encoded)
@@ -204,15 +231,18 @@ def send_to_write_set(
                 sha1s.append(sha1)
                 texts.append(cached.source)
                 size_bytes += len(texts[-1])
+        # Caching compiles the script, so it is skipped if scripts have used up this turn.
         elif script[0] in BY_TEXT and not connection.turn.scripts_wait:
             known.try_add(script[1])
     if texts and size_bytes > limits.ENTRY_COMMAND_BYTES:
-        raise Aborted(_TOO_LARGE)  # a leader that lacks the scripts gets all in one frame
+        # A leader that lacks the scripts gets them in one frame with the request.
+        raise Aborted(_TOO_LARGE)
     wrapper = [AS, connection.session.user, b"".join(sha1s), encoded]
     if serial:
         wrapper.insert(SERIAL_AT, b"%d" % serial)
         pending = send(connection, queue, wrapper, since_s, script_tickets.RelayedScript)
-        pending.connection, pending.wrapper = connection, wrapper
+        pending.connection = connection
+        pending.wrapper = wrapper
         pending.database = connection.session.database
         pending.is_first = connection.replies.head is pending
     else:

@@ -1,4 +1,9 @@
-"""The handlers of WATCH, EXEC and ERAFT.ONCE in standalone mode."""
+"""The handlers of WATCH, EXEC and ERAFT.ONCE in standalone mode.
+
+A transaction, or a command with an idempotency token, becomes one command in the relay of the
+client's database. `relayed_commands.py` sends it. The rules that both modes share are in
+`transaction_commands.py`.
+"""
 
 from typing import Any
 
@@ -20,7 +25,8 @@ def watch(connection: Connection, spec: CommandSpec, args: list[bytes], since_s:
     transaction_commands.begin_watch(connection, args)
     if (queue := enter(connection, READS, spec, args, since_s)) is not None:
         tagged = tags.add(spec, args, connection.parser.tag)
-        send(connection, queue, tagged, since_s, _PendingWatch).connection = connection
+        pending = send(connection, queue, tagged, since_s, _PendingWatch)
+        pending.connection = connection
 
 
 class _PendingWatch(PendingReply):
@@ -45,14 +51,18 @@ def execute(
     since_s: float,
 ) -> None:
     """Relay the connection's transaction, as one command."""
-    watched, tag = connection.session.watched, connection.parser.tag
+    watched = connection.session.watched
+    tag = connection.parser.tag
     kind = WRITES if transaction.needs_write_set or transaction.is_logged else READS
     if (queue := enter(connection, kind, spec, args, since_s)) is None:
-        if connection.held is None:
+        if connection.held is None:  # `enter` has refused the EXEC
             connection.end_transaction()
+    # With None, `end` has already answered the EXEC.
     elif transaction_commands.end(connection, transaction) is None:
         return
     elif transaction.has_few_messages:
+        # This node counts the receivers of a few PUBLISH commands itself, which saves the leader a
+        # run on a write set.
         request = transaction.with_receivers(tag, watched, connection.service.count_receivers)
         send(connection, queue, request, since_s)
     elif transaction.needs_write_set:

@@ -1,4 +1,10 @@
-"""The changes of keys as they reach a node with tracking clients, and the doubts about them."""
+"""The receiving side of tracking: the changed keys, as they reach a node with tracking clients.
+
+The node keeps asking each group's leader (`change_source.py`) for a *stream* of numbered frames
+with the names of changed keys, and passes the names to the `TrackingTable`. A lost frame is never
+repeated. If a stream begins, has a gap, or falls silent, the node invalidates all keys of its
+clients instead.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +18,7 @@ from eraft.node.routing.router import Router
 from eraft.node.turn import Turn
 from eraft.types import METASERVER_GID
 
-TRACKING_LINGER_S = 10.0  # for which a node follows the changes after its last tracking client
+TRACKING_LINGER_S = 10.0  # a node follows the changes for this long after its last tracking client
 
 
 @dataclass(slots=True)
@@ -51,7 +57,8 @@ class ChangeFeed:
     def follow(self, on_begun: Callable[[], None]) -> None:
         """Call back once `is_following`, or when that takes too long.
 
-        A client that tracks earlier is as safe. But it loses its cache when a stream begins.
+        It is safe for a client to begin tracking earlier, but it then loses its cache when a stream
+        begins.
         """
         self._waiting.append((self._turn.now_s + limits.TRACKING_SILENT_S, on_begun))
         self.tick()
@@ -75,7 +82,8 @@ class ChangeFeed:
             leader = self._router.leader(gid, now_s)
             is_due = leader != cursor.leader or now_s - cursor.asked_s >= limits.TRACK_AGAIN_S
             if leader and is_due:
-                cursor.leader, cursor.asked_s = leader, now_s
+                cursor.leader = leader
+                cursor.asked_s = now_s
                 self._send(leader, change_frames.encode_track(gid))
         self._release()
 
@@ -86,14 +94,17 @@ class ChangeFeed:
         if cursor is None or node_id != cursor.leader:
             return
         is_same = head.stream == cursor.stream
-        if is_same and head.sequence <= cursor.sequence:  # its gap has invalidated everything
+        # The frame is late. The gap that it left has already invalidated everything.
+        if is_same and head.sequence <= cursor.sequence:
             return
         is_next = is_same and head.sequence == cursor.sequence + 1
-        cursor.stream, cursor.sequence = head.stream, head.sequence
+        cursor.stream = head.stream
+        cursor.sequence = head.sequence
         cursor.heard_s = self._turn.now_s
         if head.is_everything or not is_next:
             self._table.invalidate_all()
         else:
+            # The origin names the client with NOLOOP that has changed these keys, or is 0.
             for origin, keys in runs:
                 self._table.invalidate([self.name_of(key) for key in keys], origin)
         if self._waiting:
@@ -105,12 +116,15 @@ class ChangeFeed:
         return stored if split is None else split[1]
 
     def _groups(self) -> Collection[int]:
+        """Return the groups whose keys clients can read here: in cluster mode, the local ones."""
         router = self._router
         if router.standalone:
             return [gid for gid in router.table.groups if gid != METASERVER_GID]
         return router.groups.keys()
 
     def _release(self) -> None:
+        """Call the callbacks of `follow` that need not wait any longer."""
         waiting = self._waiting
         while waiting and (waiting[0][0] <= self._turn.now_s or self.is_following):
-            waiting.pop(0)[1]()
+            _, on_begun = waiting.pop(0)
+            on_begun()

@@ -3,7 +3,10 @@
     TRACK     u32 gid
     CHANGES   u32 gid, u64 stream, u64 sequence number, u8 whether all keys may have changed, runs
 
-Each run is a RESP array: an origin in digits, and stored keys that it has changed.
+With TRACK, a node asks a group's leader to begin or continue a stream of changed keys. The leader
+sends them in CHANGES frames. Each *run* is a RESP array of an origin in digits, and the stored keys
+that this origin has changed. An *origin* identifies a client with NOLOOP, which must not be told of
+its own writes. All other writes have the origin 0.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ _TRACK = struct.Struct("<I")
 _CHANGES = struct.Struct("<IQQ?")
 
 Run: TypeAlias = tuple[int, list[bytes]]
-"""Keys, with the origin of the client with NOLOOP that has changed them; 0 for anybody else."""
+"""An origin, and the keys that it has changed."""
 
 
 class Head(NamedTuple):

@@ -1,6 +1,14 @@
 """The leader's side of tracking: it streams the names of changed keys to the nodes that ask.
 
-A node gets them before the replies to the writes that it has relayed, on the same connection.
+A node with tracking clients repeats its TRACK request (see `change_feed.py`). While any node asks,
+the replica's rows record which keys change, and this module sends them in CHANGES frames. Each
+request is also answered with an empty frame, which serves as a heartbeat.
+
+A node gets the changed keys before the replies to the writes that it has relayed, because both take
+the same connection.
+
+An *origin* identifies a client with NOLOOP, which is not told of its own writes. A *run* is an
+origin with the keys that it has changed (see `change_frames.py`).
 """
 
 from __future__ import annotations
@@ -19,7 +27,7 @@ from eraft.shardkv.changed_keys import EVERYTHING
 from eraft.storage.replica_rows import ReplicaRows
 from eraft.storage.rows import NAME_OFFSET
 
-_KEY_BYTES = 16  # of a key in a frame, besides its name
+_KEY_BYTES = 16  # the size of a key in a frame, besides its name
 
 
 @dataclass(slots=True)
@@ -53,11 +61,13 @@ class ChangeSource:
         shard = self._router.groups.get(gid)
         if shard is None or not shard.serving:
             return
-        if shard.rows.changed is None:  # also the new rows from a snapshot
-            shard.rows.changed, shard.on_keys_changed = [], partial(self._flush, gid)
+        # The rows record no changes yet, or a snapshot has replaced them.
+        if shard.rows.changed is None:
+            shard.rows.changed = []
+            shard.on_keys_changed = partial(self._flush, gid)
             self._groups[gid] = shard.rows, {}
         self._flush(gid)
-        streams = self._groups[gid][1]
+        _, streams = self._groups[gid]
         if node_id not in streams:
             streams[node_id] = _Stream(self._random.getrandbits(64))
         streams[node_id].asked_s = self._turn.now_s
@@ -74,32 +84,37 @@ class ChangeSource:
                 del self._groups[gid]
 
     def _flush(self, gid: int) -> None:
+        """Send the keys that have changed since the last call to all streams of a group."""
         rows, streams = self._groups[gid]
         if not rows.changed:
             return
         changed = rows.changed.copy()
         rows.changed.clear()
+        # Without bodies, one empty frame tells each node to invalidate all keys.
         bodies = None if EVERYTHING in changed else _encode(changed)
         for node_id in streams:
             for runs in bodies or [b""]:
                 self._tell(gid, node_id, runs, is_everything=bodies is None)
 
     def _tell(self, gid: int, node_id: int, runs: bytes, is_everything: bool) -> None:
-        stream = self._groups[gid][1][node_id]
+        _, streams = self._groups[gid]
+        stream = streams[node_id]
         stream.sequence += 1
         head = Head(gid, stream.id, stream.sequence, is_everything)
         self._send(node_id, change_frames.encode_changes(head, runs))
 
 
 def _encode(changed: list[bytes | int]) -> list[bytes] | None:
-    """Return the runs for each of some frames, None if there are too many keys for a turn."""
+    """Return the encoded runs of each frame, or None if there are too many keys for a turn."""
     frames: list[list[Run]] = [[]]
     frame_bytes = total_bytes = 0
     for origin, key in _with_origins(changed):
         size_bytes = len(key) + _KEY_BYTES
-        if (total_bytes := total_bytes + size_bytes) > limits.TRACKING_CHANGES_BYTES:
+        total_bytes += size_bytes
+        if total_bytes > limits.TRACKING_CHANGES_BYTES:
             return None
-        if (frame_bytes := frame_bytes + size_bytes) > limits.CHANGES_FRAME_BYTES:
+        frame_bytes += size_bytes
+        if frame_bytes > limits.CHANGES_FRAME_BYTES:
             frames.append([])
             frame_bytes = size_bytes
         runs = frames[-1]
@@ -110,12 +125,17 @@ def _encode(changed: list[bytes | int]) -> list[bytes] | None:
 
 
 def _with_origins(changed: list[bytes | int]) -> Iterator[tuple[int, bytes]]:
-    """Yield each changed key with its origin: once, as long as the origin stays the same."""
+    """Yield each changed key with its origin, without repeating a key within one run.
+
+    In `changed`, a number is the origin of the keys that follow it.
+    """
     origin = 0
     seen: set[bytes] = set()
     for item in changed:
         if isinstance(item, int):
-            origin, seen = item, set()
+            origin = item
+            seen = set()
         elif item not in seen:
             seen.add(item)
+            # The item is the key of a row. The name of the Redis key follows its prefix.
             yield origin, item[NAME_OFFSET:]

@@ -1,4 +1,10 @@
-"""The keys and prefixes that this node's clients cache, and the messages that invalidate them."""
+"""The keys and prefixes that this node's clients cache, and the messages that invalidate them.
+
+This is the table behind CLIENT TRACKING. For a client in the default mode, it remembers each key
+that the client has read, until that key changes. For a client with BCAST, it has the client's
+prefixes. `ChangeFeed` calls `invalidate` with the keys that have changed. An *origin* identifies
+the client with NOLOOP that has changed them, which gets no message.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +20,8 @@ from eraft.node.session.connected_client import ConnectedClient
 from eraft.node.session.session import Session
 from eraft.node.session.tracker import Tracker
 
-EVICTED_AT_ONCE = 4096  # keys in a tick, after `tracking-table-max-keys` was lowered
+# The max number of keys that a tick evicts, as after `tracking-table-max-keys` was lowered.
+EVICTED_AT_ONCE = 4096
 _KEY_BYTES: Final = 360
 """The memory of a tracked key besides its name."""
 _READER_BYTES: Final = 64
@@ -35,8 +42,11 @@ class TrackingTable:
         self.trackers: dict[int, Tracker] = {}
         """By the id of their session."""
         self.keys: OrderedDict[bytes, set[int]] = OrderedDict()
-        """The readers of each key, oldest first. One that has ended stays until the key goes."""
+        """The ids of the clients that have read each key, with the oldest key first. A client that
+        has stopped tracking stays until the key is removed.
+        """
         self.readers = 0
+        """The total size of the sets in `keys`, for INFO."""
         self.prefixes: dict[bytes, set[int]] = {}
         self._lengths: Counter[int] = Counter()
         """How many prefixes have each length."""
@@ -46,9 +56,11 @@ class TrackingTable:
         self._max_keys = max_keys
 
     def begin(self, session: Session, tracker: Tracker) -> None:
-        """Let a session track, or go on in another way."""
+        """Let a session begin to track, or continue with other options."""
         session.tracker = self.trackers[session.id] = tracker
-        session.patience_s = 0.0  # invalidations queue behind a reply that waits
+        # A tracking client gets no patience, as its invalidations would queue behind a waiting
+        # reply.
+        session.patience_s = 0.0
         if (receiver := self._clients.get(tracker.redirect)) is not None:
             receiver.session.patience_s = 0.0
         for prefix in tracker.prefixes:
@@ -58,7 +70,8 @@ class TrackingTable:
 
     def end(self, session: Session) -> None:
         """Let a session track no longer, if it does."""
-        tracker, session.tracker = self.trackers.pop(session.id, None), None
+        tracker = self.trackers.pop(session.id, None)
+        session.tracker = None
         for prefix in tracker.prefixes if tracker else ():
             self.prefixes[prefix].remove(session.id)
             if not self.prefixes[prefix]:
@@ -68,13 +81,18 @@ class TrackingTable:
             self._forget_keys()
 
     def remember(self, client_id: int, keys: list[bytes]) -> None:
-        """Called before keys are read, when the reply has its place before their invalidation."""
+        """Track keys that a client is about to read.
+
+        The reply must already have its place in the output, so that no invalidation can precede it.
+        Too many keys are not tracked, but invalidated at once.
+        """
         size_bytes = sum(map(len, keys)) + _KEY_BYTES * len(keys)
         if size_bytes > limits.TRACKED_AT_ONCE_BYTES:
             self.send(client_id, [keys])
             return
         for key in keys:
             self._add(client_id, key)
+        # The limit of this eviction is at least the number of keys that were just added.
         self.evict(size_bytes // _KEY_BYTES + EVICTED_AT_ONCE)
 
     def evict(self, max_count: int = EVICTED_AT_ONCE) -> None:
@@ -129,14 +147,18 @@ class TrackingTable:
             self._size_bytes += _READER_BYTES
 
     def _take(self, key: bytes, origin: int, messages: dict[int, list[list[bytes] | None]]) -> None:
+        """Stop tracking a key, and add its invalidation to the `messages` of each reader."""
         readers = self.keys.pop(key)
         self.readers -= len(readers)
         self._size_bytes -= _KEY_BYTES + len(key) + _READER_BYTES * len(readers)
         for client_id in readers:
             tracker = self.trackers.get(client_id)
+            # The client has stopped tracking since its read, or has changed to BCAST.
             if tracker is None or tracker.prefixes:
                 continue
-            if origin and tracker.origin == origin:  # it may have read the key behind its write
+            # The writer gets no message. It stays a reader, as it may have read the key after its
+            # write.
+            if origin and tracker.origin == origin:
                 self._add(client_id, key)
             else:
                 messages[client_id].append([key])
@@ -158,12 +180,16 @@ class TrackingTable:
                 self._push(client, _BROKEN % tracker.redirect)
             return
         protocol = target.session.protocol
+        # RESP2 has no pushes. As in Redis, only a subscriber that is the target of a REDIRECT can
+        # get the message.
         if protocol == 2 and not (tracker.redirect and target.session.subscriptions):
             return
         head = _PUSH if protocol == 3 else _MESSAGE
         data = b"".join(head + resp.encode_one(keys, protocol) for keys in lists)
         if target is client and client.session.blocked is not None and tracker.has_read:
-            client.replies.open(0, protocol, 0.0).fill(data)  # a push overtakes its reply
+            # A push overtakes the reply of a blocked command, so the message also follows that
+            # reply.
+            client.replies.open(0, protocol, 0.0).fill(data)
         self._push(target, data)
 
     def _push(self, client: ConnectedClient, data: bytes) -> None:

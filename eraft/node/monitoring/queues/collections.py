@@ -1,4 +1,9 @@
-"""The keys that a leader reports one by one: those of waiting jobs, and the longest collections."""
+"""The single keys that a leader reports: those with waiting jobs, and the longest collections.
+
+A job queue can consist of several keys, and a long list need not be a job queue. So these keys are
+reported apart from the queues, as `usage_records.Queue`. `QueueSampler` has one `Collections` for
+each group, and calls `describe` after each sample while it leads the group.
+"""
 
 from __future__ import annotations
 
@@ -24,9 +29,11 @@ Key: TypeAlias = tuple[int, bytes]
 
 
 class _Chosen(NamedTuple):
+    """A key that is chosen for the report, with the figures that it takes from its job queue."""
+
     type: str
     idle_workers: int | None = None
-    """None for the commands that are blocked on the key itself."""
+    """None if the number is to be taken from the commands that are blocked on the key itself."""
     stuck_s: int | None = None
     groups: tuple[Group, ...] = ()
 
@@ -38,7 +45,8 @@ class Collections:
         assert group.shard.rows.longest is not None, "a shard keeps that"
         self.has_more = False
         """Whether there may be collections that are not reported."""
-        self._shard, self._longest = group.shard, group.shard.rows.longest
+        self._shard = group.shard
+        self._longest = group.shard.rows.longest
         self._trends: dict[Key, LastMinute] = {}
 
     def describe(
@@ -63,19 +71,25 @@ class Collections:
             workers = read.blocked(key) if it.idle_workers is None else it.idle_workers
             if length is not None:
                 name = encode_name(key)
-                found.append(Queue(database, name, it.type, length, change, workers, *it[2:]))
+                figures = length, change, workers, it.stuck_s, it.groups
+                found.append(Queue(database, name, it.type, *figures))
         return found
 
     def _longest_keys(
         self, readers: Readers, standalone: bool, of_jobs: set[Key]
     ) -> dict[Key, _Chosen]:
-        """Return the longest keys with jobs in any state, and the longest ones without."""
+        """Return the longest keys of each database and type.
+
+        The keys of job queues, `of_jobs`, are ranked apart from the other keys.
+        """
         classes = defaultdict(list)
+        # The replica tracks its longest collections, each with its length and its type's number.
         for row_key, (items, number, _) in self._longest.known.items():
             database, key = split_row_key(row_key, standalone)
             if readers(database).serves(key) and not dead_jobs.is_own_key(key):
                 kind = QUEUE_TYPES[number].name.decode()
                 classes[database, kind, (database, key) in of_jobs].append((items, key))
+        # While the key index is still being loaded, some keys have not been seen.
         is_loading = self._shard.rows.key_index.cursor is not None
         is_cut = any(len(it) > limits.LONGEST_SHOWN for it in classes.values())
         self.has_more = is_cut or is_loading or self._longest.crowded
@@ -88,13 +102,16 @@ class Collections:
 
 def _choose_keys(chosen: dict[Key, _Chosen], queue: WatchedQueue, record: JobQueue) -> None:
     """Add the first key of a queue's waiting jobs, and each other one that has any."""
-    figures, stuck_s = record.figures, record.stuck_s
+    figures = record.figures
+    stuck_s = record.stuck_s
     for source, length in queue.lengths.items():
-        key, is_first = (record.database, source.key), source.key == queue.layout.key
+        key = (record.database, source.key)
+        is_first = source.key == queue.layout.key
         if source.state is not State.WAITING or not (is_first or length):
             continue
         if isinstance(source, InGroup):
             numbers = length or 0, figures.active or 0, figures.idle_workers, stuck_s
+            # Each consumer group is a queue of its own, but all of them share the stream's record.
             others = chosen[key].groups if key in chosen else ()
             groups = (*others, Group(encode_name(source.group), *numbers))[: limits.QUEUE_GROUPS]
             worst_s = max(filter(None, (it.stuck_s for it in groups)), default=None)

@@ -1,7 +1,9 @@
-"""The dead lists of one replica.
+"""The dead lists of one replica, which hold the jobs that eraft has set aside.
 
-They are found by their own keys, and apart from the watched queues. So dead jobs are reported even
-if their queue is empty, gone, forgotten, or one of too many.
+They are found by their own keys, independently of the watched queues. So dead jobs are reported
+even if their queue is empty, gone, forgotten, or one of too many. `GroupQueues` owns a
+`GroupDeadLists`, and offers it the keys that it examines. `QueueSampler` samples and reports the
+lists.
 """
 
 from __future__ import annotations
@@ -26,9 +28,10 @@ from eraft.shardkv.tickets import dead_lists
 from eraft.storage.replica_rows import ReplicaRows
 
 _EXAMINED_AGAIN_S: Final = 30.0
-"""The reasons and the queue of a dead list are read so often, and when its length changes."""
+"""The interval at which the reasons and the queue of a dead list are read again. A change of its
+length has them read at once."""
 _SCAN_STEPS: Final = 16
-"""In each sample. A step reads limits.KEYS_MATCHED rows."""
+"""The max number of scan steps in one sample. A step reads limits.KEYS_MATCHED rows."""
 
 
 @dataclass(slots=True)
@@ -53,7 +56,7 @@ class GroupDeadLists:
         self.scan = KeyScan(rows, (dead_jobs.PATTERN,))
         self._queues = queues
         self._known: dict[bytes, _Known] = {}
-        """By the keys of their rows."""
+        """The dead lists by their row keys."""
 
     def offer(self, row_key: bytes, standalone: bool) -> None:
         """Take the key of a row that may be a dead list."""
@@ -89,11 +92,13 @@ class GroupDeadLists:
     def records(self) -> Iterator[DeadList]:
         """Yield the dead lists for the node's report."""
         for it in self._known.values():
+            # A list has no queue until it is first examined.
             if it.queue is not None:
                 place = it.database, *view.fields_of(it.queue), it.origin.decode("latin-1")
                 yield DeadList(*place, it.sampled_ms, it.jobs, it.reasons, it.since_ms)
 
     def _examine(self, read: ReplicaReader, known: _Known, standalone: bool) -> None:
+        """Read why and since when the jobs of a list are dead, and find their queue."""
         records = _some_records(read, dead_lists.reasons_key(known.origin, standalone=standalone))
         known.reasons = tuple(sorted({it.reason for it in records if it.reason}))
         known.since_ms = min((it.at_ms for it in records if it.at_ms), default=None)
@@ -132,6 +137,7 @@ def _revealed(read: ReplicaReader, origin: bytes, standalone: bool) -> list[Queu
 
 
 def _owner(queues: list[QueueId], origin: bytes, standalone: bool) -> QueueId | None:
+    """Return the first queue of a known library whose dead jobs include those of `origin`."""
     known = (it for it in queues if it.library != unknown.UNKNOWN)
     owners = (it for it in known if view.has_origin(libraries.layout_of(it), origin, standalone))
     return next(owners, None)

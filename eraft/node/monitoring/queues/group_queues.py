@@ -1,4 +1,13 @@
-"""The job queues of one replica. Followers watch them too, so their history outlasts a leader."""
+"""The discovery of the job queues of one replica.
+
+In each sample, `QueueSampler` calls `GroupQueues.find`. That collects candidate keys, asks the
+declarations of the libraries which queues they reveal, and adds those to the `WatchList`. The
+candidates are the keys that matched a library's pattern when they were stored or loaded, the
+longest collections, the keys of blocking pops, and the names that an operator has given. If some
+matches found no room, a scan looks for them again.
+
+Followers watch the queues too, so that their history outlasts a leader.
+"""
 
 from __future__ import annotations
 
@@ -25,9 +34,9 @@ from eraft.storage.rows import NAME_OFFSET
 
 _T = TypeVar("_T")
 _KINDS_TRIED: Final = 8
-"""So many prefixes of libraries are tried for a name."""
+"""The max number of pairs of a library and a prefix that are tried for an operator's name."""
 _SCAN_STEPS: Final = 4
-"""In each sample. A step reads limits.KEYS_MATCHED rows."""
+"""The max number of scan steps in one sample. A step reads limits.KEYS_MATCHED rows."""
 
 
 class GroupQueues:
@@ -41,18 +50,19 @@ class GroupQueues:
         self.led_s = -inf
         """When the replica was the serving leader last."""
         self.databases: frozenset[int] = frozenset()
-        """Those that had a known queue in the last sample. Only leaders find them."""
+        """The databases that had a known queue in the last sample. Only a leader updates this."""
         self._scan = KeyScan(shard.rows, libraries.PATTERNS)
         self.queues = WatchList(self._scan.note_missed)
         self.dead_lists = GroupDeadLists(shard.rows, self.queues)
         self._offered: set[bytes] = set()
-        """Those of the longest collections that the libraries have been asked about."""
+        """The row keys of the longest collections about which the libraries have been asked."""
         self._scanned = deque[bytes]()
         """The row keys that the scan has found, and the libraries have yet to be asked about."""
         self._round = deque[Identity]()
-        """The omitted queues that have yet to be sampled before any gets another turn."""
+        """The omitted queues that are still to be sampled in this round. Each has one sample in a
+        round."""
         self._row_keys: set[bytes] = set()
-        """Those of all known queues, as the round began."""
+        """The row keys of all queues that were known when the round began."""
 
     def find(
         self, readers: Readers, standalone: bool, named: Watched, now_s: float
@@ -61,18 +71,22 @@ class GroupQueues:
         rows = self.shard.rows
         assert rows.matched is not None, "a node's replicas have that"
         if self._version != self.shard.ownership.version:
-            self._version, self.changed_s = self.shard.ownership.version, now_s
+            self._version = self.shard.ownership.version
+            self.changed_s = now_s
         self.queues.begin(named)
         for identity, queue in list(self.queues.watched.items()):
-            if self._is_over(readers(identity[0]), queue, now_s):
+            database, _, _ = identity
+            if self._is_over(readers(database), queue, now_s):
                 self.queues.drop(identity)
         yield from self._sample_omitted(readers, now_s)
+        # `matched` collects the written keys that match a pattern. Once it is full, it misses some.
         if rows.matched.is_full:
             self._scan.note_missed()
         if rows.matched.is_full_for(dead_jobs.PATTERN.text):
             self.dead_lists.scan.note_missed()
         yield from self._find_missed()
-        # The scanned keys wait for room and come first, or busy queues would always take it.
+        # A scanned key is kept until the watch list has room. It then comes before the matched
+        # keys, because otherwise busy queues would always take that room.
         scanned = _take(self._scanned, min(self.queues.room, limits.KEYS_EXAMINED))
         matched = rows.matched.take(limits.KEYS_EXAMINED)
         for row_key in dict.fromkeys((*scanned, *matched, *self._longest())):
@@ -82,7 +96,8 @@ class GroupQueues:
                 self.dead_lists.offer(row_key, standalone)
                 self._add_all(read, key, now_s)
                 yield
-            elif self.shard.imports or read.is_fenced(key):  # it may become readable here
+            elif self.shard.imports or read.is_fenced(key):
+                # The key may become readable after a move or a restore, so keep it as a candidate.
                 rows.matched.note({row_key: rows.get(row_key)})
         for row_key, pop in self._awaited().items():
             database, key = split_row_key(row_key, standalone)
@@ -105,7 +120,8 @@ class GroupQueues:
         for identity in _take(self._round, limits.KEYS_EXAMINED):
             if (queue := self.queues.omitted.get(identity)) is None:
                 continue
-            read = readers(identity[0])
+            database, _, _ = identity
+            read = readers(database)
             if self._is_over(read, queue, now_s):
                 self.queues.drop(identity)
             else:
@@ -122,11 +138,12 @@ class GroupQueues:
             self._row_keys.update(map(readers(database).row_key, keys))
             if number % limits.QUEUES_WATCHED == 0:
                 yield
+        # The replica counts the elements that are added to each key that a sample has asked about.
         for row_key in self.shard.rows.arrivals.keys() - self._row_keys:
             del self.shard.rows.arrivals[row_key]
 
     def _find_missed(self) -> Iterator[None]:
-        """Scan for the keys of further queues. A group that watches all it knows is spared that."""
+        """Scan for missed keys, but only while the watch list has to omit queues."""
         for _ in range(_SCAN_STEPS):
             has_room = len(self._scanned) < limits.KEYS_EXAMINED
             if not (self.queues.is_crowded and self._scan.is_due and has_room):
@@ -135,15 +152,20 @@ class GroupQueues:
             yield
 
     def _longest(self) -> list[bytes]:
-        """Return some new ones of the longest collections, which many other matches could hide."""
+        """Return the row keys of some of the longest collections that are not yet examined.
+
+        Their matches could have been crowded out by those of many other keys.
+        """
         known = self.shard.rows.longest.known if self.shard.rows.longest else {}
         new = [*islice((it for it in known if it not in self._offered), limits.KEYS_EXAMINED)]
         self._offered = known.keys() & self._offered.union(new)
         return new
 
     def _add_all(self, read: ReplicaReader, key: bytes, now_s: float) -> bool:
+        """Add the queues that a key reveals, and return whether there are any."""
         queues = libraries.queues_of(read, key)
         for queue in queues:
+            # Two libraries may use the same keys, as Bull and BullMQ do. The last one found stays.
             if relative := libraries.LIBRARIES[queue.library].relative:
                 self.queues.drop((read.database, relative, libraries.layout_of(queue).name))
             self.queues.add(read, queue, key, now_s)
@@ -151,7 +173,8 @@ class GroupQueues:
 
     def _awaited(self) -> dict[bytes, list[bytes]]:
         """Return some row keys of the oldest and the newest blocking pops, each with a pop."""
-        count, found = limits.KEYS_EXAMINED // 2, dict[bytes, list[bytes]]()
+        count = limits.KEYS_EXAMINED // 2
+        found = dict[bytes, list[bytes]]()
         for tickets in islice(self.shard.tickets.of_fronts.values(), limits.KEYS_EXAMINED):
             ends = chain(islice(reversed(tickets.values()), count), islice(tickets.values(), count))
             for call in {it.call.encoded: it.call for it in ends}.values():
@@ -165,8 +188,13 @@ class GroupQueues:
         return found
 
     def _add_named(self, readers: Readers, standalone: bool, now_s: float) -> Iterator[None]:
-        """Find the queue of each name that has none. Without another one, that is its key."""
-        known, kinds = set(), dict[tuple[int, QueueId], None]()
+        """Add the queue for each name that an operator has given and that no known queue has.
+
+        If no library has a queue of that name, the name is taken as the key of an unknown queue.
+        """
+        known = set()
+        # The libraries and prefixes that are in use, as an ordered set of ids without a name.
+        kinds = dict[tuple[int, QueueId], None]()
         for (database, library, _), it in self.queues.watched.items():
             if library != unknown.UNKNOWN:
                 known.add(self.queues.name_of(database, it))
@@ -189,6 +217,7 @@ class GroupQueues:
         """Return whether a queue has moved away, is no longer named, or was unused for long."""
         origin = queue.origin
         is_unused = now_s - queue.used_s > limits.QUEUE_KEPT_S
+        # An unused queue stays as long as the key that has revealed it still does so.
         if is_unused and origin and queue.id in libraries.queues_of(read, origin):
             queue.used_s = now_s
             is_unused = False

@@ -1,4 +1,9 @@
-"""Requests for the jobs of a queue, from the console and from `eraft queues`."""
+"""Requests for the jobs of a queue, from the console and from `eraft queues`.
+
+The HTTP port (`/jobs.json`) and the admin port (JOBS) call `ask` for each page. It finds the queue
+in the nodes' reports, chooses the keys to read, and runs `eraft.jobs.browsing.step` on a
+`LocalClient`. So the reads have the permissions of the user who asks.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +23,7 @@ from eraft.node.monitoring.queues.local_client import LocalClient
 from eraft.node.node import Node
 
 FIELDS = ("database", "library", "queue", "state", "text", "cursor")
-"""Those of a request. The first three name a queue as the list of queues does."""
+"""The fields of a request. The first three name a queue, as the list of queues shows it."""
 _ADVICE = {
     b"NOPERM": ": to see jobs, a user needs `+select +@read` and the keys of the queue",
     b"WRONGTYPE": ": another program has replaced a key of the queue, so ask for each state alone",
@@ -39,6 +44,7 @@ def ask(
         return
     try:
         standalone = node.router.standalone
+        # `_page` is no generator, so it raises its errors here and not during the reads.
         reads = _page(standalone, view.with_dead_jobs(reports, standalone), request, account)
     except ProtocolError as error:
         answer({"error": str(error)})
@@ -77,7 +83,12 @@ def _page(
         raise ProtocolError("no such queue is known, or you may not read its key")
     # A job that runs, or waits for its retry, may be in the keys that all queues share.
     searched = [row, *(it for it in visible if it.id == shared_by(row.id) and (wanted or state))]
-    states = [State(state)] if state else list(State) if wanted else [row.layout.sources[0].state]
+    if state:
+        states = [State(state)]
+    elif wanted:
+        states = list(State)
+    else:
+        states = [row.layout.sources[0].state]
     # The shared keys may have the jobs of other queues too, so a queue's own keys come first.
     holders = {it: next((of for of in searched if _sources(of, it)), row) for it in states}
     sources = [source for it, holder in holders.items() for source in _sources(holder, it)]
@@ -86,11 +97,13 @@ def _page(
         sources += dead_jobs.sources_of(row.layout, standalone=standalone)
     if not sources:
         raise ProtocolError(f"the {state} jobs of this queue cannot be listed")
+    # A search is partial if the library has shared keys, but this user sees no row for them.
     is_partial = bool(wanted) and shared_by(row.id) is not None and len(searched) == 1
     omits_active = State.ACTIVE in states and not _lists_active(row)
     omits_dead = False
     if not state:
-        # The rights that a library needs do not cover eraft's keys, which must not end a search.
+        # A user with only the library's rights may not read eraft's own keys. Skip those keys, so
+        # that the search does not fail.
         denied = {it.state for it in sources if not _may_read_eraft_keys(account, it)}
         sources = [it for it in sources if it.state not in denied]
         omits_active = omits_active or State.ACTIVE in denied
@@ -131,6 +144,7 @@ def _may_read_eraft_keys(account: Account, source: Source) -> bool:
 def _in_database(
     database: int, reads: Reads[browsing.Page], more: dict[str, Any]
 ) -> Reads[dict[str, Any]]:
+    """Select a database, read a page there, and return it as JSON with the fields of `more`."""
     if database:
         yield [[b"SELECT", b"%d" % database]]
     return (yield from reads)._asdict() | more

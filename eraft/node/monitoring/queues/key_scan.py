@@ -1,4 +1,8 @@
-"""The scan of a replica for keys that were missed when their rows were written or loaded."""
+"""The scan of a replica for keys that were missed when their rows were written or loaded.
+
+A replica notes the keys that match the libraries' patterns, but has room for only so many. After a
+miss, `GroupQueues` and `GroupDeadLists` use this scan to find the others, a few rows in each step.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +23,9 @@ class KeyScan:
         self._rows = rows
         self._patterns = patterns
         self._has_missed = False
-        """Whether a key may be unknown, which the present pass does not find either."""
+        """Whether a key was missed since the last pass began, so that another pass is needed."""
         self._cursor: bytes | None = None
-        """The next row of the pass, None without one."""
+        """The row key at which the pass continues. None if no pass is under way."""
 
     @property
     def is_due(self) -> bool:
@@ -43,6 +47,7 @@ class KeyScan:
             keys, found, _, pause = row_slices.take(
                 scan, limits.KEYS_MATCHED, limits.ROWS_FETCHED_BYTES
             )
+        # Go on from the pause, or else after the last key. With neither, the pass is over.
         self._cursor = pause or (keys[-1] + b"\0" if keys else None)
         matched = matched_keys(rows.data_prefix, self._patterns)
         matched.note(dict(zip(keys, found, strict=True)))

@@ -1,4 +1,7 @@
-"""The rule for a known queue, which `allkeys` and `volatile` must not share a database with.
+"""The rule that decides which databases have a known job queue.
+
+The policies `allkeys` and `volatile` could evict jobs, so such a database must not have them.
+`QueueSampler` calls `databases_of` after each sample of a leader, and reports the result.
 
 The samples remember a queue for a day. This rule goes by the present instead, so that a refusal or
 an alert ends as soon as the queue has been moved away and its keys are deleted.
@@ -19,11 +22,12 @@ from eraft.node.monitoring.queues.watch_list import WatchList
 from eraft.node.monitoring.queues.watched_queue import WatchedQueue
 
 _OF_LOCK: Final = re.compile(rb"(?<![a-z])(locks?|mutex|semaphore)(?![a-z])", re.IGNORECASE)
-"""The waiters of a lock pop each signal at once, like idle workers. Only its name differs."""
+"""Matches the key of a lock. Its waiters pop each signal at once, like idle workers, so only the
+name tells a lock from a queue."""
 
 
 def databases_of(queues: WatchList, readers: Readers) -> Generator[None, None, frozenset[int]]:
-    """Return the databases that have a known queue, in steps with the reads for one queue."""
+    """Return the databases that have a known queue. Yield after the reads for each queue."""
     found = {
         database
         for (database, _, _), it in queues.known()
@@ -38,6 +42,7 @@ def databases_of(queues: WatchList, readers: Readers) -> Generator[None, None, f
 
 
 def _is_home_made(queue: WatchedQueue) -> bool:
+    """Return whether a queue belongs to no library, and is in no registry."""
     return queue.id.library == UNKNOWN and queue.id.variant != REGISTERED
 
 

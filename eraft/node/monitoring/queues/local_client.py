@@ -1,4 +1,8 @@
-"""A client connection without a socket, by which the node executes reads for a user."""
+"""A client connection without a socket, by which the node executes reads for a user.
+
+`job_pages.py` reads jobs through it. The client writes RESP into an ordinary connection of the
+node, and parses the replies. So its reads are authorized, limited and relayed like any others.
+"""
 
 from __future__ import annotations
 
@@ -7,16 +11,17 @@ from typing import Any
 
 from eraft._impl import resp
 from eraft.jobs.reader import Command
-from eraft.jobs.sources import Reads
+from eraft.jobs.sources import MayFail, Reads
 from eraft.node.auth.authenticator import Account, Ends
 from eraft.node.node import Node
+from eraft.node.tickets.verdicts import OUTAGE_ERRORS
 from eraft.node.turn import Job
 
 
 class LocalClient:
     """Runs a sequence of reads as ordinary commands, so the user's rights and all limits apply.
 
-    `on_done` gets the result of the sequence, or the first error reply.
+    `on_done` gets the result of the sequence, or the first error reply outside a `MayFail`.
     """
 
     def __init__(
@@ -27,23 +32,29 @@ class LocalClient:
         reads: Reads[Any],
         on_done: Callable[[Any], None],
     ) -> None:
-        self._node, self._reads, self._on_done = node, reads, on_done
+        self._node = node
+        self._reads = reads
+        self._on_done = on_done
         self._data = bytearray()
         self._replies: list[Any] = []
         self._awaited = 0
-        self._is_woken = self._is_done = False
+        self._may_fail = False
+        self._is_woken = False
+        self._is_done = False
         self._connection = node.connect(*ends, self._wake, self._on_close)
+        # The caller has authenticated the user, so the connection needs no AUTH.
         self._connection.session.account = account
         self._connection.sync_account()
         self._wake()
 
     def _wake(self) -> None:
-        """Go on in a turn of its own: the connection is in the middle of its work."""
+        """Continue in a background job. The connection calls this in the middle of its own work."""
         if not self._is_woken:
             self._is_woken = True
             self._node.turn.start(Job(self._advance(), lambda _: None))
 
     def _on_close(self, why: str, _at_once: bool) -> None:
+        """Called if the node closes the connection. An error reply then ends the reads."""
         self._replies.append(resp.ReplyError(b"ERR " + why.encode()))
         self._wake()
 
@@ -61,24 +72,32 @@ class LocalClient:
             self._data += self._connection.replies.take()
             self._connection.count_memory(len(self._data))
         while (parsed := _parse(self._data, 0)) is not None:
-            self._replies.append(parsed[0])
-            del self._data[: parsed[1]]
+            reply, end = parsed
+            self._replies.append(None if self._is_excused(reply) else reply)
+            del self._data[:end]
         if error := next((it for it in self._replies if type(it) is resp.ReplyError), None):
             self._end(error)
         elif len(self._replies) == self._awaited:
             self._send_next()
 
+    def _is_excused(self, reply: Any) -> bool:
+        """An outage is never excused, because each further read would wait for its timeout too."""
+        is_error = type(reply) is resp.ReplyError
+        return self._may_fail and is_error and not reply.startswith(OUTAGE_ERRORS)
+
     def _send_next(self) -> None:
         replies, self._replies = self._replies, []
         try:
             commands: list[Command] = self._reads.send(replies) if replies else next(self._reads)
+            # An empty pipeline would get no reply, so answer it here.
             while not commands:
                 commands = self._reads.send([])
         except StopIteration as end:
             self._end(end.value)
             return
         self._awaited = len(commands)
-        self._connection.receive(resp.encode(commands, 0, len(commands), 2))
+        self._may_fail = isinstance(commands, MayFail)
+        self._connection.receive(resp.encode(list(commands), 0, len(commands), 2))
 
     def _end(self, result: Any) -> None:
         self._is_done = True
@@ -90,7 +109,9 @@ def _parse(data: bytearray, start: int) -> tuple[Any, int] | None:
     """Return a RESP2 reply and its end, None if it is incomplete."""
     if (end := data.find(b"\r\n", start)) < 0:
         return None
-    kind, line, end = data[start : start + 1], bytes(data[start + 1 : end]), end + 2
+    kind = data[start : start + 1]
+    line = bytes(data[start + 1 : end])
+    end += 2
     if kind in b"+-":
         return resp.ReplyError(line) if kind == b"-" else line, end
     number = int(line)
@@ -103,6 +124,6 @@ def _parse(data: bytearray, start: int) -> tuple[Any, int] | None:
     for _ in range(number):
         if (item := _parse(data, end)) is None:
             return None
-        items.append(item[0])
-        end = item[1]
+        value, end = item
+        items.append(value)
     return items, end

@@ -1,4 +1,13 @@
-"""The samples of a node's job queues. Each is a job in the background, with bounded work."""
+"""The sampler of a node's job queues.
+
+`Watch` ticks the sampler once a second. A *sample* runs in the background, in small steps between
+which entries are applied. For each replica, it finds the queues (`GroupQueues`) and reads their
+figures. It then publishes those of the groups that this node leads in `jobs` and `keys`, from where
+they go into the node's report.
+
+Followers take samples too, and a new replica learns queues and ages from the reports of others. So
+a change of leader does not reset the age of a job.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +24,7 @@ from eraft.jobs import libraries
 from eraft.jobs.declaration import QueueId
 from eraft.metaserver import watched_queues
 from eraft.node.monitoring.queues import known_queues, view
+from eraft.node.monitoring.queues.bursts import Bursts
 from eraft.node.monitoring.queues.collections import Collections
 from eraft.node.monitoring.queues.group_queues import GroupQueues
 from eraft.node.monitoring.queues.replica_reader import Readers, ReplicaReader
@@ -24,9 +34,9 @@ from eraft.node.shards.shard_replica import ShardReplica
 from eraft.node.turn import Job
 
 _REST_S: Final = 0.1
-"""The least pause between two samples."""
+"""The min pause between two samples, when `hurry` begins one early."""
 _LEARNS_S: Final = 60.0
-"""For so long after its start or a move, a replica takes over reported queues and ages."""
+"""How long a replica takes over reported queues and ages, after its start or after a move."""
 
 
 class QueueSampler:
@@ -41,11 +51,12 @@ class QueueSampler:
         self._node = node
         self._reported = reported
         self._groups: dict[int, tuple[GroupQueues, Collections]] = {}
+        self._bursts: dict[int, Bursts] = {}
         self._due_s = 0.0
         self._rested_s = 0.0
         """From when on a sample may begin although it is not due."""
-        node.service.context.known_queues = self._known
-        node.service.context.queue_databases = self._databases
+        node.observers.known_queues = self._known
+        node.observers.queue_databases = self._databases
 
     def _databases(self) -> set[int]:
         return {database for it in self._reported().values() for database in it.databases}
@@ -54,12 +65,15 @@ class QueueSampler:
         """Return the queues that any node reports or a replica here knows, with their databases."""
         found = [(it.record.database, it.id) for it in view.merged(self._reported())]
         for group, _ in self._groups.values():
-            found += ((at[0], it.id) for at, it in group.queues.known() if not it.is_doubtful)
+            known = group.queues.known()
+            found += ((database, it.id) for (database, _, _), it in known if not it.is_doubtful)
         return found
 
     def tick(self) -> None:
-        """Begin a sample if one is due."""
+        """Look for bursts of due jobs, and begin a sample if one is due."""
         node = self._node
+        for bursts in self._bursts.values():
+            bursts.tick()
         led = [it for it in node.replicas.values() if isinstance(it, ShardReplica) and it.serving]
         refusal = next((it.refusal.why for it in led if it.refusal), "")
         self.jobs = self.jobs._replace(refusal=refusal[: limits.REPORT_TEXT_CHARS])
@@ -74,17 +88,25 @@ class QueueSampler:
             self._begin()
 
     def _begin(self) -> None:
+        # No other sample begins until `_schedule` sets these times again.
         self._due_s = self._rested_s = inf
         self._node.turn.start(Job(self._sample(), self._schedule))
 
     def _schedule(self, began_s: float) -> None:
+        """Called when a sample ends.
+
+        Plan the next one: the more queues, the longer the interval.
+        """
         self._rested_s = self._node.turn.now_s + _REST_S
         count = sum(len(group.queues.watched) for group, _ in self._groups.values())
         interval_s = limits.USAGE_SAMPLE_S * max(count / limits.QUEUES_WATCHED, 1)
+        # Ticks come once a second. Half a tick of slack keeps a sample from slipping to the next.
         self._due_s = began_s + interval_s - limits.LEADS_INTERVAL_S / 2
 
     def _sample(self) -> Generator[None, None, float]:
-        node, began_s = self._node, self._node.turn.now_s
+        """Sample all replicas, publish the results, and return when the sample began."""
+        node = self._node
+        began_s = self._node.turn.now_s
         self._follow_replicas()
         is_new = any(began_s - it.changed_s < _LEARNS_S for it, _ in self._groups.values())
         reported = view.merged(self._reported()) if is_new else []
@@ -92,13 +114,15 @@ class QueueSampler:
         keys: list[Queue] = []
         dead_lists: list[DeadList] = []
         databases: set[int] = set()
-        omitted, has_more = 0, False
+        omitted = 0
+        has_more = False
         for gid, (group, collections) in self._groups.items():
             readers = self._readers(group)
             others = [it for it in reported if (it.node_id, it.record.gid) != (node.node_id, gid)]
             steps = self._read(gid, group, readers, others)
             index = self._note_rows(group)
             while (replica := self._replica(gid, group)) is not None:
+                # Take a step unless the rows are torn. `self` only marks the end of the steps.
                 if not group.shard.rows.partial and next(steps, self) is self:
                     break
                 yield
@@ -109,7 +133,9 @@ class QueueSampler:
             if not (replica.serving or replica.following):
                 for _, queue in group.queues.known():
                     queue.on_cut_off()
-            group.led_s = node.turn.now_s if replica.serving else group.led_s
+            if replica.serving:
+                group.led_s = node.turn.now_s
+            # A former leader goes on reporting for a while, which bridges the election.
             is_recent = node.turn.now_s - group.led_s < limits.QUEUE_REPORT_S
             if replica.serving or (replica.following and is_recent):
                 records = self._records(gid, group)
@@ -120,27 +146,30 @@ class QueueSampler:
             if replica.serving:
                 standalone = node.router.standalone
                 keys += collections.describe(readers, standalone, records, node.turn.now_s)
-                omitted, has_more = (
-                    omitted + group.queues.count_omitted(),
-                    has_more or collections.has_more,
-                )
+                omitted += group.queues.count_omitted()
+                has_more = has_more or collections.has_more
         self._publish(queues, omitted, keys, has_more)
         self._publish_dead(dead_lists)
         self.jobs = self.jobs._replace(databases=tuple(sorted(databases)))
         return began_s
 
     def _note_rows(self, group: GroupQueues) -> int | None:
-        """Return the last entry whose rows a sample sees, None while the keys load."""
+        """Return the index of the last entry whose keys a sample sees; None while the keys load."""
         rows = group.shard.rows
         if rows.key_index.cursor is not None:
             return None
         if rows.partial or not rows.matched_in_caches:
             return rows.stored_index()
-        rows.note_unwritten()  # a busy queue keeps them unwritten for longer than a cache can wait
+        # Match the keys in the overlay too. A busy queue keeps its rows there for longer than a
+        # cache can wait.
+        rows.note_unwritten()
         return rows.applied()[0]
 
     def _search_caches(self, replica: ShardReplica, group: GroupQueues, index: int) -> None:
-        """Let the databases of `cache-databases` search for queues up to the entry of a sample."""
+        """Let the databases of `cache-databases` search for queues up to the entry of a sample.
+
+        Such a cache evicts only keys that its search has seen, so that it never evicts a job.
+        """
         known = self._known() if replica.sizes.sparing else []
         for it in replica.sizes.sparing:
             sampled = [queue for database, queue in known if database == it.database]
@@ -150,13 +179,17 @@ class QueueSampler:
         return libraries.queues_of(self._readers(group)(database), key)
 
     def _follow_replicas(self) -> None:
+        """Create the state of new replicas, and drop that of replicas that are gone."""
         before, self._groups = self._groups, {}
         for gid, replica in self._node.replicas.items():
             if isinstance(replica, ShardReplica):
                 if gid not in before or before[gid][0].shard is not replica.state_machine:
                     group = GroupQueues(replica.state_machine, self._node.turn.now_s)
                     before[gid] = group, Collections(group)
+                    readers_at = partial(self._readers_at, group)
+                    self._bursts[gid] = Bursts(replica, group.queues, readers_at)
                 self._groups[gid] = before[gid]
+        self._bursts = {gid: self._bursts[gid] for gid in self._groups}
 
     def _replica(self, gid: int, group: GroupQueues) -> ShardReplica | None:
         """Return the replica of a group, unless it has gone or has got other rows meanwhile."""
@@ -164,14 +197,16 @@ class QueueSampler:
         return it if isinstance(it, ShardReplica) and it.state_machine is group.shard else None
 
     def _readers(self, group: GroupQueues) -> Readers:
-        node, subscribers = self._node, self._node.service.context.subscriber_counts
+        return self._readers_at(group, self._node.turn.wall_ms)
+
+    def _readers_at(self, group: GroupQueues, now_ms: int) -> Readers:
+        node = self._node
+        subscribers = self._node.service.context.subscriber_counts
 
         @cache
         def reader(database: int) -> ReplicaReader:
             number = database if node.router.standalone else None
-            return ReplicaReader(
-                group.shard, number, node.turn.wall_ms, subscribers, group.queues.keys_of
-            )
+            return ReplicaReader(group.shard, number, now_ms, subscribers, group.queues.keys_of)
 
         return reader
 
@@ -183,7 +218,8 @@ class QueueSampler:
         self, gid: int, group: GroupQueues, readers: Readers, reported: list[view.Row]
     ) -> Iterator[None]:
         """Sample the queues of a group, one in each step."""
-        turn, rows = self._node.turn, group.shard.rows
+        turn = self._node.turn
+        rows = group.shard.rows
         assert rows.longest is not None, "a shard keeps that"
         rows.longest.prune()
         for row in reported:
@@ -201,10 +237,16 @@ class QueueSampler:
             group.databases = yield from known_queues.databases_of(group.queues, readers)
 
     def _learn(self, group: GroupQueues, read: ReplicaReader, row: view.Row) -> None:
-        """Take a reported queue. One in trouble gets a place, until its history here can tell."""
-        record, now_s = row.record, self._node.turn.now_s
+        """Add a queue that another replica reports.
+
+        If the queue is in trouble there, it counts as in trouble here for `_LEARNS_S`. So it is
+        watched until this replica has its own history of it.
+        """
+        record = row.record
+        now_s = self._node.turn.now_s
         if record.is_named or not read.serves(row.layout.key):
             return
+        # With an origin of None, `add` keeps the key by which this replica has found the queue.
         origin = None if row.identity in group.queues.watched else row.layout.key
         if record.stuck_s is not None or record.is_old:
             group.queues.add(read, row.id, origin, now_s, suspect_until_s=now_s + _LEARNS_S)
@@ -223,6 +265,10 @@ class QueueSampler:
                     yield record
 
     def _records(self, gid: int, group: GroupQueues) -> list[tuple[WatchedQueue, JobQueue]]:
+        """Return the queues that a group reports, each with its record.
+
+        A doubtful queue is left out, unless it is named or a client is blocked on it.
+        """
         found = []
         for (database, _, _), queue in group.queues.watched.items():
             name = group.queues.name_of(database, queue)
@@ -249,5 +295,5 @@ class QueueSampler:
 
 
 def _urgency(queue: JobQueue) -> tuple[bool, ...]:
-    """Return the claim of a queue to a place in the node's report."""
+    """Return the sort key by which queues compete for a place in the node's report."""
     return queue.is_named, queue.stuck_s is not None, queue.is_old, queue.figures.has_jobs

@@ -1,4 +1,9 @@
-"""The reads of job libraries' declarations, on the applied rows of one replica."""
+"""The `Reader` through which the declarations of job libraries read one replica.
+
+It calls the handlers of read commands directly on the applied rows, without a connection or a read
+index. So it works on followers too, and may see a stale state. The work of each read is bounded.
+`QueueSampler` creates the readers for each sample.
+"""
 
 from __future__ import annotations
 
@@ -27,10 +32,12 @@ from eraft.storage import rows as layout
 
 _T = TypeVar("_T")
 _WORK_BYTES: Final = 4 * limits.JOB_PARSED_BYTES + limits.QUEUE_UNACKED * limits.ELEMENT_WORK_BYTES
+"""The max work of one read. A read that needs more raises `Unreadable`."""
 _COUNTS: Final = frozenset((b"LLEN", b"ZCARD", b"HLEN", b"SCARD", b"EXISTS"))
-"""Their reply for a missing key is 0, and most keys of a queue are missing."""
+"""The commands that reply 0 for a missing key. Most keys of a queue are missing, so the key index
+answers these commands."""
 _HERE: Final = SERVED | {State.FROZEN}
-"""A move can still be aborted while its bucket is frozen."""
+"""The states of a bucket that is read here. A frozen bucket counts: its move may be aborted."""
 
 
 def split_row_key(row_key: bytes, standalone: bool) -> tuple[int, bytes]:
@@ -50,19 +57,27 @@ class ReplicaReader:
         subscribers: SubscriberCounts,
         keys_of: Callable[[int, str, bytes], Iterable[bytes]],
     ) -> None:
-        """`database` is None in cluster mode. For `keys_of`, see `WatchList`."""
+        """`database` is None in cluster mode.
+
+        `keys_of` returns the first key of each known queue of a database, a library and a prefix.
+        """
         self.now_ms = now_ms
         self.database = database or 0
         self._tag = b"" if database is None else databases.TAGS[database]
-        self._shard, self._rows = shard, shard.rows
+        self._shard = shard
+        self._rows = shard.rows
         self._subscribers = subscribers
         self._keys_of = keys_of
         self._results: dict[tuple[object, bytes], Any] = {}
         self._groups: dict[tuple[bytes, bytes, int], GroupPosition] = {}
 
+    def stored_key(self, key: bytes) -> bytes:
+        """Return a client's key as logged commands name it."""
+        return self._tag + key
+
     def row_key(self, key: bytes) -> bytes:
-        """Return the key of a client's key among the rows."""
-        return codec.data_key(self._rows.data_prefix, self._tag + key)
+        """Return the row key under which a client's key is stored."""
+        return codec.data_key(self._rows.data_prefix, self.stored_key(key))
 
     def serves(self, key: bytes) -> bool:
         """Return whether a key belongs to the replica's group."""
@@ -73,7 +88,9 @@ class ReplicaReader:
         return layout.bucket_in(self.row_key(key)) in self._shard.ownership.fenced
 
     def _served(self, key: bytes) -> bytes:
-        row_key, ownership = self.row_key(key), self._shard.ownership
+        """Return the row key of a client's key, or raise `Unreadable` if it cannot be read here."""
+        row_key = self.row_key(key)
+        ownership = self._shard.ownership
         bucket = layout.bucket_in(row_key)
         if ownership.states[bucket] not in _HERE or bucket in ownership.fenced:
             raise Unreadable("the key is in another group, or is being restored")
@@ -86,17 +103,19 @@ class ReplicaReader:
         if self._rows.key_index.lacks(self._served(key)) and name in _COUNTS:
             return 0
         try:
-            reply = READS[name](self._view(), [name, self._tag + key, *more])
-        except TurnOver as error:
+            reply = READS[name](self._view(), [name, self.stored_key(key), *more])
+        except TurnOver as error:  # the read needs more work than `_WORK_BYTES`
             raise Unreadable(str(error)) from None
         if type(reply) is resp.ReplyError:
             raise Unreadable(reply.decode(errors="replace"))
         return reply
 
     def arrivals(self, key: bytes) -> int:
+        # The first call creates the counter, and from then on the replica's writes raise it.
         return self._rows.arrivals.setdefault(self._served(key), array("q", [0]))[0]
 
     def blocked(self, key: bytes, group: bytes | None = None) -> int:
+        """Count the tickets at a key. They wait in one *line* for each condition."""
         return sum(
             len(line)
             for condition, line in self._rows.awaited.get(self.row_key(key), {}).items()
@@ -106,6 +125,7 @@ class ReplicaReader:
     def blocked_in(self, library: str, prefix: bytes) -> int:
         row_keys = map(self.row_key, self._keys_of(self.database, library, prefix))
         lines = (line for it in row_keys for line in self._rows.awaited.get(it, {}).values())
+        # A command that waits at several keys is in several lines, and counts once.
         return len({it for line in lines for it in islice(line, limits.QUEUE_WORKERS)})
 
     def subscribers(self, pattern: bytes) -> int:
@@ -136,12 +156,16 @@ class ReplicaReader:
             group.count_pending(),
             stream.state.entries_added,
             group.last_id,
+            # An id is its milliseconds times SEQUENCES, plus its sequence number.
             stream.id_behind(group.last_id) // SEQUENCES,
             [it.delivered_ms for it in group.pending(count=limits.QUEUE_WORKERS)],
         )
 
     def with_first_element(self, key: bytes, element: bytes) -> ReplicaReader:
-        """Return a reader for which libraries find an element in a key, although it has left."""
+        """Return a copy of this reader for which `element` is the first element of `key`.
+
+        With it, the libraries can recognize an empty queue by one of its dead jobs.
+        """
         other = copy(self)
         other._results = self._results | {(first_element, key): element}
         return other

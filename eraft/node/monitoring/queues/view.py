@@ -1,4 +1,9 @@
-"""The job queues of a whole cluster, as one user may see them."""
+"""The job queues of a whole cluster, as one user may see them.
+
+Each leader reports the queues and the dead lists of its own groups. This module merges the reports
+into one `Row` for each queue, and turns a row into JSON. It hides the names of keys that the user
+may not read. `usage/view.py` and `job_pages.py` show the rows, and `QueueSampler` learns from them.
+"""
 
 from __future__ import annotations
 
@@ -68,7 +73,8 @@ def merged(reports: Mapping[int, Jobs]) -> list[Row]:
             if (queue := _id_of(record)) is not None:
                 row = Row(node_id, queue, layout_of(queue), record)
                 rows[row.identity] = max(rows.get(row.identity, row), row, key=_freshness)
-    # An operator's name of a library's queue is watched as a key too, perhaps in another group.
+    # A group that does not know a named queue watches that name as the key of an unknown queue.
+    # Drop such a row if a library's queue has the name, unless the key is really in use.
     for as_key in {(number, UNKNOWN, name) for number, library, name in rows if library != UNKNOWN}:
         if as_key in rows and _is_unused(rows[as_key].record):
             del rows[as_key]
@@ -81,6 +87,7 @@ def with_dead_jobs(reports: Mapping[int, Jobs], standalone: bool) -> list[Row]:
     dead_lists = _merged_dead_lists(reports)
     if not dead_lists:
         return list(rows.values())
+    # The queue of each key from which jobs are popped. A library's queue beats an unknown one.
     owners = {
         (row.record.database, it.key): row
         for row in sorted(rows.values(), key=lambda it: it.id.library != UNKNOWN)  # the last wins
@@ -125,7 +132,7 @@ def _unwatched(node_id: int, dead: DeadList, queue: QueueId | None) -> Row:
 
 
 def _freshness(row: Row) -> int:
-    """After an election two nodes tell of the same queue for a while."""
+    """Return the time of a row's sample. After an election, two nodes report the same queue."""
     return row.record.sampled_ms
 
 
@@ -134,9 +141,10 @@ def _is_unused(record: JobQueue) -> bool:
 
 
 def _urgency(row: Row) -> tuple[bool, int, int, int, str, bool]:
+    """Return the sort key that puts queues with problems first, the longest one at the top."""
     record = row.record
     has_problem = record.stuck_s is not None or record.is_old
-    waiting = (record.figures.waiting or 0) * has_problem
+    waiting = (record.figures.waiting or 0) if has_problem else 0
     return (
         not has_problem,
         -waiting,
@@ -149,7 +157,8 @@ def _urgency(row: Row) -> tuple[bool, int, int, int, str, bool]:
 
 def described(row: Row, reader: Permissions | None, now_ms: int) -> dict[str, Any]:
     """Return the JSON of a queue. Its name and key are None if the user may not read that key."""
-    record, is_readable = row.record, may_read(reader, row.layout.key)
+    record = row.record
+    is_readable = may_read(reader, row.layout.key)
     reasons = sorted({it for dead in row.dead_lists for it in dead.reasons})
     dead_ms = min((it.since_ms for it in row.dead_lists if it.since_ms), default=None)
     return {

@@ -1,4 +1,10 @@
-"""The bounded set of the queues that a replica watches, and of those for which it has no room."""
+"""The bounded set of the queues that a replica watches, and of those for which it has no room.
+
+Clients can create any number of queues, so `GroupQueues` keeps them in two bounded tiers. A
+*watched* queue is read in every sample, and reported. An *omitted* queue is only remembered, and
+read less often. `_Priority` decides which queues are watched, and `_Worth` decides which omitted
+queue is forgotten first. A *doubtful* queue may be just a key on which a client awaits one reply.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +29,7 @@ _BACKLOG_JOBS: Final = 1000
 
 
 class _Priority(NamedTuple):
-    """The claim of a queue to be watched. The first field that differs decides."""
+    """The rank of a queue in the contest to be watched. The first field that differs decides."""
 
     is_named: bool
     is_in_trouble: bool
@@ -32,13 +38,13 @@ class _Priority(NamedTuple):
     has_had_jobs: bool
     is_of_library: bool
     fairness: int
-    """Lower in a database with more watched queues, which must not hide those of another one."""
+    """Lower in a database with more watched queues, so that one database cannot hide the others."""
     backlog: int
     """It rises each time that the number of waiting jobs doubles."""
 
 
 class _Worth(IntEnum):
-    """The claim of an omitted queue to be remembered."""
+    """The rank of an omitted queue. If there is no room, one of the lowest rank is forgotten."""
 
     DESERTED = 0
     """A doubtful queue for which no client waits any more, like the key of a past reply."""
@@ -46,6 +52,7 @@ class _Worth(IntEnum):
     HEALTHY = 2
     """It is empty, or workers take its jobs."""
     STALLED = 3
+    """It has jobs, and none has left in the last minute."""
 
     @classmethod
     def of(cls, queue: WatchedQueue) -> _Worth:
@@ -73,8 +80,10 @@ class WatchList:
         self._siblings: dict[tuple[int, str, bytes], Siblings] = {}
         """By database, library and prefix."""
         self._claims = Counter[Identity]()
-        """The keys of the libraries' known queues, as the unknown queues that they are not."""
+        """The keys that belong to the known queues of libraries. Each is counted under the identity
+        that it would have as an unknown queue, so that `add` can refuse that identity."""
         self._counts = Counter[int]()
+        """The number of watched queues in each database."""
         self._last: Identity | None = None
         """The watched queue with the lowest priority, None if that has to be found."""
 
@@ -108,7 +117,7 @@ class WatchList:
 
     def ids_in(self, database: int) -> list[QueueId]:
         """Return the queues of a database, watched or not."""
-        return [it.id for identity, it in self.known() if identity[0] == database]
+        return [it.id for (number, _, _), it in self.known() if number == database]
 
     def count_omitted(self) -> int:
         """Return how many of the omitted queues had jobs when they were looked at."""
@@ -127,7 +136,11 @@ class WatchList:
         now_s: float,
         suspect_until_s: float | None = None,
     ) -> None:
-        """Take a queue, if it is one of this group. Until that time it counts as in trouble."""
+        """Add or refresh a queue, if it belongs to this group.
+
+        `origin` is the key that has revealed the queue. The queue counts as in trouble until
+        `suspect_until_s`.
+        """
         found = WatchedQueue(queue, origin, now_s)
         keys = found.layout
         if not read.serves(keys.key) or dead_jobs.is_own_key(keys.key):
@@ -136,6 +149,7 @@ class WatchList:
         if identity in self._claims:
             return
         known = self.get(identity)
+        # Keep the known queue with its history, unless another variant of it fits the keys better.
         if known and (known.id == queue or not _fits_better(read, found, known)):
             known.used_s = now_s
             known.is_awaited = True
@@ -154,9 +168,10 @@ class WatchList:
         self.place(identity, found)
 
     def place(self, identity: Identity, queue: WatchedQueue) -> None:
-        """Watch a queue if there is room, or a less important one to give up. Else omit it."""
+        """Watch a queue if there is room, or if it can displace a lesser one. Otherwise omit it."""
         self.drop(identity)
         keys = queue.layout
+        # A report cannot carry so long a name. Such a queue is at most omitted, and so counted.
         if max(len(keys.key), len(keys.name)) > limits.QUEUE_NAME_BYTES:
             if queue.has_jobs and len(self.omitted) * len(keys.key) <= limits.QUEUES_OMITTED_BYTES:
                 self._omit(identity, queue)
@@ -181,9 +196,11 @@ class WatchList:
             self._last = None
 
     def _index(self, identity: Identity, queue: WatchedQueue) -> None:
+        """Record the keys that a queue claims, and its place among the queues of its prefix."""
         self._claims.update(_claims_of(identity, queue))
         if queue.id.name is not None:  # idle workers say nothing about the keys that queues share
-            kind = *identity[:2], queue.id.prefix
+            database, library, _ = identity
+            kind = database, library, queue.id.prefix
             queue.siblings = self._siblings.setdefault(kind, queue.siblings)
             queue.siblings.keys[queue.layout.name] = queue.layout.key
 
@@ -195,16 +212,19 @@ class WatchList:
         if queue.id.name is not None:
             del queue.siblings.keys[queue.layout.name]
             if not queue.siblings.keys:
-                del self._siblings[identity[0], identity[1], queue.id.prefix]
+                database, library, _ = identity
+                del self._siblings[database, library, queue.id.prefix]
 
     def _priority(self, identity: Identity, queue: WatchedQueue, others: int) -> _Priority:
+        """Return the rank of a queue. `others` counts the other watched queues of its database."""
+        database, library, _ = identity
         has_jobs = queue.has_jobs or queue.id.name is None
         return _Priority(
-            is_named=bool(self.name_of(identity[0], queue)),
+            is_named=bool(self.name_of(database, queue)),
             is_in_trouble=queue.is_in_trouble,
             has_jobs=has_jobs,
             has_had_jobs=has_jobs or queue.has_had_jobs,
-            is_of_library=identity[1] != UNKNOWN,
+            is_of_library=library != UNKNOWN,
             fairness=-others,
             backlog=((queue.figures.waiting or 0) // _BACKLOG_JOBS).bit_length(),
         )
@@ -213,8 +233,13 @@ class WatchList:
         return self._priority(identity, self.watched[identity], self._counts[identity[0]] - 1)
 
     def _make_room(self, identity: Identity, queue: WatchedQueue) -> bool:
+        """Omit the lowest watched queue if `queue` outranks it. Return whether that was done."""
         last = self._last = self._last or min(self.watched, key=self._priority_of_watched)
-        others = self._counts[identity[0]] - (last[0] == identity[0])
+        database, _, _ = identity
+        last_database, _, _ = last
+        others = self._counts[database]
+        if last_database == database:
+            others -= 1
         if self._priority(identity, queue, others) <= self._priority_of_watched(last):
             return False
         displaced = self.watched[last]
@@ -232,9 +257,11 @@ class WatchList:
     def _forget_for(self, queue: WatchedQueue) -> bool:
         """Forget the omitted queue of the least worth, if this one has more."""
         least = next(worth for worth, omitted in self._by_worth.items() if omitted)
+        # One real queue is lost, either this one or the forgotten one, so a scan must find it
+        # again.
         if queue.has_jobs and least >= _Worth.HEALTHY:
             self._on_missed()
-        # Only samples tell whether a queue with jobs is healthy, so each gets its turn.
+        # A new queue with jobs counts as stalled, because only samples can show that it is healthy.
         if least >= (_Worth.STALLED if queue.has_jobs else _Worth.of(queue)):
             return False
         self.drop(next(iter(self._by_worth[least])))
@@ -242,7 +269,7 @@ class WatchList:
 
 
 def _claims_of(identity: Identity, queue: WatchedQueue) -> list[Identity]:
-    """Return the unknown queues that would be nothing but keys of a library's queue."""
+    """Return the identities that the keys of a library's queue would have as unknown queues."""
     database, library, _ = identity
     if library == UNKNOWN:
         return []

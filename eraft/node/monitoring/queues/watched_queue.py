@@ -1,4 +1,12 @@
-"""One job queue over time: its counts, the age of its oldest job, its rates and its workers."""
+"""One job queue over time: its counts, the age of its oldest job, its rates and its workers.
+
+`GroupQueues` calls `WatchedQueue.sample` for each sample. It counts the jobs in the queue's keys,
+asks the library's declaration for `Signs` of workers, and compares both with earlier samples. The
+result is `figures`, which a leader reports.
+
+A queue is *attended* while a worker shows life, blocks on the queue, or takes jobs. A job in
+progress is *abandoned* once it has had no live worker for limits.QUEUE_STUCK_S.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +26,11 @@ from eraft.jobs.reader import Reader, or_unknown
 from eraft.jobs.sources import InGroup, Source, State
 
 _EARLIEST_MS: Final = 1_600_000_000_000
-"""A time before the year 2020 is none, but for example the id 1-1 of an entry."""
+"""The earliest plausible time of a job, in 2020. A lower number is no time: it may come from a
+stream id such as 1-1."""
 _AHEAD_MS: Final = 10_000
-"""A later time is wrong. An earlier one may be of a job that came after the sample began."""
+"""How far a job's time may be ahead of the sample's clock. The job may have arrived after the
+sample began. A time that is further ahead is ignored."""
 _WITH_HISTORY: Final = (State.WAITING, State.FAILED)
 
 
@@ -62,8 +72,11 @@ class WatchedQueue:
         self._backlogs: dict[Source, Backlog] = {}
         self._arrived = self._left = self._failed = 0
         self._rates = LastMinute(), LastMinute(), LastMinute()
-        self._attended_s, self._attended_index = now_s, 0
+        """The rates at which jobs arrive, leave and fail."""
+        self._attended_s = now_s
         """When it was first sampled, was empty last, or had a sign of a worker."""
+        self._attended_index = 0
+        """The applied index at that time."""
         self._is_idle = True
         self._position: int | None = None
         self._overdue: tuple[float, int] | None = None
@@ -71,7 +84,7 @@ class WatchedQueue:
         self._abandoned_s: dict[Hashable, float] = {}
         """Since when each sample has found these jobs without a live worker."""
         self._confirmed_s: dict[Hashable, float] = {}
-        """Those of them that count as abandoned."""
+        """The entries of `_abandoned_s` that are old enough to count as abandoned."""
 
     @property
     def is_doubtful(self) -> bool:
@@ -80,6 +93,7 @@ class WatchedQueue:
             return False
         if self._suspect_until_s > -inf:  # the other replica has seen more of it
             return False
+        # A reply is a single element, so a second one shows that the key is a queue.
         return (sum(it.arrived for it in self._backlogs.values()) or self.figures.waiting or 0) < 2
 
     @property
@@ -94,7 +108,7 @@ class WatchedQueue:
 
     @property
     def is_in_trouble(self) -> bool:
-        """Whether its record would show it as stuck or with an old job, or another one has."""
+        """Whether it is stuck or has an old job, by its own samples or another replica's report."""
         if self._is_suspect:
             return True
         is_stuck = self.figures.stuck_s(self.abandoned, self.max_age_s) is not None
@@ -122,13 +136,15 @@ class WatchedQueue:
         """Read the queue. Only the parts that cannot be read become unknown."""
         left_before = self._left
         self._is_suspect = now_s < self._suspect_until_s
-        self.sampled_ms, self.index = read.now_ms, index
+        self.sampled_ms = read.now_ms
+        self.index = index
         self.lengths = {it: self._measure(read, it, now_s) for it in self.layout.sources}
         self.cohorts = self._cohorts(now_s)
         probed = or_unknown(self._library.probe, read, self.id)
         signs = probed or Signs()
         counts = {it: signs.counts.get(it, self._count(it)) for it in State}
-        waiting, idle_workers = counts[State.WAITING], self._idle_workers(read)
+        waiting = counts[State.WAITING]
+        idle_workers = self._idle_workers(read)
         is_taken = self._left > left_before
         if signs.position is not None:
             is_taken = self._position not in (None, signs.position)
@@ -139,9 +155,13 @@ class WatchedQueue:
             self.used_s = now_s
         oldest_s, is_bound = self._age_s(read, now_s, signs) if waiting else (0.0, False)
         overdue_s = self._overdue_s(read, now_s)
-        was_idle, self._is_idle = self._is_idle, not (waiting or overdue_s)
+        was_idle = self._is_idle
+        self._is_idle = not (waiting or overdue_s)
+        # The time without a worker counts only while jobs have waited in two samples in a row, the
+        # queue is not paused, and its workers could be probed.
         if is_attended or signs.is_paused or self._is_idle or was_idle or not probed:
-            self._attended_s, self._attended_index = now_s, index
+            self._attended_s = now_s
+            self._attended_index = index
         self.abandoned = self._find_abandoned(signs, now_s, is_attended=bool(is_attended))
         self.unprotected_workers = signs.unprotected_workers
         has_age = waiting is not None or overdue_s or self.abandoned.jobs
@@ -165,6 +185,7 @@ class WatchedQueue:
         for cohort in record.cohorts:
             if backlog := backlogs.get(cohort.source):
                 backlog.inherit(cohort.jobs, now_s - cohort.age_s, record.applied)
+        # The leader's figure holds only if this replica has seen no worker since that sample.
         if self._attended_index <= record.applied <= self.index:
             self._attended_s = min(self._attended_s, now_s - (record.figures.unattended_s or 0))
         if record.abandoned.age_s:
@@ -177,8 +198,11 @@ class WatchedQueue:
 
     def _find_abandoned(self, signs: Signs, now_s: float, *, is_attended: bool) -> Abandoned:
         """Return the jobs that have had no live worker for long. Libraries recover most sooner."""
-        known, long_ago_s = self._abandoned_s, now_s - limits.QUEUE_STUCK_S
+        known = self._abandoned_s
+        long_ago_s = now_s - limits.QUEUE_STUCK_S
         found = signs.abandoned or signs.held or {}
+        # These workers give no sign of life, so a job is suspect once it is held beyond the max
+        # age.
         if signs.delivered_ms:
             late_ms = self.sampled_ms - 1000 * (self.max_age_s or inf)
             found = Counter(it for it in signs.delivered_ms if it < late_ms)
@@ -203,7 +227,10 @@ class WatchedQueue:
         return tuple(sorted(found, key=lambda it: -it.age_s)[:COHORTS])
 
     def _is_alive(self, signs: Signs, now_s: float) -> bool:
-        """Return whether a worker may be busy with a long job, and not just between two pops."""
+        """Return whether a worker may be busy with a long job, and not just between two pops.
+
+        If all workers were blocked a moment ago, none of them can be in a long job.
+        """
         if signs.are_all_idle:
             self.siblings.all_idle_s = now_s
         return signs.is_alive and now_s - self.siblings.all_idle_s > limits.QUEUE_STUCK_S / 2
@@ -219,7 +246,8 @@ class WatchedQueue:
         elif (backlog := self._backlogs.get(source)) is None:
             self._backlogs[source] = Backlog(now_s, length, arrivals, self.index)
         else:
-            arrived, left = backlog.arrived, backlog.left
+            arrived = backlog.arrived
+            left = backlog.left
             backlog.note(now_s, length, arrivals, self.index)
             if source.state is State.FAILED:
                 self._failed += backlog.arrived - arrived
@@ -249,6 +277,8 @@ class WatchedQueue:
             time_ms = or_unknown(self._library.enqueued_ms, read, self.id)
         if time_ms is None or not _EARLIEST_MS <= time_ms <= read.now_ms + _AHEAD_MS:
             return age_s, is_inherited
+        # `told_s` is the age by the library's own timestamp. A due time may lie before the job's
+        # arrival, so it may only lower the measured age, unless that arrival was not seen.
         told_s = max(read.now_ms - time_ms, 0) / 1000
         if signs.due_ms is None:
             return max(age_s, told_s), False
@@ -256,11 +286,13 @@ class WatchedQueue:
 
     def _overdue_s(self, read: Reader, now_s: float) -> float:
         """Return for how long a scheduled job has been seen due. Only workers promote such jobs."""
+        # Keep the earlier moment while a job that was due then is still there. Otherwise try now.
         for since in filter(None, (self._overdue, (now_s, read.now_ms))):
+            since_s, since_ms = since
             scheduled = (source for source, length in self.lengths.items() if length)
-            if any(or_unknown(it.count_due, read, since[1]) for it in scheduled):
+            if any(or_unknown(it.count_due, read, since_ms) for it in scheduled):
                 self._overdue = since
-                return now_s - since[0]
+                return now_s - since_s
         self._overdue = None
         return 0.0
 
@@ -277,4 +309,5 @@ class WatchedQueue:
             self._failed if has_failed and signs.failures is None else signs.failures,
         )
         changes = (it.change(now_s, total) for it, total in zip(self._rates, totals, strict=True))
-        return [it and min(max(it, 0), MAX_COUNT) for it in changes]  # clients can set counters
+        # Clients can set a library's counters to any value, so the rates are clamped.
+        return [it and min(max(it, 0), MAX_COUNT) for it in changes]

@@ -1,1 +1,1 @@
-"""What clients keep in a cluster: its keys and databases, and the disks that they fill."""
+"""The usage of a cluster: its longest keys, its databases, and the disks that they fill."""

@@ -1,7 +1,11 @@
 """An estimate of the size of a database, from a few rows at evenly spread places.
 
-RocksDB's own estimate for a range of keys is not offered by rocksdict, and a count that every write
-keeps up to date would have to read the old row.
+In a bucket, the rows of keys are ordered by a checksum, and the pages of collections by their
+numbers. Each of these two *axes* is cut into equal parts. A *probe* reads the first rows of a part,
+and their density stands for the whole part. `UsageSampler` advances the estimate.
+
+rocksdict does not offer RocksDB's own estimate for a range of keys. An exact count would make every
+write read the old row.
 """
 
 from __future__ import annotations
@@ -17,11 +21,15 @@ from eraft.storage import rows as layout
 from eraft.storage.replica_rows import ReplicaRows
 
 _PARTS: Final = 16
+"""The number of parts into which an axis is cut."""
 _SAMPLE_ROWS: Final = 6
-"""The fewest rows that stand for a part. Large ones take a probe each."""
+"""The min number of rows that stand for a part. Large rows take one probe each."""
 _PROBE_ROWS: Final = 128
+"""The max number of rows that one probe reads."""
 _PROBE_BYTES: Final = 128 * limits.KIB
-_CHECKSUM_BYTES, _NUMBER_BYTES = 4, 8
+"""A probe stops once it has read this many bytes."""
+_CHECKSUM_BYTES = 4
+_NUMBER_BYTES = 8
 
 
 def estimate(rows: ReplicaRows, bucket: int) -> Generator[None, None, int]:
@@ -30,6 +38,7 @@ def estimate(rows: ReplicaRows, bucket: int) -> Generator[None, None, int]:
         layout.bucket_range(rows.generation, kind, bucket, bucket)[0]
         for kind in (layout.DATA, layout.PAGE)
     )
+    # The row of page 0 holds the bucket's next page number, which is the end of that axis.
     counter = rows.get(pages + bytes(_NUMBER_BYTES)) or b""
     size_bytes = yield from _Axis(rows, keys, _CHECKSUM_BYTES).measure(0, 1 << 32)
     numbers = int.from_bytes(counter, "big")
@@ -52,8 +61,9 @@ class _Axis:
         yield
         if reached >= end:
             return sum(sizes_bytes)
-        # The pages of a queue that was worked off lie far behind the start.
-        start, size_bytes = first, 0
+        # Begin at the first row. A queue deletes its oldest pages, so the low numbers may be empty.
+        start = first
+        size_bytes = 0
         bounds = sorted({start + (end - start) * it // _PARTS for it in range(_PARTS + 1)})
         for low, high in pairwise(bounds):
             size_bytes += yield from self._extrapolate(low, high)
@@ -69,12 +79,14 @@ class _Axis:
             sizes_bytes += found
             yield
         # The first and the last row only mark the range, so they say nothing about its density.
-        return sum(sizes_bytes) + sum(sizes_bytes[1:-1]) * (end - reached) // max(
-            reached - first, 1
-        )
+        rest_bytes = sum(sizes_bytes[1:-1]) * (end - reached) // max(reached - first, 1)
+        return sum(sizes_bytes) + rest_bytes
 
     def _probe(self, start: int, end: int) -> tuple[list[int], int, int]:
-        """Return the sizes of some rows from `start` on, and the range of their numbers."""
+        """Return the sizes of some rows from `start` on, and the range of their numbers.
+
+        The range is the number of the first row, and the number up to which all rows were read.
+        """
         with closing(self._store.sliced_scan(self._key(start), self._key(end), verify=False)) as it:
             keys, rows, size_bytes, pause = row_slices.take(it, _PROBE_ROWS, _PROBE_BYTES)
         reached = self._number(pause) if pause else end
@@ -86,6 +98,7 @@ class _Axis:
         return sizes_bytes, self._number(keys[0]), after if is_cut else max(reached, after)
 
     def _key(self, number: int) -> bytes:
+        # The end of the axis is a number that does not fit into the key.
         if number >> 8 * self._width:
             return layout.prefix_end(self._prefix)
         return self._prefix + number.to_bytes(self._width, "big")

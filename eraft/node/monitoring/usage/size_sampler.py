@@ -1,4 +1,8 @@
-"""The samples of the sized databases that a node leads."""
+"""The samples of the databases with a size limit that a node leads.
+
+`Watch` puts them into the node's report, and the metrics show them too. A full database refuses
+writes only on and off, so a refusal is reported for limits.REFUSAL_SHOWN_S after it was seen.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +29,15 @@ class _Refusals:
         self._refused_writes = sized.refused_writes
 
     def note(self, now_s: float) -> None:
-        """Look at the database. Its counter shows the refusals that have ended since."""
+        """Note whether the database refuses writes now, or has refused any since the last call."""
         sized = self._sized
+        # `refused_urgency` is the highest urgency that is refused, or 0. A cache may also refuse
+        # for lack of disk space, which `may_refuse` includes.
         is_closed = sized.may_refuse if sized.policy.evicts else sized.refused_urgency
         if is_closed or sized.refused_writes > self._refused_writes:
             self.any_s = now_s
         self._refused_writes = sized.refused_writes
+        # EXCHANGE is the urgency of the writes with which workers finish their jobs.
         if sized.refused_urgency >= Urgency.EXCHANGE and sized.policy is not Policy.CACHE_DATABASES:
             self.workers_s = now_s
 
@@ -77,6 +84,7 @@ class SizeSampler:
             yield from (it for it in shard.sizes.by_bucket.values() if served[it.bucket])
 
     def _has_queue(self, sized: SizedDatabase) -> bool:
-        if isinstance(sized, SparingCache):  # its own search decides what it spares
+        # A cache of `cache-databases` searches for queues itself, in order not to evict their keys.
+        if isinstance(sized, SparingCache):
             return sized.queues.has_any
         return sized.database in self._queues.jobs.databases

@@ -1,4 +1,8 @@
-"""The samples of a node's usage. The work for each is bounded, whatever the node stores."""
+"""The samples of a node's usage: its databases, its longest keys and its disk.
+
+`Watch` ticks the sampler once a second, and sends its `usage` in the node's report. The work for
+each sample is bounded, whatever the node stores.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +21,17 @@ from eraft.node.node import Node
 from eraft.node.shards.shard_replica import ShardReplica
 
 _FIRST_PROBES: Final = 4
-"""In each sample while a database has no estimate, and one from then on: among many deleted rows,
-a probe takes milliseconds."""
+"""The number of probes in each sample while a database has no estimate of its size. A probe is one
+short scan of its rows. Later samples take only one, because among many deleted rows a probe takes
+milliseconds."""
 _DISK_SAMPLE_S: Final = 10.0
+"""The interval between two samples of the disk's room."""
 _DISK_SAMPLES: Final = 360
+"""The number of those samples that are kept: one hour."""
 _DISK_MIN_SAMPLES: Final = 30
+"""The number of samples that a forecast needs: five minutes."""
 _FAR_S: Final = 365 * 86400
+"""A disk that lasts this long, or longer, gets no forecast."""
 _database_of: Final = attrgetter("session.database")
 
 
@@ -42,8 +51,12 @@ class DiskTrend:
         if len(self._samples) < _DISK_MIN_SAMPLES:
             return
         # Compactions give room back in steps, so the best moments of three periods are compared.
-        rooms, third = [it for _, it in self._samples], len(self._samples) // 3
-        first, middle, last = max(rooms[:third]), max(rooms[third:-third]), max(rooms[-third:])
+        rooms = [it for _, it in self._samples]
+        third = len(self._samples) // 3
+        first = max(rooms[:third])
+        middle = max(rooms[third:-third])
+        last = max(rooms[-third:])
+        # Take the smaller loss, so that a single jump causes no forecast.
         lost_bytes = min(first - middle, middle - last)
         period_s = (now_s - self._samples[0][0]) / 3
         left_s = max(room_bytes, 0) * period_s / lost_bytes if lost_bytes > 0 else _FAR_S
@@ -66,12 +79,13 @@ class UsageSampler:
         self._disk = DiskTrend()
 
     def tick(self) -> None:
-        """Take a sample after each one of the queues."""
+        """Take a sample if the queue sampler has finished one since the last call."""
         if (keys := self._queues.keys) is self._keys:
             return
         self._keys = keys
         databases = self._databases(Counter(it.database for it in keys if it.stuck_s is not None))
-        reported, has_more = tuple(keys[: limits.KEYS_REPORTED]), self._queues.has_more_keys
+        reported = tuple(keys[: limits.KEYS_REPORTED])
+        has_more = self._queues.has_more_keys
         self.usage = Usage(reported, has_more, databases, self._measure_disk())
 
     def _databases(self, stuck: Counter[int]) -> tuple[Database, ...]:
@@ -80,6 +94,7 @@ class UsageSampler:
         keys = {it.database: it.keys for it in node.service.context.sizes.count() if it.keys}
         self._sizes_bytes = {it: size for it, size in self._sizes_bytes.items() if it in keys}
         probes = _FIRST_PROBES if len(self._sizes_bytes) < len(keys) else 1
+        # Advance the estimates by so many probes. Once they are finished, begin them again.
         if len([*islice(self._probes, probes)]) < probes:
             self._probes = self._estimate([*keys])
         return tuple(
@@ -88,20 +103,23 @@ class UsageSampler:
         )
 
     def _estimate(self, databases: list[int]) -> Iterator[None]:
+        """Estimate the size of each database whose stored rows have changed, a probe per step."""
         for database in databases:
             bucket = BUCKET_OF[database]
             replicas = self._node.replicas.values()
             shards = (it.state_machine for it in replicas if isinstance(it, ShardReplica))
             if (shard := next((it for it in shards if it.ownership.served[bucket]), None)) is None:
                 continue
-            rows, index = shard.rows, shard.rows.stored_index()
+            rows = shard.rows
+            index = shard.rows.stored_index()
             if database not in self._sizes_bytes or self._estimated_at[database] != index:
                 self._estimated_at[database] = index
                 size_bytes = yield from database_bytes.estimate(rows, bucket)
                 self._sizes_bytes[database] = size_bytes
 
     def _measure_disk(self) -> Disk:
-        node, space = self._node, self._node.disk_space
+        node = self._node
+        space = self._node.disk_space
         log_bytes = 0 if node.quarantined else node.log.size_bytes
         stats = node.store.stats()
         data_bytes = sum(stats.get(it, 0) for it in ("files_bytes", "blob_files_bytes"))

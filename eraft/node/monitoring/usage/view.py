@@ -1,4 +1,9 @@
-"""The usage of a whole cluster, as one user may see it."""
+"""The usage of a whole cluster, as one user may see it.
+
+`Watch.usage_for` calls this module to merge the reports of all nodes into one JSON object. That
+object is the reply to STATUS USAGE, a part of the console's document, and the source of the queue
+metrics. The name of a key is None in it if the user may not read that key.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +31,7 @@ def name_for(queue: Queue | StoppedScript, reader: Permissions | None) -> str | 
     A `reader` of None is a member of the cluster, who may read all.
     """
     name = queue.name.encode("latin-1")
+    # A long name was cut for the report, so it cannot be checked against a user's key patterns.
     is_whole = len(name) <= limits.QUEUE_NAME_BYTES
     if reader is None or reader.every_key or reader.reads_every_key:
         return text_of(queue.name)
@@ -58,7 +64,7 @@ def of_cluster(
         "omitted_queues": sum(it.omitted for it in jobs.values()),
         "omitted_dead_jobs": sum(it.omitted_dead for it in jobs.values()),
         "push_refusal": next((it.refusal for it in jobs.values() if it.refusal), None),
-        "queues": [_key(it, reader, has_jobs=it[:2] in of_jobs) for it in ordered],
+        "queues": [_key(it, reader, has_jobs=(it.database, it.name) in of_jobs) for it in ordered],
         "more_queues": any(it.more_queues for it in usages.values()),
         "databases": _databases(usages.values(), caches, limited),
         "disks": [{"node_id": node, **it.disk._asdict()} for node, it in sorted(usages.items())],
@@ -68,7 +74,10 @@ def of_cluster(
 def of_limits(
     sizes: str, cache_databases: str, caches: Iterable[CacheUsage], sized: Iterable[SizedUsage]
 ) -> Iterator[dict[str, Any]]:
-    """Yield the fields that the two settings add to databases, also to those without a leader."""
+    """Yield the `limit` of each database that `database-sizes` or `cache-databases` names.
+
+    The limits come from the settings, so they are known even for a database without a leader.
+    """
     allowed_bytes = {it.database: it.allowed_bytes for it in caches}
     reported = {it.database: it for it in sized}
     in_both = database_sizes.declared(sizes).keys() & database_sizes.declared("", cache_databases)
@@ -88,7 +97,7 @@ def of_limits(
 
 def of_stopped(found: Iterable[StoppedScript], reader: Permissions | None) -> list[dict[str, Any]]:
     """Return the JSON of the keys whose scripts keep failing. Hidden ones count as one key."""
-    # A former leader tells them too, so the highest count stands.
+    # A former leader reports the same keys. After this sort, the highest count wins.
     ranked = sorted(found, key=lambda it: it.stops)
     stops = {(it.database, name_for(it, reader), text_of(it.reason)): it.stops for it in ranked}
     return [dict(zip(StoppedScript._fields, (*it, stops[it]), strict=True)) for it in stops]
@@ -105,6 +114,10 @@ def _key(queue: Queue, reader: Permissions | None, *, has_jobs: bool) -> dict[st
 def _databases(
     usages: Iterable[Usage], caches: Iterable[CacheUsage], limited: Iterable[dict[str, Any]]
 ) -> list[dict[str, Any]]:
+    """Return the JSON of each database, merged from all nodes.
+
+    The exact size of a database with a limit replaces the estimate.
+    """
     empty = {
         "clients": 0,
         "stuck": 0,

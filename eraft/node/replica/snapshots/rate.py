@@ -1,8 +1,11 @@
-"""A rate limiter for outgoing bytes."""
+"""A rate limiter for the bytes that snapshots, moves and the archive send."""
 
 
 class Rate:
-    """A token bucket of bytes, which is full after `burst_s`."""
+    """A token bucket of bytes. It begins empty, and is full after `burst_s`.
+
+    A sender may spend more than the bucket holds. It then waits until the debt is paid off.
+    """
 
     def __init__(self, bytes_per_s: int, burst_s: float, now_s: float) -> None:
         self._bytes_per_s = bytes_per_s

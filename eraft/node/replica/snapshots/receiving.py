@@ -1,4 +1,9 @@
-"""The receiver of snapshots, at most one for each group."""
+"""The receiver of snapshots, at most one for each group.
+
+A transfer begins when a leader's offer reaches a replica here. The receiver then drives it: it asks
+for each next chunk, and writes the rows into a new generation beside the replica's present one.
+`snapshot_frames.py` describes the protocol, and `inbound.py` passes the frames on.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +24,12 @@ from eraft.storage.snapshots import SnapshotSink
 
 logger = logging.getLogger("eraft.snapshots")
 
+# The receiver repeats its request if it has sent none for this long.
 SNAPSHOT_RETRY_S = 0.5
-SNAPSHOT_KEEP_S = 30.0  # until the receiver drops a snapshot that makes no progress
-SNAPSHOT_REFUSALS = 16  # of chunks in a row
+# The receiver drops a snapshot that makes no progress for this long.
+SNAPSHOT_KEEP_S = 30.0
+# The receiver gives a snapshot up after this many invalid chunks in a row.
+SNAPSHOT_REFUSALS = 16
 
 
 @dataclass(slots=True)
@@ -76,6 +84,8 @@ class SnapshotReceiver:
         transfer = Transfer(gid, offer.sender, replica.replica_id, snapshot_id)
         incoming = self._incoming.get(gid)
         if incoming is not None:
+            # A repeated offer shows that the sender has heard no request. A snapshot that is
+            # complete is installed, even if a newer one is offered.
             if incoming.transfer == transfer:
                 self._ask(incoming, again=True)
             if incoming.transfer == transfer or incoming.sink.complete:
@@ -116,6 +126,7 @@ class SnapshotReceiver:
             if incoming.refusals >= SNAPSHOT_REFUSALS:
                 self._give_up(incoming, "too many of its chunks were invalid")
             return
+        # The sink already had this chunk.
         if not taken:
             return
         incoming.refusals = 0
@@ -154,6 +165,7 @@ class SnapshotReceiver:
         return incoming
 
     def _ask(self, incoming: _Incoming, again: bool) -> None:
+        """Acknowledge the chunks so far. With `again`, the sender resends all later ones."""
         incoming.asked_s = self._turn.now_s
         incoming.again = False
         self._outbox.send_bulk(
@@ -177,7 +189,7 @@ class SnapshotReceiver:
             self._refuse(transfer.gid, error)
             self._outbox.send_bulk(incoming.node_id, transfer.end(Reason.REFUSED))
         else:
-            installed()  # the replica has come as far by itself
+            installed()  # the replica has caught up by itself
         self._generations.delete(incoming.sink.generation)
 
     def _give_up(self, incoming: _Incoming, why: str) -> None:

@@ -1,4 +1,13 @@
-"""The sender of snapshots, one at a time."""
+"""The sender of snapshots, one at a time.
+
+The Raft core asks for a snapshot when a follower needs entries that the log no longer has. The
+sender then offers one, and sends the chunks that the receiver requests. The node calls `advance` in
+its turns, so a large snapshot is read a slice at a time. `snapshot_frames.py` describes the
+protocol.
+
+A `SnapshotSource` reads the rows, and its cursor is the position behind the last chunk. A row that
+is too large for one chunk is *split*, and `cursor.offset` is then the part that has been read.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +28,14 @@ from eraft.storage.snapshots import ROWS_PER_CHECK, Cursor, SnapshotSource
 
 logger = logging.getLogger("eraft.snapshots")
 
-SNAPSHOT_SLICE_ROWS = 512  # read in one turn: takes less than 1 ms
+# One call of `advance` reads this many rows, which takes less than 1 ms.
+SNAPSHOT_SLICE_ROWS = 512
+# After a pause, the rate limiter lets the bytes of this period leave at once.
 SNAPSHOT_BURST_S = 0.1
+# The sender repeats its offer if the receiver is silent for this long.
 SNAPSHOT_OFFER_S = 1.0
-SNAPSHOT_SILENT_S = 10.0  # until the sender drops a snapshot that its receiver does not ask for
+# The sender drops a snapshot if the receiver is silent for this long.
+SNAPSHOT_SILENT_S = 10.0
 
 
 @dataclass(slots=True)
@@ -61,6 +74,7 @@ class SnapshotSender:
         self._outbox = host.outbox
         self._replicas = replicas
         self._wanted: dict[tuple[int, int], None] = {}
+        """The group and replica id of each peer that waits for a snapshot, the oldest first."""
         self._current: _Outgoing | None = None
         self._stalled = False
         self._rate = Rate(limits.SNAPSHOT_BYTES_PER_S, SNAPSHOT_BURST_S, host.turn.now_s)
@@ -80,7 +94,9 @@ class SnapshotSender:
         if current is not None and (
             (current.transfer.gid, current.transfer.target) == (gid, replica_id)
         ):
-            self._end()  # the core has ended that one: the peer had it, and has lost it again
+            # The core has already ended that transfer. The peer had the snapshot, and has lost it
+            # again.
+            self._end()
         self._wanted[gid, replica_id] = None
         self._turn.wake()
 
@@ -134,6 +150,8 @@ class SnapshotSender:
             or not self._rate.allows(self._turn.now_s)
         ):
             return False
+        # The source calls back after every ROWS_PER_CHECK rows to ask whether it may go on. Each
+        # item of `looks` allows that once, which limits this call to SNAPSHOT_SLICE_ROWS.
         looks = iter(range(SNAPSHOT_SLICE_ROWS // ROWS_PER_CHECK - 1))
         number = current.source.cursor.number
         chunk = current.source.advance(lambda: next(looks, None) is not None)
@@ -150,9 +168,10 @@ class SnapshotSender:
         return not current.source.finished
 
     def _takes_parts(self, node_id: int) -> bool:
-        """Return whether a node knows split rows.
+        """Return whether a node can receive a large row in several parts.
 
-        Its own version decides: the members of a program never raise that of their cluster.
+        The node's own protocol version decides, not that of the cluster. A cluster that consists of
+        a program's members never raises its version.
         """
         address = self._host.table.nodes.get(node_id)
         return address is not None and address.protocol >= features.SPLIT_ROWS
@@ -198,6 +217,7 @@ class SnapshotSender:
         return None if self._over(current) else current
 
     def _over(self, current: _Outgoing) -> bool:
+        """Return whether the replica no longer leads in the term in which the transfer began."""
         replica = current.replica
         leads = replica.leading and replica.raft.term == current.term
         return replica.retired or not leads
@@ -240,13 +260,15 @@ class SnapshotSender:
 
     def _offer(self, current: _Outgoing) -> None:
         current.offered_s = self._turn.now_s
-        head, transfer = current.source.head, current.transfer
+        head = current.source.head
+        transfer = current.transfer
         raft = current.replica.raft
         metadata = snapshot_frames.encode_id(transfer.snapshot_id)
         if raft.offer_snapshot(transfer.target, head.base_index, head.base_term, metadata):
             self._turn.touch(current.replica)
         else:
-            self._end()  # the peer has caught up otherwise, or is no longer a member
+            # The peer has caught up in another way, or is no longer a member.
+            self._end()
 
     def _failed(self, current: _Outgoing, why: str) -> None:
         transfer = current.transfer

@@ -1,18 +1,20 @@
 """The frames of a snapshot transfer, on the bulk connection.
 
-All begin with (little-endian) u32 gid, u64 id of the sending replica, u64 id
-of the receiving one, u64 id of the snapshot. A REQUEST continues with u8 again
-and the receiver's cursor (see `eraft.storage.snapshots`), a CHUNK with the
-chunk, an END with a u8 reason.
-
-The receiver is in charge. Each request acknowledges the chunks before its cursor,
-which lets the sender advance. With `again` the sender has to go back to the cursor,
+The leader offers a snapshot by a SNAPSHOT message of Raft, whose entries are the id of the snapshot
+(u64). From then on, the receiver is in charge. Each of its requests acknowledges the chunks before
+its cursor, which lets the sender advance. With `again`, the sender has to go back to the cursor,
 because a chunk was lost or could not be taken.
 
-The leader offers a snapshot by a SNAPSHOT message of Raft, whose entries are the id of the snapshot
-(u64). At most limits.SNAPSHOT_WINDOW_BYTES, or one larger chunk, are in flight. A chunk that is
-damaged, of another group or snapshot, or not the next one is counted (`snapshot_chunks_refused`)
-and requested again.
+At most limits.SNAPSHOT_WINDOW_BYTES, or one larger chunk, are in flight. The receiver refuses a
+chunk that is damaged, of another group or snapshot, or not the next one. It counts that in
+`snapshot_chunks_refused`, and requests the chunk again.
+
+Numbers are little-endian:
+
+    header    u32 gid, u64 sending replica, u64 receiving replica, u64 snapshot id
+    REQUEST   header, u8 again, the receiver's cursor (see `eraft.storage.snapshots`)
+    CHUNK     header, the chunk
+    END       header, u8 reason
 """
 
 import struct
@@ -32,7 +34,7 @@ class Reason(IntEnum):
     """Why a transfer ends."""
 
     INSTALLED = 1
-    """The receiver has durably installed the snapshot, or has come as far by itself."""
+    """The receiver has durably installed the snapshot, or has caught up by itself."""
     REFUSED = 2
     """The receiver does not want the snapshot, or no longer."""
     GONE = 3

@@ -1,4 +1,13 @@
-"""The state of the archive that is being written, and its next log object."""
+"""The recorder: the state of the archive that is being written, and its next log object.
+
+Each group's `Tailer` adds entries, and an updated `Track` that says how far the group is archived.
+The `Archiver` adds the config table and the users, and calls `tick`. To *cut* is to encode all that
+has been added as one log object, and to pass that on for its upload.
+
+Log objects are numbered by their *sequence*. A *base* is a snapshot of a group. A *history* is an
+unbroken series of a group's entries, and is restorable from its first base on. A *gap* is a period
+of a group that cannot be restored. A track's `covered_ms` is its newest restorable moment.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +22,9 @@ from eraft.tools.archive import objects
 from eraft.tools.archive.objects import Base, Gap, Header, Track
 
 _REMOVAL_MS: Final = 5000
-"""A group that was last read so long before its removal may have had buckets again."""
+"""A removed group gets a gap if it was last read longer than this before its removal. It may have
+had buckets again in that time.
+"""
 _IDLE_MS: Final = 60_000
 """An archive without new entries gets an object this often."""
 
@@ -27,34 +38,34 @@ class Written(NamedTuple):
 
 
 class Recorder:
-    """Takes the tracks and entries of all groups."""
+    """Collects the tracks and entries of all groups, and cuts them into log objects."""
 
     def __init__(self, last: Header, sha256: str, write: Callable[[Written], None]) -> None:
-        """Go on behind an object. A new archive has a header of sequence 0."""
+        """Resume after the object `last`. For a new archive, that is a header of sequence 0."""
         self.last = last
         self.write = write
         self.tracks = {it.gid: _emptied(it) for it in last.tracks}
         self.lost_bases: dict[int, Base | None] = {}
-        """By group: a base of which the store has lost a piece, or a log object behind it."""
+        """By group: a base that is useless, as the store has lost a piece or a later log object."""
         self.version = -1
-        """Of the config table."""
+        """The newest version of the config table that the recorder has seen."""
         self.groups: Mapping[int, Group] = {}
         self._header = replace(last, previous=sha256)
-        """The next one, but for its tracks and what follows from them."""
+        """The next header. `cut` fills in its tracks, and the fields that follow from them."""
         self._entries: dict[int, list[bytes]] = {}
         self._size_bytes = 0
         self._newest_ms = 0
-        """Some group has changed up to this time."""
+        """The time of the newest entry or base of any group."""
         self._users = b""
         self._has_new_users = False
         self._owners: set[int] = set()
         """The groups that have buckets, or are getting some."""
         self._unseen_ms = 0
-        """Up to this time, any group may have had buckets by a table that was never seen."""
+        """The recorder has missed tables before this time, in which any group may have buckets."""
 
     @property
     def sequence(self) -> int:
-        """That of the next object."""
+        """The sequence of the next log object."""
         return self.last.sequence + 1
 
     @property
@@ -64,7 +75,7 @@ class Recorder:
 
     @property
     def in_use(self) -> set[int]:
-        """The groups that have buckets, or may have had some behind their archived entries."""
+        """The groups that have buckets, or may have had some after their archived entries."""
         return self._owners | {
             it.gid
             for it in self.tracks.values()
@@ -89,7 +100,9 @@ class Recorder:
             return
         if table.version > self.version + 1:
             self._unseen_ms = table.time_ms
-        self.version, self.groups = table.version, table.groups
+        self.version = table.version
+        self.groups = table.groups
+        # Group 0 is the metaserver, whose log is not archived.
         for gid in table.groups.keys() - self.tracks.keys() - {0}:
             self.tracks[gid] = Track(gid, earlier_ms=self.last.archived_ms)
         for gid in table.removed_groups:
@@ -111,7 +124,7 @@ class Recorder:
         self._users = users
 
     def add(self, track: Track, entries: bytes = b"") -> None:
-        """Take a group's next entries, with its track behind them."""
+        """Add a group's next entries. `track` is the group's state after them."""
         before = self.tracks[track.gid]
         if before.history and track.history != before.history:
             self.cut()  # an object has one history of each group
@@ -129,24 +142,30 @@ class Recorder:
             self.cut()
 
     def _on_base(self, track: Track, *, is_first: bool) -> None:
+        # Nothing is restorable between the end of the earlier histories and this one's first base.
         if is_first and 0 < track.earlier_ms < track.since_ms:
             self.add_gap(Gap(track.gid, track.earlier_ms, track.since_ms))
         self._newest_ms = max(self._newest_ms, track.time_ms)
-        self._has_new_users = bool(self._users)  # or they would keep older objects from expiring
+        # The users are written again with each base. Otherwise, the old object that has them could
+        # never expire.
+        self._has_new_users = bool(self._users)
         self.cut()
 
     def add_gap(self, gap: Gap) -> None:
         """Note a gap, unless it is known."""
         gaps = self._header.gaps
         if all((it.gid, it.after_ms) != (gap.gid, gap.after_ms) for it in gaps):
+            # Make room for the new gap, but drop only gaps that a written header already has.
             dropped = set(gaps[: 1 - objects.KEPT_GAPS]).intersection(self.last.gaps)
             kept = (it for it in gaps if it not in dropped)
             self._header = replace(self._header, gaps=(*kept, gap))
 
     def tick(self) -> None:
         """Write an object if one is due. Call this each second."""
-        before_ms, archived_ms = self.last.archived_ms, self.archived_ms
-        # An idle group has to be known as idle up to the last write of another one.
+        before_ms = self.last.archived_ms
+        archived_ms = self.archived_ms
+        # A write is restorable only once an object shows that all other groups have reached its
+        # time, even if they are idle.
         is_due = archived_ms > before_ms and before_ms < self._newest_ms
         if self.has_news or is_due or archived_ms - before_ms >= _IDLE_MS:
             self.cut()
@@ -162,11 +181,15 @@ class Recorder:
             header = replace(header, users=header.sequence)
             body.append(self._users)
         data, sha256 = objects.encode_log(header, b"".join(body))
-        self.last, self._header = header, replace(header, previous=sha256)
+        self.last = header
+        self._header = replace(header, previous=sha256)
         self.tracks = {it.gid: _emptied(it) for it in tracks}
-        self._entries, self._size_bytes, self._has_new_users = {}, 0, False
+        self._entries = {}
+        self._size_bytes = 0
+        self._has_new_users = False
         self.write(Written(objects.log_name(header.sequence), data, header))
 
 
 def _emptied(track: Track) -> Track:
+    """Return a track for the next object, which has none of its entries yet."""
     return replace(track, count=0, size_bytes=0, skips=())

@@ -1,7 +1,16 @@
-"""The archiver's conversation with a replica of one group: see `eraft.node.admin.archive_commands`.
+"""The tailer, which fetches the entries and the snapshots (*bases*) of one group for the archive.
 
-A recovery uses indexes and terms again, and so does another cluster. So they identify no entry.
-Before a replica is trusted, it has to send the archived entries from the anchor on once more.
+The tailer does no I/O. Its methods are generators that yield admin commands, which the `Archiver`
+sends to a replica (`eraft.node.admin.archive_commands` answers them). The results go to the
+`Recorder`, with an updated `Track`, which says how far the group is archived.
+
+A *history* is an unbroken series of archived entries. Its *anchor* is the last entry with a time or
+a digest, which no other log can have too. A *gap* is a period that cannot be restored.
+
+An index and a term do not identify an entry, because a recovery or another cluster uses them again.
+So before the tailer trusts a replica, it fetches the archived entries from the anchor on once more,
+and compares their checksum. If the log does not continue the archive, the history ends, and the
+next one begins with a new base.
 """
 
 from __future__ import annotations
@@ -33,7 +42,7 @@ Conversation: TypeAlias = Generator[tuple[str | int, ...], Any, _T]
 _BASE_FACTOR: Final = 4
 """A base is due once the log since the last one is so many times its size."""
 _STEP_MS: Final = 10_000
-"""If all clocks are so far behind a track, they were ahead: its moments until then are lost."""
+"""If all clocks are this far behind a track's time, they were set back. That makes a gap."""
 _COMPACTED: Final = "the nodes have compacted entries that were not archived"
 _RECOVERED: Final = "it was recovered from a lost majority"
 _REPLACED: Final = "a recovery or a copy has replaced the end of its log"
@@ -47,10 +56,17 @@ class Diverged(EraftError):
     """A group's log differs from the archived one, and no recovery explains that."""
 
 
+class _Source(NamedTuple):
+    """A replica, and the store of its node."""
+
+    store_id: str
+    replica_id: int
+
+
 class _Head(NamedTuple):
     """The state of the replica that answers."""
 
-    source: tuple[str, int]
+    source: _Source
     applied: int
     digest: int
     time_ms: int
@@ -74,13 +90,16 @@ class Tailer:
         self._recorder = recorder
         self._base_every_ms = base_every_ms
         self._now_ms = now_ms
-        self._source: tuple[str, int] | None = None
+        self._source: _Source | None = None
         """The store and the replica whose log is known to continue the history."""
-        self._lacking: set[tuple[str, int]] = set()
-        """Those that have compacted the entries that are needed."""
+        self._lacking: set[_Source] = set()
+        """The replicas that have compacted the next entries. Each gets one more attempt."""
         self._has_ended = not self._track.history and not self._track.earlier_ms
-        """Whether the next history has to begin. A group that is new begins with its log."""
-        self._is_caught_up = self._has_skipped = False
+        """Whether a new history must begin with a base. A new group needs none: its log is whole.
+        """
+        self._is_caught_up = False
+        self._has_skipped = False
+        """Whether the replicas have skipped a command since the last base was begun."""
         self._chunks: list[bytes] = []
 
     @property
@@ -96,7 +115,8 @@ class Tailer:
     @property
     def wants_base(self) -> bool:
         """Whether `begin_base` is due."""
-        track, base = self._track, self._base
+        track = self._track
+        base = self._base
         if self._has_ended:
             return True
         if self.copying is not None or not self._is_caught_up:
@@ -118,8 +138,11 @@ class Tailer:
         return self._is_caught_up and not self._has_ended and self._base is not None
 
     def on_disconnected(self) -> None:
-        """Called when the connection has ended, and the base with it."""
-        self.copying, self._chunks, self._source, self._is_caught_up = None, [], None, False
+        """Called when the connection has ended. A base that was under way is lost with it."""
+        self.copying = None
+        self._chunks = []
+        self._source = None
+        self._is_caught_up = False
 
     # Entries
 
@@ -148,18 +171,23 @@ class Tailer:
         if fields["store_id"] not in self._recorder.stores:
             raise AskAnother("that node is not in the cluster's config table")
         self.is_at_leader = fields["leads"]
-        source, clock_ms = (fields["store_id"], fields["replica_id"]), fields["clock_ms"]
-        # Time never falls in an archive. So of the group's clock, the wall clocks of its nodes and
-        # the archiver's own time, the middle one counts.
+        source = _Source(fields["store_id"], fields["replica_id"])
+        clock_ms = fields["clock_ms"]
+        # Time never falls in an archive, so one wrong clock must not move it. The tailer takes the
+        # median of the group's clock, the wall clocks of its nodes, and the archiver's own time.
         offset_ms = sorted((0, fields["offset_ms"], clock_ms - self._now_ms()))[1]
         time_ms = max(clock_ms - offset_ms, 1)
         return _Head(source, fields["applied"], fields["digest"], time_ms, offset_ms, fields)
 
     def _check_source(self, head: _Head, following: bytes) -> Conversation[None]:
-        """Trust a replica if its state, or else its log, is that of the archive."""
-        track, source = self._track, head.source
-        self.copying, self._chunks = None, []
+        """Trust a replica if its digest, or else its log from the anchor on, fits the archive."""
+        track = self._track
+        source = head.source
+        self.copying = None
+        self._chunks = []
         log = _log_of(track.index + 1, following)
+        # If the replica has applied no commands after the archived entries, its digest must still
+        # be the archived one.
         is_idle = log.last_index == head.applied and all(
             log.kind(it) != COMMANDS for it in range(log.first_index, log.last_index + 1)
         )
@@ -169,7 +197,8 @@ class Tailer:
         if not track.anchor:
             self._end("its replica has changed, and their logs cannot be compared")
             return
-        index, crc = track.anchor, 0
+        index = track.anchor
+        crc = 0
         while index <= track.index:
             head, blob = yield from self._read_log(index)
             if head.fields["compacted"]:
@@ -179,21 +208,24 @@ class Tailer:
                 raise AskAnother("its replica has changed")
             log = _log_of(index, blob)
             blob, last = log.slice(index, min(log.last_index, track.index), len(blob))
-            index, crc = last + 1, zlib.crc32(blob, crc)
+            index = last + 1
+            crc = zlib.crc32(blob, crc)
         if crc == track.anchored_crc:
             self._source = source
         else:
             self._on_replaced(head)
 
     def _on_replaced(self, head: _Head) -> None:
+        """End the history, as the replica has another log; Diverged if nothing explains that."""
         group = self._recorder.groups.get(self.gid)
-        if group is None or all(it.replica_id != head.source[1] for it in group.members):
+        if group is None or all(it.replica_id != head.source.replica_id for it in group.members):
             raise AskAnother("the config table does not name that replica yet")
         if not self._track.predates(group) and not self.takes_over:
             raise Diverged(f"group {self.gid} has another log than the archive")
         self._end(_REPLACED)
 
     def _on_compacted(self, head: _Head) -> None:
+        """Ask another replica, or end the history once each has lacked the next entries."""
         if head.source not in self._lacking:
             self._lacking.add(head.source)
             raise AskAnother("that replica has compacted the next entries")
@@ -203,11 +235,14 @@ class Tailer:
 
     def _end(self, why: str) -> None:
         logger.warning("group %d: the archive has a gap until its next base: %s", self.gid, why)
-        self._has_ended, self.copying, self._chunks = True, None, []
+        self._has_ended = True
+        self.copying = None
+        self._chunks = []
         self._lacking.clear()
 
     def _record(self, head: _Head, blob: bytes) -> None:
-        track, self.takes_over = self._track, False
+        track = self._track
+        self.takes_over = False
         if (present_ms := max(head.time_ms, self._now_ms())) < track.time_ms - _STEP_MS:
             self._recorder.add_gap(Gap(self.gid, present_ms, track.time_ms))
         log = _log_of(track.index + 1, blob)
@@ -215,6 +250,7 @@ class Tailer:
         if RECOVER in blob and any(_is_recovery(log, it) for it in indexes):
             self._end(_RECOVERED)
             return
+        # A new group's log is read from its first entry, so its base is the empty state.
         if not track.history:
             sequence = self._recorder.sequence
             track = replace(track, history=1, start=sequence, base=Base(sequence), anchor=1)
@@ -222,13 +258,16 @@ class Tailer:
         if anchor := next((it for it in reversed(indexes) if _is_unique(log, it)), 0):
             anchored_crc = zlib.crc32(log.slice(anchor, log.last_index, len(blob))[0])
         else:
-            anchor, anchored_crc = track.anchor, zlib.crc32(blob, track.anchored_crc)
+            anchor = track.anchor
+            anchored_crc = zlib.crc32(blob, track.anchored_crc)
+        # These are the commands that an operator has made the replicas skip.
         skips = [
             Skip(index, number)
             for index, term, number in head.fields["skips"]
             if index in indexes and log.term(index) == term
         ]
         self._has_skipped = self._has_skipped or bool(skips)
+        # Entries that are not fetched yet may have the same stamp as the last one, hence the 1 ms.
         time_ms = head.time_ms if self._is_caught_up else _last_stamp(log) - head.offset_ms - 1
         track = replace(
             track,
@@ -243,7 +282,7 @@ class Tailer:
             count=track.count + len(indexes),
             size_bytes=track.size_bytes + len(blob),
             skips=(*track.skips, *skips),
-            replica_id=head.source[1],
+            replica_id=head.source.replica_id,
         )
         self._recorder.add(track, blob)
 
@@ -260,8 +299,9 @@ class Tailer:
         self.copying = Base(self._recorder.sequence, head.applied, head.time_ms, head.fields["id"])
 
     def _begin_history(self, head: _Head) -> Conversation[None]:
-        """Until a better entry follows, the base's last one is the anchor."""
-        anchor = crc = 0
+        """Begin a history at a new base. The base's last entry is its first anchor."""
+        anchor = 0
+        crc = 0
         if head.applied and (blob := (yield from self._read_log(head.applied))[1]):
             anchor = head.applied
             crc = zlib.crc32(_log_of(anchor, blob).slice(anchor, anchor, 0)[0])
@@ -278,30 +318,35 @@ class Tailer:
             anchor=anchor,
             anchored_crc=crc,
             is_removed=before.is_removed,
-            replica_id=head.source[1],
+            replica_id=head.source.replica_id,
         )
         self._recorder.add(track)
-        self._source, self._has_ended = head.source, False
+        self._source = head.source
+        self._has_ended = False
 
     def copy_base(self) -> Conversation[int]:
         """Record the next chunk of the base; return its size."""
+        # Without a gid, BASE returns the next chunk of this connection's snapshot, None at its end.
         chunk: bytes | None = yield ("BASE",)
         base = self.copying
         assert base is not None, "only this conversation ends it"
         if chunk is not None:
             self._chunks.append(chunk)
         size_bytes = sum(map(len, self._chunks))
-        if size_bytes >= (1 if chunk is None else limits.ARCHIVE_PIECE_BYTES):
+        is_last_piece = chunk is None and size_bytes > 0
+        if is_last_piece or size_bytes >= limits.ARCHIVE_PIECE_BYTES:
             name = objects.piece_name(self.gid, base, base.pieces)
             self._recorder.write(Written(name, objects.encode_piece(name, self._chunks)))
             base = replace(base, pieces=base.pieces + 1, size_bytes=base.size_bytes + size_bytes)
-            self.copying, self._chunks = base, []
+            self.copying = base
+            self._chunks = []
         if chunk is None:
             self._complete(base)
         return len(chunk or b"")
 
     def _complete(self, base: Base) -> None:
-        track, self.copying = self._track, None
+        track = self._track
+        self.copying = None
         since_ms = base.time_ms if track.base is None else track.since_ms
         self._recorder.add(replace(track, base=base, since_ms=since_ms, logged_bytes=0))
         logger.info(

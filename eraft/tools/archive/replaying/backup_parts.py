@@ -1,4 +1,12 @@
-"""The replayed groups as the parts of an ordinary backup."""
+"""The last step of `eraft archive extract`: replayed groups as the parts of an ordinary backup.
+
+This module writes the files of the parts, and words the warnings about what they may lack.
+`extraction.py` has replayed the `Moment`, and has chosen the buckets (`Share`) of each group.
+
+A moment may lie within a restore or an import, and then has only a part of the keys. In one
+database, the restore's *fence* or the import's checkpoint shows that. A restore of the whole
+cluster shows by its *marker* keys, which it sets first and deletes last.
+"""
 
 import hashlib
 from collections import defaultdict
@@ -27,13 +35,17 @@ _UNCHECKED_ARCHIVERS: Final = {"0.18.0": features.ARCHIVES, "0.24.0": features.A
 
 
 def write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
-    by_group, bar = defaultdict[int, list[Share]](list), ProgressBar("write")
+    """Write one file for each group; yield what the manifest says about it."""
+    by_group = defaultdict[int, list[Share]](list)
+    bar = ProgressBar("write")
     for share in shares:
         by_group[share.replay.gid].append(share)
     for gid, own in sorted(by_group.items()):
-        digest, keys = hashlib.sha256(), 0
+        digest = hashlib.sha256()
+        keys = 0
         with replaced(directory / f"group-{gid}.resp", 0o600) as file:
             for data in (it for by, buckets in own for it in by.copy(buckets, by.offset_ms)):
+                # A copy yields encoded commands, and at its end the number of its keys.
                 if isinstance(data, int):
                     keys += data
                 else:
@@ -46,6 +58,7 @@ def write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:
 
 
 def caveats(moment: Moment) -> Iterator[str]:
+    """Yield a sentence for each needed group whose archive ends well before the moment."""
     for gid, end_ms in sorted(moment.ends_ms.items()):
         if moment.bucket is not None and gid not in moment.replays:
             continue

@@ -1,4 +1,13 @@
-"""The clients' writes in an archive, and the positions before which a group can be cut."""
+"""The clients' writes in an archive, and the positions before which a group can be cut.
+
+`eraft archive log` lists these writes, so that an operator can find a mistake such as a FLUSHALL.
+The position of a write tells `eraft archive extract --before` where to end its replay. The entries
+are only parsed here, and not applied.
+
+A logged command may contain others: a relayed batch, a transaction, an idempotent request, or a
+request of a restore. `Command.within` lists those around a command, the outermost first. A restore
+of one database begins when it raises the *fence*, which keeps that database's clients out.
+"""
 
 from __future__ import annotations
 
@@ -20,13 +29,13 @@ from eraft.shardkv.replay import REPLAY
 from eraft.tools.archive.contents import Archive, Entry, entries_of
 
 RESTORE: Final = b"ERAFT.REPLAY"
-"""Stands for all of a restore into one database."""
+"""The name under which a whole restore into one database is listed."""
 NAMES: Final = frozenset(it.partition(b"|")[0] for it in (*WRITES, *flushes.NAMES, RESTORE))
-"""Of the clients' commands that are listed."""
+"""The names of the commands that are listed."""
 
 _LOGGED_AS: Final = {**dict.fromkeys(flushes.NAMES, b"FLUSH"), RESTORE: fence.NAME}
 _HELD_WRITES: Final = 100_000
-"""So many wait for a group that is behind, in order to be listed by their time."""
+"""At most this many writes wait for a group that is behind, in order to be sorted by time."""
 _ONE_FLUSH_MS: Final = 15_000
 """Within this time, the flushes of a client's FLUSHALL reach all groups."""
 
@@ -36,12 +45,12 @@ class Write(NamedTuple):
 
     time_ms: int
     position: Position
-    """The last one before it at which no transaction and no script is under way."""
+    """The position of the command, or of the start of the transaction or script that has it."""
     number: int
     database: int | None
     """None in cluster mode, and for all databases."""
     args: list[bytes]
-    """As the client has sent it."""
+    """The command as the client has sent it."""
     sender: flushes.Sender | None
     node: int
     """The node that has relayed it, 0 if that is unknown."""
@@ -57,10 +66,10 @@ class Filter:
     key: bytes | None = None
     """Flushes and restores count as writes of any key."""
     names: frozenset[bytes] = frozenset()
-    """Empty for all."""
+    """The names of the wanted commands; empty for all."""
 
     def may_be_in(self, data: bytes) -> bool:
-        """Return False if encoded commands are sure to have none of them."""
+        """Return False if these encoded commands surely contain no wanted write."""
         names = [_LOGGED_AS.get(it, it) for it in self.names]
         keys = (self.key or b"", *_LOGGED_AS.values())
         return any(it in data for it in keys) and (not names or any(it in data for it in names))
@@ -71,12 +80,16 @@ def boundary_before(command: Command) -> Command:
 
     A batch with replies has only the writes of scripts, and does not show where one ends.
     """
+    # The last of a batch's `args` has its replies, if the leader has executed it on a write set.
     atomic = (it for it in command.within if it.args[0] != batches.BATCH or it.args[-1])
     return next(atomic, command)
 
 
 def writes(archive: Archive, wanted: Filter) -> Iterator[Write]:
     """Yield writes by their time. A FLUSHALL comes once, unless one database is wanted."""
+    # A FLUSHALL is logged once for each database, or in cluster mode for each group. By sender: the
+    # time of its last FLUSHALL, and the databases or groups that it has reached. A second flush of
+    # the same one belongs to a new FLUSHALL.
     flushed: dict[flushes.Sender, tuple[int, set[object]]] = {}
     for write in _in_order(archive, wanted):
         sender = write.sender
@@ -92,10 +105,12 @@ def writes(archive: Archive, wanted: Filter) -> Iterator[Write]:
 
 
 def _in_order(archive: Archive, wanted: Filter) -> Iterator[Write]:
+    """Yield the wanted writes of all groups, sorted by their time."""
     early = archive.last_without(lambda it: any(t.time_ms >= wanted.from_ms - 1 for t in it.tracks))
     first = early.sequence + 1 if early else archive.first  # which may be missing
     last = archive.first_with(lambda it: it.archived_ms > wanted.to_ms) or archive.newest
-    is_standalone, held = archive.newest.mode == databases.STANDALONE, list[Write]()
+    is_standalone = archive.newest.mode == databases.STANDALONE
+    held = list[Write]()
     for found in archive.read_all(first, last.sequence):
         blobs = found.sections()[0]
         for track in found.header.tracks:
@@ -103,6 +118,7 @@ def _in_order(archive: Archive, wanted: Filter) -> Iterator[Write]:
                 for entry in entries_of(track, blobs[track.gid]):
                     for write in _writes_of(entry, wanted, is_standalone):
                         heapq.heappush(held, write)
+        # All groups are archived up to `archived_ms`, so no later object has an earlier write.
         while held and (held[0].time_ms < found.header.archived_ms or len(held) > _HELD_WRITES):
             yield heapq.heappop(held)
     yield from sorted(held)
@@ -131,6 +147,7 @@ def _writes_of(entry: Entry, wanted: Filter, is_standalone: bool) -> Iterator[Wr
             continue
         spec = ALL_COMMANDS[args[0]] if args[0] in WRITES else None
         keys = validation.keys_of(spec, args) if spec else []
+        # The database shows in the tag of a key, or in the first argument of a containing command.
         named = (
             [*keys, *(it.args[1] for it in (*command.within, command) if it.commands is not None)]
             if is_standalone
@@ -139,6 +156,7 @@ def _writes_of(entry: Entry, wanted: Filter, is_standalone: bool) -> Iterator[Wr
         database = next((it[0] for it in map(databases.split_key, named) if it), None)
         tag = b"" if database is None else databases.TAGS[database]
         sender = flushes.sender_of(args)
+        # Rebuild the command as the client has sent it, with no tags in its keys.
         sent = [
             sender.command if sender else name,
             *(tags.remove(spec, args, tag)[1:] if spec else ()),

@@ -1,8 +1,16 @@
-"""The state of all groups at one moment, and the buckets that each contributes to a backup.
+"""Extraction: the state of all groups at one moment, and the buckets that each gives to a backup.
 
-Each group is cut exactly, but two groups agree only within the skew of their clocks. So a bucket
-that was moving may be served by two groups, or by none. Of two, the later epoch counts. If there
-is none, the source has it as it was frozen: nothing is written before the target serves it.
+`eraft archive extract` calls `at`, `latest` or `before` to replay the groups, and then `shares`.
+
+Each group's log is cut exactly, but two groups agree only within the skew of their clocks. So a
+bucket that was moving may be served by two groups, or by none. If two serve it, it is taken from
+the one with the later epoch. If none does, it is taken from the source of the move, as it was when
+it was frozen there. No client can write to it before the target serves it.
+
+A replay applies a *stretch*: a snapshot of a group (a *base*), and the archived entries after it. A
+*track* says how far a group is archived. A `Run` is a range of buckets that have the same state in
+a group, with the epoch of their last move and the other group (`peer`) of that move. In the source
+of a move, buckets go from EXPORTING (still served) to FROZEN, and then to GONE.
 """
 
 from __future__ import annotations
@@ -25,11 +33,11 @@ from eraft.tools.archive.replaying.machine import Replay, Scratch
 from eraft.types import BUCKETS
 
 BEHIND_MS: Final = 3000
-"""A group whose archive ends so much earlier than another's is behind."""
+"""A group counts as *behind* if its archive ends more than this before the wanted moment."""
 
 
 class Share(NamedTuple):
-    """A state, and 1 for each bucket that is taken from it."""
+    """A replayed group, and a byte for each bucket: 1 if the backup takes it from that group."""
 
     replay: Replay
     buckets: bytes
@@ -37,19 +45,19 @@ class Share(NamedTuple):
 
 @dataclass(slots=True)
 class Moment:
-    """The replayed groups."""
+    """A moment that is to be restored, with the groups that are replayed up to it."""
 
     time_ms: int
     bucket: int | None
-    """The only one that is wanted, None for all."""
+    """The only bucket that is wanted, None for all."""
     pending: dict[int, tuple[Stretch, Callable[[Replay], None]]] = field(default_factory=dict)
     """By group that is not replayed yet: its stretch, and the call that applies its entries."""
     replays: dict[int, Replay] = field(default_factory=dict)
-    """By group."""
+    """The finished replays, by group."""
     lacking: dict[int, Unrestorable] = field(default_factory=dict)
-    """Why the others are not there. That matters only if they had buckets."""
+    """Why each other group cannot be replayed. That matters only if it had buckets."""
     ends_ms: dict[int, int] = field(default_factory=dict)
-    """The groups that are archived only up to an earlier time."""
+    """By group: the time at which its archive ends, if that may be before the moment."""
     exact_gid: int = 0
     """The group that is cut before a command."""
     is_latest: bool = False
@@ -59,11 +67,12 @@ class _Progress:
     """Reports one rising share for all passes over an archive, in place of a share of each."""
 
     def __init__(self, archive: Archive) -> None:
-        self._share, self._objects_left = 0.0, 0
+        self._share = 0.0
+        self._objects_left = 0
         self._report, archive.on_read = archive.on_read, self._on_read
 
     def expect(self, stretches: Iterable[Stretch]) -> None:
-        """Spread the rest of the bar over these, but for a tenth: a move may add another pass."""
+        """Spread the rest of the bar over these stretches. A tenth is left for a further pass."""
         objects = sum(it.pieces + last + 1 - it.sequence for _, it, last in stretches)
         self._objects_left = objects + objects // 9 + 1
 
@@ -75,7 +84,7 @@ class _Progress:
 
 
 def at(scratch: Scratch, time_ms: int, bucket: int | None = None) -> Moment:
-    """Replay all writes that were acknowledged before a moment, and none that began behind it."""
+    """Replay all writes that were acknowledged before a moment, and none that began after it."""
     moment = Moment(time_ms, bucket)
     for track in scratch.archive.newest.tracks:
         _cut_at(scratch, moment, track.gid, time_ms)
@@ -89,6 +98,7 @@ def latest(scratch: Scratch, bucket: int | None = None) -> Moment:
     moment = Moment(max((it.covered_ms for it in tracks), default=0), bucket, is_latest=True)
     for track in tracks:
         moment.ends_ms[track.gid] = track.covered_ms
+        # The group's present history has no base yet, so its last moment is in an earlier one.
         if track.base is None:
             _cut_at(scratch, moment, track.gid, max(track.covered_ms, 1))
         else:
@@ -100,14 +110,20 @@ def latest(scratch: Scratch, bucket: int | None = None) -> Moment:
 def before(
     scratch: Scratch, position: Position, history: int | None = None, bucket: int | None = None
 ) -> Moment:
-    """Replay a group up to a command, and the others up to its time."""
-    archive, (gid, index, number) = scratch.archive, position
+    """Replay a group up to a command, and the others up to its time.
+
+    A group begins a new *history* at a recovery, and may then use an index again. `history` chooses
+    among such entries.
+    """
+    archive = scratch.archive
+    gid, index, number = position
     header, entry = _find(archive, position, history)
     later = _numbers_from(entry, position)
 
     def cut(replay: Replay) -> None:
         replay.run_through(index - 1)
-        if number > 1:  # the digest of the object is that behind the whole entry
+        # The later commands are skipped, so the archived digest of the whole entry is dropped.
+        if number > 1:
             skips = (*entry.track.skips, *(Skip(index, it) for it in later))
             replay.apply(entry._replace(track=replace(entry.track, digest=None, skips=skips)))
 
@@ -126,7 +142,7 @@ def _find(archive: Archive, position: Position, history: int | None) -> tuple[He
     """Return the entry of a position. A recovery uses indexes again, so there can be several."""
     gid, index, _ = position
     entries = archive.entries_at(gid, index, history)
-    found = {it[1].track.history: it for it in entries if it[1].time_ms}
+    found = {entry.track.history: (header, entry) for header, entry in entries if entry.time_ms}
     if history in found:
         return found[history]
     if not found:
@@ -153,6 +169,7 @@ def _numbers_from(entry: Entry, position: Position) -> range:
 
 
 def _cut_at(scratch: Scratch, moment: Moment, gid: int, time_ms: int) -> None:
+    """Plan the replay of a group up to a time, or note why the archive cannot provide it."""
     try:
         stretch = scratch.archive.stretch_at(gid, time_ms)
     except Unrestorable as why:
@@ -162,8 +179,14 @@ def _cut_at(scratch: Scratch, moment: Moment, gid: int, time_ms: int) -> None:
 
 
 def _replayed(scratch: Scratch, moment: Moment) -> Moment:
-    """Replay all groups, or follow one bucket from the base that has it until a group serves it."""
-    pending, bucket, progress = moment.pending, moment.bucket, _Progress(scratch.archive)
+    """Replay the pending groups.
+
+    If only one bucket is wanted, begin with the group whose base has it, and follow its moves until
+    a replayed group serves it.
+    """
+    pending = moment.pending
+    bucket = moment.bucket
+    progress = _Progress(scratch.archive)
     gids = [*pending]
     if bucket is not None:
         gids.sort(key=lambda it: -scratch.epoch_in_base(pending[it][0], bucket))
@@ -175,6 +198,8 @@ def _replayed(scratch: Scratch, moment: Moment) -> Moment:
         replay.write()
         if bucket is not None:
             run = replay.run_of(bucket)
+            # The other group of the bucket's last move comes next if it may have the bucket, or if
+            # its cut is the exact one, which takes precedence.
             if run.peer in gids and (run.state is not State.OWNED or run.peer == moment.exact_gid):
                 gids.insert(0, gids.pop(gids.index(run.peer)))
             elif any(_is_holder(moment, it, bucket) for it in moment.replays.values()):
@@ -191,6 +216,7 @@ def _is_holder(moment: Moment, replay: Replay, bucket: int) -> bool:
 
 def shares(scratch: Scratch, moment: Moment) -> list[Share]:
     """Return states that together have each wanted bucket once; raises Unrestorable."""
+    # A 1 for each wanted bucket that no group has provided yet.
     left = bytearray(moment.bucket in (None, it) for it in range(BUCKETS))
     found = dict[Replay, bytearray]()
     for replay, run in sorted(_holdings(moment), key=partial(_precedence, moment), reverse=True):
@@ -198,7 +224,7 @@ def shares(scratch: Scratch, moment: Moment) -> list[Share]:
         if 1 not in left[span]:
             continue
         if run.state not in SERVED and run.peer not in moment.replays and not moment.is_latest:
-            # Their next group may have served them for long.
+            # The target of the move is not replayed, and may have served these buckets for long.
             raise moment.lacking.get(run.peer) or _why_lacking(scratch, moment)
         holder = replay if run.state is not State.GONE else _before_release(scratch, replay, run)
         if holder is not None:
@@ -211,23 +237,26 @@ def shares(scratch: Scratch, moment: Moment) -> list[Share]:
 
 
 def _holdings(moment: Moment) -> Iterator[tuple[Replay, Run]]:
-    """Yield the runs that a group has, or has had."""
+    """Yield the ranges of buckets that each group has, or has had."""
     for replay in moment.replays.values():
         runs = replay.machine.ownership.runs
         yield from ((replay, it) for it in runs if it.state not in (State.NONE, State.IMPORTING))
 
 
 def _precedence(moment: Moment, holding: tuple[Replay, Run]) -> tuple[bool, bool, int, bool]:
+    """Return the rank of a group's range. A bucket is taken from the highest that has it."""
     replay, run = holding
     is_exact = replay.gid == moment.exact_gid and run.state in SERVED
     return is_exact, run.state is not State.GONE, run.epoch, run.state is State.OWNED
 
 
 def _before_release(scratch: Scratch, replay: Replay, run: Run) -> Replay | None:
-    """Return a group as it was before it deleted a run that it had handed over, if it did."""
-    archive, stretch = scratch.archive, replay.stretch
+    """Replay a group up to just before it deleted a range that had moved away, if possible."""
+    archive = scratch.archive
+    stretch = replay.stretch
     while True:
         earlier = Replay(scratch, stretch)
+        # A base in which the range is already GONE is too late, so the one before it is tried.
         if earlier.machine.ownership.within(run.start, run.end) != [run]:
             break
         earlier.discard()
@@ -236,6 +265,7 @@ def _before_release(scratch: Scratch, replay: Replay, run: Run) -> Replay | None
             stretch = archive.stretch_before(last, replay.gid, _is_from(stretch.base))
         except Unrestorable:
             return None
+    # This logged command ends the move in its source, and deletes the range there.
     release = [b"_RELEASE", b"%d" % run.epoch]
 
     def stops(entry: Entry) -> bool:
@@ -251,12 +281,13 @@ def _before_release(scratch: Scratch, replay: Replay, run: Run) -> Replay | None
 
 
 def _is_from(base: Base) -> Callable[[Base], bool]:
+    """Return a test for this base and all later ones."""
     return lambda other: other.index >= base.index
 
 
 def _why_lacking(scratch: Scratch, moment: Moment) -> Unrestorable:
     newest = scratch.archive.newest
-    # Of a group that was removed later, it is less likely that it had the buckets.
+    # Groups that were removed later come last, as they are less likely to have had the buckets.
     for gid in sorted(moment.lacking, key=lambda it: newest.track(it).is_removed):
         return moment.lacking[gid]
     return Unrestorable(

@@ -1,4 +1,13 @@
-"""The state machine of one group, on a base and the archived entries behind it."""
+"""The replay of one group: a node's state machine, run on a base and the entries that follow it.
+
+A `Replay` loads the base (a snapshot) into a temporary RocksDB, which `Scratch` holds. It applies
+the archived entries, and compares its digest with those that the cluster has logged.
+`extraction.py`, `pushes.py` and `verification.py` make the replays.
+
+A *stretch* names the base and the log objects of one replay. Each entry comes with the *track* of
+its object, which says how far the group is archived there. The track may have the digest after its
+last entry, and the commands that an operator has made the replicas skip.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +52,7 @@ class Scratch:
         checks_digests: bool = True,
         on_stall: Callable[[], None] = lambda: None,
     ) -> None:
-        """`skips` are commands that the cluster has skipped, although the archive lacks that."""
+        """`skips` are commands that the cluster has skipped, but not noted in the archive."""
         self.archive = archive
         self.store = store
         self.skips = skips
@@ -60,8 +69,9 @@ class Scratch:
                 self._on_stall()
 
     def load(self, stretch: Stretch, last_kind: int | None = None) -> ReplicaRows:
-        """Return the rows of a stretch's base, or at least those up to a kind."""
-        (gid, base, _), generation = stretch, next(self.generations)
+        """Load the rows of a stretch's base. With `last_kind`, stop after that kind of row."""
+        gid, base, _ = stretch
+        generation = next(self.generations)
         sink = snapshots.SnapshotSink(self.store, gid, base.snapshot_id, generation)
         with restated(ProtocolError, Damaged, f"a base of group {gid} is damaged"):
             for chunk in self.archive.chunks(gid, base):
@@ -78,6 +88,7 @@ class Scratch:
             ownership = Ownership(self.load(stretch, layout.BUCKET))
         except Damaged:  # if the group is needed, its replay raises this again
             return 0
+        # `epoch_of` negates the epoch while the bucket is being copied to another group.
         return abs(ownership.epoch_of(bucket)) if ownership.served[bucket] else 0
 
 
@@ -91,17 +102,21 @@ class Replay:
         kind: type[ShardStateMachine] = ShardStateMachine,
     ) -> None:
         self.stretch = stretch
-        self.gid, self.index, self.time_ms = stretch.gid, stretch.base.index, stretch.base.time_ms
+        self.gid = stretch.gid
+        self.index = stretch.base.index
+        self.time_ms = stretch.base.time_ms
         self._scratch = scratch
+        # How far the group's clock is ahead of the wall clocks.
         self.offset_ms = scratch.archive.header(stretch.last).track(self.gid).offset_ms
-        self._noted = 0, 0
+        self._check_index = 0
+        self._check_digest = 0
         """The index of the last CHECK entry, and the digest there."""
         self.rows = scratch.load(stretch)
         self.rows.late_expiries = True
         self.machine = kind(self.rows)
 
     def run_of(self, bucket: int) -> Run:
-        """Return the state of a bucket in this group."""
+        """Return a bucket's state in this group, with the epoch and the peer of its last move."""
         return self.machine.ownership.within(bucket, bucket)[0]
 
     def entries(self) -> Iterator[Entry]:
@@ -119,19 +134,24 @@ class Replay:
 
     def apply(self, entry: Entry, change: Callable[[bytes], bytes] | None = None) -> None:
         """Apply the next entry, or what `change` makes of it; Differs if a digest is wrong."""
-        rows, index, track = self.rows, entry.entry_index, entry.track
+        rows = self.rows
+        index = entry.entry_index
+        track = entry.track
         if entry.kind == COMMANDS:
             payload = self._executed(entry)
             self._execute(entry, change(payload) if change else payload)
             self.time_ms = max(self.time_ms, entry.time_ms)
         elif entry.kind == CHECK:
+            # Each CHECK entry tells the digest that a majority had at an earlier CHECK entry.
             check = Check.decode(entry.payload)
-            if check.verdict is Verdict.AGREED and check.index == self._noted[0]:
-                self._compare(check.index, self._noted[1], check.digest)
-            self._noted = index, rows.digest
+            if check.verdict is Verdict.AGREED and check.index == self._check_index:
+                self._compare(check.index, self._check_digest, check.digest)
+            self._check_index = index
+            self._check_digest = rows.digest
         if index == track.index and track.digest is not None:
             self._compare(index, rows.digest, track.digest)
-        self.index, self.offset_ms = index, track.offset_ms
+        self.index = index
+        self.offset_ms = track.offset_ms
         rows.set_applied(index, entry.term, self.machine.clock_ms)
         if rows.exceeds(limits.WRITE_BEHIND_ROWS, limits.WRITE_BEHIND_BYTES):
             self.write()
@@ -144,7 +164,8 @@ class Replay:
         return logged_commands.skip(entry.payload, numbers) if numbers else entry.payload
 
     def _execute(self, entry: Entry, payload: bytes) -> None:
-        machine, index = self.machine, entry.entry_index
+        machine = self.machine
+        index = entry.entry_index
         try:
             machine.apply(self.rows, index, entry.term, payload, None)
         except StorageError:
@@ -155,6 +176,7 @@ class Replay:
                 f"entry {index} of group {self.gid} cannot be applied: {error!r}. If the nodes have"
                 f" skipped it, give --skip {self.gid}:{index}:{number or 'NUMBER'}"
             ) from error
+        # A node would pass these on to subscribers and blocked clients. Here they would pile up.
         self.rows.events.clear()
         machine.tickets.filled.clear()
 
@@ -176,6 +198,7 @@ class Replay:
         with closing(KeyCopy(self.machine, buckets, offset_ms)) as copy:
             while type(answer := _finished(copy)) is bytes:
                 yield answer
+        # An error reply is an instance of a subclass of `bytes`, so it has ended the loop.
         if isinstance(answer, bytes):
             raise Differs(f"group {self.gid}: {answer.decode(errors='replace')}")
         yield answer
@@ -188,6 +211,7 @@ class Replay:
 
 
 def _finished(copy: KeyCopy) -> bytes | int:
+    """Return the next result of a copy, without the pauses that a node makes between turns."""
     steps = copy.read()
     while True:
         try:

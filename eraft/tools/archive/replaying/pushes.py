@@ -1,7 +1,15 @@
-"""The pushes to a list that have taken effect, although no moment has had them all in it.
+"""All pushes to one list during a period, including those whose elements were popped since.
 
-The log alone does not tell them: it also has repeated batches, and transactions that were aborted.
-So they are replayed, each within a command that notes its reply.
+A restored moment has only the jobs that were waiting then. `eraft archive log --pushes` finds every
+job that was pushed. The log alone does not show which pushes took effect, because it also has
+repeated batches and aborted transactions. So the entries are replayed, and each push is wrapped in
+the private command `_NOTED`, which records the push if it succeeds.
+
+A replay starts from a *base*, which is a snapshot of one group. Its input is a *stretch*: that
+base, and the archived log objects up to `last`. If the list's bucket moves, the search follows it
+to the next group. `Replay.run_of` returns the bucket's state in a group, with the epoch of its last
+move, and the other group (`peer`) of that move. The source of a move first stops serving the bucket
+(FROZEN), and later hands it over for good (GONE).
 """
 
 from __future__ import annotations
@@ -28,20 +36,24 @@ from eraft.tools.archive.replaying.machine import Replay, Scratch
 _PUSHES: Final = frozenset((b"LPUSH", b"RPUSH", b"LPUSHX", b"RPUSHX"))
 _NOTED: Final = b"_NOTED"
 _SKEW_MS: Final = 1000
-"""By its own clock, the target of a move may serve so long before the source has stopped."""
+"""By its own clock, a move's target may begin to serve this long before the source has stopped."""
 
 Push = tuple[int, list[bytes]]
 """The time, and the command."""
 
 
 class _NotingMachine(ShardStateMachine):
+    """A state machine that also knows `_NOTED`. It collects the successful pushes in `noted`."""
+
     def __init__(self, rows: ReplicaRows) -> None:
         super().__init__(rows)
         self.noted: list[list[bytes]] = []
+        # `_others` is the base class's table of further commands, by their names.
         self._others[_NOTED] = self._note
 
     def _note(self, args: list[bytes]) -> Steps:
         reply = self._execute(args[1:])
+        # A command that takes several turns returns a generator.
         if type(reply) is GeneratorType:
             reply = yield from reply
         if type(reply) is int and reply > 0:
@@ -54,28 +66,44 @@ def between(
 ) -> Iterator[Push]:
     """Yield the pushes to a key in their order, from each group that has had it in turn.
 
-    Raise Unrestorable on reaching a time of which the archive lacks that group.
+    Raise Unrestorable on reaching a time at which the archive lacks the key's group.
     """
-    archive, stored = scratch.archive, key if database is None else TAGS[database] + key
+    archive = scratch.archive
+    stored = key if database is None else TAGS[database] + key
 
     def wrapped(command: Command) -> list[bytes] | None:
         is_push = command.args[0] in _PUSHES and command.args[1] == stored
         return [_NOTED, *command.args] if is_push else None
 
-    note, bucket = partial(logged_commands.replace, new_args=wrapped), hashing.bucket_of(stored)
-    # A base of the first millisecond may have pushes, but at the end of a gap there is no other.
-    base_ms = served_ms = from_ms - all(it.after_ms != from_ms for it in archive.gaps)
+    note = partial(logged_commands.replace, new_args=wrapped)
+    bucket = hashing.bucket_of(stored)
+    # A base taken at `from_ms` may already contain pushes of that millisecond, so the replay begins
+    # one earlier. That is impossible if a gap ends at `from_ms`.
+    ends_gap = any(it.after_ms == from_ms for it in archive.gaps)
+    base_ms = from_ms if ends_gap else from_ms - 1
+    # `served_ms` is the last time at which some group is known to have served the bucket. Each
+    # group is replayed from its newest base that is not later than `base_ms`.
+    served_ms = base_ms
+    # This replay only finds the group that had the bucket at the start.
     ((replay, _),) = extraction.shares(scratch, extraction.at(scratch, base_ms, bucket))
-    gid, epoch, applied = replay.gid, replay.run_of(bucket).epoch, dict[int, tuple[int, int]]()
+    gid = replay.gid
+    # Only a move of this epoch or a later one takes the bucket away from `gid`. An old base may
+    # still show an earlier move away from that group.
+    epoch = replay.run_of(bucket).epoch
+    # By group: the history and the index of the last entry that was searched for pushes. The number
+    # of the history rises when a recovery makes the group use its indexes again.
+    applied = dict[int, tuple[int, int]]()
     while True:
         replay.discard()
         end_ms, why_early = _end_of(archive, gid, served_ms, to_ms)
         if end_ms < served_ms:
             raise why_early
-        last, base_ms = archive.stretch_at(gid, end_ms).last, max(base_ms, served_ms - _SKEW_MS)
+        last = archive.stretch_at(gid, end_ms).last
+        base_ms = max(base_ms, served_ms - _SKEW_MS)
         stretch = archive.stretch_before(archive.header(last), gid, partial(_is_after, base_ms))
         replay = Replay(scratch, stretch, _NotingMachine)
-        machine, run = replay.machine, replay.run_of(bucket)
+        machine = replay.machine
+        run = replay.run_of(bucket)
         assert isinstance(machine, _NotingMachine), "the replay has made it"
         for entry in replay.entries():
             if entry.time_ms > end_ms or (run.state is State.GONE and run.epoch >= epoch):
@@ -92,11 +120,15 @@ def between(
             machine.noted.clear()
             run = replay.run_of(bucket)
         has_left = run.state in (State.FROZEN, State.GONE) and run.epoch >= epoch
+        # The group's archive may end early only if the bucket is GONE by then. The move of a FROZEN
+        # bucket can still be cancelled, so the group may have taken later pushes.
         if end_ms < to_ms and not (has_left and run.state is State.GONE):
             raise why_early
         if not has_left:
             return
-        gid, epoch = run.peer, run.epoch + 1
+        gid = run.peer
+        # The move that has brought the bucket to the next group must not count as its departure.
+        epoch = run.epoch + 1
 
 
 def _is_after(time_ms: int, base: Base) -> bool:

@@ -18,9 +18,10 @@ from eraft.tools.archive.stores.store import Store, StoreFailed
 def open_store(url: str) -> Store:
     """Return the store of `s3://bucket/prefix`, or of a directory.
 
-    A near miss is refused, unless an earlier release has put an archive there.
+    A URL that looks like a mistake is refused, unless it already has an archive.
     """
-    shown, flaw = printable(os.fsencode(urls.redacted(url))), urls.flaw_of(url)
+    shown = printable(os.fsencode(urls.redacted(url)))
+    flaw = urls.flaw_of(url)
     store = PatientStore((_bucket if url.startswith("s3://") else DirectoryStore)(url, shown))
     if not flaw:
         return store

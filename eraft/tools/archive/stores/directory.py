@@ -16,14 +16,15 @@ _PASSING: Final = (errno.EIO, errno.ESTALE, errno.ETIMEDOUT, errno.EAGAIN, errno
 
 
 class DirectoryStore:
-    """See `Store`. A link makes a synced file visible, and fails if the name is taken."""
+    """See `Store`. `create` syncs a temporary file and links it, which fails if the name exists."""
 
     def __init__(self, path: str, shown: str) -> None:
         self.url = shown
         self._path = Path(path)
 
     def prepare(self, folders: tuple[str, ...]) -> None:
-        # Only now: if its disk is unmounted later, nothing may be written beneath the mount point.
+        # Only this method makes directories. So if the disk is unmounted later, writes fail instead
+        # of landing beneath the mount point.
         with self._restated(""):
             self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
             for folder in folders:

@@ -1,4 +1,8 @@
-"""The names in a store, found by seeking: a busy week has 600,000, and S3 lists 1,000 at a time."""
+"""The listing of a store's folder, in which objects are found by their sequence numbers.
+
+A busy week makes 600,000 objects, and S3 lists 1,000 at a time. So `Listing` seeks to the names
+that it needs, and does not read them all.
+"""
 
 from bisect import bisect_left
 from collections.abc import Iterator
@@ -10,7 +14,7 @@ from eraft.tools.archive.stores.store import Store
 
 _PAGE_NAMES: Final = 1000
 BLOCK: Final = _PAGE_NAMES - 1
-"""A page has so many log objects, and the name that shows their end."""
+"""The log objects that `block` covers. With the name that shows their end, they fill a page."""
 _END: Final = ":"
 """Sorts behind all names that begin with a digit."""
 
@@ -19,7 +23,8 @@ class Listing:
     """A folder. If its first page has all names, the store is not asked again."""
 
     def __init__(self, store: Store, folder: str = objects.LOG) -> None:
-        self._store, self._folder = store, folder
+        self._store = store
+        self._folder = folder
         self._head = store.list(folder, f"{0:016}", _PAGE_NAMES)
         self.is_cached = not self._head.has_more
         self.first = self.seek(1)
@@ -27,7 +32,8 @@ class Listing:
 
     def since(self, sequence: int, count: int = _PAGE_NAMES) -> Iterator[tuple[int, str]]:
         """Yield the sequence and the whole name of each object from a sequence on, in order."""
-        page, after = self._head, f"{sequence - 1:016}"
+        page = self._head
+        after = f"{sequence - 1:016}"
         while after < _END:
             for index in range(bisect_left(page.names, after), len(page.names)):
                 if (found := objects.sequence_in(page.names[index]) or 0) >= sequence:
@@ -38,7 +44,7 @@ class Listing:
             page = self._store.list(self._folder, after, count)
 
     def block(self, start: int) -> list[int]:
-        """Return those of BLOCK consecutive sequences that exist."""
+        """Return the sequences that exist among the BLOCK ones from `start` on."""
         return [*takewhile(lambda it: it < start + BLOCK, (it for it, _ in self.since(start)))]
 
     def seek(self, sequence: int) -> int:
@@ -47,9 +53,12 @@ class Listing:
 
     def last(self) -> int:
         """Return the highest sequence, by an exponential search that no missing object misleads."""
-        low, step = self.first, _PAGE_NAMES // 2
+        low = self.first
+        step = _PAGE_NAMES // 2
+        # Double the step until it passes the end, and then halve it until the rest fits one page.
         while found := self.seek(low + step):
-            low, step = found, 2 * step
+            low = found
+            step = 2 * step
         while (step := step // 2) >= _PAGE_NAMES // 2:
             low = self.seek(low + step) or low
         return max((it for it, _ in self.since(low)), default=low)

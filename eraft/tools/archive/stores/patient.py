@@ -11,12 +11,15 @@ from eraft.tools.archive.stores.store import Page, Store, StoreFailed, StoreRefu
 logger = logging.getLogger("eraft.archive")
 
 PATIENCE_S: Final = 600.0
+"""How long a failed call is retried, once the store has answered any call."""
 _FIRST_PATIENCE_S: Final = 25.0
-"""A store that has never answered may have a wrong address. This outlasts one stalled request."""
-_PAUSE_S, _LONGEST_PAUSE_S = 0.05, 4.0
+"""The same before the first answer, as the address may be wrong. It outlasts one stalled call."""
+_PAUSE_S = 0.05
+_LONGEST_PAUSE_S = 4.0
 _REFUSALS: Final = 4
-"""A refusal is retried only so often, while the store renews its keys."""
+"""How often a refused call is retried. The store may renew its credentials in between."""
 _WARN_S: Final = 60.0
+"""The shortest interval between two warnings."""
 _T = TypeVar("_T")
 
 
@@ -45,13 +48,18 @@ class PatientStore:
         self._retried(lambda: self._store.delete(name))
 
     def _retried(self, call: Callable[[], _T]) -> _T:
-        until_s, pause_s, refusals = time.monotonic() + self._patience_s, _PAUSE_S, 0
+        until_s = time.monotonic() + self._patience_s
+        pause_s = _PAUSE_S
+        refusals = 0
         while True:
             try:
-                result, self._patience_s = call(), PATIENCE_S
+                result = call()
+                self._patience_s = PATIENCE_S
                 return result
             except StoreFailed as error:
-                refusals, now_s = refusals + isinstance(error, StoreRefused), time.monotonic()
+                if isinstance(error, StoreRefused):
+                    refusals += 1
+                now_s = time.monotonic()
                 if refusals > _REFUSALS or now_s > until_s:
                     raise
                 if pause_s == _LONGEST_PAUSE_S and now_s > self._warn_s:

@@ -1,4 +1,10 @@
-"""A store in an S3 bucket. boto3 finds the keys and the endpoint in its usual places."""
+"""An archive's store in an S3 bucket.
+
+boto3 finds the endpoint and the credentials, here called *keys*, in its usual places. This module
+translates its errors into those of `store.py`. After a refusal or a TLS error it makes a new
+client, because the files of the keys or of the CA may have changed. `PatientStore` does the
+retries.
+"""
 
 import base64
 import hashlib
@@ -33,20 +39,22 @@ _CONFIG: Final = Config(
     response_checksum_validation="when_required",
 )
 _RENEW_S: Final = 3.0
-"""A new client takes much CPU time, so TLS errors get at most one in this time. A refusal cannot
-wait that long, as it is retried only a few times."""
+"""After TLS errors, at most one new client is made in this time, as that takes much CPU time. A
+refusal gets a new client at once, because it is retried only a few times.
+"""
 _BAD_KEYS: Final = ("InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken")
 _PASSING: Final = (408, 409, 429, "RequestTimeout", "BadDigest", "IncompleteBody")
+"""The HTTP statuses below 500, and the error codes, that a retry may get past."""
 _MISCONFIGURED: Final = (exceptions.NoCredentialsError, exceptions.ParamValidationError)
 _FAULTS: Final = (ClientError, BotoCoreError, HTTPError, ResponseParserError)
 _DIRECTORY_ENDS: Final = ("--x-s3", "--xa-s3")
-"""Those of the names of Amazon's directory buckets, and of their access points."""
+"""The suffixes of the names of Amazon's directory buckets, and of their access points."""
 _ADVICE: Final = {
     "NotImplemented": "the archive needs a store with conditional writes (If-None-Match)",
     "InvalidObjectState": "restore the archive's objects to a storage class with instant access",
 }
 
-# Its warnings have tracebacks. Once the keys are of no more use, the request says why.
+# botocore's warnings about keys have tracebacks. Once the keys fail, the request's error says why.
 logging.getLogger("botocore.credentials").setLevel(logging.ERROR)
 
 
@@ -75,7 +83,8 @@ class S3Store:
 
     def _log_in(self, raised: type[Exception]) -> None:
         """Make a client, with the keys and the CA that their files have now."""
-        self._renewed_s, session = time.monotonic(), botocore.session.Session()
+        self._renewed_s = time.monotonic()
+        session = botocore.session.Session()
         session.register("before-parse.s3", _before_parsing)
         try:
             self._client = session.create_client("s3", config=_CONFIG)
@@ -96,7 +105,8 @@ class S3Store:
 
     def _checksum(self, data: bytes) -> dict[str, str]:
         """Return a checksum that the bucket takes. One with Object Lock requires it."""
-        if self._is_directory:  # these refuse MD5, which is the only one that all others know
+        # Directory buckets refuse MD5, which is the only checksum that all other stores know.
+        if self._is_directory:
             return {"ChecksumCRC32": base64.b64encode(zlib.crc32(data).to_bytes(4)).decode()}
         md5 = hashlib.md5(data, usedforsecurity=False).digest()
         return {"ContentMD5": base64.b64encode(md5).decode()}
@@ -109,8 +119,9 @@ class S3Store:
         return None
 
     def list(self, folder: str, after: str, count: int) -> Page:
-        prefix, pages = f"{self._prefix}{folder}/", self._client.get_paginator("list_objects_v2")
-        can_seek = not self._is_directory  # its names have no order
+        prefix = f"{self._prefix}{folder}/"
+        pages = self._client.get_paginator("list_objects_v2")
+        can_seek = not self._is_directory  # a directory bucket lists in no order
         start = {"StartAfter": prefix + after, "MaxKeys": count} if can_seek else {}
         names = list[str]()
         with self._restated(folder):
@@ -130,6 +141,7 @@ class S3Store:
 
     @contextmanager
     def _restated(self, name: str, expected: str | None = None) -> Iterator[None]:
+        """Turn boto3's errors into StoreFailed, and the error code `expected` into `_Expected`."""
         began_s = time.monotonic()
         keys = self._keys
         try:
@@ -149,13 +161,15 @@ class S3Store:
                 )
             is_tls = isinstance(error, SSLError)
             with self._renewal:  # concurrent requests share one new client
-                is_due = began_s >= self._renewed_s + _RENEW_S * is_tls
+                pause_s = _RENEW_S if is_tls else 0
+                is_due = began_s >= self._renewed_s + pause_s
                 if is_due and (is_tls or issubclass(kind, StoreRefused)):
                     self._log_in(StoreFailed)
             text = redacted(str(error)).replace(" (reached max retries: 0)", "")
             raise kind(f"{self.url}/{name}: {advice}{advice and ': '}{text}") from error
 
     def _classify(self, answer: Any, expected: str | None) -> tuple[type[StoreFailed], str]:
+        """Return the kind of exception for an error reply of S3, and the advice for the user."""
         code = answer.get("Error", {}).get("Code", "")
         status = answer["ResponseMetadata"]["HTTPStatusCode"]
         if code == expected:

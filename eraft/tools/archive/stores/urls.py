@@ -1,7 +1,7 @@
-"""Near misses in the URL of an archive and in the variables of its store.
+"""Checks for likely mistakes in the URL of an archive, and in the environment variables of S3.
 
 Any text is the name of some directory or prefix. So a mistake would put the archive in a place
-where nobody looks for it.
+where nobody looks for it. `open_store` calls these checks.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""A connection to a source, by TCP, TLS or a Unix socket."""
+"""A connection to the Redis that is imported, by TCP, TLS or a Unix socket."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def is_socket(where: str) -> bool:
 
 
 class Connection(admin.Connection):
-    """A connection that reads no more of a string than shows it too large."""
+    """A connection that cuts off each string in a reply just above eraft's largest value."""
 
     def __init__(self, where: str, login: Credentials, dialing: Dialing) -> None:
         self._server_name = dialing.server_name
@@ -66,7 +66,7 @@ class Connection(admin.Connection):
         try:
             super()._log_in()
         except admin.Refused as error:
-            why = str(error).partition(", with args")[0]  # a server without AUTH repeats them
+            why = str(error).partition(", with args")[0]  # the rest would show the password
             hint = (
                 "" if self._login.password else " (a password alone follows a colon: //:PASSWORD@)"
             )

@@ -1,4 +1,8 @@
-"""The URL of a source, with the options that redis-py takes in its query."""
+"""The URL of the Redis that is imported, with the options that redis-py takes in its query.
+
+Users paste their application's URL, so options that only tune a client are ignored. No error or
+warning may show a part of a password, even of one that was not percent-encoded.
+"""
 
 from __future__ import annotations
 
@@ -162,7 +166,7 @@ def _read_query(query: str) -> dict[str, str]:
 
 
 def _unknown(name: str, after_secret: str) -> str:
-    if after_secret:  # this may be the rest of it
+    if after_secret:  # the name may be the rest of that secret, so it is not shown
         return f"an option after {after_secret} in the URL is unknown, and is ignored. {_ENCODE}"
     similar = difflib.get_close_matches(name.lower(), _OPTIONS, 1)
     hint = f"; did you mean {similar[0]}?" if similar else ""

@@ -1,4 +1,7 @@
-"""What the facts about a Redis mean for its application on eraft."""
+"""The findings of `eraft check-redis`: what will fail or differ for an application on eraft.
+
+`survey.py` has read the facts from the application's Redis. This module only judges them.
+"""
 
 from __future__ import annotations
 
@@ -33,11 +36,16 @@ _OF_REPLICATION: Final = frozenset(
 _KEY_BYTES: Final = 40
 _DISK_FACTOR: Final = 3
 _DISK_BASE_BYTES: Final = 2048 * limits.MIB
-"""With the two above: see docs/reference/data-directory.md."""
+"""A node needs this much disk, plus `_DISK_FACTOR` times its data, with `_KEY_BYTES` for each key.
+See docs/reference/data-directory.md.
+"""
 _NAMES: Final = 6
+"""How many names one finding lists."""
 _FREQUENT_SHARE: Final = 0.05
 _FREQUENT_CALLS: Final = 1000
-"""From both on, the calls of an expensive command may cost as much as all others."""
+"""An expensive command is reported if it has this many calls, and `_FREQUENT_SHARE` of all. Then it
+may cost as much as all other commands together.
+"""
 
 
 class Level(StrEnum):
@@ -82,7 +90,7 @@ def why_not_followed(survey: Survey) -> str:
 
 
 def is_known(command: str) -> bool:
-    """Return whether eraft has a command, or needs none such."""
+    """Return whether eraft has a command, or does not need it because Raft replicates."""
     return command.encode() in ALL_COMMANDS or command in _OF_REPLICATION
 
 
@@ -107,8 +115,9 @@ def _listed(names: list[str]) -> str:
 
 
 def _flaws(survey: Survey) -> Iterator[Finding]:
-    """An import refuses such a source, and this report may not cover all of it."""
+    """Yield the flaws of the source. They may stop an import, or leave this report incomplete."""
     for waiver, what, advice in survey.flaws:
+        # A flaw has a `waiver` if an import refuses the source unless it gets that flag.
         level = Level.FAILS if waiver else Level.UNKNOWN
         yield Finding(level, escaped(what.encode()), escaped(advice.encode()))
 
@@ -128,7 +137,9 @@ def _commands(survey: Survey) -> Iterator[Finding]:
 
 def _is_expensive(spec: CommandSpec) -> bool:
     """Return whether a call costs ten SETs or GETs, even on small keys."""
+    # Such a command gathers elements of collections, and stores them in another key.
     combines = spec.fills_key and spec.elements is not None
+    # `work` marks a command that costs more than copying, and KEYSPACE one that covers all keys.
     return combines or spec.group == "geo" or spec.work is not None or spec.kind is Kind.KEYSPACE
 
 
@@ -206,6 +217,7 @@ def _advice_on_sizes(survey: Survey, policy: Policy) -> str:
     if policy.evicts and with_queues:
         policies |= dict.fromkeys(with_queues, Policy.NOEVICTION)
         if policy not in policies.values():
+            # All used databases have queues. The advice shows a placeholder for the cache's own.
             policies["DATABASE"] = policy
         advice = (
             f"job queues must not be evicted, so keep cached keys out of database"

@@ -1,6 +1,10 @@
-"""The job libraries whose queues a Redis has, and their guides.
+"""The detection of job libraries in a Redis, so that `eraft check-redis` can name their guides.
 
-The declarations in `eraft/jobs` recognize the queues, as they do on a node.
+`survey.py` offers each scanned key to `Candidates`. The declarations in `eraft/jobs` then recognize
+the queues among these keys, as they do on a node.
+
+A *declaration* describes the keys of one library. It has patterns for the names of keys that may
+reveal a queue, and it inspects such a key through a `Reader`.
 """
 
 from __future__ import annotations
@@ -53,7 +57,8 @@ class Candidates:
 
     def __init__(self) -> None:
         self._keys: dict[bytes, int] = {}
-        """Each with the length of the longest text of a pattern that it matches."""
+        """For each key, the length of the longest pattern that it matches. Longer is more typical.
+        """
         self._matches: Counter[KeyPattern] = Counter()
 
     def offer(self, key: bytes, kind: str) -> None:
@@ -103,6 +108,7 @@ class _SourceReader:
             raise
 
     def once(self, function: Callable[[Reader, bytes], _T], argument: bytes) -> _T:
+        """Return a function's result for an argument. It is computed only the first time."""
         if (function, argument) not in self._results:
             self._results[function, argument] = function(self, argument)
         result: _T = self._results[function, argument]

@@ -1,4 +1,12 @@
-"""The facts about a running Redis, read without changing it."""
+"""The survey of a running Redis for `eraft check-redis`, which changes nothing there.
+
+It reads the statistics, settings and users of each master, and scans keys for a limited time. A
+command that the Redis refuses is noted, and the survey goes on. `findings.py` judges the result.
+
+A `Flaw` is a reason why reading the source may miss keys or writes. `SOURCES` has the commands that
+read each type. A `PAGED_STRING` is a string that is too large for one value, and that eraft stores
+in parts.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +33,7 @@ from eraft.tools.importer.soundness.flaws import Flaw
 from eraft.tools.importer.source import Info, Server
 
 LARGEST_KEYS: Final = 3
+"""How many keys each list of samples keeps."""
 
 
 class Sample(NamedTuple):
@@ -44,21 +53,21 @@ class Survey:
     flaws: list[Flaw]
     infos: list[Info] = field(default_factory=list)
     calls: Counter[str] = field(default_factory=Counter)
-    """By command, in upper case."""
+    """The number of calls of each command, by its name in upper case."""
     sizes: Counter[int] = field(default_factory=Counter)
-    """The keys by database."""
+    """The number of keys in each database."""
     settings: dict[str, str] = field(default_factory=dict)
     modules: set[str] = field(default_factory=set)
     users: list[list[bytes]] = field(default_factory=list)
     """The name and the rules of each."""
     psync_refusal: str = ""
     types: Counter[str] = field(default_factory=Counter)
-    """Of the keys that were looked at."""
+    """The number of scanned keys of each type."""
     largest: list[Sample] = field(default_factory=list)
     too_large: list[Sample] = field(default_factory=list)
-    """The first ones that eraft cannot hold."""
+    """The first keys that eraft cannot hold."""
     large_strings: list[Sample] = field(default_factory=list)
-    """The first ones that it holds, but that no SET can write."""
+    """The first strings that eraft can hold, but that are too large for a SET."""
     job_libraries: set[tuple[str, int]] = field(default_factory=set)
     """Each library that has a queue, with the database of that queue."""
     refused: dict[str, str] = field(default_factory=dict)
@@ -69,7 +78,8 @@ def take(server: Server, duration_s: float, on_progress: Callable[[float], None]
     """Read all masters, and look at their keys for about so long."""
     masters, flaws = servers.inspect(server)
     survey = Survey(flaws)
-    began_s, share_s = time.monotonic(), duration_s / len(masters)
+    began_s = time.monotonic()
+    share_s = duration_s / len(masters)
     for number, master in enumerate(masters):
         with source.connect(master, server) as connection:
             reader = _Reader(connection, survey)
@@ -88,6 +98,7 @@ class _Reader:
         self._survey = survey
 
     def _ask(self, *words: str) -> Any:
+        """Return the reply to a command. If the source refuses it, note that, and return []."""
         try:
             return self._connection.call(*words)
         except admin.Refused as error:
@@ -96,7 +107,8 @@ class _Reader:
 
     def read_facts(self, server: Server) -> dict[int, int]:
         """Add what the server tells of itself; return its keys by database."""
-        survey, call = self._survey, self._connection.call
+        survey = self._survey
+        call = self._connection.call
         with restated(
             admin.Refused, CommandFailed, "the source refuses INFO, which the check needs"
         ):
@@ -137,7 +149,8 @@ class _Reader:
                         break
                 began_s = time.monotonic()
                 found = candidates.examine(self._connection, database)
-                self.deadline_s += time.monotonic() - began_s  # a hint must not shorten the scan
+                # The search for job libraries does not count against the time for the scan.
+                self.deadline_s += time.monotonic() - began_s
                 self._survey.job_libraries.update((it, database) for it in found)
         except admin.Refused as error:
             self._survey.refused["SCAN"] = str(error)
@@ -158,6 +171,7 @@ class _Reader:
             candidates.offer(name, sample.type)
             add = heapq.heappush if len(survey.largest) < LARGEST_KEYS else heapq.heappushpop
             add(survey.largest, sample)
+            # eraft stores a key behind its database's tag. The last database has the longest tag.
             if len(TAGS[-1] + name) > limits.KEY_SIZE_BYTES:
                 _keep(survey.too_large, sample)
             elif size_bytes > limits.LARGEST_VALUE_BYTES and kind in pieces.TYPES:
@@ -166,7 +180,8 @@ class _Reader:
 
     def _read_large(self, sample: Sample) -> None:
         """Look for an element beyond the limits, as long as there is time."""
-        value_type, ask = pieces.TYPES[sample.type.encode()], self._connection.call
+        value_type = pieces.TYPES[sample.type.encode()]
+        ask = self._connection.call
         first: Any = ask(*SOURCES[value_type].first(sample.key))
         if value_type is PAGED_STRING:
             if first > limits.LARGEST_VALUE_BYTES:

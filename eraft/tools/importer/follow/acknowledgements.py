@@ -7,6 +7,9 @@ Otherwise `WAIT 1` could return for a write that only the importer has, and that
 FAILOVER pauses all writes, and turns to the first replica that has acknowledged every byte. So
 beside such replicas the importer leaves out the last byte. A WAIT does not need it, because its
 GETACK follows its write. Only a source that shuts down waits for that byte, and gets it.
+
+The importer follows the source Redis as a replica. The *spool* is the directory in which it keeps
+the received stream until that is replayed.
 """
 
 from __future__ import annotations
@@ -24,7 +27,7 @@ HEARTBEAT_S: Final = 1.0
 _SOON_S: Final = 0.1
 _MIN_PAUSE_S: Final = 0.001
 _PAUSE_SHARE: Final = 1 / 8
-"""The pause between two looks at a slower replica, as a share of the time that it has taken."""
+"""While a WAIT waits for a slower replica, that is polled at this share of the time so far."""
 _GETACK: Final = admin.encode("REPLCONF", "GETACK", "*")
 
 
@@ -33,13 +36,17 @@ class Acknowledger:
 
     def __init__(self, connect: Callable[[], admin.Connection], info: Info) -> None:
         self.connection: admin.Connection | None = None
-        """For INFO, which the link's own connection cannot send."""
-        self.due_s, self.pause_s = 0.0, _SOON_S
-        """When the next acknowledgement is due, and how long after the last one that is."""
+        """A second connection for INFO, which the replication link cannot send."""
+        self.due_s = 0.0
+        """When the next acknowledgement is due."""
+        self.pause_s = _SOON_S
+        """The time from the last acknowledgement to the next one."""
         self._connect = connect
-        self._replicas, self._looked_s = _promotable(info), 0.0
+        self._replicas = _promotable(info)
+        self._looked_s = 0.0
         self._is_shutting_down = False
-        self._asked, self._asked_s = 0, 0.0
+        self._asked = 0
+        self._asked_s = 0.0
         """The offset before the last GETACK, and when that came."""
         self._tail = b""
         """The last bytes of the stream, in which a GETACK may have begun."""
@@ -64,12 +71,15 @@ class Acknowledger:
             self._look()
         if self._replicas and not self._is_shutting_down:
             received -= 1
-        offset, now_s = min([received, *self._replicas]), time.monotonic()
+        offset = min([received, *self._replicas])
+        now_s = time.monotonic()
+        # A WAIT is waiting for an offset that a slower replica has not reached yet.
         if offset < self._asked:
             pause_s = min(max((now_s - self._asked_s) * _PAUSE_SHARE, _MIN_PAUSE_S), _SOON_S)
         else:  # the stream starts at the first ACK after the source has seen its snapshot end
             pause_s = HEARTBEAT_S if self._tail else _SOON_S
-        self.due_s, self.pause_s = now_s + pause_s, pause_s
+        self.due_s = now_s + pause_s
+        self.pause_s = pause_s
         return offset
 
     def _look(self) -> None:

@@ -1,4 +1,10 @@
-"""The clients of a source that may be workers or producers, and so hold up the cut-over."""
+"""The clients of a followed Redis that may still write, and so hold up the cut-over.
+
+`cut_over.py` calls `describe`. Replicas, sentinels and monitoring agents do not count. They are
+recognized by their flags, their names and their last commands in CLIENT LIST.
+
+The *cut-over* ends a live import, after which the application moves to eraft.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +17,10 @@ from eraft.tools.importer.source import Server
 
 OWN_NAME: Final = "eraft-import"
 _LISTED: Final = 10
+"""How many clients are described one by one."""
 _SHOWN: Final = (("name", "name"), ("user", "user"), ("lib-name", "library"))
 _SERVER_FLAGS: Final = frozenset("MSO")
-"""Of the server's master, a replica, and a client in MONITOR."""
+"""The flags in CLIENT LIST of the server's master, a replica, and a client in MONITOR."""
 _INSPECTIONS: Final = frozenset(
     ("client|list", "dbsize", "lastsave", "latency", "memory", "slowlog")
 )
@@ -21,6 +28,7 @@ _INSPECTIONS: Final = frozenset(
 _HANDSHAKES: Final = frozenset(("info", "role", "config|get"))
 """Libraries such as ioredis send these when they connect. Only an agent sends them later."""
 _HANDSHAKE_S: Final = 2
+"""A command counts as a part of the handshake if it came this soon after the client connected."""
 
 
 def describe(server: Server, connection: admin.Connection, only: int | None, own: int) -> list[str]:
@@ -63,7 +71,8 @@ def _connected(count: int, connection: admin.Connection) -> str:
 
 def _may_write(client: dict[str, str]) -> bool:
     """Judge a client by its flags, its name and its last command."""
-    name, command = client["name"], client["cmd"]
+    name = client["name"]
+    command = client["cmd"]
     if _SERVER_FLAGS & {*client["flags"]} or name == OWN_NAME or name.startswith("sentinel-"):
         return False
     if command in _HANDSHAKES:

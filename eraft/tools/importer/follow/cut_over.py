@@ -1,4 +1,13 @@
-"""The decision that the cluster has all of a source to which nobody writes any longer."""
+"""The cut-over: the decision that a live import is complete, and the application can move.
+
+`LiveImport` polls `CutOver.attempt` once the user has asked for the cut-over. An attempt succeeds
+if the source has had no write for a while, no client that may write is connected, and the replay
+has reached the source's offset. The keys that could not be replayed must have been fetched, and the
+numbers of keys must agree.
+
+A key that could not be replayed is *spoiled*: it is deleted in the cluster, and `fetching.py` reads
+it from the source as a whole.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +27,12 @@ from eraft.tools.importer.replay.replayer import Key, Replayer
 from eraft.tools.importer.soundness import servers
 from eraft.tools.importer.source import Info, Server
 
-QUIET_S = 1.0  # without a client's write, after which the application counts as stopped
+QUIET_S = 1.0
+"""The application counts as stopped after this time without a client's write."""
 _DIFFERENT_S: Final = 3.0
-"""For so long the counts may differ: a source removes a key with a past time a little later."""
+"""How long the numbers of keys may differ. A source removes an expired key a little later."""
 _CLIENTS_AGAIN_S: Final = 0.5
-"""Between two looks at the clients, as CLIENT LIST is slow on a source that has many."""
+"""The pause between two calls of CLIENT LIST, which is slow on a source with many clients."""
 
 
 class CutOver:
@@ -38,13 +48,15 @@ class CutOver:
         self._link = link
         self._replayer = replayer
         self._reach = reach
-        self._writes, self._written_s = replayer.writes, time.monotonic()
+        self._writes = replayer.writes
+        self._written_s = time.monotonic()
         self._different_s: float | None = None
 
     def is_quiet(self) -> bool:
         """Return whether no client's write has been replayed for QUIET_S. Poll it."""
         if self._replayer.writes != self._writes:
-            self._writes, self._written_s = self._replayer.writes, time.monotonic()
+            self._writes = self._replayer.writes
+            self._written_s = time.monotonic()
             self._different_s = None
         return time.monotonic() - self._written_s >= QUIET_S
 
@@ -73,7 +85,8 @@ class CutOver:
                 found = found or [str(error)]
             positions = dict(_positions(connection, replayer.claimed))
             info = Info.read(connection.call("INFO"))  # the offset and the counts of one moment
-        self.clients, self._clients_s = found, time.monotonic()
+        self.clients = found
+        self._clients_s = time.monotonic()
         if why := servers.why_stale(info):
             return f"the source {why}"
         if found and not ignores_clients:
@@ -84,10 +97,14 @@ class CutOver:
             return "the last writes are still being copied"
         if not self.is_quiet():
             return self._still_written()
+        # `claimed` has the streams that had an XCLAIM. Redis 7.0 does not replicate how far their
+        # consumer groups have read, so that is set from the source's answers.
         for key in replayer.claimed & positions.keys():
+            database, _ = key
             for args in positions[key]:
-                replayer.correct(key[0], args)
+                replayer.correct(database, args)
         replayer.checkpoints.flush()
+        # A fetched key counts only if the next attempt finds no further write to it.
         if count := fetching.fetch(self._server, replayer):
             return f"checking {counted(count, 'key')} fetched from the source"
         return self._compare(info.sizes)
@@ -100,10 +117,16 @@ class CutOver:
         return f"stop the application, whose last write was {last}"
 
     def _compare(self, sizes: dict[int, int]) -> str:
+        """Return how the numbers of keys differ, "" if they agree; CommandFailed if that lasts."""
         replayer = self._replayer
         for database, tag in replayer.tags.items():
-            here, there = replayer.checkpoints.count(TAGS.index(tag)), sizes.get(database, 0)
-            missing = sum(it[0] == database and not has for it, has in replayer.fetched.items())
+            here = replayer.checkpoints.count(TAGS.index(tag))
+            there = sizes.get(database, 0)
+            # Keys that could not be fetched either may be missing here.
+            missing = sum(
+                number == database and not is_copied
+                for (number, _), is_copied in replayer.fetched.items()
+            )
             if not there - missing <= here <= there:
                 keys = counted(there, "key")
                 why = f"database {database} has {keys} in the source, but {here} here"
@@ -120,8 +143,8 @@ class CutOver:
 def _positions(
     connection: admin.Connection, streams: set[Key]
 ) -> Iterator[tuple[Key, list[list[bytes]]]]:
-    """Yield each stream with the commands that tell how much its groups have read."""
-    for database in {it[0] for it in streams}:
+    """Yield each stream with the commands that set how far its consumer groups have read."""
+    for database in {number for number, _ in streams}:
         source.select(connection, database)
         keys = [key for number, key in streams if number == database]
         replies = source.ask_all(connection, [("XINFO", "GROUPS", it) for it in keys])
@@ -132,5 +155,6 @@ def _positions(
 
 def _set_position(key: bytes, group: dict[bytes, Any]) -> list[bytes]:
     count = b"-1" if group[b"entries-read"] is None else b"%d" % group[b"entries-read"]
-    name, last_id = group[b"name"], group[b"last-delivered-id"]
+    name = group[b"name"]
+    last_id = group[b"last-delivered-id"]
     return [b"XGROUP", b"SETID", key, name, last_id, b"ENTRIESREAD", count]

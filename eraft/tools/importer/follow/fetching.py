@@ -1,7 +1,11 @@
-"""The reading of spoiled keys from a quiet source, so that a refused write costs nothing.
+"""The fetching of spoiled keys from the source, at the cut-over of a live import.
 
-A key is read after the replay has reached an offset. It counts as copied once the replay has
-reached a later offset of the source without another write to it: see `Replayer.fetched`.
+A key is *spoiled* if eraft has refused a write to it, so that the replay has deleted it. Once the
+source is quiet, `cut_over.py` has such keys read from it as a whole. A fetched key counts as copied
+once the replay has reached a later offset of the source without another write to it: see
+`Replayer.fetched`.
+
+`Replayer.fetched` maps each such key to True if it was copied, and to False if that has failed.
 """
 
 from __future__ import annotations
@@ -21,7 +25,8 @@ def fetch(server: Server, replayer: Replayer) -> int:
     wanted: defaultdict[int, list[Key]] = defaultdict(list)
     for key in replayer.spoiled:
         if key not in replayer.fetched:
-            wanted[key[0]].append(key)
+            database, _ = key
+            wanted[database].append(key)
     selected = replayer.database
     try:
         for database, keys in wanted.items():
@@ -35,7 +40,8 @@ def fetch(server: Server, replayer: Replayer) -> int:
 
 def _fetch(connection: admin.Connection, replayer: Replayer, keys: list[Key]) -> None:
     replayer.remove(keys)
-    replayer.fetched.update(dict.fromkeys(keys, True))  # a key that is left again loses its entry
+    # `Replayer.leave` removes the entry of a key that cannot be copied this time either.
+    replayer.fetched.update(dict.fromkeys(keys, True))
     try:
         redis_import.copy_keys(connection, replayer, [name for _, name in keys])
     except (admin.Unreachable, admin.Refused, CommandFailed) as error:
@@ -47,7 +53,8 @@ def _fetch(connection: admin.Connection, replayer: Replayer, keys: list[Key]) ->
             raise
         for key in keys:
             which, advice = replayer.spoiled[key]
-            replayer.leave(key[1], Reason(which, f"{advice}; fetching has failed too: {error}"))
+            _, name = key
+            replayer.leave(name, Reason(which, f"{advice}; fetching has failed too: {error}"))
     replayer.checkpoints.flush()
     for key in keys:
         replayer.fetched.setdefault(key, False)

@@ -1,7 +1,8 @@
-"""The decision whether a source that cannot resume replication still has all writes of the copy.
+"""The check that a source which cannot resume replication still has all copied writes.
 
-Only then may a new copy replace the old one. The replication id alone does not tell: a master
-without replicas takes a new one after `repl-backlog-ttl`, and so does one that restarts empty.
+Only then may a live import discard its copy and begin anew. The replication id alone does not tell:
+a master without replicas takes a new one after `repl-backlog-ttl`, and so does one that restarts
+empty. So the importer also remembers the source's *origin*: see `origin_of`.
 """
 
 from __future__ import annotations
@@ -21,9 +22,10 @@ class OtherHistory(Exception):
 
 
 def origin_of(info: Info) -> str:
-    """Return a text that stays the same while only a master's clients change its data; else "".
+    """Return a text that stays the same while a master gets its data only from clients.
 
-    A restart changes the run id. A time as a replica adds to the bytes that masters have sent.
+    A restart changes the run id in it. Any time as a replica changes the number of bytes that were
+    received from masters. The text is "" for a server that is not a master.
     """
     if info.get("role") != "master" or not info.get("run_id"):
         return ""
@@ -33,7 +35,7 @@ def origin_of(info: Info) -> str:
 def has_all(info: Info, history: str, origin: str, offset: int) -> bool:
     """Return whether a server has the writes of a replication id up to an offset.
 
-    `origin` is that of the server which has sent the last of them.
+    `origin` is the result of `origin_of` for the server that has sent the last of these writes.
     """
     if info.get("master_replid2") == history:  # after a failover, or a restart from a dump
         return info.number("second_repl_offset") > offset

@@ -1,4 +1,20 @@
-"""A run of `eraft import --follow`, from its start or its last progress to the cut-over."""
+"""The main loop of `eraft import --follow`, from its start or resumption to the cut-over.
+
+A `ReplicaLink` writes the source's snapshot and writes to files, the *spool*. `LiveImport` loads
+the snapshot, and then replays the writes into the cluster in rounds. Between two rounds it saves
+its progress, shows its status, and attempts the *cut-over* if the user has asked for that. The
+cut-over ends the import, once the application has left the source and all writes are copied.
+
+A *run* is one copy of the source. It outlives the process: another process resumes it from the
+spool and from the *checkpoints* in the cluster, which say how far each database has come. The run's
+`Progress` has the offset -1 until the snapshot is loaded. Its `has_files` is False once the machine
+has restarted, as the spool is never synced. The spool's `history` is the source's replication id,
+and is empty until the snapshot is received.
+
+A key is *spoiled* if eraft cannot execute a write to it. It is deleted here, and the cut-over tries
+to fetch it from the source. A `Loss` records a key that was spoiled by a failure in the cluster,
+which a later process could not tell from the stream.
+"""
 
 from __future__ import annotations
 
@@ -34,17 +50,23 @@ from eraft.tools.terminal.layout import size
 from eraft.tools.terminal.progress_bar import ProgressBar
 
 _IDLE_S: Final = 0.02
-"""Between two looks at the spool. Meanwhile writes gather for one request."""
+"""The pause between two looks at the spool. Meanwhile, writes gather for one request."""
 _ROUND_S: Final = 0.5
-"""After so much replay, the status and the cut-over have their turn."""
+"""The shortest interval between two updates of the status file, and the longest wait for the spool
+to reach the source's offset in one attempt at the cut-over.
+"""
 _ROUND_BYTES: Final = 512 * limits.KIB
+"""How much of the stream one round replays, unless a transaction is larger."""
 _SAVE_S: Final = 2.0
+"""The interval at which the progress is saved."""
 _CAUGHT_UP_S: Final = 1.0
+"""The user is told that the import has caught up once its lag is below this."""
 _NOTICE_S: Final = 10.0
-"""Between two lists of the clients that the cut-over waits for."""
+"""The shortest interval between two lists of the clients that the cut-over waits for."""
 _OTHER_VALUE: Final = (WRONG_TYPE, NOT_AN_INTEGER)
 """The source has executed the write, so these errors show that the key differs here."""
 _BACKLOG_BYTES: Final = 64 * limits.MIB
+"""A source with a smaller replication backlog gets a warning."""
 _LARGER_BACKLOG: Final = "CONFIG SET repl-backlog-size 512mb"
 _PLAIN: Final = "stop the application, and run `eraft import redis://...` without --follow"
 
@@ -79,9 +101,10 @@ def check_source(server: Server, say: Callable[[str], None]) -> None:
 
 
 class LiveImport:
-    """The process that holds the spool. `how_to_end` is the command that asks for the cut-over.
+    """The importer that holds the spool's lock.
 
-    `earlier` is the spool's progress from before this process waited for the spool.
+    `how_to_end` is the command line that asks for the cut-over, for messages. `earlier` is the
+    spool's progress from before this process waited for the lock.
     """
 
     def __init__(
@@ -100,8 +123,10 @@ class LiveImport:
         self._how_to_end = how_to_end
         self._earlier_run = earlier.run if earlier and earlier.is_cut_over else None
         self._bar = ProgressBar("import")
-        self._status, self._status_s = "", 0.0
-        self._notice, self._notice_s = "", 0.0
+        self._status = ""
+        self._status_s = 0.0
+        self._notice = ""
+        self._notice_s = 0.0
         target.sender.timeout_s = inf  # the spool keeps the source's writes meanwhile
         target.sender.on_retry = lambda why: self._show(
             f"the cluster is not accepting the writes: {why}"
@@ -121,6 +146,7 @@ class LiveImport:
             if not self._finish_earlier(may_begin=may_begin):
                 return
             is_resumed = False
+        # The spool cannot be trusted, so the copy begins anew if the source still has all writes.
         elif is_resumed and not self._progress.has_files:
             self._check_lineage()
             is_resumed = False
@@ -170,11 +196,11 @@ class LiveImport:
 
     @property
     def users(self) -> int | None:
-        """How many users a command of this run has brought, None if none has."""
+        """How many of the source's users this run has copied, None if it has not copied them."""
         return self._progress.users
 
     def note_users(self, count: int) -> None:
-        """Tell that to the command which waits for the cut-over."""
+        """Save that number, for the command that waits for the cut-over."""
         self._progress.users = count
         self._save(self._progress.offset)
 
@@ -186,7 +212,10 @@ class LiveImport:
         )
 
     def _other_history(self, info: Info) -> CommandFailed:
-        """Either way on can lose jobs, so the first advice is the one that loses nothing."""
+        """Return the error for a source that may have lost writes.
+
+        Both ways to go on can lose jobs, so the first advice is to save the copy.
+        """
         there = sum(info.sizes.get(it, 0) for it in self.replayer.tags)
         return CommandFailed(
             "the source cannot resume replication, and may lack writes that the cluster has: it"
@@ -212,7 +241,8 @@ class LiveImport:
 
     def _resume(self) -> bool:
         """Take over the spool's run; return whether the cluster has its copy."""
-        progress, replayer = self._spool.load(), self.replayer
+        progress = self._spool.load()
+        replayer = self.replayer
         if progress is None:
             return False
         # After the cut-over the cluster may want a password that this command does not have.
@@ -241,20 +271,20 @@ class LiveImport:
         return True
 
     def _begin(self, *, keeps_files: bool) -> None:
-        """Empty what this run has filled, and begin another. A snapshot can be loaded again."""
+        """Empty the databases of this run, and begin a new run. `keeps_files` reuses the spool."""
         if not keeps_files:
             self._spool.clear()
         self.replayer.checkpoints.discard()
-        self.replayer, self._progress = (
-            self._make_replayer(),
-            Progress(secrets.token_hex(8), self._progress.only),
-        )
+        self.replayer = self._make_replayer()
+        self._progress = Progress(secrets.token_hex(8), self._progress.only)
         self._spool.save(self._progress)
         self.replayer.checkpoints.begin(self.replayer.tags.values(), self._progress.run)
 
     def _save(self, offset: int) -> None:
-        progress, replayer = self._progress, self.replayer
-        progress.offset, progress.database = offset, replayer.database
+        progress = self._progress
+        replayer = self.replayer
+        progress.offset = offset
+        progress.database = replayer.database
         progress.losses = [it for it in progress.losses if it[0] > offset]
         progress.notes = sorted(replayer.left.notes)
         progress.claimed = [(number, key.decode("latin-1")) for number, key in replayer.claimed]
@@ -322,19 +352,24 @@ class LiveImport:
 
     def _replay(self, link: ReplicaLink) -> None:
         """Replay the writes until the cut-over."""
-        spool, replayer = self._spool, self.replayer
+        spool = self._spool
+        replayer = self.replayer
         stream = CommandStream(spool.read_at, self._progress.offset)
         cut_over = CutOver(self._server, link, replayer, partial(self._reach, link, stream))
         reasons = set(replayer.spoiled.values())
         replayer.on_spoiled = partial(self._warn_once, reasons)
         replayer.on_failure = self._on_failure
-        saved_s, writes, per_s, is_told = time.monotonic(), replayer.writes, 0, False
+        saved_s = time.monotonic()
+        writes = replayer.writes
+        per_s = 0
+        is_told = False
         round_bytes = _ROUND_BYTES
         while True:
-            start, received = stream.offset, spool.end
+            start = stream.offset
+            received = spool.end
             end = min(received, start + round_bytes)
             self._apply(stream, end)
-            # A transaction counts only as a whole, however large.
+            # A transaction is replayed only as a whole. If none fitted, the next round is larger.
             round_bytes = (
                 2 * round_bytes if stream.offset == start and end < received else _ROUND_BYTES
             )
@@ -342,7 +377,9 @@ class LiveImport:
             if (passed_s := time.monotonic() - saved_s) >= _SAVE_S:
                 self._save(stream.offset)
                 per_s = round((replayer.writes - writes) / passed_s)
-                saved_s, writes = time.monotonic(), replayer.writes
+                saved_s = time.monotonic()
+                writes = replayer.writes
+            # The result is not needed. The call notes the time of the last write.
             cut_over.is_quiet()
             status = self._describe(link, stream, per_s)
             if end == received:
@@ -393,7 +430,9 @@ class LiveImport:
         self.replayer.checkpoints.flush()
 
     def _reach(self, link: ReplicaLink, stream: CommandStream, info: Info) -> bool:
-        offset, deadline_s = info.number("master_repl_offset"), time.monotonic() + _ROUND_S
+        """Replay up to the offset in the source's INFO; return whether that was reached."""
+        offset = info.number("master_repl_offset")
+        deadline_s = time.monotonic() + _ROUND_S
         if info.get("master_replid") != self._spool.history:
             return False
         while self._spool.end < offset and time.monotonic() < deadline_s:
@@ -416,7 +455,8 @@ class LiveImport:
     def _show(self, status: str) -> None:
         self._bar.show(lambda: status)
         if status != self._status and time.monotonic() - self._status_s >= _ROUND_S:
-            self._status, self._status_s = status, time.monotonic()
+            self._status = status
+            self._status_s = time.monotonic()
             self._spool.status = status
 
     def _tell_clients(self, lines: list[str]) -> None:
@@ -425,7 +465,8 @@ class LiveImport:
         notice = "the cut-over is waiting: " + "\n  ".join((*lines, way_on)) if lines else ""
         is_early = self._notice and time.monotonic() - self._notice_s < _NOTICE_S
         if notice != self._notice and not (notice and is_early):
-            self._notice, self._notice_s = notice, time.monotonic()
+            self._notice = notice
+            self._notice_s = time.monotonic()
             self._spool.notice = notice
             if notice:
                 self._bar.say(notice)
@@ -436,8 +477,9 @@ class LiveImport:
             self._warn(key, reason)
 
     def _warn(self, key: Key, reason: Reason) -> None:
+        database, name = key
         self._bar.say(
-            f"keys {reason.keys} are left out, such as {shown(key[1])} in database {key[0]}:"
+            f"keys {reason.keys} are left out, such as {shown(name)} in database {database}:"
             f" {reason.advice}. The cut-over will try to fetch them from the source"
         )
 

@@ -1,6 +1,11 @@
-"""The connection to the source as its replica, in a thread that fills the spool.
+"""The replication link of a live import: a thread that acts as a replica of the source Redis.
 
-Offsets count the bytes of the stream so far. PSYNC takes the number of the next one.
+It sends PSYNC, and writes the snapshot and the stream of writes to the spool, from which
+`LiveImport` replays them. It connects again after a failure. An offset counts the bytes of the
+stream so far, while PSYNC takes the number of the next byte.
+
+The *spool* is a directory of files. Its `end` is the offset up to which the stream is received. Its
+`history` is the source's replication id, and is empty until a snapshot is complete.
 """
 
 from __future__ import annotations
@@ -13,7 +18,7 @@ import time
 from collections import deque
 from contextlib import closing, suppress
 from functools import partial
-from typing import BinaryIO, Final
+from typing import BinaryIO, Final, NamedTuple
 
 from eraft import limits
 from eraft.tools.cluster_client import admin
@@ -29,7 +34,9 @@ _SWITCH_S: Final = 0.0001
 """After each system call, the thread waits this long for a busy replay to yield the interpreter.
 With Python's 5 ms, a WAIT at the source would take many times that."""
 _AGAIN_S: Final = 0.2
+"""The pause before the link connects again."""
 _SNAPSHOTS: Final = 3
+"""How many snapshots the source may abort before the import gives up."""
 _VALKEY_VERSION: Final = "9.0.0"
 """Valkey writes a snapshot for its replica's version, and fails at field TTLs for an older one."""
 _LINE_BYTES: Final = 1 * limits.KIB
@@ -47,6 +54,11 @@ class _Broken(Exception):
     """The connection has ended, and another one may work."""
 
 
+class _Arrival(NamedTuple):
+    offset: int
+    time_s: float
+
+
 class ReplicaLink:
     """Receives from the start of a `with` block to its end, and connects again by itself."""
 
@@ -58,8 +70,8 @@ class ReplicaLink:
         self.snapshot_bytes = 0
         self._server = server
         self._spool = spool
-        self._arrivals: deque[tuple[int, float]] = deque()
-        """Offsets of the stream, and when the bytes behind them came."""
+        self._arrivals: deque[_Arrival] = deque()
+        """Offsets of the stream, each with the time at which the bytes after it arrived."""
         self._snapshots = 0
         self._acknowledger: Acknowledger | None = None
         self._usual_switch_s = sys.getswitchinterval()
@@ -91,10 +103,10 @@ class ReplicaLink:
     def lag_s(self) -> float:
         """For how long the oldest write that is received has waited to be applied."""
         arrivals = self._arrivals
-        while len(arrivals) > 1 and arrivals[1][0] <= self.applied:
+        while len(arrivals) > 1 and arrivals[1].offset <= self.applied:
             arrivals.popleft()
         is_behind = arrivals and self.applied < self._spool.end
-        return time.monotonic() - arrivals[0][1] if is_behind else 0.0
+        return time.monotonic() - arrivals[0].time_s if is_behind else 0.0
 
     def _run(self) -> None:
         try:
@@ -130,6 +142,7 @@ class ReplicaLink:
                 self._count_snapshot()
                 with spool.receiving_snapshot(full[1].decode(), int(full[2])) as file:
                     self._receive_snapshot(wire, file)
+            # The source cannot resume. A new copy is safe only if it has all writes of the old one.
             elif full and lineage.has_all(info, history, spool.origin, spool.end):
                 raise lineage.BacklogLost
             elif full:
@@ -138,7 +151,8 @@ class ReplicaLink:
                 spool.history = resumed[1].decode() or history  # another one after a failover
             else:
                 raise admin.Refused(line.decode(errors="replace").removeprefix("-"))
-            spool.origin, self.trouble = lineage.origin_of(info), ""
+            spool.origin = lineage.origin_of(info)
+            self.trouble = ""
             connect = partial(self._server.connect_to, connection.where)
             with closing(Acknowledger(connect, info)) as self._acknowledger:
                 self._receive_writes(wire, self._acknowledger)
@@ -157,10 +171,15 @@ class ReplicaLink:
         size = _SIZE.fullmatch(line)
         if size is None:
             raise _Broken(f"expected a snapshot, but the source sent {line[:80]!r}")
-        self.trouble, self.snapshot_bytes, tail = "", 0, b""
-        while not (tail == size[2] if size[2] else self.snapshot_bytes == int(size[1])):
-            left_bytes = limits.MIB if size[2] else int(size[1]) - self.snapshot_bytes
-            file.write(data := wire.receive(left_bytes))
+        self.trouble = ""
+        self.snapshot_bytes = 0
+        # The source announces either the snapshot's length, or a mark that ends it.
+        length, mark = size.groups()
+        tail = b""
+        while not (tail == mark if mark else self.snapshot_bytes == int(length)):
+            left_bytes = limits.MIB if mark else int(length) - self.snapshot_bytes
+            data = wire.receive(left_bytes)
+            file.write(data)
             self.snapshot_bytes += len(data)
             tail = (tail + data[-40:])[-40:]
 
@@ -171,14 +190,14 @@ class ReplicaLink:
                 wire.send("REPLCONF", "ACK", acknowledger.next_offset(spool.end))
             if data := wire.receive(limits.MIB, min(acknowledger.pause_s, _POLL_S)):
                 now_s = time.monotonic()
-                if not self._arrivals or now_s - self._arrivals[-1][1] >= _POLL_S:
-                    self._arrivals.append((spool.end, now_s))
+                if not self._arrivals or now_s - self._arrivals[-1].time_s >= _POLL_S:
+                    self._arrivals.append(_Arrival(spool.end, now_s))
                 spool.append(data)
                 acknowledger.on_received(data, spool.end)
 
 
 class _Wire:
-    """A socket whose reads return every moment, so that its thread can acknowledge and stop."""
+    """A socket whose reads time out quickly, so that its thread can acknowledge and stop."""
 
     def __init__(self, sock: socket.socket, stopped: threading.Event) -> None:
         if sock.family != socket.AF_UNIX:  # an ACK gets no reply, so Nagle would delay the next one

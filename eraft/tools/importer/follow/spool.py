@@ -1,4 +1,6 @@
-"""The directory of an importer: what the source has sent, and how much of it is applied.
+"""The spool of a live import: a directory with what the source has sent, and the progress.
+
+The importer and a command that asks for the cut-over also communicate through its files.
 
     lock              held by the importer
     source            the address of the server that it follows
@@ -14,6 +16,10 @@
 
 Nothing is synced. The files outlive the process, but after a crash of the machine no write in them
 is replayed, and the source is copied anew.
+
+The *cut-over* ends the import, so that the application can move to eraft. A *run* is one copy of
+the source, which later processes can resume. Until the cut-over, each database of the cluster has a
+*checkpoint* that says how far it has come.
 """
 
 from __future__ import annotations
@@ -34,9 +40,18 @@ from eraft.tools.backup.format import private
 
 SEGMENT_BYTES = 16 * limits.MIB
 _BOOT_ID: Final = Path("/proc/sys/kernel/random/boot_id")
-_LOCK, _CUT_OVER, _STATUS, _PROGRESS = "lock", "cut-over", "status", "progress.json"
-_HISTORY, _PARTIAL, _SNAPSHOT, _STREAM = "history", "snapshot.part", ".rdb", ".stream"
-_IGNORE_CLIENTS, _NOTICE, _ORIGIN, _SOURCE = "ignore-clients", "notice", "origin", "source"
+_LOCK = "lock"
+_CUT_OVER = "cut-over"
+_STATUS = "status"
+_PROGRESS = "progress.json"
+_HISTORY = "history"
+_PARTIAL = "snapshot.part"
+_SNAPSHOT = ".rdb"
+_STREAM = ".stream"
+_IGNORE_CLIENTS = "ignore-clients"
+_NOTICE = "notice"
+_ORIGIN = "origin"
+_SOURCE = "source"
 
 
 @dataclass(slots=True)
@@ -47,41 +62,46 @@ class Progress:
     only: int | None
     """The source's only database that is followed."""
     boot: str = field(default_factory=_BOOT_ID.read_text)
+    """The id of the machine's boot in which the run began."""
     offset: int = -1
     """-1 until the snapshot is loaded."""
     database: int = 0
     spoiled: list[tuple[int, str, str, str]] = field(default_factory=list)
+    """The keys that could not be replayed: database, key, and the two texts of the `Reason`."""
     losses: list[tuple[int, int, str, str, str]] = field(default_factory=list)
-    """Keys that failed batches have spoiled behind `offset`, each after the offset of its batch."""
+    """The keys that failed batches have spoiled after `offset`. Each is as in `spoiled`, with the
+    offset of its batch in front.
+    """
+    # Database and key of the streams that had an XCLAIM. The cut-over corrects their groups.
     claimed: list[tuple[int, str]] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     remarks: list[str] = field(default_factory=list)
-    """About the cut-over, for both commands. Unlike notes, they tell of nothing that is missing."""
+    """Remarks on the cut-over, which both commands print. Unlike notes, they report no loss."""
     is_cut_over: bool = False
     """Whether only the checkpoints are left to be removed."""
     keys: int | None = None
-    """How many were cut over, None until the checkpoints are removed."""
+    """The number of keys at the cut-over, None until the checkpoints are removed."""
     users: int | None = None
-    """How many were brought, None unless that was done."""
+    """The number of users that were copied, None unless that was done."""
 
     @property
     def has_files(self) -> bool:
-        """Whether the machine has run since the files were written."""
+        """Whether the files can be trusted: the machine has not restarted since the run began."""
         return self.boot == _BOOT_ID.read_text()
 
 
 class Spool:
-    """One thread receives, and another one reads."""
+    """The directory. The link's thread appends to the stream, and the main thread reads it."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
         self.end = 0
-        """The offset behind all that is received."""
+        """The offset up to which the stream is received."""
         self._starts: list[int] = []
-        """Of the segments, ascending."""
+        """The first offset of each segment, in ascending order."""
         path.mkdir(0o700, parents=True, exist_ok=True)
 
-    # Who works here
+    # Locks
 
     @contextmanager
     def _locked(self, name: str, flags: int) -> Iterator[bool]:
@@ -102,6 +122,7 @@ class Spool:
                 self.notice = ""
                 self._starts = self._offsets(_STREAM)
                 last = self._starts[-1:]
+                # The stream ends where its last segment ends, or at 0 if there is none.
                 self.end = sum(it + self._segment(it).stat().st_size for it in last)
             yield is_held
 
@@ -120,7 +141,7 @@ class Spool:
 
     @property
     def is_cut_over_wanted(self) -> bool:
-        """Whether a command asks for it now."""
+        """Whether a running command asks for the cut-over."""
         return self._is_held(_CUT_OVER)
 
     @property
@@ -188,7 +209,8 @@ class Spool:
 
     def clear(self) -> None:
         """Delete what the source has sent."""
-        self._starts, self.end = [], 0
+        self._starts = []
+        self.end = 0
         names = [f"{it}{kind}" for kind in (_SNAPSHOT, _STREAM) for it in self._offsets(kind)]
         for name in (_HISTORY, _ORIGIN, _PARTIAL, _STATUS, _NOTICE, *names):
             (self.path / name).unlink(missing_ok=True)
@@ -221,7 +243,7 @@ class Spool:
 
     @property
     def snapshot_offset(self) -> int:
-        """That of the snapshot, which is there until it is loaded."""
+        """The offset of the snapshot. It is valid only until the snapshot is loaded."""
         return self._starts[0]
 
     def snapshot(self, offset: int) -> Path:
@@ -238,7 +260,9 @@ class Spool:
 
     def read_at(self, offset: int, size_bytes: int) -> bytes:
         """Return a part of the stream, as far as it is received."""
-        parts, starts, end = [], self._starts.copy(), min(offset + size_bytes, self.end)
+        parts = []
+        starts = self._starts.copy()
+        end = min(offset + size_bytes, self.end)
         for start, stop in zip(starts, [*starts[1:], end], strict=True):
             if start <= offset < min(stop, end):
                 with self._segment(start).open("rb") as file:

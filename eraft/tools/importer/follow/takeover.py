@@ -1,4 +1,11 @@
-"""The meeting of two importers at one spool: `--cut-over` waits for a running `--follow`."""
+"""The handover of a live import's spool from one process to the next.
+
+`eraft import --cut-over` finds the spool directory of the running `--follow`, checks that both mean
+the same source, and waits for the spool's lock.
+
+The *spool* keeps what the source has sent, and the import's progress. Its `history` is the source's
+replication id, and is empty until the snapshot is received.
+"""
 
 import hashlib
 import os
@@ -30,9 +37,10 @@ def default_spool(nodes: Nodes, only: int | None) -> Path:
 
 
 def check_followed(spool: Spool, server: Server) -> None:
-    """Raise CommandFailed if the running importer would cut over from other data than a server's.
+    """Raise CommandFailed if the running importer follows other data than `server` has.
 
-    A master and its replicas share their replication id, until one of them is promoted.
+    The addresses may differ: a master and its replicas share their replication id, until one of
+    them is promoted.
     """
     while (followed := spool.followed) not in ("", server.name):
         if history := spool.history:
@@ -48,7 +56,8 @@ def check_followed(spool: Spool, server: Server) -> None:
 
 def wait_for_spool(spool: Spool, server: Server, stack: ExitStack, *, may_wait: bool) -> None:
     """Become the importer, after the one that runs. Meanwhile show what that one does."""
-    bar, told = ProgressBar("import"), ""
+    bar = ProgressBar("import")
+    told = ""
     while True:
         with ExitStack() as attempt:
             if attempt.enter_context(spool.as_importer(server.name)):

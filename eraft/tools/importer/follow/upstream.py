@@ -1,4 +1,10 @@
-"""The master of a source that is a replica. It has the clients, and gets their writes first."""
+"""The master of a followed source that is itself a replica.
+
+The application's clients are connected to that master, and it gets their writes first. So the
+cut-over looks for clients there, and waits until the source has caught up with it.
+
+The *cut-over* ends a live import, so it must be sure that no write is still to come.
+"""
 
 import time
 from collections.abc import Iterator
@@ -10,7 +16,9 @@ from eraft.tools.cluster_client import admin
 from eraft.tools.importer.source import Info, Server
 
 _CATCH_UP_S: Final = 2.0
-"""A replica gets so long to reach one offset, as other databases may keep its master ahead."""
+"""The wait for the source to reach one offset of its master. Equal offsets cannot be required, as
+writes to other databases may keep the master ahead.
+"""
 _POLL_S: Final = 0.02
 
 
@@ -23,7 +31,8 @@ def master_of(
     server: Server, connection: admin.Connection
 ) -> Iterator[tuple[admin.Connection, Info]]:
     """Yield a connection to the top of a chain of replicas, and its INFO. It may be the source."""
-    info, asked = Info.read(connection.call("INFO")), {connection.where}
+    info = Info.read(connection.call("INFO"))
+    asked = {connection.where}
     with ExitStack() as stack:
         while "master_host" in info:
             where = format_address(info["master_host"], info.number("master_port"))

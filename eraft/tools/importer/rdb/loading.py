@@ -1,4 +1,9 @@
-"""Import of an RDB file, which is read to its end before its first key is sent."""
+"""Import of an RDB file, which is read to its end before its first key is sent.
+
+A record is either a key, or the code of a library of functions as `bytes`. A `Shard` collects signs
+that the file is from only one master of a Redis Cluster. A `Cutter` cuts a collection into pieces
+that each fit one command.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +28,7 @@ def load(
     """Load a file that can seek, once it is known to be readable; Damaged if it is not."""
     layout = verify(file, name)
     checking = ProgressBar("check", len(layout.span))
+    # This pass drops the records. It only shows that all of them can be read.
     _read(file, name, layout, destination, checking, lambda _: None)
     if not layout.has_checksum:
         checking.say(f"{name} has no checksum (rdbchecksum no), so a damaged value goes unnoticed")
@@ -62,7 +68,8 @@ def _read(
     on_record: Callable[[records.Key | bytes], None],
 ) -> dict[bytes, bytes]:
     reader = FileReader(file, layout.span, destination.max_value_bytes)
-    reader.on_progress, reader.notes = bar.add, destination.left.notes
+    reader.on_progress = bar.add
+    reader.notes = destination.left.notes
     try:
         for record in records.read(reader, layout.magic):
             on_record(record)
@@ -79,6 +86,7 @@ def _add(record: records.Key | bytes, destination: Destination, shard: Shard | N
     if shard is not None:
         shard.add_key(record.name)
     destination.select(record.database)
+    # The key's database may not be imported. Then this one key may count as left behind.
     if not destination.admit(1):
         return
     if record.type is None:

@@ -47,8 +47,14 @@ _SYNC_MARK_BYTES: Final = 40
 _SYNC_MARK: Final = re.compile(rb"[0-9a-f]{%d}" % _SYNC_MARK_BYTES)
 """`redis-cli --rdb -` leaves the end mark of the replication protocol behind the file."""
 
-_LIBRARY, _MODULE_DATA, _FIELD, _EXPIRY_MS, _EXPIRY_S = 245, 247, 250, 252, 253
-_SLOT_SIZES, _SELECT, _END = 244, 254, 255
+_LIBRARY = 245
+_MODULE_DATA = 247
+_FIELD = 250
+_EXPIRY_MS = 252
+_EXPIRY_S = 253
+_SLOT_SIZES = 244
+_SELECT = 254
+_END = 255
 _SKIPPED: Final[dict[int, Callable[[FileReader], object]]] = {
     248: FileReader.length,  # the idle time of the next key
     249: lambda reader: reader.take(1),  # its frequency of use
@@ -139,7 +145,8 @@ def _magic_of(file: BinaryIO) -> bytes:
 
 def _verify(file: BinaryIO, magic: bytes, end: int) -> Layout:
     file.seek(0)
-    crc, chunk = 0, b""
+    crc = 0
+    chunk = b""
     for start in range(0, end, limits.RDB_WINDOW_BYTES):
         chunk = file.read(min(limits.RDB_WINDOW_BYTES, end - start))
         crc = bulk_ops.crc64(chunk, crc)
@@ -160,16 +167,20 @@ def read(reader: FileReader, magic: bytes) -> Iterator[Key | bytes]:
 
 
 def _read(reader: FileReader, magic: bytes) -> Iterator[Key | bytes]:
-    encodings, database, expiry_ms = values.ENCODINGS[magic], 0, 0
+    encodings = values.ENCODINGS[magic]
+    database = 0
+    expiry_ms = 0
     while (kind := reader.take(1)[0]) != _END:
         if encoding := encodings.get(kind):
             reader.unsupported = None
             name = reader.string(limits.RDB_BLOCK_BYTES)
             elements = _elements(reader, name, encoding)
             yield Key(database, name, expiry_ms, encoding.type, elements)
+            # The caller may not have read the whole value, and the next record begins behind it.
             _skip(elements)
             expiry_ms = 0
         elif kind == _EXPIRY_MS:
+            # The time must be at least 1, as 0 stands for a key that does not expire.
             expiry_ms = max(reader.integer(values.TIME_BYTES), 1)
         elif kind == _EXPIRY_S:
             expiry_ms = max(1000 * reader.integer(4), 1)

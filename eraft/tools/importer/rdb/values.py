@@ -1,4 +1,9 @@
-"""The values in RDB files, by their type byte: those of RESTORE, and those that are skipped."""
+"""The values in RDB files, by their type byte: those of RESTORE, and those that are skipped.
+
+An `Encoding` reads a value as a series of *elements*, each a tuple of strings, such as a field and
+its value. A value that eraft cannot hold is read too, to find the next record. Its reader yields
+nothing, and sets `reader.unsupported`.
+"""
 
 from __future__ import annotations
 
@@ -73,10 +78,12 @@ def _module(reader: FileReader) -> Iterator[Element]:
 
 
 def _array(reader: FileReader) -> Iterator[Element]:
-    count, has_cursor = reader.length(), reader.length()
+    count = reader.length()
+    has_cursor = reader.length()
     skip_lengths(has_cursor, reader)
     for _ in range(count):
-        _index, tag = reader.length(), reader.length()
+        _index = reader.length()
+        tag = reader.length()
         _skip_item(reader, _ARRAY_ITEMS, tag)
     reader.unsupported = of_type("array")
     return iter(())

@@ -1,9 +1,15 @@
-"""The sender of ERAFT.REPLAY, which keeps a checkpoint in each database.
+"""The sender of a replay's commands, which makes each take effect exactly once.
 
-    run offset nonce
+Each database has a *checkpoint*. A batch is sent with ERAFT.REPLAY, which runs it only if the
+checkpoint has the expected value, and then sets the next value. The `Replayer` adds the commands.
 
-`run` names the import, and `offset` is the end of the last write of its stream that the database
-has, -1 within the snapshot. With the nonce, no value comes twice.
+A checkpoint has the form `run offset nonce`. `run` names the import. `offset` is the end of the
+last write of the source's stream that the database has, and -1 during the snapshot. The nonce keeps
+a value from coming twice.
+
+If a command of a batch fails, the others still run, and the checkpoint becomes `replay.FAILED` with
+the indexes of the failed ones. A second request then deletes the keys that are wrong, and sets the
+intended checkpoint.
 """
 
 from __future__ import annotations
@@ -39,18 +45,25 @@ class _Batch:
     size_bytes: int = 0
 
 
+class _State(NamedTuple):
+    """A database's checkpoint, b"" if it has none, and its number of keys with that one."""
+
+    checkpoint: bytes
+    keys: int
+
+
 class Failure(NamedTuple):
     """A batch that the cluster has executed to its end, although some commands have failed."""
 
     database: int
     commands: list[list[bytes]]
-    """With stored keys."""
+    """The commands of the batch. Their keys have the tag of the database."""
     indexes: list[int]
-    """Of the commands that have failed, ascending."""
+    """The indexes of the commands that have failed, ascending."""
     is_complete: bool
     """Whether no other command has failed. Before protocol 5, only the first one is known."""
     error: bytes
-    """Of the first one. It is empty if the reply was lost."""
+    """The error of the first failed command. It is empty if the reply was lost."""
     offset: int
     """The end of the batch's last write."""
 
@@ -61,12 +74,14 @@ class Checkpoints:
     def __init__(self, sender: CommandSender) -> None:
         self.run = ""
         self.offsets: dict[int, int] = {}
-        """By database: how far it had come when this process took the run over."""
+        """By database: the offset that it had reached when this process took the run over."""
         self.request = sender.request
-        self.max_value_bytes, self.load_library = sender.max_value_bytes, sender.load_library
+        self.max_value_bytes = sender.max_value_bytes
+        self.load_library = sender.load_library
         self.repair: Callable[[Failure], list[bytes]]
         """Returns the encoded commands that delete the keys which a failure has left wrong."""
         self._values: dict[int, bytes] = {}
+        """By database: the checkpoint that the next request expects."""
         self._ends: dict[int, int] = {}
         """By database: the end of the last write that was added."""
         self._batches: defaultdict[int, _Batch] = defaultdict(_Batch)
@@ -76,13 +91,15 @@ class Checkpoints:
         databases = [TAGS.index(it) for it in tags]
         for database in databases:
             self._refuse_keys(database)
-        self.run, self.offsets = run, dict.fromkeys(databases, _IN_SNAPSHOT)
-        self._values, self._ends = dict.fromkeys(databases, b""), self.offsets.copy()
+        self.run = run
+        self.offsets = dict.fromkeys(databases, _IN_SNAPSHOT)
+        self._values = dict.fromkeys(databases, b"")
+        self._ends = self.offsets.copy()
         for database in databases:
             self._execute(database, [])
 
     def _refuse_keys(self, database: int) -> None:
-        if self._read(database)[0]:
+        if self._read(database).checkpoint:
             raise CommandFailed(
                 f"database {database} of the cluster has keys of a running or abandoned import. To"
                 " start again, stop that import and empty the cluster: FLUSHALL"
@@ -99,9 +116,12 @@ class Checkpoints:
 
         Return False unless all of these databases belong to it.
         """
-        self.run, databases = run, [TAGS.index(it) for it in tags]
+        self.run = run
+        databases = [TAGS.index(it) for it in tags]
         for database in databases:
-            while self._values.get(database) != (value := self._read(database)[0]):
+            # Replace the checkpoint by a new one. That is repeated if a request of the earlier
+            # process has changed it in between.
+            while self._values.get(database) != (value := self._read(database).checkpoint):
                 found = _VALUE.fullmatch(value)
                 if found is None or found[1] != run.encode():
                     break
@@ -121,15 +141,16 @@ class Checkpoints:
         """Empty the databases of this run, as far as it has come."""
         self._batches.clear()
         for database in list(self._values):
-            while (value := self._read(database)[0]).startswith((self.run.encode(), replay.FAILED)):
+            own = (self.run.encode(), replay.FAILED)
+            while (value := self._read(database).checkpoint).startswith(own):
                 self._request(database, value, b"", [admin.encode("FLUSHDB")])
             del self._values[database]
 
     def count(self, database: int) -> int:
         """Return how many keys a database has, with the expired ones and without its checkpoint."""
-        while (found := self._read(database))[1] == replay.UNCOUNTED:
+        while (found := self._read(database)).keys == replay.UNCOUNTED:
             time.sleep(replay_request.COUNT_AGAIN_S)
-        return found[1] - bool(found[0])
+        return found.keys - 1 if found.checkpoint else found.keys
 
     # Commands
 
@@ -139,15 +160,16 @@ class Checkpoints:
             self.send_piece(command)
 
     def send_piece(self, piece: Command) -> None:
-        """Add one of them."""
+        """Add a command that makes a key, or a piece of one."""
         found = split_key(piece.key)
         assert found is not None, "the destination has added the tag"
+        database, _ = found
         if len(piece.data) > BATCH_BYTES:  # the largest piece leaves no room in its request
-            self._flush(found[0])
-        self.add(found[0], [piece.data])
+            self._flush(database)
+        self.add(database, [piece.data])
 
     def add(self, database: int, commands: list[bytes], offset: int | None = None) -> None:
-        """Add the encoded commands that stand for the write before an offset, or for no write.
+        """Add encoded commands. `offset` is the end of the source's write that they stand for.
 
         They join the batch before it is sent, so that a repair covers every write so far.
         """
@@ -175,23 +197,25 @@ class Checkpoints:
         wanted = b"" if is_last else self._value(database)
         value, _, error = self._request(database, self._values[database], wanted, commands)
         if value.startswith(replay.FAILED) and commands:
+            # CLOCK only sets the time for the commands after it, and the indexes do not count it.
             writes = [it for it in row_commands.split(b"".join(commands)) if it[0] != replay.CLOCK]
             failed = replay.read_failed(value)
             failure = Failure(database, writes, *failed, error or b"", self._ends[database])
-            value = self._request(database, value, wanted, self.repair(failure))[0]
+            value, _, _ = self._request(database, value, wanted, self.repair(failure))
         if value != wanted:
             raise CommandFailed(
                 f"database {database} of the cluster was emptied, or another import has taken it"
             )
         self._values[database] = wanted
 
-    def _read(self, database: int) -> tuple[bytes, int]:
+    def _read(self, database: int) -> _State:
         value, keys, _ = self._request(database, replay_request.NEVER, b"", [])
-        return value, keys
+        return _State(value, keys)
 
     def _request(
         self, database: int, expected: bytes, wanted: bytes, commands: list[bytes]
     ) -> tuple[bytes, int, bytes | None]:
+        """Return the checkpoint after a request, the number of keys, and the first error."""
         key = replay.CHECKPOINTS[database]
         value, keys, error = replay_request.send(self.request, key, expected, wanted, commands)
         return value, keys, error

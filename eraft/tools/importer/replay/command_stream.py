@@ -1,4 +1,8 @@
-"""The commands in an append-only file or a stream of replication, which may end anywhere."""
+"""The parser of the commands in an append-only file, or in Redis's replication stream.
+
+The data may end anywhere, and may grow later. So `CommandStream` yields only whole commands and
+whole transactions, and remembers where to go on.
+"""
 
 from __future__ import annotations
 
@@ -12,11 +16,11 @@ from eraft.errors import InvariantViolation, ProtocolError
 
 _WINDOW_BYTES: Final = 1 * limits.MIB
 _LINE_BYTES: Final = 1 * limits.KIB
-"""Of a header, or of an annotation such as `#TS:1700000000`."""
+"""The greatest length of a header, or of an annotation such as `#TS:1700000000`."""
 _NUMBER: Final = re.compile(rb"(0|[1-9][0-9]{0,18})\r\n")
 _BEGUN_NUMBER: Final = re.compile(rb"(0|[1-9][0-9]{0,18})?\r?")
 _KEPT_BYTES: Final = limits.LARGEST_VALUE_BYTES + 1
-"""Of an argument: enough to show that it is too large."""
+"""A longer argument is cut off at this length, which still shows that it is too large."""
 
 ReadAt = Callable[[int, int], bytes]
 """Returns so many bytes from an offset on, or all that there are."""
@@ -27,7 +31,7 @@ class Write(NamedTuple):
 
     args: list[bytes]
     end: int
-    """The offset behind it."""
+    """The offset at which the command ends."""
 
 
 class _Incomplete(Exception):
@@ -41,7 +45,8 @@ class CommandStream:
         self.offset = offset
         """The end of what was yielded. No transaction is open there."""
         self._read_at = read_at
-        self._buffer, self._buffered_at = b"", 0
+        self._buffer = b""
+        self._buffered_at = 0
 
     def read(self, end: int) -> Iterator[Write]:
         """Yield the commands before an offset; ProtocolError at a byte that is wrong."""
@@ -50,10 +55,12 @@ class CommandStream:
         for write in self._commands(self.offset, end):
             name = write.args[0].upper() if write.args else b""
             if name == b"EXEC":
+                # `before` is the offset of this EXEC, which itself is not yielded.
                 is_kept = before - self.offset <= _WINDOW_BYTES
-                transaction = kept or [] if is_kept else self._commands(self.offset, before)
+                transaction = (kept or []) if is_kept else self._commands(self.offset, before)
                 yield from (it for it in transaction if it.args)
-                kept, self.offset = None, write.end
+                kept = None
+                self.offset = write.end
             elif kept is not None or name == b"MULTI":
                 kept = kept or []
                 if write.end - self.offset <= _WINDOW_BYTES:  # a larger one is read twice
@@ -67,14 +74,18 @@ class CommandStream:
     def _commands(self, start: int, end: int) -> Iterator[Write]:
         """Yield all commands. An annotation is one without arguments."""
         while start < end:
-            window, at = self._read_at(start, min(_WINDOW_BYTES, end - start)), 0
+            window = self._read_at(start, min(_WINDOW_BYTES, end - start))
+            at = 0
             while at < len(window):
                 try:
                     args, at = apply.read_command(window, at)
                 except InvariantViolation:
+                    # The window has no whole command here. An annotation is skipped. Anything else
+                    # is tried again at the start of the next window.
                     if window[at] != ord("#") or not (line_end := window.find(b"\n", at) + 1):
                         break
-                    args, at = [], line_end
+                    args = []
+                    at = line_end
                 yield Write(args, start + at)
             start += at
             if not at:
@@ -92,7 +103,8 @@ class CommandStream:
         count, first = self._number(b"*", at, end)
         if not count:
             raise ProtocolError(f"byte {at}: a command has no name")
-        args, at = [], first
+        args = []
+        at = first
         for _ in range(count):
             size_bytes, start = self._number(b"$", at, end)
             at = start + size_bytes + 2
@@ -108,7 +120,8 @@ class CommandStream:
         if size_bytes > _WINDOW_BYTES:
             return self._read_at(at, size_bytes)
         if not self._buffered_at <= at <= self._buffered_at + len(self._buffer) - size_bytes:
-            self._buffer, self._buffered_at = self._read_at(at, min(_WINDOW_BYTES, end - at)), at
+            self._buffer = self._read_at(at, min(_WINDOW_BYTES, end - at))
+            self._buffered_at = at
         return self._buffer[at - self._buffered_at : at - self._buffered_at + size_bytes]
 
     def _number(self, kind: bytes, at: int, end: int) -> tuple[int, int]:

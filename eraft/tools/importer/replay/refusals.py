@@ -1,4 +1,8 @@
-"""The keys that a write costs if eraft refuses it, before it is sent or when it runs."""
+"""The keys that a replay loses if eraft refuses one of the source's writes.
+
+The `Replayer` deletes these keys, so that none stays with a wrong value. It uses `written_keys` for
+a write that it refuses itself, and `wrong_keys` after a write has failed in the cluster.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +30,7 @@ def written_keys(args: list[bytes]) -> list[bytes]:
     with suppress(CommandError):
         spec = validation.lookup(args)
         return [key for key, use in validation.keys_with_use(spec, args) if "RO" not in use]
+    # In a command that has subcommands, such as XGROUP, the key follows the subcommand.
     known = COMMANDS.get(args[0].upper())
     return args[2:3] if known is not None and known.contains else args[1:2]
 
@@ -49,10 +54,11 @@ def reason_for(args: list[bytes], error: bytes) -> Reason:
 def wrong_keys(failure: Failure) -> dict[bytes, Reason]:
     """Return the stored keys that may differ from the source's after a batch with failures.
 
-    The commands behind a failed one have run too, and those that read its keys pass the fault on.
+    The commands after a failed one have run too. If one reads a wrong key, its writes are wrong.
     """
     wrong: dict[bytes, Reason] = {}
-    first, failed = failure.indexes[0], set(failure.indexes)
+    first = failure.indexes[0]
+    failed = set(failure.indexes)
     for index, args in enumerate(failure.commands[first:], first):
         spec = validation.lookup(args)
         keys = validation.keys_of(spec, args)
@@ -60,10 +66,12 @@ def wrong_keys(failure: Failure) -> dict[bytes, Reason]:
         reason = next((wrong[it] for it in read if it in wrong), None)
         if index in failed:
             reason = reason or reason_for(args, failure.error if index == first else b"")
+        # A deleted key is right again. FLUSHDB names no key, and deletes them all.
         elif spec.name in (*DELETIONS, b"FLUSHDB"):
             for key in keys or [*wrong]:
                 wrong.pop(key, None)
             continue
+        # The cluster has told only the first failure, so this command may have failed too.
         elif not failure.is_complete:
             reason = reason or _UNCERTAIN
         if reason is not None:

@@ -1,4 +1,14 @@
-"""The meaning for eraft of each write that a Redis sends its replicas, or logs."""
+"""The replayer, which translates the writes of a Redis into commands for eraft.
+
+The writes come from an append-only file (`append_only.py`), or from the replication stream of a
+live import (`follow/`). Most are sent as they are, with the tag of their database. Some are
+rewritten or dropped. A write that eraft cannot execute *spoils* its keys: see `Replayer`.
+`Checkpoints` sends the result exactly once.
+
+Each database has a *checkpoint*: the offset in the source's stream up to which it has the writes. A
+live import ends with the *cut-over*, which *fetches* the spoiled keys from the source as a whole.
+`self.tags` maps each imported database of the source to the tag of its database in the cluster.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +35,8 @@ from eraft.tools.importer.replay.checkpoints import Checkpoints, Failure
 from eraft.tools.importer.replay.command_stream import Write
 from eraft.tools.importer.replay.refusals import BY_SNAPSHOT, DELETIONS, written_keys
 
-SPOILED_KEYS = 100_000  # that a replay keeps in memory, as later writes concern them
+SPOILED_KEYS = 100_000
+"""The replay fails beyond this many spoiled keys, as it has to keep them all in memory."""
 Key = tuple[int, bytes]
 """A database of the source, and a name."""
 
@@ -43,6 +54,7 @@ _SORTED: Final = Reason(
     "that SORT ... BY ... ALPHA has written", "eraft may order equal weights differently"
 )
 _DELETED_KEYS: Final = 4096
+"""The most keys in one DEL."""
 _POPS: Final[dict[bytes, tuple[bytes, Callable[[int], tuple[int, int]]]]] = {
     b"LPOP": (b"LTRIM", lambda count: (count, -1)),
     b"RPOP": (b"LTRIM", lambda count: (0, -count - 1)),
@@ -60,7 +72,7 @@ class Loss(NamedTuple):
 
 
 class Replayer(Destination):
-    """A destination that also takes the writes behind its snapshot.
+    """A destination that also takes the writes after its snapshot.
 
     A key that eraft cannot hold is *spoiled*: it is deleted here, and so is any key that a write
     makes from it. It counts as left behind unless the source deletes it too, or it is fetched.
@@ -77,14 +89,17 @@ class Replayer(Destination):
         self.fetched: dict[Key, bool] = {}
         """Spoiled keys that were read from the source since their last write; True if copied."""
         self.claimed: set[Key] = set()
-        """Streams with XCLAIM, after which Redis 7.0 does not tell how much a group has read."""
+        """The streams that had an XCLAIM. Redis 7.0 does not replicate how far their groups have
+        read, so the cut-over corrects that.
+        """
         self.writes = 0
-        """How many have come that only a client can have caused."""
+        """The number of writes so far that only a client can have caused."""
         self.last_write: list[bytes] = []
         self._end = 0
+        """The offset at which the current write ends."""
         self._recalled: deque[Loss] = deque()
         self._is_partial = False
-        """Whether more of the write follows, so that its checkpoint has to stay before its end."""
+        """Whether more parts of the current write follow."""
         self._others: dict[bytes, Callable[[list[bytes]], None]] = {
             b"SELECT": lambda args: self.select(_number(args, 1)),
             b"FUNCTION": self._function,
@@ -99,16 +114,20 @@ class Replayer(Destination):
         }
 
     def leave(self, key: bytes, reason: Reason) -> None:
+        """Spoil a key of the selected database that cannot be loaded."""
         self._note((self.database, key), reason)
-        self.spoiled[self.database, key] = reason  # of a fetched key, this is the present obstacle
+        # A key whose fetch has failed gets the new reason in place of its first one.
+        self.spoiled[self.database, key] = reason
 
     def _note(self, key: Key, reason: Reason) -> None:
+        """Remember a key as spoiled. It keeps its first reason."""
         self.fetched.pop(key, None)
         self.claimed.discard(key)
         if key not in self.spoiled:
             if len(self.spoiled) >= SPOILED_KEYS:
+                _, name = key
                 raise CommandFailed(
-                    f"more than {SPOILED_KEYS} keys cannot be imported, such as {shown(key[1])}"
+                    f"more than {SPOILED_KEYS} keys cannot be imported, such as {shown(name)}"
                     f" {reason.keys}. An import without --follow, or of a dump.rdb, lists them all"
                 )
             self.spoiled[key] = reason
@@ -116,7 +135,8 @@ class Replayer(Destination):
 
     def _repair(self, failure: Failure) -> list[bytes]:
         """Spoil the keys that a failure has left wrong; return the commands that delete them."""
-        tag, wrong = TAGS[failure.database], refusals.wrong_keys(failure)
+        tag = TAGS[failure.database]
+        wrong = refusals.wrong_keys(failure)
         (database,) = (number for number, it in self.tags.items() if it == tag)
         losses = [
             Loss(failure.offset, (database, key.removeprefix(tag)), reason)
@@ -129,7 +149,8 @@ class Replayer(Destination):
 
     def recall(self, losses: Iterable[Loss], offset: int) -> None:
         """Take the losses of an earlier process, whose writes are read again from an offset on."""
-        self._recalled, self._end = deque(sorted(losses)), offset
+        self._recalled = deque(sorted(losses))
+        self._end = offset
         self._note_recalled()
 
     def _note_recalled(self) -> None:
@@ -161,7 +182,11 @@ class Replayer(Destination):
             self.left.add_key(reason, database, key)
 
     def apply(self, write: Write) -> None:
-        """Take the next write. One that its database has already only changes what is known."""
+        """Take the next write.
+
+        After a resumption, its database may already have it. Then it is not sent, and only updates
+        the keys that are remembered here.
+        """
         args, self._end = write
         name = args[0].upper()
         if name not in _WITHOUT_EFFECT:
@@ -215,7 +240,10 @@ class Replayer(Destination):
             self._write(args[:at] + args[at + 2 :] if at else args)
 
     def _sort(self, args: list[bytes]) -> None:
-        """The keys that a pattern reads are not known, nor is Redis's order of equal weights."""
+        """Take a SORT, or spoil its result if that may differ here.
+
+        A pattern may read any spoiled key, and Redis may order equal weights differently.
+        """
         by = _find(args, b"BY", 2)
         reason = next((why for it, why in self.spoiled.items() if it[0] == self.database), None)
         if by and b"*" in b"".join(args[by + 1 : by + 2]) and _find(args, b"ALPHA", 2):
@@ -257,6 +285,7 @@ class Replayer(Destination):
             if not self._is_small(args, tag, spec):
                 self._spoil(database, written_keys(args), TOO_LARGE)
                 return
+            # This is called only for its CommandError, if eraft refuses these arguments.
             validation.admit(spec, args, tag)
         except CommandError as error:
             self._count(args)
@@ -269,6 +298,7 @@ class Replayer(Destination):
         self._send(database, *_at_its_time(spec, tags.add(spec, args, tag)))
 
     def _is_small(self, args: list[bytes], tag: bytes, spec: CommandSpec) -> bool:
+        """Return whether a write is within eraft's limits for commands, keys and values."""
         size_bytes = sum(map(len, args)) + 32 * len(args)  # with the headers and the tags
         if size_bytes <= min(self.max_value_bytes, limits.KEY_SIZE_BYTES):
             return True
@@ -296,6 +326,7 @@ class Replayer(Destination):
         return reason is not None
 
     def _spoil(self, database: int, keys: list[bytes], reason: Reason) -> None:
+        """Remember keys as spoiled, and delete those in the cluster that were not spoiled yet."""
         tag = self.tags.get(database)
         if tag is None:
             return
@@ -306,14 +337,18 @@ class Replayer(Destination):
             self._send(database, [b"DEL", *stored])
 
     def _count(self, args: list[bytes], spec: CommandSpec | None = None) -> None:
+        """Count a write as a client's, unless the source may have sent it for an expiry."""
         if spec is None or spec.name not in _BY_EXPIRY:
             self.writes += 1
             self.last_write = args
 
     def _send(self, database: int, *commands: list[bytes]) -> None:
+        """Queue the commands of the current write, unless an earlier process has applied it."""
         target = TAGS.index(self.tags[database])
         if self._end > self.checkpoints.offsets[target]:
-            self.checkpoints.add(target, [*map(encode, commands)], self._end - self._is_partial)
+            # Until the last part of a write, the checkpoint stays just before the write's end.
+            offset = self._end - 1 if self._is_partial else self._end
+            self.checkpoints.add(target, [*map(encode, commands)], offset)
 
 
 def _deletions(stored: list[bytes]) -> list[bytes]:
@@ -334,7 +369,7 @@ def _find(args: list[bytes], word: bytes, start: int) -> int:
 
 
 def _without_limit(args: list[bytes]) -> list[bytes]:
-    """Redis makes an approximate trim exact for its replicas, and these ignore its LIMIT."""
+    """Drop the LIMIT of XADD or XTRIM. Redis replicates an exact trim, which ignores it."""
     at = 2
     while at < len(args):
         word = args[at].upper()
@@ -350,7 +385,11 @@ def _without_limit(args: list[bytes]) -> list[bytes]:
 
 
 def _at_its_time(spec: CommandSpec, args: list[bytes]) -> list[list[bytes]]:
-    """Return a write, between two changes of the clock if its effect depends on that."""
+    """Return the commands for a write.
+
+    The clock of a replay stands at `replay.EARLIEST_MS`, so that no key expires. If the write
+    depends on the time, the clock is set before it, and set back after it.
+    """
     if spec.name == b"XCLAIM" and (at := _find(args, b"TIME", 6)):
         clock_ms = max(_number(args, at + 1), replay.EARLIEST_MS)
     elif _is_relative(spec.name, args):  # it counts from now, as when Redis loads such a file

@@ -1,7 +1,13 @@
-"""The flaws of a file: it is only a part, or the file beside it is newer.
+"""The flaws of a Redis file that is to be imported: it is only a part, or another file is newer.
 
-Redis keeps its append-only file after `appendonly no`, and writes dumps with `appendonly yes` too.
-So either one may be the newer.
+Redis keeps its append-only file (here also *log*) after `appendonly no`, and writes dumps with
+`appendonly yes` too. So either one may be the newer. Their ages are estimated from the times inside
+the files, and from modification times, which copying may have changed. `file_import.py` and `eraft
+dev` use the result.
+
+A `Flaw` with a `Waiver` stops the import unless the user gives that flag. One with None is only a
+warning. From Redis 7 on, a log has several *parts*, which a manifest lists: a *base*, and
+increments.
 """
 
 from __future__ import annotations
@@ -29,9 +35,11 @@ _SAVE_S: Final = 60
 """A dump whose modification time is this close to its snapshot is probably the original."""
 _USUAL_DUMP: Final = "dump.rdb"
 _OLD_S: Final = 86400
+"""A file whose last write is older than this gets a warning."""
 _SECOND_S: Final = 0.999
 """The times inside the files are rounded down by up to this much."""
 _TAIL_BYTES: Final = 1 * limits.MIB
+"""How much of the end of a part is searched for timestamps."""
 _ANNOTATION: Final = re.compile(rb"(?:\A|\r\n)#TS:(\d{1,11})\r\n")
 """Redis writes these with `aof-timestamp-enabled`."""
 
@@ -55,7 +63,8 @@ def choose(directory: Path) -> Path:
         )
     if not (logs and dumps):
         return _only(logs or dumps)
-    log, (dump, _) = _only(logs), _newest(dumps)
+    log = _only(logs)
+    dump, _ = _newest(dumps)
     newer, facts = compare(log, dump)
     if newer is None:
         raise ConfigError(
@@ -64,6 +73,7 @@ def choose(directory: Path) -> Path:
         )
     if newer == dump:
         if [it.name for it in dumps] != [_USUAL_DUMP]:  # it may be from another server
+            # This always raises, and asks the user to name one of the files.
             _only([log, *dumps])
         warn(f"{facts}: loading the dump")
     return newer
@@ -113,8 +123,9 @@ def homes_of(path: Path, kind: Kind) -> list[Path]:
 
 
 def _of_parts(manifest: Path) -> Iterator[Flaw]:
-    """Redis starts with these flaws too, but never leaves them itself."""
-    parts, advice = redis_files.listed(manifest), "copy the directory again"
+    """Yield the signs of an incomplete copy. Redis would load it, but never leaves it so."""
+    parts = redis_files.listed(manifest)
+    advice = "copy the directory again"
     if parts[0].suffix == ".rdb" and not parts[0].stat().st_size:
         yield Flaw(Waiver.PARTIAL, f"{parts[0]} is empty", advice)
     for path in redis_files.unlisted(manifest):
@@ -202,14 +213,18 @@ def _of_log(path: Path, saved: _Moment | None = None) -> _Moment:
     latest_s = min(inside.latest_s, max(changed))
     if saved is None:
         return _Moment(inside.earliest_s, latest_s)
-    if inside.earliest_s > saved.latest_s or saved.lag_s < -_SAVE_S:  # or the times were reset
+    # The contents decide if they show the log as newer, or if modification times were reset.
+    if inside.earliest_s > saved.latest_s or saved.lag_s < -_SAVE_S:
         return inside
-    if min(changed) < saved.earliest_s:  # so the parts were not copied with the dump
+    # A part is older than the dump, so the parts were not copied with it: their times are true.
+    if min(changed) < saved.earliest_s:
         return _Moment(max(changed), max(changed))
     if saved.lag_s < _SAVE_S and latest_s > saved.earliest_s + 2 * _SAVE_S:
-        if len(files) == 1:  # too late for a copy that came with the dump
+        # The log was modified too late to be a copy that came with the dump.
+        if len(files) == 1:
             return _Moment(saved.earliest_s, latest_s)
-        if base_lag_s < _SAVE_S:  # and for one that came with the base
+        # It is also too late to be a copy that came with its own base.
+        if base_lag_s < _SAVE_S:
             return _Moment(latest_s, latest_s)
     return _Moment(inside.earliest_s, latest_s)
 
@@ -222,6 +237,7 @@ def _inside(files: Sequence[BinaryIO]) -> _Moment:
             tail = os.pread(file.fileno(), _TAIL_BYTES, max(size_bytes - _TAIL_BYTES, 0))
             noted_s = max(map(int, _ANNOTATION.findall(tail)), default=0)
             earliest_s = max(moment.earliest_s, _created_s(file), noted_s)
+            # Commands without annotations may have been written at any later time.
             is_last_time = noted_s or redis_files.kind_of(file) in (Kind.BASE, Kind.DUMP)
             moment = _Moment(
                 earliest_s, earliest_s + _SECOND_S if earliest_s and is_last_time else math.inf

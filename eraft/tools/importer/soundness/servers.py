@@ -1,4 +1,11 @@
-"""The flaws of a running source: a replica that is behind, and slots that would be missed."""
+"""The flaws of a running Redis that is to be imported: it is a stale replica, or hides slots.
+
+`inspect` finds the masters of the source, and the reasons why reading them would miss keys. An
+import calls it before and after its copy, and `eraft check-redis` reports the result.
+
+A `Flaw` with a `Waiver` stops the import unless the user gives that flag. One with None is only a
+warning.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +24,11 @@ from eraft.tools.importer.source import Info, Master, Server
 from eraft.types import BUCKETS
 
 _SILENT_S: Final = 15
-"""A master pings its replicas every 10 s, but they call a dead link up for 60 s."""
+"""A replica is stale if its master has been silent for longer. A master pings every 10 s, but its
+replicas report a dead link as up for 60 s.
+"""
 _PROBES: Final = 1024
-"""In one pipeline."""
+"""How many slots are tested in one pipeline."""
 _REPAIR: Final = "repair the Redis Cluster with `redis-cli --cluster fix`"
 _MIGRATING: Final = ("is migrating", f"wait for the resharding, or {_REPAIR}")
 _REDIRECTS: Final = {
@@ -41,7 +50,8 @@ class Inspection(NamedTuple):
 def inspect(server: Server) -> Inspection:
     """Ask all masters of a source; CommandFailed if it cannot be read at all."""
     with server.connect() as connection:
-        where, info = connection.where, _info_of(connection)
+        where = connection.where
+        info = _info_of(connection)
         try:
             slots: Any = connection.call("CLUSTER", "SLOTS")
         except admin.Refused as error:
@@ -133,7 +143,7 @@ def _of_slots(connection: admin.Connection, master: Master) -> Iterator[Flaw]:
 
 @cache
 def _keys_by_slot() -> dict[int, bytes]:
-    """The last two bytes of a key give its CRC16 every value."""
+    """Return a key for each slot. Varying the last two bytes gives its CRC16 every value."""
     keys = [b"eraft-probe:" + it.to_bytes(2) for it in range(2**16)]
     return dict(zip(hashing.buckets_of(keys), keys, strict=True))
 

@@ -1,4 +1,7 @@
-"""The signs that a file has the keys of only one master of a Redis Cluster."""
+"""The signs that a file has the keys of only one master of a Redis Cluster.
+
+A user who imports only that file would miss the other masters' keys, so `file_import.py` warns.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,9 @@ from eraft.tools.importer.rdb import records
 from eraft.types import BUCKETS
 
 _ENOUGH_SLOTS: Final = 65
-"""With fewer, similar names may leave half of the slots empty by chance."""
+"""A gap among the slots counts only if this many slots have keys. With fewer, similar names may
+leave half of the slots empty by chance.
+"""
 _CREATING: Final = frozenset(b"SET LPUSH RPUSH SADD ZADD HSET HMSET XADD".split())
 """Writes whose first argument is a key."""
 

@@ -7,7 +7,8 @@ const clientHeight = ({ line }) => 2 * line + 10;
 const wishOf = ({ text }) => text || "read";
 const answerOf = ({ outcome, answer }) => answer || NO_ANSWER[outcome];
 
-// To the node while the client waits, and back with the answer. It passes above the top node.
+// The arrow points to the node while the client waits, and back once it has an answer.
+// It passes above the top node.
 function drawArrow({ outcome }, [x, bottom], lane, [toX, toY], radius) {
   const end = toY - radius - 11, bend = Math.min(40, Math.abs(toX - x) / 2, end - lane), side = Math.sign(toX - x);
   const d = `M${x} ${bottom}Q${x} ${lane} ${x + side * Math.min(bend, 8)} ${lane}H${toX - side * bend}Q${toX} ${lane} ${toX} ${lane + bend}V${end}`;
@@ -42,5 +43,5 @@ function drawClient({ requests, latest }, places, width, scale) {
     shown.length ? cards : make("text.label", { x: left + figure + step / 2, y: height / 2 }, "no request yet"));
 }
 
-// The same for screen readers.
+// The requests as a list, for screen readers.
 const requestsOf = ({ requests }) => requests.map((it) => make("li", `${wishOf(it)} to node ${it.node}: ${answerOf(it)}`));

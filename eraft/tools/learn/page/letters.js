@@ -1,4 +1,5 @@
-// Messages on their way: an arrowhead on the link, and a bubble beside it that covers nothing.
+// Messages on their way, here called letters. Each has an arrowhead on its link, and a bubble
+// beside it that covers nothing else.
 
 // How much of its way a message has gone, from 0 to 1; nothing when it is not on its way.
 function progress(letter, now, until) {
@@ -17,8 +18,8 @@ const isHeld = ({ way, state }, now) => {
 
 const overlap = (a, b) => a.x < b.x + b.width && b.x < a.x + a.width && a.y < b.y + b.height && b.y < a.y + a.height;
 
-// The free place that is nearest to the wanted one, if there is any. On each axis it is where it
-// was wanted, or touches an edge. So only these places are tried.
+// Return the free box that is nearest to the wanted one, if there is any. On each axis, the best box
+// is either where it was wanted, or touches an edge. So only those positions are tried.
 function freePlace(wanted, taken, area) {
   const tries = (at, size) => [
     wanted[at], area[at], area[at] + area[size] - wanted[size],
@@ -45,7 +46,7 @@ function labelOfLetter({ name, word }, hasRoom) {
   return name === "AppendEntries" ? `${name} ${word}` : name;
 }
 
-// Older messages choose first, so that a new one pushes none aside.
+// The bubbles of older messages are placed first, so that a new one pushes none aside.
 function drawLetters(run, now, places, fixed, area, { radius, letter: perLetter, line }, hasRoom, chosen) {
   const taken = [...fixed], marks = [], bubbles = [];
   for (const letter of run.messages) {

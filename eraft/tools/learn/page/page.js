@@ -1,6 +1,9 @@
-// The address is the state: the lesson, the seed, what was clicked when, and the moment that is
-// shown. Every rule of Raft is in the run, which the server plays again for each click. An exported
-// page has one recorded run instead, and takes no clicks.
+// The controller of the lessons' page: it loads a run, moves through its time, and handles clicks.
+//
+// A run is the trace of one lesson: its frames, events and messages. The URL holds the page's state:
+// the lesson, the seed, each click with its time, and the moment that is shown. The page knows no
+// rule of Raft: after each click, the server plays the whole run again. An exported page has one
+// recorded run instead, and takes no clicks.
 
 const $ = (id) => document.getElementById(id);
 const CALM = matchMedia("(prefers-reduced-motion: reduce)");
@@ -53,7 +56,7 @@ async function load(until) {
   return true;
 }
 
-// What the address says: at the beginning, and after the browser's Back or Forward.
+// Load and show what the URL says: at the start, after a click, and after Back or Forward.
 async function open() {
   halt();
   seen = -1;
@@ -153,8 +156,8 @@ function act(click) {
   acting = acting.finally(() => perform(click));
 }
 
-// What was clicked later than this moment no longer happens. Time goes on afterwards. A click that
-// follows at once first lets a round trip pass, so that quick hands do not cut a write short.
+// Add a click at the present moment, drop all later clicks, and let time go on. If the click follows
+// another one at once, a round trip passes first, so that quick hands do not cut a write short.
 async function perform(click) {
   go(Math.ceil(going === "click" ? Math.max(now, clickedAt + ROUND_TRIP_MS) : now));
   const before = (query().get("do") ?? "").split(".").filter((it) => it && parseInt(it) <= now), known = told;

@@ -1,4 +1,4 @@
-// What the picture shows, in words and with buttons: for the keyboard, and for screen readers.
+// The panel: the contents of the picture as words and buttons, for keyboards and screen readers.
 
 const numbersTo = (last) => Array.from({ length: last }, (_, n) => n + 1);
 const groupsOf = (run, frame) => frame.groups?.map((it) => it.nodes) ?? [numbersTo(run.size)];
@@ -62,7 +62,7 @@ function codeOf({ where, source, line }) {
 
 const linkTo = (name) => (RECORDED ? `${encodeURIComponent(name)}.html` : `?lesson=${encodeURIComponent(name)}`);
 
-// What belongs to the lesson, and not to a moment.
+// Show the parts of the page that depend on the lesson, and not on the moment.
 function showLesson(run, isOwn) {
   const number = run.lessons.findIndex(([name]) => name === run.lesson), next = run.lessons[number + 1];
   fill($("lesson"), run.lessons.map(([name, question], n) => make("option", { value: name }, `${n + 1}. ${question}`)));

@@ -2,16 +2,19 @@
 
 Bootstrap is idempotent, because the config table shows the missing steps. Several commands may run
 it at the same time, or again after a crash or a lost reply.
+
+To *open* the cluster is to assign the buckets to the groups, which is the last step.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from itertools import chain
+from operator import itemgetter
 
 from eraft.databases import CLUSTER
-from eraft.tools.cluster_client import admin
-from eraft.tools.cluster_client.config_table import has_empty_group, unregistered
+from eraft.tools.cluster_client import admin, config_table
 from eraft.tools.failures import CommandFailed
 
 
@@ -29,33 +32,43 @@ def make_groups(
     table = admin.ask(where, "META", "QUERY")
     if table["opened"]:
         return False
-    if missing := unregistered(table, sorted({*chain(*groups.values())})):
+    if missing := config_table.unregistered(table, sorted({*chain(*groups.values())})):
         raise CommandFailed(f"node {missing[0]} has not registered yet")
     if password_digest:
         admin.ask(where, "META", "SETUSER", "default", "resetpass", f"#{password_digest}")
     if mode != CLUSTER:
-        _ask_once(where, "MODE", mode)
+        _ask_once(where, "MODE", mode, is_done=lambda it: config_table.mode(it) == mode)
     for gid, nodes in groups.items():
-        if str(gid) not in table["groups"] and gid not in table["removed_groups"]:
-            _ask_once(where, "JOIN", gid, *nodes)
+        if not _has_joined(gid, table):
+            _ask_once(where, "JOIN", gid, *nodes, is_done=partial(_has_joined, gid))
     return True
 
 
 def open_buckets(where: str) -> None:
     """Split the buckets between the groups: clients can read and write from now on.
 
-    Another machine may be faster, and want fewer groups. Then the later ones get their share now.
+    Another machine may have opened the cluster first, with fewer groups. Then a rebalancing gives
+    the remaining groups their share.
     """
-    if not _ask_once(where, "OPEN") and has_empty_group(admin.ask(where, "META", "QUERY")):
+    if _ask_once(where, "OPEN", is_done=itemgetter("opened")):
+        return
+    if config_table.has_empty_group(admin.ask(where, "META", "QUERY")):
         admin.ask(where, "META", "REBALANCE")
 
 
-def _ask_once(where: str, *words: str | int) -> bool:
-    """Send a request to the metaserver; return False if another machine was faster."""
+def _ask_once(where: str, *words: str | int, is_done: Callable[[config_table.Table], bool]) -> bool:
+    """Send a request to the metaserver; return False if another machine was faster.
+
+    A refusal is harmless only if `is_done` finds the request's effect in the config table.
+    """
     try:
         admin.ask(where, "META", *words)
-    except admin.Refused as error:
-        if "already" not in str(error):
+    except admin.Refused:
+        if not is_done(admin.ask(where, "META", "QUERY")):
             raise
         return False
     return True
+
+
+def _has_joined(gid: int, table: config_table.Table) -> bool:
+    return str(gid) in table["groups"] or gid in table["removed_groups"]

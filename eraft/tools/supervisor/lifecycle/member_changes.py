@@ -2,6 +2,11 @@
 
 The groups' leaders do the work: this module sends META commands, and waits. After a failure
 each method can be called again, and resumes from the present state.
+
+The config table has the `replicas` that a group should have. Those in `joining` are not voters yet,
+and those in `leaving` may still be members. To *drain* a machine is to move all replicas off it,
+which shrinks a group if no other machine has room. A node that was *formatted again* has lost its
+data directory, and its peers refuse it.
 """
 
 from __future__ import annotations
@@ -108,9 +113,10 @@ class Members:
     def usable(self) -> dict[int, str]:
         """Return the machine of each node that may get replicas: it serves, and is not drained.
 
-        A node without a machine is one of its own.
+        A node without a machine counts as a machine of its own.
         """
-        serving, table = self.serving(), self.table()
+        serving = self.serving()
+        table = self.table()
         drained = config_table.drained(table)
         return {
             node_id: machine or str(node_id)
@@ -144,7 +150,7 @@ class Members:
     def check(self, gid: int, add: int | None, remove: int | None = None) -> None:
         """Refuse a change that the group cannot commit, or after which it would have no quorum.
 
-        It adds a replica on node `add`, and removes that on node `remove`.
+        The change adds a replica on node `add`, and removes the replica on node `remove`.
         """
         group = self.table()["groups"].get(str(gid))
         if group is None:
@@ -153,12 +159,14 @@ class Members:
         if add in replicas:
             raise CommandFailed(f"node {add} already has a replica of group {gid}")
         is_changing = group["joining"] or group["leaving"]
+        # During a change, only a replica that is still joining may be given up.
         if is_changing and remove in replicas and replicas[remove] not in group["joining"]:
             raise CommandFailed(
                 f"the members of group {gid} are already changing; see `eraft status`"
             )
         found = self.wait_led(gid)
         sound = {it["node_id"] for it in found["replicas"] if not it.get("quarantined")}
+        # `unreached` has the nodes that run, and only cannot be reached from here.
         sound |= {*found["unreached"], add}
         after = {node_id for node_id in (*replicas, add) if node_id not in (remove, None)}
         alive = after & sound
@@ -214,6 +222,7 @@ class Members:
             if not found:
                 return
             for request in found:
+                # The metaserver's leader replenishes groups too. If it was faster, nobody joins.
                 if "joining" in self.ask("REPLENISH", request.gid, *request.nodes):
                     self.say(
                         f"group {request.gid}: adding a replica on node {_list(request.nodes)}"

@@ -1,4 +1,12 @@
-"""Progress of bucket moves, for commands that wait until the moves are done."""
+"""Progress of bucket moves, for commands that wait until the moves are done.
+
+`wait` polls the config table until a counter (`Left`) finds no bucket that has still to move.
+`arrival`, `departure` and `cancellation` provide the counters for the different commands.
+
+For each bucket, `wanted_owners` has the group that is to own it in the end. `settled_owners` has
+its present owner, but no group while the bucket is moving. A group *leaves* by getting the weight
+0, and is removed once it has no buckets.
+"""
 
 from __future__ import annotations
 
@@ -36,11 +44,13 @@ def read_table(nodes: Nodes, version: int | None = None) -> ConfigTable:
 def arrival(nodes: Nodes, version: int, buckets: Iterable[int] = range(BUCKETS)) -> Left:
     """Return a counter of the buckets that have not reached their owner in table `version`."""
     asked = read_table(nodes, version)
-    owners, wanted = asked.settled_owners(), asked.wanted_owners()
+    owners = asked.settled_owners()
+    wanted = asked.wanted_owners()
     targets = {bucket: wanted[bucket] for bucket in buckets if owners[bucket] != wanted[bucket]}
 
     def left(table: ConfigTable) -> int:
-        owners, wanted = table.settled_owners(), table.wanted_owners()
+        owners = table.settled_owners()
+        wanted = table.wanted_owners()
         away = [bucket for bucket, gid in targets.items() if owners[bucket] != gid]
         given_up = sum(wanted[bucket] != targets[bucket] for bucket in away)
         if given_up:
@@ -72,6 +82,7 @@ def departure(gid: int) -> Left:
         if group.weight or staying:
             why = f"{staying} of its buckets will stay" if staying else "it has a weight again"
             raise CommandFailed(f"another command has stopped group {gid} from leaving: {why}")
+        # A group without buckets still counts as 1, until it is removed from the table.
         return max(table.bucket_count(gid), 1)
 
     return left
@@ -113,7 +124,8 @@ class _Watch:
         self._node = nodes.first
         self._name = name
         self._estimate: progress_line.Estimate | None = None
-        self._asked_s = self._started_s = now_s
+        self._started_s = now_s
+        self._asked_s = now_s
         self._print_s = now_s + min(LINE_S, FIRST_LINE_S)
         self._why = ""
 
@@ -125,6 +137,7 @@ class _Watch:
         if self._estimate is None:
             self._estimate = progress_line.Estimate(left, now_s)
         line = f"buckets: {self._estimate.line(left, now_s)}"
+        # The count has just changed, so the moves are not stuck.
         if self._estimate.changed_s == now_s:
             self._why = ""
         elif now_s - max(self._estimate.changed_s, self._asked_s) >= STUCK_S:

@@ -62,6 +62,7 @@ def state(pid: int | None, data_dir: str) -> str:
     except (FileNotFoundError, ProcessLookupError):
         return "stopped"
     condition = stat.rpartition(")")[2].split()[0]
+    # In /proc, Z and X mark a process that has ended, and T and t one that is suspended.
     if condition in "ZX":
         return "stopped"
     # A process that has just been started has no arguments for a moment.
@@ -124,7 +125,8 @@ def wait_while(
     `say` gets each new problem, but none before `quiet_until_s`. Both times are those of
     `time.monotonic`.
     """
-    found = said = ""
+    found = ""
+    said = ""
 
     def is_over() -> bool:
         nonlocal found, said

@@ -1,4 +1,9 @@
-"""`DIR/cluster.json`: the nodes and groups of a cluster on this machine."""
+"""`DIR/cluster.json`: the nodes and groups of a cluster on this machine.
+
+No process supervises a local cluster. Each `eraft cluster` command reads this file, checks which of
+the node processes still run, and writes the file back. Other commands read it to find the nodes for
+`--dir`.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +31,9 @@ from eraft.tools.supervisor.lifecycle import processes
 
 FILE = "cluster.json"
 LOCK = "cluster.lock"
+"""The lock file that a command holds while it changes cluster.json. Others wait for it."""
 MEMBERS_LOCK = "members.lock"
+"""The lock file of a command that adds or removes nodes or groups. A second such command fails."""
 HOST = "127.0.0.1"
 
 
@@ -91,7 +98,7 @@ class Cluster:
         raise ConfigError(f"there is no node {name!r}; there are {known}")
 
     def lend_certificate(self) -> None:
-        """If the nodes take only TLS, let this process speak it with their files, or its own."""
+        """If the nodes take only TLS, let this process use their files unless it has its own."""
         for node in self.nodes:
             if credentials.mine.context is None and node_settings.flag("tls_only") in node.command:
                 files = map(node.setting, ("tls_ca", "tls_cert", "tls_key"))
@@ -109,7 +116,9 @@ class Cluster:
             GroupEntry(gid, [names[node_id] for node_id in nodes if node_id in names])
             for gid, nodes in sorted(config_table.placement(table).items())
         ]
-        self.metaserver, self.groups = groups[0].nodes, groups[1:]
+        # The metaserver has the gid 0, and so comes first.
+        self.metaserver = groups[0].nodes
+        self.groups = groups[1:]
 
 
 def exists(directory: Path) -> bool:
@@ -208,7 +217,7 @@ def changing_members(directory: Path) -> Iterator[Cluster]:
     update the states of the nodes in the file. CommandFailed while another
     command adds or removes nodes.
     """
-    read(directory)
+    read(directory)  # as in `changing`, only for its error
     with locked(directory, MEMBERS_LOCK):
         cluster = read(directory)
         try:

@@ -1,4 +1,8 @@
-"""Start, check, signal and stop the node processes of a local cluster."""
+"""The node processes of a local cluster: their command lines, their start and their end.
+
+`cluster_start.py`, `local_members.py` and the operations of `eraft cluster` call these functions.
+Each node is a process of `eraft serve` that outlives the command that has started it.
+"""
 
 import signal
 from collections.abc import Iterable, Mapping, Sequence
@@ -16,7 +20,9 @@ from eraft.tools.supervisor.local_cluster.free_ports import PORT_KINDS, port_kin
 from eraft.tools.supervisor.machines import capacity
 
 STOP_S = limits.STOP_S + limits.SHUT_DOWN_S + 2
+"""How long a node may take to obey a signal."""
 ANSWER_S = 30.0
+"""How long a started node may take to answer."""
 
 
 def new_node(
@@ -56,6 +62,7 @@ def new_node(
 def format_node(cluster: Cluster, node: NodeEntry, metaserver: Mapping[int, str]) -> None:
     """Do what `eraft init` does."""
     size = int(node.setting("segment_size_bytes") or limits.SEGMENT_SIZE_BYTES)
+    # A node writes its first log segment before it serves, so a small one makes the start quick.
     size = min(size, QUICK_SEGMENT_BYTES)
     format_directory(
         node.data_dir, cluster.cluster_id, node.id, metaserver, segment_size_bytes=size
@@ -64,12 +71,16 @@ def format_node(cluster: Cluster, node: NodeEntry, metaserver: Mapping[int, str]
 
 def spawn(cluster: Cluster, node: NodeEntry) -> None:
     """Start the node's process, also if another release has made the cluster."""
+    # Keep the stored flags, but run them with this interpreter and this eraft.
     node.command = [*processes.SERVE, *node.command[node.command.index("serve") + 1 :]]
     command = list(node.command)
     memory_bytes = int(node.setting("client_memory_bytes") or limits.CLIENT_MEMORY_BYTES)
+    # The nodes share this machine, so each gets its share of the memory for the unset limits.
     room = capacity.measure()
     for name, share_bytes in room.shares(len(cluster.nodes), memory_bytes).items():
-        if not int(node.setting(name) or 0):  # not stored: memory and nodes change
+        # The shares are not stored in cluster.json, because the memory and the number of nodes can
+        # change.
+        if not int(node.setting(name) or 0):
             command += node_settings.flag_words(name, share_bytes)
     io_thread = room.io_thread(len(cluster.nodes), node.setting("io_thread"))
     command += node_settings.flag_words("io_thread", io_thread)
@@ -92,6 +103,7 @@ def check_release(nodes: list[NodeEntry]) -> None:
     answers = status_report.ask_all(
         {node.id: node.admin for node in nodes if node.state == "running"}
     )
+    # Only the first release is incompatible. A node without an answer is not taken for one of it.
     old = [
         node.name for node in nodes if first_release.is_earlier(answers.get(node.id, {"error": ""}))
     ]
@@ -164,7 +176,7 @@ def stop(nodes: list[NodeEntry]) -> int:
     running = [(node.name, node.pid) for node in nodes if node.pid is not None]
     for _, pid in running:
         processes.send(pid, signal.SIGTERM)
-        processes.send(pid, signal.SIGCONT)
+        processes.send(pid, signal.SIGCONT)  # a paused node could not handle SIGTERM
     hung = []
     for name, pid in running:
         if not processes.wait_gone(pid, STOP_S):

@@ -1,4 +1,10 @@
-"""`eraft cluster start`: makes a cluster or starts it again, and waits until it serves."""
+"""The work of `eraft cluster start`: a new local cluster, or the restart of an existing one.
+
+`start` plans a new cluster, or checks the flags against the one in cluster.json. It then formats
+and spawns the nodes. `Starter` waits until they answer and have registered, creates the groups,
+opens the cluster, and checks that each group answers a read. The benchmark starts its own clusters
+the same way.
+"""
 
 import os
 import secrets
@@ -35,7 +41,8 @@ from eraft.types import BUCKETS, METASERVER_GID
 SEGMENTS = 2
 """Log segments of a new node: the active one and a spare."""
 QUIET_S = 10.0
-"""A start that takes longer prints its obstacles. Those of a normal start look like faults."""
+"""How long a start waits in silence before it prints what it waits for. The obstacles of a normal
+start would look like faults."""
 _CHANGEABLE = ("skip_commands", "free_disk_bytes", "patience_s", "io_thread")
 """The settings that a later start can change: remedies for trouble that shows only in use."""
 _LOGIN_CODES = ("NOAUTH", "WRONGPASS", "NOPERM")
@@ -119,10 +126,12 @@ def check_room(directory: Path, count: int, settings: Mapping[str, Any]) -> None
     descriptor = os.open(directory, os.O_RDONLY)
     try:
         disk = FileSystem(descriptor)
-        size_bytes, free_bytes = disk.size_bytes(), disk.free_bytes()
+        size_bytes = disk.size_bytes()
+        free_bytes = disk.free_bytes()
     finally:
         os.close(descriptor)
     options = NodeOptions("", **settings)
+    # With less free space than this, a node refuses pushes, which are the first writes to go.
     reserve_bytes = DiskBudget.of(options, size_bytes).mark_bytes(Urgency.PUSH)
     needed_bytes = SEGMENTS * count * options.segment_size_bytes + reserve_bytes
     if free_bytes < needed_bytes:
@@ -134,7 +143,8 @@ def check_room(directory: Path, count: int, settings: Mapping[str, Any]) -> None
 
 
 def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
-    count, groups = flags.nodes or 3, flags.groups or 2
+    count = flags.nodes or 3
+    groups = flags.groups or 2
     replicas = flags.replicas or min(3, count)
     if replicas > min(count, limits.GROUP_REPLICAS):
         raise ConfigError(
@@ -161,6 +171,7 @@ def new_cluster(directory: Path, flags: StartFlags) -> Cluster:
         cluster_nodes.new_node(
             directory,
             n + 1,
+            # The client ports of all nodes come first, then their peer ports, and so on.
             ports[n::count],
             processes.SERVE,
             sentinel_ports=sentinel,
@@ -210,7 +221,8 @@ def check_same(cluster: Cluster, flags: StartFlags) -> None:
     given = (flags.nodes, flags.groups, flags.replicas, flags.base_port, flags.mode)
     want: dict[str, Any] = dict(zip(have, given, strict=True))
     if flags.sentinel_ports and not first.setting("sentinel"):
-        want["--sentinel-ports"], have["--sentinel-ports"] = "", "the default"
+        want["--sentinel-ports"] = ""
+        have["--sentinel-ports"] = "the default"
     for name, value in flags.settings.items():
         if name in _CHANGEABLE:
             continue
@@ -315,7 +327,8 @@ class Starter:
             for node in self._cluster.nodes:
                 cluster_nodes.check_answers(node)
         except CommandFailed:
-            # A single node may have outdated users. A new cluster has no password, so a refusal
+            # Give up on the login only if all nodes refuse it, because a single one may have
+            # outdated users. And never do so for a new cluster: it has no password, so a refusal
             # comes from another cluster that holds its ports.
             errors = [answer.get("error", "") for answer in self._statuses().values()]
             if self._cluster.opened and all(it.startswith(_LOGIN_CODES) for it in errors):
@@ -333,6 +346,7 @@ class Starter:
             raise CommandFailed(f"{name} has not registered with the metaserver")
 
     def _opened(self) -> None:
+        """Create the groups and open the cluster, unless it is open already."""
         ids = {node.name: node.id for node in self._cluster.nodes}
         groups = {
             group.gid: [ids[name] for name in group.nodes if name in ids]
@@ -396,7 +410,7 @@ class Starter:
         for node in self._cluster.nodes:
             with _as_client(node) as connection:
                 slots: Any = connection.call("CLUSTER", "SLOTS")
-            named = {start: f"{first[0].decode()}:{first[1]}" for start, _, first, *_ in slots}
+            named = {start: f"{host.decode()}:{port}" for start, _, (host, port, *_), *_ in slots}
             if named != wanted:
                 raise CommandFailed(f"{node.name} does not know the leaders of all groups yet")
 

@@ -1,4 +1,4 @@
-"""Finds free ports on this machine for the nodes of a local cluster."""
+"""The search for free ports on this machine, for the nodes of a local cluster."""
 
 import os
 import random
@@ -29,6 +29,7 @@ def choose_base_port(nodes: int, ports_per_node: int = PORTS_PER_NODE) -> int:
     """
     wanted = nodes * ports_per_node
     first, below = port_range(os.environ.get(PORTS_VARIABLE, ""))
+    # Try random places, unless the range is too small for any.
     for _ in range(200 if below - first >= wanted else 0):
         base = random.randrange(first, below - wanted + 1)
         if all(is_free(port) for port in range(base, base + wanted)):

@@ -30,7 +30,7 @@ class LocalMembers(Members):
         *,
         as_json: bool,
     ) -> None:
-        """A node that is leaving is asked last: it may be the broken one."""
+        """Connect to the running nodes. The `leaving` node is asked last: it may be broken."""
         running = [it for it in cluster.nodes if it.state == "running"]
         if not running:
             raise CommandFailed(
@@ -52,7 +52,8 @@ class LocalMembers(Members):
                 self._bring_up(begun)
                 self.check_serves(begun)
                 return begun
-        self.plan_move(node.id, lambda *_: NEW_NODE)  # refused before a node is made in vain
+        # Check that the replicas can move, before a node is made in vain.
+        self.plan_move(node.id, lambda *_: NEW_NODE)
         return self.add_node(replaces=node.name)
 
     def check_serves(self, node: NodeEntry) -> None:
@@ -62,12 +63,14 @@ class LocalMembers(Members):
 
     def add_node(self, replaces: str | None = None) -> NodeEntry:
         """Format and start a new node, and wait until it is registered."""
-        table, nodes = self.table(), self._cluster.nodes
+        table = self.table()
+        nodes = self._cluster.nodes
         made = [node.id for node in nodes]
-        # The directory of a node that never registered stays, too.
+        # A node that never registered is not in the table, but its directory still takes its id.
         made += [int(it.name[1:]) for it in self._directory.glob("n*") if it.name[1:].isdecimal()]
         node_id = max(config_table.next_node(table), 1 + max(made))
-        tls, sentinel = bool(nodes[0].setting("tls_cert")), bool(nodes[0].setting("sentinel"))
+        tls = bool(nodes[0].setting("tls_cert"))
+        sentinel = bool(nodes[0].setting("sentinel"))
         count = len(free_ports.port_kinds(tls=tls, sentinel=sentinel))
         base = free_ports.choose_base_port(1, count)
         ports = range(base, base + count)

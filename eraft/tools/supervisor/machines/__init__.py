@@ -1,8 +1,11 @@
 """Machine supervision: one supervisor per machine runs a node for every CPU.
 
-Start with `supervisor.py`. `agreement.py` decides how machines bootstrap a cluster, `record.py`
-persists a machine's plan, and `port.py` is the RPC port between supervisors. `keeper.py` runs the
-nodes; until then `waiting_port.py` answers probes. `capacity.py` says how many there are, within
-the limits that `cgroups.py` finds. `operations.py` balances, drains and replaces machines, and
-`copies.py` says how many replicas that leaves.
+supervisor.py    `eraft up`, with its `up_settings.py`; start here
+agreement.py     how the machines agree on the plan of a new cluster, which `record.py` stores
+port.py          the RPC port between supervisors, on `stream_server.py`
+waiting_port.py  answers HTTP probes until the nodes run
+keeper.py        runs the nodes, and restarts them
+capacity.py      how many nodes fit, within the limits that `cgroups.py` finds
+operations.py    `eraft machine`: balances, drains and replaces machines
+copies.py        its warnings about groups that are left with few replicas
 """

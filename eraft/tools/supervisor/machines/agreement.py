@@ -4,6 +4,9 @@ Each machine polls all others for their reports, and `next_step` chooses its nex
 first machine in the list makes a plan, which the others copy. No node starts before every machine
 has the same plan on its disk. So a machine that comes back empty always finds another one that
 knows of the cluster, or one that does not answer.
+
+A machine reports the cluster as *founded* once it knows that all machines have stored the plan.
+`schema.Since(n)` marks a field that older formats have only if it differs from its default.
 """
 
 from __future__ import annotations
@@ -67,8 +70,9 @@ class Report:
     """The peer addresses that its nodes have, or will have."""
     plan: Annotated[BootstrapPlan | None, optional(PLAN.read)] = None
     founded: bool = False
-    """Whether the machine knows that all have stored the plan, so that its nodes may have
-    started."""
+    """Whether the machine knows that all machines have stored the plan. If so, the cluster exists,
+    and this machine's nodes may have started.
+    """
     known: Annotated[tuple[str, ...], array(schema.name, limits.TABLE_NODES)] = ()
     """All machines in the config table, as far as its nodes tell."""
     zone: Annotated[str, schema.Since(1)] = ""
@@ -168,6 +172,8 @@ def _join(own: Report, founded: list[Report], anew: bool) -> Step:
     """Return the next step of a machine without data when others have a cluster."""
     known = {name for it in founded for name in it.known}
     planned = {name for it in founded if it.plan for name in it.plan.node_ids}
+    # The config table decides, as machines may have been removed since the plan. The plan counts
+    # only while no node has told the table.
     if own.name in (known or planned) and not anew:
         return Wait(
             f"{own.name} belongs to a cluster, but its data_dir is empty: is that the right"

@@ -1,4 +1,8 @@
-"""The nodes, caches and budgets that fit the CPU and memory limits of a machine or container."""
+"""The nodes, caches and budgets that fit the CPU and memory limits of a machine or container.
+
+`eraft up` takes its default number of nodes from here, and each node's share of the memory. A
+single node gets its share through `with_shares`.
+"""
 
 from __future__ import annotations
 
@@ -85,7 +89,7 @@ def with_shares(options: NodeOptions) -> NodeOptions:
 
 
 def wanted_io_thread(given: str) -> str:
-    """Return `io_thread`, with its variable in place of `auto`; ConfigError if that is wrong."""
+    """Return `io_thread`, or for `auto` the value of its environment variable, if that is set."""
     if given in ("", "auto"):
         given = environment.text("io_thread") or "auto"
         named = {"io_thread": environment.variable("io_thread")}
@@ -96,9 +100,9 @@ def wanted_io_thread(given: str) -> str:
 def measure(machine: Path = cgroups.MACHINE) -> Capacity:
     """Return the CPU and memory limits of this process; the kernel's files are below `machine`."""
     allowed = len(os.sched_getaffinity(0))
-    cpus = min([(float(allowed), "CPU affinity"), *_quotas(machine)])
-    memory = min([*_memory(machine)], default=(limits.COUNT_LIMIT, "unknown"))
-    return Capacity(max(1, int(cpus[0])), cpus[1], *memory)
+    cpus, cpus_limit = min([(float(allowed), "CPU affinity"), *_quotas(machine)])
+    memory_bytes, memory_limit = min([*_memory(machine)], default=(limits.COUNT_LIMIT, "unknown"))
+    return Capacity(max(1, int(cpus)), cpus_limit, memory_bytes, memory_limit)
 
 
 def _quotas(machine: Path) -> Iterator[tuple[float, str]]:

@@ -25,7 +25,8 @@ def groups(controller: str, machine: Path = MACHINE) -> Iterator[Path]:
         names, _, group = line.partition(":")[2].partition(":")
         own.update(dict.fromkeys(names.split(","), group))  # "" stands for version 2
     for mount in filter(None, map(_MOUNT.match, lines(machine / "proc/self/mountinfo"))):
-        top, where = _unescaped(mount["top"]), _unescaped(mount["where"])
+        top = _unescaped(mount["top"])
+        where = _unescaped(mount["where"])
         name = "" if mount["version"] else controller
         if name in own and (not name or name in mount["options"].split(",")):
             mounted = machine / where.lstrip("/")
@@ -57,6 +58,7 @@ def lines(path: Path) -> list[str]:
 def _upwards(own: list[str], top: list[str], mounted: Path, machine: Path) -> Iterator[list[str]]:
     """Yield a group and those above it as paths below `mounted`, the mount point of `top`."""
     below = own[len(top) :]
+    # In a cgroup namespace, a mount from outside shows its top only as `/..`, without names.
     if top and {*top} == {".."}:
         below = _found(own, len(top), mounted, machine)
     elif own != top + below or ".." in below:

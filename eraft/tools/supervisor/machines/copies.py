@@ -1,4 +1,8 @@
-"""The sentences that tell an operator how many copies of its data each group has."""
+"""The warnings of `eraft machine` about groups that are left with too few replicas.
+
+To *drain* a machine is to move all replicas off it. A group shrinks if no other machine can take
+its replica, and then counts as *lacking*.
+"""
 
 from collections.abc import Mapping, Sequence
 
@@ -28,7 +32,8 @@ def single_copies(before: Table, after: Placement) -> str:
     """
     machines = config_table.machines(before)
     places = {it: name or f"node {it}" for it, name in machines.items()}
-    old, lacking = config_table.placement(before), config_table.lacking_groups(before)
+    old = config_table.placement(before)
+    lacking = config_table.lacking_groups(before)
     left: dict[int, str] = {}
     for gid, nodes in after.items():
         had_more = gid in lacking or len({places[it] for it in old[gid]}) > 1

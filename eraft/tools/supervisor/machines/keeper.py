@@ -55,7 +55,8 @@ class Keeper:
         await asyncio.gather(*self._tasks)
 
     async def _run(self, node_id: int, command: list[str]) -> None:
-        loop, backoff_s = asyncio.get_running_loop(), _MIN_BACKOFF_S
+        loop = asyncio.get_running_loop()
+        backoff_s = _MIN_BACKOFF_S
         while not self._stopping.is_set():
             started_s = loop.time()
             try:

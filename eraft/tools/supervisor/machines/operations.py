@@ -1,4 +1,13 @@
-"""Balancing, draining and replacing of machines while the cluster serves."""
+"""`eraft machine`: balancing, draining and replacing machines while the cluster serves.
+
+These functions run in the operator's command, not in a supervisor. They choose nodes with
+`eraft.metaserver.replica_placement`, and request each change through `Members`. To *drain* a
+machine is to move all replicas off it.
+
+A group shrinks if no other machine can take its replica. The config table remembers its former
+size, and `Members.replenish` restores that once there is room. A `Target` chooses the node to which
+a replica moves.
+"""
 
 import asyncio
 import time
@@ -37,7 +46,8 @@ def _nodes_on(members: Members, machine: str) -> dict[int, dict[str, Any]]:
 
 def serving_machines(members: Members) -> dict[int, str]:
     """Return the machine of each node that serves."""
-    serving, nodes = members.serving(), members.table()["nodes"]
+    serving = members.serving()
+    nodes = members.table()["nodes"]
     return {it: nodes[str(it)]["machine"] or str(it) for it in serving if str(it) in nodes}
 
 
@@ -68,7 +78,8 @@ def drain(members: Members, machine: str, approve: Approval) -> list[int]:
         return {node: where for node, where in members.usable().items() if node not in leaving}
 
     def approved_targets() -> dict[int, Target]:
-        machine_of, table = others(), members.table()
+        machine_of = others()
+        table = members.table()
         targets = {it: _successor_of(it, machine_of, table) for it in leaving}
         placement = config_table.placement(table)
         for node_id, target in targets.items():
@@ -78,6 +89,7 @@ def drain(members: Members, machine: str, approve: Approval) -> list[int]:
 
     members.wait_for_earlier_changes(others())
     for node_id, target in approved_targets().items():
+        # The plan is not needed. The call refuses an impossible move before anything has changed.
         members.plan_move(node_id, target)
     if records_drains(members.table()):
         members.ask("DRAIN", machine)
@@ -116,7 +128,10 @@ def idle_drained_machines(members: Members) -> list[str]:
 
 
 def balance(members: Members, patience_s: float) -> None:
-    """Balance, and again if nodes begin to serve meanwhile or within `patience_s` from now."""
+    """Spread groups, replicas and buckets over all nodes that serve.
+
+    This is repeated if further nodes begin to serve meanwhile, or within `patience_s` from now.
+    """
     until_s = time.monotonic() + patience_s
     known: set[int] = set()
 
@@ -135,12 +150,17 @@ def balance(members: Members, patience_s: float) -> None:
             _carry_out(members, changes)
         move_progress.rebalance(members.nodes, "balance")
         is_early = time.monotonic() < until_s
-        if processes.wait_while(none_new, until_s, members.say) if is_early else none_new():
+        # This is the text of `none_new`, so it is empty if a further node has begun to serve.
+        has_none_new = (
+            processes.wait_while(none_new, until_s, members.say) if is_early else none_new()
+        )
+        if has_none_new:
             return
 
 
 def _next_changes(members: Members) -> list[Change]:
-    usable, table = members.usable(), members.table()
+    usable = members.usable()
+    table = members.table()
     placement = config_table.placement(table)
     return next_changes(placement, usable, config_table.zones(table), config_table.machines(table))
 
@@ -161,6 +181,7 @@ def too_few(members: Members, wanted: int) -> str:
 def _add_groups(members: Members) -> None:
     """Add groups until there are as many as nodes, each on the nodes with the fewest replicas."""
     machine_of = members.usable()
+    # The placement includes the metaserver, which does not count as a group here.
     for _ in range(len(machine_of) - (len(members.placement()) - 1)):
         nodes = new_group(members.placement(), machine_of, zone_of=_zones(members))
         gid = members.join(nodes)
@@ -169,7 +190,8 @@ def _add_groups(members: Members) -> None:
 
 def replace(members: Members, machine: str) -> list[int]:
     """Give the replicas of a machine's lost nodes to new nodes there, and return those."""
-    every, serving = _nodes_on(members, machine), members.serving()
+    every = _nodes_on(members, machine)
+    serving = members.serving()
     old = {it: node for it, node in every.items() if it not in serving}
     new = [it for it in every if it in serving]
     if not old:
@@ -181,6 +203,7 @@ def replace(members: Members, machine: str) -> list[int]:
     zones = _zones(members)
     is_drained = machine in config_table.drained(members.table())
     for index, node_id in enumerate(sorted(old)):
+        # The replicas stay on this machine, unless it is drained or has come back in another zone.
         stays = not is_drained and zones[node_id] in ("", zones[new[0]])
         if stays:
             members.move(node_id, _among(new, index))
@@ -201,6 +224,7 @@ def _among(new: list[int], index: int) -> Target:
 
 
 def _begin_anew(name: str, old: dict[int, dict[str, Any]], removed: list[int]) -> None:
+    """Allow a machine's supervisor to join with new nodes, although it has lost its data."""
     where = supervisor_of([node["peer"] for node in old.values()])
     try:
         asyncio.run(

@@ -1,4 +1,9 @@
-"""`machine.json` in a machine's data directory: the plan that the machine has agreed to."""
+"""`machine.json` in a machine's data directory: the plan that the machine has agreed to.
+
+The *plan* has the cluster's id, the ids of the nodes, and the addresses of the metaserver. The
+record says `founded` once all machines are known to have stored it, or once this machine has joined
+an existing cluster. Only then may its nodes start.
+"""
 
 from __future__ import annotations
 

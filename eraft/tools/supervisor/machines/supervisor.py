@@ -1,4 +1,14 @@
-"""The supervisor of one machine: bootstrap or join, then supervision of the nodes."""
+"""The supervisor of one machine, which `eraft up` runs.
+
+At its first start, it polls the other machines until they agree on a *plan* for a new cluster, or
+until an existing cluster lets it join (`agreement.py`). It then formats the directories of its
+nodes, and keeps the nodes running (`keeper.py`). Once all machines' nodes have registered, it
+creates the groups and *opens* the cluster, which assigns the buckets. All the while, it answers the
+other supervisors at its RPC port.
+
+The machine's `Record` keeps the plan on disk. It says `founded` once the cluster is known to exist,
+and only then do the nodes start. Until then, a `WaitingPort` answers at their HTTP port.
+"""
 
 from __future__ import annotations
 
@@ -41,9 +51,12 @@ from eraft.tools.supervisor.machines.stream_server import StreamServer
 from eraft.tools.supervisor.machines.up_settings import Settings
 from eraft.tools.supervisor.machines.waiting_port import WaitingPort
 
-MACHINE_OPEN_S = 5.0  # for which each machine leaves the opening to those before it
-MACHINE_JOIN_STEPS = 10  # polls for which a joining machine waits for the first one in the list
-MACHINE_STEP_S = 1.0  # between two polls of the other machines
+MACHINE_OPEN_S = 5.0
+"""Before it tries to open the cluster, a machine waits this long for each machine before it."""
+MACHINE_JOIN_STEPS = 10
+"""A joining machine waits this many polls for the first listed machine, before it asks another."""
+MACHINE_STEP_S = 1.0
+"""The pause between two polls of the other machines."""
 if TYPE_CHECKING:
     from eraft.net.tls.certificates import Certificates
 
@@ -73,7 +86,7 @@ class Supervisor:
         self._reserved = 0
         """The last node id that a joining machine was told to use."""
         self._passed_over = 0
-        """The steps in which this machine could have joined, but not by the first in the list."""
+        """How many polls in a row this machine has waited for an earlier machine, to join by it."""
         self._said = ""
         self._certificates: Certificates | None = None
         if settings.certs is not None:
@@ -122,9 +135,11 @@ class Supervisor:
             case {"ask": "report", "zone": True}:
                 return self._report()
             case {"ask": "report"}:
+                # An earlier release has asked, which would refuse the newer fields.
                 return REPORT.write(replace(self._report(), zone=""), version=0)
             case {"ask": "join", "nodes": int(nodes)} if self._table and 0 < nodes <= _MAX_NODES:
                 return self._invite(nodes)
+            # `eraft machine replace` sends this, with the ids of the lost and the removed nodes.
             case {"ask": "begin anew", "old": list(old)}:
                 if self._record is None:
                     self._anew = True
@@ -137,7 +152,8 @@ class Supervisor:
         raise ProtocolError("this machine cannot answer that request now")
 
     def _report(self) -> Report:
-        settings, known = self._settings, self._record
+        settings = self._settings
+        known = self._record
         return Report(
             self._name,
             settings.cluster,
@@ -158,6 +174,7 @@ class Supervisor:
         self._reserved = first + nodes - 1
         node_ids = tuple(range(first, first + nodes))
         peers = config_table.metaserver_peers(table)
+        # The empty name stands for the joining machine, which puts its own name in.
         return replace(self._record.plan, node_ids={"": node_ids}, metaserver=peers)
 
     # From the first start to running nodes
@@ -176,7 +193,8 @@ class Supervisor:
 
     async def _listen(self) -> StreamServer:
         """Open the machine's port, as soon as its address is there."""
-        certificates, settings = self._certificates, self._settings
+        certificates = self._certificates
+        settings = self._settings
         context = None if certificates is None else lambda: certificates.peers
         while True:
             try:
@@ -202,7 +220,8 @@ class Supervisor:
             for node_id in node_ids:
                 await asyncio.to_thread(self._format, plan, node_id)
             await self._remember(replace(known, formatted=True))
-        room, given = capacity.measure(), self._settings.node_settings
+        room = capacity.measure()
+        given = self._settings.node_settings
         memory_bytes = given.get("client_memory_bytes", limits.CLIENT_MEMORY_BYTES)
         shares = room.shares(len(node_ids), memory_bytes)
         shares = {name: given.get(name) or share_bytes for name, share_bytes in shares.items()}
@@ -219,7 +238,8 @@ class Supervisor:
         if len(node_ids) != (wanted := self._settings.nodes):
             logger.warning(
                 "running %d nodes, not %d: the number is fixed when a machine joins",
-                *(len(node_ids), wanted),
+                len(node_ids),
+                wanted,
             )
         if shortage := room.shortage(len(node_ids), memory_bytes, shares["cache_bytes"]):
             logger.warning("%s", shortage)
@@ -331,7 +351,8 @@ class Supervisor:
 
         Any machine can do this, also several at the same time, or after a crash in the middle.
         """
-        where, digest = self._settings.port("admin"), self._settings.password_digest
+        where = self._settings.port("admin")
+        digest = self._settings.password_digest
         try:
             table = admin.ask(where, "META", "QUERY")
             if table["opened"]:
@@ -339,7 +360,8 @@ class Supervisor:
             firsts = [nodes[0] for nodes in plan.node_ids.values()]
             if missing := config_table.unregistered(table, firsts):
                 return f"node {missing[0]} has not registered yet"
-            # By the first nodes, so that all machines choose the same groups.
+            # Each node gets the zone of its machine's first node, as the others may not have
+            # registered yet. So all machines choose the same groups.
             zones = config_table.zones(table)
             zone_of = {node: zones[nodes[0]] for nodes in plan.node_ids.values() for node in nodes}
             groups = first_groups(plan.node_ids, zone_of, per_node=self._settings.group_per_node)

@@ -1,4 +1,8 @@
-"""The settings of `eraft up`, and the ports that follow from them."""
+"""The settings of `eraft up`, and the ports that follow from them.
+
+The list of machines gives each machine one port, that of its first node's clients. All other
+ports are at fixed `OFFSETS` from it, so the machines find each other without further settings.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +31,7 @@ OFFSETS: Final = {
     "admin": 20000,
 }
 """The first node's ports, relative to the first client port. Further nodes add their index."""
+# All ports must lie below 32768, where Linux's ephemeral ports begin.
 _MAX_PORT: Final = 32767 - OFFSETS["admin"] - limits.MACHINE_NODES
 
 

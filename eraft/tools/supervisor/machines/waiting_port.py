@@ -36,7 +36,7 @@ class WaitingPort:
         host, port = split_address(self._settings.listening("http"))
         listeners = self._bind(host, port)
         if self._settings.loopback:
-            with suppress(OSError):  # the node says so
+            with suppress(OSError):  # the node will report that
                 listeners += binding.bind_loopback(host, port, listeners)
         try:
             self._server = StreamServer("http", listeners, self._respond, self._context)
@@ -70,7 +70,9 @@ class WaitingPort:
         if not isinstance(request, h11.Request):
             return b""
         is_ok = request.target.partition(b"?")[0] == b"/health" and not self.wait.is_fault
-        text = "ok\n" * is_ok + f"waiting: {self.wait.why}\n"
+        text = f"waiting: {self.wait.why}\n"
+        if is_ok:
+            text = "ok\n" + text
         return _answer(http, 200 if is_ok else 503, text, with_body=request.method != b"HEAD")
 
 
@@ -83,4 +85,4 @@ def _answer(http: h11.Connection, status: int, text: str, *, with_body: bool = T
         ("Connection", "close"),
     ]
     head = h11.Response(status_code=status, reason=HTTPStatus(status).phrase, headers=headers)
-    return (http.send(head) or b"") + body * with_body
+    return (http.send(head) or b"") + (body if with_body else b"")

@@ -80,6 +80,20 @@ def test_a_faster_machine_may_want_fewer_groups(
     assert [meta.table.wanted_owners().count(gid) for gid in GROUPS] == [8192, 8192]
 
 
+def test_a_cluster_that_has_just_opened_in_the_other_mode_is_reported(meta, monkeypatch):
+    assert bootstrap.make_groups("", GROUPS)
+    ask = admin.ask
+
+    def ask_late(where, *words):
+        if words[1] == "MODE":
+            meta.request(Open())
+        return ask(where, *words)
+
+    monkeypatch.setattr(admin, "ask", ask_late)
+    with pytest.raises(admin.Refused, match="already open, in cluster mode"):
+        bootstrap.make_groups("", GROUPS, mode="standalone")
+
+
 def test_a_slower_machine_leaves_an_operators_move_alone(meta: Metaserver) -> None:
     assert bootstrap.make_groups("", GROUPS)
     meta.request(Open())

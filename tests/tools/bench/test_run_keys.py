@@ -1,0 +1,125 @@
+"""`eraft bench` in standalone mode: its queue, a node that is down, and the keys that it leaves."""
+
+import signal
+import subprocess
+from collections.abc import Iterator
+
+import pytest
+from redis import Redis
+
+from eraft._impl import TRACED
+from eraft.tools.bench.jobs import JOBS
+from eraft.tools.bench.load_generator import StandaloneTopology
+from eraft.tools.bench.operations import NAMES
+from eraft.tools.bench.run_keys import RunKeys
+from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
+from tests.cluster.nodes import Cluster, running
+
+pytestmark = [pytest.mark.system, pytest.mark.skipif(TRACED, reason="a traced build is refused")]
+
+OTHERS = {b"key:0": b"a", b"counter:0": b"b", b"{bench}:list": b"c", b"key:eraft-bench-1:0": b"d"}
+"""Keys that look like those of a benchmark."""
+REQUESTS = 50
+SHORT = ("--requests", REQUESTS, "--clients", 4, "--keys", 20)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    flags = ("--mode", "standalone", "--groups", 1, "--patience-s", 60)
+    with running(tmp_path_factory.mktemp("bench") / "cluster", *flags) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def client(cluster: Cluster) -> Iterator[Redis]:
+    cluster.repair()
+    with Redis.from_url(cluster.url()) as client:
+        client.flushall()
+        client.mset(OTHERS)
+        yield client
+
+
+def contents(client: Redis) -> dict[bytes, bytes]:
+    keys = client.keys()
+    return dict(zip(keys, client.mget(keys), strict=True))
+
+
+def test_each_operation_leaves_the_keys_as_they_were(cluster: Cluster, client: Redis) -> None:
+    result = eraft("bench", "--dir", cluster.directory, "--ops", ",".join(NAMES), *SHORT)
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert contents(client) == OTHERS
+
+
+@pytest.mark.parametrize(("op", "number"), [("scripts", signal.SIGINT), ("set", signal.SIGTERM)])
+def test_an_interrupted_run_deletes_its_keys(
+    cluster: Cluster, client: Redis, op: str, number: int
+) -> None:
+    command = [*ERAFT, "bench", "--dir", str(cluster.directory), "--ops", op, "--seconds", "999"]
+    with subprocess.Popen(
+        [*command, "--clients", "4"],
+        preexec_fn=lambda: signal.signal(number, signal.SIG_DFL),  # noqa: PLW1509
+    ) as bench:
+        try:
+            wait_until(lambda: client.dbsize() > len(OTHERS), "the run has written keys")
+            bench.send_signal(number)
+            assert bench.wait(WAIT_S) == 130
+        finally:
+            bench.kill()
+    assert contents(client) == OTHERS
+
+
+def test_a_job_that_no_worker_has_taken_is_deleted(cluster: Cluster, client: Redis) -> None:
+    keys = RunKeys(1)
+    job = keys.job(JOBS["scripts"])
+    client.script_load(job.scripts[0])
+    client.execute_command(*job.first.split())
+    assert client.keys("*:job:1")
+    keys.delete(StandaloneTopology([cluster.node("n1")["client"]]))
+    assert contents(client) == OTHERS
+
+
+def test_a_run_that_fails_deletes_its_keys(cluster: Cluster, client: Redis, tmp_path) -> None:
+    result = as_user(cluster, client, tmp_path, "-script", "set,limiter")
+    assert (result.returncode, "NOPERM" in result.stderr) == (1, True)
+    assert contents(client) == OTHERS
+
+
+def test_keys_that_cannot_be_deleted_are_named(cluster: Cluster, client: Redis, tmp_path) -> None:
+    result = as_user(cluster, client, tmp_path, "-del", "set")
+    (name,) = {it.split(b":")[1].decode() for it in contents(client).keys() - OTHERS}
+    assert (result.returncode, "\nset " in result.stdout) == (1, True)
+    assert f"keys whose names contain {name} may be left" in result.stderr
+
+
+def test_the_benchmark_loads_database_0(cluster: Cluster, client: Redis, tmp_path) -> None:
+    """Without the right to delete, the run leaves its counters, which show each of its INCRs."""
+    as_user(cluster, client, tmp_path, "-del", "incr")
+    assert sum(map(int, client.mget(client.keys("counter:eraft-bench-*")))) == REQUESTS
+
+
+def as_user(cluster: Cluster, client: Redis, path, rule: str, ops: str):
+    """Run the benchmark as a user who may use only its prefixes, and lacks one command."""
+    user = rule.removeprefix("-")
+    keys = ("~key:*", "~counter:*", "~hits:*")
+    client.execute_command("ACL", "SETUSER", user, "on", ">secret", *keys, "+@all", rule)
+    (path / "password").write_text("secret")
+    login = ("--user", user, "--password-file", path / "password")
+    return eraft("bench", "--dir", cluster.directory, *login, "--ops", ops, *SHORT)
+
+
+def test_the_default_has_a_queue_and_nodes_that_are_down_are_named(
+    cluster: Cluster, client: Redis
+) -> None:
+    cluster.do("kill", "n3")
+    cluster.wait_for_leader(1)
+    result = eraft("bench", "--dir", cluster.directory, *SHORT)
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert "\nlist  50 " in result.stdout
+    assert "!! node 3 is down" in result.stdout
+    assert contents(client) == OTHERS
+
+    cluster.do("kill", "n2")
+    wait_until(lambda: cluster.groups("n1")[1]["role"] != "leader", "the group has no leader")
+    result = eraft("bench", "--dir", cluster.directory, *SHORT)
+    assert result.returncode == 1
+    assert "nodes 2 and 3 are down, so group 1 has no leader" in result.stderr
