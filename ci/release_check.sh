@@ -5,7 +5,8 @@
 source "$(dirname "$0")/common.sh"
 source ci/steps.sh
 source ci/needs.sh
-results=build/release-check
+results=ci/results
+logs=build/release-check
 
 # Go's own installer puts it here. The tests of go-redis need it.
 PATH=$PATH:/usr/local/go/bin

@@ -1,26 +1,37 @@
 # Steps that go on after a failure, and whose results outlast the run. ci/release_check.sh sources this
-# file. The step NAME is the function check_NAME. In the directory $results, the file NAME has its result,
-# NAME.log has its output, and NAME.inputs lists what it has checked.
+# file. The step NAME is the function check_NAME.
+#
+# The file $results/NAME has the step's result, and a digest of its inputs. That file is meant to be
+# committed, so that another clone can go on with the remaining steps. The directory $logs stays on this
+# machine: NAME.log has the step's output, and NAME.inputs lists its inputs one by one.
 source "$(dirname "${BASH_SOURCE[0]}")/inputs.sh"
 
 # The steps that download packages. A registry changes without any commit, so their results expire.
 downloading=""
 DOWNLOADS_VALID_DAYS=7
 
-current_commit() { git describe --always --dirty 2>/dev/null || echo unknown; }
+# Print the commit, with `-dirty` if more than the results of earlier steps differs from it.
+current_commit() {
+    git rev-parse --short HEAD | tr -d '\n'
+    git diff --quiet HEAD -- . ":!$results" || printf -- -dirty
+}
 
-# Run a step, and record its result, its seconds, the commit and the time at which it began, and a remark.
+digest_of_inputs() { sha256sum | cut -d ' ' -f 1; }
+
+# Run a step, and record its result, its seconds, the commit, the time at which it began, the digest of its
+# inputs, and a remark.
 record_step() {
-    local began=$EPOCHSECONDS result=passed commit inputs times changes remark=""
+    local began=$EPOCHSECONDS result=passed commit inputs digest times changes remark=""
     commit=$(current_commit)
     printf '\n== %s\n' "$1"
     echo "interrupted 0 $commit $began" >"$results/$1"
     times=$(list_write_times "$1")
-    list_inputs "$1" >"$results/$1.inputs"
-    inputs=$(<"$results/$1.inputs")
+    list_inputs "$1" >"$logs/$1.inputs"
+    inputs=$(<"$logs/$1.inputs")
+    digest=$(digest_of_inputs <<<"$inputs")
     set +e # not `||`, behind which a failed command would not end the step
     # With this variable, pytest fails at a skip that tests/allowed_skips.toml lacks for the step.
-    (set -e && export ERAFT_RELEASE_STEP=$1 && "check_$1") 2>&1 | tee "$results/$1.log"
+    (set -e && export ERAFT_RELEASE_STEP=$1 && "check_$1") 2>&1 | tee "$logs/$1.log"
     [ "${PIPESTATUS[0]}" = 0 ] || result=FAILED
     set -e
     changes=$(name_changes "$inputs"$'\n'"$times" "$(list_inputs "$1" && list_write_times "$1")")
@@ -28,31 +39,41 @@ record_step() {
         remark="changed during the run: $changes"
         [ "$result" = FAILED ] || result=outdated
     fi
-    echo "$result $((EPOCHSECONDS - began)) $commit $began $remark" >"$results/$1"
+    echo "$result $((EPOCHSECONDS - began)) $commit $began $digest $remark" >"$results/$1"
 }
 
 # Set the caller's $result, $seconds, $commit, $began and $remark. The result is `passed` only if the
 # step has passed, and if that is still valid.
 read_result() {
+    local digest=""
     result="not run" seconds="" commit="" began="" remark=""
-    [ ! -e "$results/$1" ] || read -r result seconds commit began remark <"$results/$1"
+    [ ! -e "$results/$1" ] || read -r result seconds commit began digest remark <"$results/$1"
     [ "$result" = passed ] || return 0
-    remark=$(why_outdated "$1" "$began")
+    remark=$(why_outdated "$1" "$began" "$digest")
     [ -z "$remark" ] || result=outdated
 }
 
-# Print why the pass of a step no longer counts, or nothing if it does.  Usage: why_outdated NAME BEGAN
+# Print why the pass of a step no longer counts, or nothing if it does.
+# Usage: why_outdated NAME BEGAN DIGEST
 why_outdated() {
-    local inputs changes
-    if [ ! -s "$results/$1.inputs" ] || [ -z "$2" ] || ! inputs=$(list_inputs "$1"); then
+    local inputs
+    if [ -z "$3" ] || ! inputs=$(list_inputs "$1"); then
         echo "its inputs are unknown"
-        return
-    fi
-    changes=$(name_changes "$(<"$results/$1.inputs")" "$inputs")
-    if [ -n "$changes" ]; then
-        echo "changed: $changes"
+    elif [ "$(digest_of_inputs <<<"$inputs")" != "$3" ]; then
+        echo "changed: $(name_changed_inputs "$1" "$3" "$inputs")"
     elif [[ " $downloading " = *" $1 "* ]] && ((EPOCHSECONDS - $2 > DOWNLOADS_VALID_DAYS * 86400)); then
         echo "its downloads are older than $DOWNLOADS_VALID_DAYS days"
+    fi
+}
+
+# Only the clone that has run a step has the list of the inputs behind the recorded digest.
+# Usage: name_changed_inputs NAME DIGEST CURRENT_INPUTS
+name_changed_inputs() {
+    local list=$logs/$1.inputs
+    if [ -e "$list" ] && [ "$(digest_of_inputs <"$list")" = "$2" ]; then
+        name_changes "$(<"$list")" "$3"
+    else
+        echo "a file since that commit, a variable or a tool"
     fi
 }
 
@@ -78,13 +99,13 @@ print_results() {
 # Run those of the steps that are not valid. Then print the table, and fail unless all are valid.
 run_steps() {
     local name all=("$@")
-    mkdir -p "$results"
+    mkdir -p "$results" "$logs"
     trap 'print_results "${all[@]}" || true; exit 130' INT TERM
     for name; do
         if ! is_valid "$name"; then record_step "$name"; fi
     done
     print_results "$@" && return
-    echo "The logs are in $results. Another run repeats only the steps that have not passed."
+    echo "The logs are in $logs. Another run repeats only the steps that have not passed."
     return 1
 }
 

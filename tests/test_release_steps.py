@@ -22,6 +22,7 @@ fail() {{ echo "$*" >&2 && exit 1; }}
 source {ROOT}/ci/steps.sh
 source {ROOT}/ci/needs.sh
 results=results
+logs=ignored/logs
 steps=(first second third)
 unread=([first]="*.md ERAFT_SOURCE")
 downloading=third
@@ -89,7 +90,7 @@ def project(tmp_path: Path) -> Project:
 def test_a_failed_step_ends_itself_and_is_the_only_one_to_run_again(project: Project) -> None:
     failing = "cat mended; echo rest >>ignored/ran"
     assert project.run(SECOND=failing)[:3] == (1, ALL, ["passed", "FAILED", "passed"])
-    assert "mended: No such file" in (project.path / "results/second.log").read_text()
+    assert "mended: No such file" in (project.path / "ignored/logs/second.log").read_text()
     assert project.run("--resume")[:3] == (0, ["second"], ["passed"] * 3)
     assert project.run()[:3] == (0, [], ["passed"] * 3)
 
@@ -123,6 +124,22 @@ def test_a_step_stays_valid_through_commits_and_changes_that_it_does_not_read(pr
 
 
 @pytest.mark.system
+def test_a_clone_goes_on_from_the_committed_results(project: Project) -> None:
+    project.run("first", "second")
+    cloning = "git add results && git commit -m results && git clone . ignored/clone"
+    assert project.shell(f"{cloning} && mkdir ignored/clone/ignored").returncode == 0
+    project.path /= "ignored/clone"
+    assert project.run()[:3] == (0, ["third"], ["passed"] * 3)
+    assert "dirty" not in project.run("--fresh", "second", "third").output
+    project.write("code.py", "new")
+    shown = project.run("--status")
+    assert shown.results == ["outdated"] * 3
+    assert re.search(r"first .* changed: a file since that commit", shown.output)
+    assert re.search(r"second .* changed: code.py", shown.output)
+    assert "-dirty" in project.run("first").output
+
+
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("change", "named"),
     [
@@ -136,7 +153,7 @@ def test_a_step_stays_valid_through_commits_and_changes_that_it_does_not_read(pr
         ("export ARGS=-x", "the variable ARGS"),
         ("check_first() { true; }", "the definition of the step"),
         ("PYTHON=echo", "the version of Python"),
-        ("rm results/first.inputs", "its inputs are unknown"),
+        ("echo passed 1 abc 1 >results/first", "its inputs are unknown"),
     ],
 )
 def test_a_changed_input_outdates_a_result(project: Project, change: str, named: str) -> None:
@@ -161,8 +178,9 @@ def test_only_the_result_of_a_step_that_downloads_expires(project: Project) -> N
     project.run()
     for days, ran in ((6, []), (2, ["third"])):
         for name in ALL:
-            *head, began = (project.path / "results" / name).read_text().split()
-            project.write(f"results/{name}", f"{' '.join(head)} {int(began) - days * DAY_S}\n")
+            *head, began, digest = (project.path / "results" / name).read_text().split()
+            earlier = str(int(began) - days * DAY_S)
+            project.write(f"results/{name}", " ".join([*head, earlier, digest]) + "\n")
         assert project.run()[:2] == (0, ran)
 
 
