@@ -144,7 +144,10 @@ class ExpensiveWrites:
 
     @property
     def outdated(self) -> bool:
-        """Whether a write waits whose bucket has moved away."""
+        """Whether a write waits whose bucket has moved away.
+
+        Only the first write is checked, because `put_outdated_first` has sorted the queue.
+        """
         if not self.waiting:
             return False
         args, _, _ = self.waiting[0]

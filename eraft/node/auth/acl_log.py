@@ -25,7 +25,7 @@ class Denial:
     """The command, key or channel; `AUTH` for a wrong password."""
     user: bytes
     client: bytes
-    """The last connection that was refused, as CLIENT LIST shows it."""
+    """The connection of the first of these refusals, as CLIENT LIST shows it."""
     last_s: float
     count: int = 1
 

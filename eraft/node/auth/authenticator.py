@@ -86,9 +86,10 @@ class Propagation:
 
     @property
     def is_in_touch(self) -> bool:
-        """Whether this node has heard from another one within limits.PROPAGATION_S, or never has.
+        """Whether this node has heard from another one within limits.PROPAGATION_S.
 
         If not, it may have missed a change, because the other nodes wait for it only that long.
+        A node that has never heard from another one counts as in touch.
         """
         since_s = self._turn.now_s - limits.PROPAGATION_S
         return not self._announced or any(at_s > since_s for _, at_s in self._announced.values())

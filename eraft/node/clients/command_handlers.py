@@ -7,7 +7,8 @@ each mode. `Node` calls `connect` for each new client.
 A handler gets the connection, the command's declaration, its arguments, and `since_s`. That is the
 time when the command was first due, from which its deadlines count. The handler does one of three
 things: it answers (`Connection.reply`), passes on a pending reply (`open_reply`), or holds the
-command (`hold`). A held command comes to its handler again when the connection is resumed.
+command (`hold`). A held command comes to its handler again when the connection is resumed. If it
+was held without a deadline, `since_s` is then NEVER (infinity), which stands for the present time.
 """
 
 from __future__ import annotations
@@ -275,6 +276,7 @@ def _execute(connection: Connection, spec: CommandSpec, args: list[bytes], since
             raise validation.CommandError(connection.service.authenticator.why_behind)
     # Scripts have used up their CPU time for this turn.
     elif connection.turn.scripts_wait and _runs_scripts_at_once(connection, spec, args):
+        # This wait starts no deadline, but one that is already running goes on.
         connection.hold(spec, args, since_s if since_s < connection.turn.now_s else NEVER)
         connection.resume_next_turn()
     elif connection.session.port is _SENTINEL and spec.kind is Kind.SUBSCRIBE:

@@ -168,7 +168,10 @@ class Connection(connection_input.ConnectionInput):
 
     @property
     def idle(self) -> bool:
-        """Whether the client waits for nothing."""
+        """Whether no command waits or is unanswered, and the output is not full.
+
+        Only such a connection is closed by the setting `timeout`.
+        """
         return self.awaits is None and not self.output_full and not len(self.replies)
 
     @property
@@ -185,7 +188,11 @@ class Connection(connection_input.ConnectionInput):
 
     @property
     def answered(self) -> bool:
-        """Whether all work for the client's input is done."""
+        """Whether the client can expect no further reply to the commands that it has sent.
+
+        That is `idle` for an open connection. A closed one executes no further command, so only its
+        pending replies count.
+        """
         return not len(self.replies) if self.closed else self.idle
 
     @property
@@ -230,11 +237,15 @@ class Connection(connection_input.ConnectionInput):
     # The session, which the parser's fast path has to follow
 
     def sync_session(self) -> None:
-        """Let the parser follow the session, and the mode of the cluster."""
+        """Copy the database, the transaction and the watched keys to the parser, after a change.
+
+        This also updates the session's mode, and turns the fast path on or off. So it is called too
+        when the cluster opens, and when MONITOR or CLIENT PAUSE begins or ends.
+        """
         parser_setup.follow_session(self.parser, self.session, self.service)
 
     def sync_subscriber(self) -> None:
-        """Let the parser follow the subscriptions and barriers of the session."""
+        """Turn the fast path on or off, after a change of the subscriptions or barriers."""
         parser_setup.follow_fast_path(self.parser, self.session, self.service)
 
     def sync_account(self) -> None:
@@ -373,6 +384,7 @@ class Connection(connection_input.ConnectionInput):
         """Hold a command until the connection is resumed.
 
         That happens by itself when the last read is answered. Otherwise the caller arranges it.
+        Without `since_s`, this wait does not count towards the command's deadlines.
         """
         self.held = (spec, args, since_s, self.session.account)
         self.pause()

@@ -58,7 +58,7 @@ class ShardClient(ReadClient, Protocol):
     output_full: bool
 
     def begin_read(self) -> bool:
-        """Count a read that is not answered yet."""
+        """Count an unanswered read; return whether it has to wait for earlier writes."""
 
     def on_read_done(self) -> None:
         """Called when a read of this connection has been answered."""
@@ -101,6 +101,8 @@ class ReadBase:
         self.pending = pending
         self.after_writes = after_writes
         self.barrier = 0
+        """A log index that has to be applied before the read is served. The replica sets it, and it
+        has nothing to do with a subscriber's barrier."""
         self.deadline_s = pending.deadline_s
 
     @property

@@ -86,7 +86,11 @@ def _keys_read(spec: CommandSpec, args: list[bytes]) -> list[bytes]:
 
 
 def _can_have_origin(connection: Connection, spec: CommandSpec, args: list[bytes]) -> bool:
-    """Return whether a command may write, and has the same effect in a transaction."""
+    """Return whether a command is a small write that has the same effect in a transaction.
+
+    In a transaction, a pop would neither block nor take a ticket. And the implicit EXEC would use
+    up a WATCH that the client means for a transaction of its own.
+    """
     takes_ticket = spec.name in BLOCKING_COMMANDS or (
         spec.name in PLAIN_POPS and connection.service.context.redeliver is Redeliver.ALL
     )

@@ -103,7 +103,7 @@ class WaitingClients:
             self._starved.pop(client, None)
 
     def has_starved(self, from_s: float, until_s: float) -> bool:
-        """Return whether the oldest client that has starved since `from_s` began by `until_s`.
+        """Return whether a client is still starved whose wait began between these two times.
 
         If so, a command that came in this period is not in any batch yet.
         """

@@ -207,7 +207,7 @@ def _unpause(context: ServerContext, _session: Session, _args: Args) -> Any:
     return resp.OK
 
 
-# Features of Redis that have no effect in eraft
+# CLIENT NO-EVICT and CLIENT NO-TOUCH
 
 
 @_client.local(

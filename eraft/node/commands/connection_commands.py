@@ -20,6 +20,7 @@ _ALWAYS = {"flags": "noscript loading stale fast no_auth allow_busy"}
 _SIMPLE = {"flags": "loading stale fast"}
 
 _DATABASES: Final = range(-(2**31), 2**31)
+"""The numbers that SELECT accepts as an integer at all. Any other gets `_OUT_OF_RANGE`."""
 _OUT_OF_RANGE: Final = resp.ReplyError(
     b"ERR value is out of range, value must between -2147483648 and 2147483647"
 )

@@ -55,7 +55,10 @@ def role(context: ServerContext, session: Session) -> str:
 
 
 def master(context: ServerContext, session: Session) -> Master | None:
-    """Return this node's master, None if it has no replica or does not know any leader."""
+    """Return the node that this one shows as its master.
+
+    The result is None if it knows no such node, or in cluster mode if it hosts no data group.
+    """
     if session.standalone:
         return _sentinel_master(context, session)
     router = context.router

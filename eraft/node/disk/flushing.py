@@ -56,14 +56,18 @@ class Flushing:
         self._quarantines = quarantines
         self.fit(log_retention_bytes)
         self._wanted = False
+        """Whether a flush is due however little was logged: a caller waits, or one has failed."""
         self._running = False
         self._calls: list[Callable[[], None]] = []
+        """The callbacks that wait for the next flush. The running one may lack their rows."""
         self._calls_running: list[Callable[[], None]] = []
+        """The callbacks that wait for the running flush."""
         self._left: dict[int, LocalReplica] = {}
         """By group: the replicas whose rows still have to be written before the next flush."""
         self._released: list[tuple[int, int, int]] = []
         """For each group: its gid, its generation, and the last index whose rows the store has."""
         self._flushed_bytes = 0
+        """The value of `Journal.logged_bytes` when the last flush began."""
         self._flushed_s = turn.now_s
         self._retry_s = 0.0
         """The earliest time for the next flush, after one has failed."""

@@ -9,7 +9,8 @@ calls `on_measured`.
 
 The *room* is the free space that the disk will have once the writes and compactions under way are
 done. A *unit* is the size of RocksDB's write buffer. The *mark* of an urgency is the room below
-which its writes are refused. That of COMMAND is the last one above those of the workers.
+which its writes are refused. The mark of COMMAND is the next one above those of the workers'
+transactions, so snapshots are released only below that mark.
 """
 
 from collections.abc import Callable

@@ -38,7 +38,7 @@ class Throttle:
     ) -> None:
         self.room_bytes = limits.COUNT_LIMIT
         """The room on the disk. It is not updated during a pause, so that garbage which is about to
-        be freed causes no refusal of writes."""
+        be freed causes no refusal of writes. Before the first measurement, it is a huge number."""
         self._turn = turn
         self._budget = budget
         self._replicas = replicas

@@ -56,7 +56,9 @@ class Writing:
         self._before_write = before_write
         self._on_staged_end = on_staged_end
         self._stalled = False
+        """Whether the store has refused a write since the last tick. Writes pause meanwhile."""
         self._has_job = False
+        """Whether the background job for staged writes is running."""
         self._ticks = 0
         self._due: dict[int, LocalReplica] = {}
         """By group: the replicas whose rows are to be written as soon as a tick has time."""
@@ -74,8 +76,8 @@ class Writing:
             waited = (gid + self._ticks) % limits.WRITE_BEHIND_TICKS == 0
             if self._stalled or waited or _fills_batch(replica.rows) or replica.rows.needs_steps:
                 self._due[gid] = replica
-        # If no write was refused since the last tick, the stall is over. No write may show that,
-        # because the refused rows may be gone with their replica.
+        # If no write was refused since the last tick, the stall is over. A successful write might
+        # never come to end it, because the refused rows may be gone with their replica.
         if not self._stalled:
             self._end_stall()
         self._stalled = False
@@ -105,7 +107,9 @@ class Writing:
     def write_some(self, due: dict[int, LocalReplica]) -> list[LocalReplica]:
         """Write the rows of the first of these replicas, as many as a turn has time for.
 
-        Return the replicas that are done; they are removed from `due`.
+        Return the replicas for which a write was attempted; they are removed from `due`. Some of
+        their rows may still be unwritten: after a stall, in a staged write, or if an entry is
+        partly applied.
         """
         done: list[LocalReplica] = []
         count = 0
@@ -125,7 +129,10 @@ class Writing:
         has_rows = rows.pending
         # All rows are written together now, so none of them stays a shadow page.
         rows.release_shadows()
-        if rows.staging is None and self._refused_s is None:  # only at the first attempt
+        # This is `Throttle.before_write`, which counts the large values that go to the disk. It
+        # must not count them twice, so it is skipped in the later steps of a staged write, and for
+        # all replicas while the store refuses writes.
+        if rows.staging is None and self._refused_s is None:
             self._before_write(rows)
         try:
             if rows.needs_steps:
@@ -199,6 +206,7 @@ class Writing:
                 if not rows.shadows.room_bytes:
                     self._spill(rows, limits.SPILL_BYTES)
                 continue
+            # The overlay has enough rows, and only few changes have replaced unwritten ones.
             many = len(rows.rows) >= rows_limit > rows.replaced
             if (many or rows.size_hint >= bytes_limit) and rows.staging is None:
                 self.write(rows)

@@ -154,6 +154,7 @@ class Delivery:
         """Let the subscribers of a name collect a push, which the next `flush` sends."""
         subscribers = self._subscriptions.tables[scope][name]
         self._left_bytes -= len(push) + len(subscribers) * limits.PUSH_WORK_BYTES
+        # The subscribers share the bytes of the push, and each only adds a pointer to its list.
         self._unsent_bytes += len(push) + 8 * len(subscribers)
         chosen: Iterable[Subscriber] = subscribers
         if only is not None:

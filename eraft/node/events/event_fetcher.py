@@ -62,7 +62,8 @@ class BarrierIndexes:
         self.passed = 0
         """The newest barrier up to whose index all events are delivered."""
         self.awaited = 0
-        """The barrier for whose index the arrived events wait, as they may belong after it."""
+        """The value of `asked` when the last events arrived. These events may belong after that
+        barrier, so they wait for its index."""
         self.leader = 0
         """The node to which the newest request for an index was sent."""
         self.asked_s = 0.0
@@ -352,7 +353,11 @@ class EventFetcher:
         self._deliver_soon()
 
     def _awaits_index(self, cursor: _Cursor) -> bool:
-        """Return whether events may have overtaken the index of a barrier that lies before them."""
+        """Return whether the arrived events have to wait for the index of a barrier.
+
+        They may have overtaken the answer with that index, although the barrier lies before them.
+        They wait for limits.FOLLOW_AGAIN_S at most.
+        """
         is_recent = self._turn.now_s - cursor.arrived_s < limits.FOLLOW_AGAIN_S
         return is_recent and cursor.barriers.answered < cursor.barriers.awaited
 

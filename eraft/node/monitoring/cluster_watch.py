@@ -118,6 +118,7 @@ class Watch:
         self._clock_warning = ""
         self._cpu = CpuMeter()
         self._busy = CpuMeter()
+        """Measures the share of the time in which the event loop runs, or waits for a core."""
         self._measured_s = node.load.measured_s
         self._informed_s = node.turn.now_s + limits.LEAD_STALE_S
         """Until then this node may not have heard from the others, so it looks for no problems."""

@@ -29,6 +29,7 @@ _HEADER: Final = struct.Struct(">BQ")
 Part: TypeAlias = bytes | int
 """One node's share of a reply."""
 Slices: TypeAlias = Generator[None, None, Part]
+"""The work on another node's request. It yields between turns, and returns this node's share."""
 
 
 class ClientBroadcast:
@@ -66,6 +67,7 @@ class ClientBroadcast:
         def send(part: Part) -> None:
             self._send(node_id, _ANSWER, request_id, part)
 
+        # Once the last function returns True, the job ends without an answer.
         turn.start(Job(slices, send, lambda: turn.now_s >= deadline_s))
 
     def _send(self, node_id: int, action: int, request_id: int, value: Any) -> None:

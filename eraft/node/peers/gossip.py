@@ -108,15 +108,18 @@ class Announcement:
     refused_rank: Annotated[int, whole(-1, U32), Since(features.URGENCIES)] = -1
     """The sender's `DiskSpace.refused_urgency`, under its name on the wire; -1 if not told."""
     reach: Annotated[Reach | None, optional(_REACH.read_array), Since(features.LINK_HEALTH)] = None
+    """The nodes and leaders that the sender reaches, by which `LinkHealth` finds broken links."""
     standing: Annotated[Standing | None, optional(_STANDING.read_array), Since(features.CLAIMS)] = (
         None
     )
+    """The sender's claim to be the master for Sentinel clients, and its Sentinel addresses."""
     counts: Annotated[
         tuple[int, ...] | None, optional(_read_counts), Since(features.SHARED_COUNTS)
     ] = None
     """The `KeyspaceCounts` since the sender's start; only in standalone mode."""
     stores: Annotated[str, schema.name, Since(features.KNOWN_STORES)] = ""
-    """The `stores_digest` of the sender's durable config table; only from a program's node."""
+    """The `stores_digest` of the sender's durable config table. It is sent only by a node that a
+    program embeds as a library."""
     master_names: Annotated[
         tuple[str, ...], array(schema.name, limits.SENTINEL_NAMES), Since(features.MASTER_NAMES)
     ] = ()
@@ -135,7 +138,7 @@ class Gossip:
 
     def __init__(self, turn: Turn, peers: Peers, outbox: Outbox) -> None:
         self.changed = False
-        """Whether there is something new to announce: that happens in this turn."""
+        """Whether there is something new to announce. If so, the node announces in this turn."""
         self._turn = turn
         self._peers = peers
         self._outbox = outbox

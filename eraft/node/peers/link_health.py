@@ -49,7 +49,10 @@ class LinkHealth:
         return {it for it, peer in self._peers.items() if peer.connected and self.hears(it)}
 
     def all_miss(self, node_id: int) -> bool:
-        """Return whether none of the nodes that this one hears says that it reaches a node."""
+        """Return whether all other nodes that this one hears report `node_id` as unreached.
+
+        A node that has announced no `Reach` is left out.
+        """
         told = (self._peers[it].reach for it in self.heard() - {node_id})
         return all(it is None or node_id in it.unreached for it in told)
 

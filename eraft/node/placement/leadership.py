@@ -7,8 +7,9 @@ another node, so the nodes behind these links could not use its groups. Or a ste
 better one of the `leader-zones`.
 
 The zone ranks last, because a preferred node that is unfit would hand the group back. Elections
-ignore zones: any node may win one, and then hands over. Without any such reason, a node only evens
-out the number of groups that the nodes lead. `Node.tick` calls `Leadership.tick`.
+ignore zones: any node may win one, and then hands over. A node also evens out the number of groups
+that the nodes lead, unless it is about to stop, or its disk is full or slow. `Node.tick` calls
+`Leadership.tick`.
 
 A node is *steady* if it has not failed for a while (see `routing/leader_zones.py`). A *successor*
 is a voter that could take over a group now.
@@ -153,6 +154,7 @@ class Leadership:
         """Whether this node leads no group that another node could lead, and knows all new leaders.
 
         A node that has just won an election has no successors before the others have answered it.
+        Such a node must not stop yet, so this counts the candidates, and not only the successors.
         """
         now_s = self._turn.now_s
         return not any(
@@ -201,8 +203,8 @@ class Leadership:
     def _transfer_to_preferred(self) -> None:
         """Transfer the groups to nodes in better zones.
 
-        Each successor is asked at most once in limits.ZONE_RETRY_S, because writes wait for as long
-        as a transfer takes to fail.
+        Writes wait for as long as a transfer takes to fail. So a successor is asked again only once
+        `_tried` is cleared, which happens every limits.ZONE_RETRY_S, and at each balancing.
         """
         if self._turn.now_s >= self._retry_s:
             self._retry_s = self._turn.now_s + limits.ZONE_RETRY_S

@@ -119,6 +119,7 @@ class Blocked:
         which `on_gone` may replace for the rest of that wait."""
         self._call = calls.encode(self.tag, self._admitted)
         self.keys = 0
+        """The number of keys that the command waits for; 0 for a pop that never waits."""
         self._timeout_s = 0.0
         # XREADGROUP with CLAIM can get an entry merely because time passes. So such a command gives
         # up its claim at this interval, and is executed anew.
@@ -162,6 +163,7 @@ class Blocked:
         """
         if self._has_tickets and len(self._call) <= calls.CACHED_CALL_BYTES:
             self.sent = sent
+            """The list that the parser returns again whenever the client repeats the command."""
             self.connection.remember(self, sent)
 
     def begin(self) -> None:
@@ -295,6 +297,7 @@ class Blocked:
     def on_gone(self, args: list[bytes] | None = None) -> None:
         """Called when the command needs a new claim, with `args` in place of its own if given."""
         self._claim = None
+        # No new claim is needed if the wait is over, or if `unblock` has left an error as reply.
         if self._ended or self._last_reply is not _NOTHING:
             self._answer(self._last_reply)
             return

@@ -35,17 +35,22 @@ def execute(
     """Admit a read or write of the keys of one bucket, or hold it.
 
     From `since_s` on, the command is held for at most `Turn.hold_s`, and answered within
-    `Turn.answer_s`. `logged` is the command for the log, if that differs from `args`.
+    `Turn.answer_s`. If `since_s` is NEVER (infinity), these times begin now.
+
+    `logged` is the command for the log, if that differs from `args`. Its first argument is a key of
+    the bucket.
 
     A transaction `is_small` if all its commands are known to be cheap and bounded, so that
     `classify` need not estimate their cost.
     """
     write = spec.kind is not Kind.READ
     # A write must not overtake the connection's unanswered reads, which would see its effect.
+    # The write is held without `since_s`, so its deadlines begin only after these reads.
     if write and connection.reads:
         connection.hold(spec, args)
         return
     service = connection.service
+    # A command that was held without a deadline comes back with NEVER.
     since_s = min(since_s, connection.turn.now_s)
     bucket = hashing.bucket_of(logged[1]) if logged else validation.bucket_of_command(spec, args)
     decision = connection.route(bucket, write)
@@ -95,7 +100,7 @@ def _write(
     """Queue a write at its group, or hold it until there is space."""
     # A database of a standalone cluster may have a size limit. `book_direct` counts the write
     # against that limit, and returns False if it has to wait. This concerns only tools such as
-    # `eraft import`, which address such a cluster as in cluster mode, after ERAFT.STORED.
+    # `eraft import`, which switch their connection to cluster mode with ERAFT.STORED.
     if shard.sized and not shard.sizes.book_direct(logged):
         _wait_for_batch(connection, shard, spec, args, since_s)
         return

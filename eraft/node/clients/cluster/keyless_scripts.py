@@ -49,7 +49,8 @@ def execute(
 
     If the dry run takes several turns, the command is held. No group waits for it meanwhile.
     """
-    # A dry run has no write set and no bucket. It needs no epochs, so `int` fills that argument.
+    # A dry run has no write set and no bucket. `int` only stands in for the function that returns
+    # the epoch of a bucket's last move, which a dry run does not need.
     calls = ScriptCalls(None, -1, int, connection.turn.wall_ms)
     try:
         reply = request.run(calls)

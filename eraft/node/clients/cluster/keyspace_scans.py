@@ -59,6 +59,7 @@ def execute(connection: Connection, spec: CommandSpec, args: list[bytes], since_
         connection.hold_for_route(spec, args, since_s, HOLD)
     elif asks_all_masters and service.masters.take_change(connection.session):
         connection.reply(masters.CHANGED)
+    # Once the wait is too long, a read goes on without the frozen keys, but a flush is refused.
     elif _frozen(shards) and (write or not connection.is_late(since_s)):
         connection.hold_for_route(spec, args, since_s, FROZEN)
     elif write:

@@ -86,6 +86,7 @@ def submit(
         return
     turn = connection.turn
     batches = connection.service.batches
+    # A script that was held without a deadline comes back with NEVER. Its deadlines begin now.
     since_s = min(since_s, turn.now_s)
     # The table of the parser's fast path saves the routing. It has None unless this node leads the
     # bucket's group, and nothing there refuses writes.

@@ -34,6 +34,7 @@ class Head(NamedTuple):
     """New each time that a leader begins to tell a node of changes."""
     sequence: int
     is_everything: bool
+    """Whether all keys may have changed. Such a frame has no runs."""
 
 
 def encode_track(gid: int) -> bytes:

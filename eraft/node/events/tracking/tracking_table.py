@@ -25,6 +25,7 @@ EVICTED_AT_ONCE = 4096
 _KEY_BYTES: Final = 360
 """The memory of a tracked key besides its name."""
 _READER_BYTES: Final = 64
+"""The memory for each client that has read a tracked key."""
 _PUSH: Final = b">2\r\n$10\r\ninvalidate\r\n"
 _MESSAGE: Final = b"*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n"
 _BROKEN: Final = b">2\r\n$21\r\ntracking-redir-broken\r\n:%d\r\n"
@@ -48,6 +49,7 @@ class TrackingTable:
         self.readers = 0
         """The total size of the sets in `keys`, for INFO."""
         self.prefixes: dict[bytes, set[int]] = {}
+        """By prefix: the ids of the clients with BCAST that track it."""
         self._lengths: Counter[int] = Counter()
         """How many prefixes have each length."""
         self._size_bytes = 0

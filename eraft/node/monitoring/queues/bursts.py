@@ -47,7 +47,8 @@ class Bursts:
         self._script_runs = shard.scripts.runs
         self._is_looking = False
         self._extensions = NoReply(0, shard.turn.now_s)
-        """The waiter for the last extensions. The next look has to see their effect."""
+        """The waiter for the last extension of a lock. No look begins until that is answered,
+        because a look has to read the extended expiry times."""
 
     def tick(self) -> None:
         """Begin a look at the queues, unless no script has run since the last one."""

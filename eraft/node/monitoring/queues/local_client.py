@@ -81,7 +81,10 @@ class LocalClient:
             self._send_next()
 
     def _is_excused(self, reply: Any) -> bool:
-        """An outage is never excused, because each further read would wait for its timeout too."""
+        """Return whether a reply is an error that a `MayFail` pipeline gets as None.
+
+        An outage is never excused, because each further read would wait for its timeout too.
+        """
         is_error = type(reply) is resp.ReplyError
         return self._may_fail and is_error and not reply.startswith(OUTAGE_ERRORS)
 

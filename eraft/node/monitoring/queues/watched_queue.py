@@ -71,6 +71,7 @@ class WatchedQueue:
         self._library = LIBRARIES[queue.library]
         self._backlogs: dict[Source, Backlog] = {}
         self._arrived = self._left = self._failed = 0
+        """How many jobs have arrived, have left and have failed since the first sample."""
         self._rates = LastMinute(), LastMinute(), LastMinute()
         """The rates at which jobs arrive, leave and fail."""
         self._attended_s = now_s
@@ -78,7 +79,9 @@ class WatchedQueue:
         self._attended_index = 0
         """The applied index at that time."""
         self._is_idle = True
+        """Whether the last sample found no waiting job, and no scheduled job that was overdue."""
         self._position: int | None = None
+        """The last `Signs.position`. A change of it shows that a worker has taken a job."""
         self._overdue: tuple[float, int] | None = None
         """The monotonic time and the wall time since which a due job has not been promoted."""
         self._abandoned_s: dict[Hashable, float] = {}

@@ -72,6 +72,7 @@ class UsageSampler:
         self._node = node
         self._queues = queues
         self._keys: list[Queue] | None = None
+        """The last `QueueSampler.keys` that was seen. Each of its samples makes a new list."""
         self._sizes_bytes: dict[int, int] = {}
         self._estimated_at: dict[int, int] = {}
         """By database: the index of its group's stored rows at the last estimate."""
