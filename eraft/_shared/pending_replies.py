@@ -65,7 +65,7 @@ class PendingReply:
     """The placeholder for the replies to `count` consecutive commands of a connection.
 
     They are to be answered by `deadline_s`, monotonic. `name` is that of a single command whose
-    errors are counted.
+    errors are counted. `muted` replies are dropped, as after CLIENT REPLY OFF or SKIP.
     """
 
     __slots__ = (
@@ -212,6 +212,7 @@ class Queue:
         self.closed = False
         """Whether replies are dropped."""
         self.output: list[bytes] = []
+        """The encoded replies that may leave now, until `take` gets them."""
         self.receipts: list[Callable[[bool], None]] = []
         """Callbacks that wait for the output to leave: see `add_receipt`."""
         self.size_bytes = 0
@@ -255,7 +256,8 @@ class Queue:
         kind: type[PendingReply] = PendingReply,
     ) -> PendingReply:
         """Return a new pending reply at the end of the queue."""
-        # A call of the class would box the numbers, and only a constant one is made in C.
+        # In compiled code, a call of the class would make Python objects of the numbers. Cython
+        # turns `__new__` into a C call only for a class that is named here, hence the two cases.
         pending = PendingReply.__new__(PendingReply) if kind is PendingReply else kind.__new__(kind)
         pending._begin(self, count, protocol, deadline_s, muted, name)
         self._pending.append(pending)

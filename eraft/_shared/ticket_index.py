@@ -28,6 +28,7 @@ _HEAD_BYTES: Final = HEAD.size
 Line: TypeAlias = "OrderedDict[Ticket, None]"
 """The tickets with one condition at one key, oldest first."""
 _numbers = count()
+"""Breaks ties in the heap of `ready`, so that conditions and lines are never compared."""
 
 
 class State(IntEnum):
@@ -59,6 +60,7 @@ class Answer(NamedTuple):
     """The reply to `_TICKETS`."""
 
     evictions: int
+    """The count of the front's evictions, as its session has it."""
     kept: Sequence[int]
     """The serial numbers of tickets that the front wanted to cancel, but that are already
     filled."""
@@ -101,6 +103,7 @@ class Call:
         self.command = encoded[len(tag) :]
         self.args = args
         self.is_move = is_move
+        """Whether the command pushes its element to another key, as BLMOVE does."""
         self.request = request
         """Its `BlockingRequest`, None if the command never waits."""
         self.conditions = conditions
@@ -126,8 +129,10 @@ class Ticket:
     ) -> None:
         self.bucket = bucket
         self.slot = slot
+        """The number that names its row within the bucket. Later tickets reuse it."""
         self.node = node
         self.serial = serial
+        """The number that its front has given it."""
         self.place = place
         """The position in the order of its bucket's tickets. A ticket goes to the end when it is
         issued, and again when it is settled."""
@@ -232,7 +237,8 @@ class TicketIndex:
         self.keys = 0
         """The sum of `Call.keys` of the tickets that wait."""
         self.ending: OrderedDict[tuple[bytes, Any], Line] = OrderedDict()
-        """The lines whose conditions `can_end`, with their row keys."""
+        """By row key and condition: the lines whose wait an error can end (`Condition.can_end`).
+        Those are the lines of consumer groups."""
         self._rows = rows
         self._awaited = rows.awaited
         self._prefix = prefix
@@ -278,7 +284,10 @@ class TicketIndex:
                 self._await_note(ticket)
 
     def issue(self, number: int, node: int, serial: int, call: Call) -> Ticket | None:
-        """Return a new ticket, for `wait` or `settle`; None if its serial number is taken."""
+        """Return a new ticket, for `wait` or `settle`; None if its serial number is taken.
+
+        `number` is that of its bucket.
+        """
         front = number, node
         tickets = self.of_fronts.get(front) or self.of_fronts.setdefault(front, {})
         if serial in tickets:

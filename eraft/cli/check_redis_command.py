@@ -60,12 +60,13 @@ def add_parser(commands: Commands) -> None:
 def run(args: argparse.Namespace) -> int:
     server = source.parse(args.source)
     bar = ProgressBar("check")
+    # The survey reports the share of its work that is done, which `progress_line.bar` draws.
     facts = survey.take(
         server, args.seconds, lambda it: bar.show(lambda: progress_line.bar(it, bar.elapsed_s))
     )
     progress_line.clear()
     report = _report(facts)
-    url = shlex.quote(server.url)
+    url = shlex.quote(server.url)  # without its password
     print(orjson.dumps(report).decode() if args.json else "\n".join(describe(report, url)))
     return 0 if report["works"] else 1
 
@@ -151,6 +152,7 @@ def _summary(report: dict[str, Any], url: str) -> list[tuple[str, str]]:
         "largest": largest,
         "mode": f"--mode {report['mode']}",
         "disk": f"{disk} on each node, for {data} of data",
+        # How long the application has to stop for the switch to eraft.
         "pause": f"the whole copy, as --follow will not work: {why}" if why else "a few seconds",
         "next": f"eraft import {url}{flags}",
     }

@@ -105,5 +105,6 @@ def _serve(lesson: Lesson, port: int, opens: bool) -> None:
         print(f"{address}\nPress Ctrl-C to stop", flush=True)
         if opens:
             webbrowser.open(address)
-        # A signal that comes just before a poll waits for its end, so polls have to be short.
+        # A signal that comes just before a poll waits for its end. So the polls must stay short,
+        # as they are by default.
         server.serve_forever()

@@ -65,7 +65,7 @@ def finish(status: int) -> int:
 
 
 def lost(error: OSError) -> int:
-    """Return the exit status of a command whose last output cannot be written."""
+    """Give up standard output after a failed write; return 0 for a closed pipe, otherwise 1."""
     _discard(sys.stdout)
     if isinstance(error, BrokenPipeError):
         return 0  # its reader has seen enough

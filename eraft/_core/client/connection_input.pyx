@@ -149,6 +149,7 @@ cdef class ConnectionInput:
         cdef PendingReply pending
         for item in items:
             kind = item[0]
+            # A negative number of a write batch stands for the open transaction.
             if kind == _WRITES and <Py_ssize_t>item[1] < 0:
                 self._callbacks.on_queued(self, item[2])
             elif kind == _WRITES or kind == _MIXED:
@@ -185,6 +186,7 @@ cdef class ConnectionInput:
         return 0
 
     cdef int _read_keys(self, int64_t subject, list keys) except -1:
+        """Queue a read of row keys at a group. `subject` is `group's number | shape << 8`."""
         cdef object shard = self._shards[subject & 0xFF]
         cdef ReadsBase reads = shard.reads
         cdef PendingRead pending = PendingRead.__new__(self._read_type)
@@ -194,6 +196,7 @@ cdef class ConnectionInput:
         )
         pending.after_writes = self.begin_read()
         self.replies._pending.append(pending)
+        # In standalone mode this read has skipped the relay, so relayed commands wait for it.
         if self.parser.tag:
             self.replies.writing = _DIRECT_READ
             self.replies._last_write = pending

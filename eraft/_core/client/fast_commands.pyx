@@ -160,6 +160,8 @@ cdef class CommandTable:
             fast = fast.next
         if fast == NULL or count < fast.kinds.size:
             return False
+        # Arguments behind the declared ones have to be whole repetitions, or else options. An
+        # `open` command takes any further arguments.
         rest = 0 if fast.open else count - fast.kinds.size
         if rest and (rest % fast.repeats if fast.repeats else fast.option_count == 0):
             return False

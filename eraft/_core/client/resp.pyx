@@ -374,6 +374,7 @@ cdef class Parser:
         command = inspect(inspector, args, &fast, &call)
         if command is None:
             return GENERAL
+        # The inspector has chosen the name for the log, so encode and measure the command anew.
         args[0] = command.name
         encoded = encode_command(args)
         _logged.clear()
@@ -422,6 +423,7 @@ cdef class Parser:
         return outcome
 
     cdef int _count(self, const Call *call) except -1:
+        """Count an admitted command. `_count_calls` later adds the count to `calls`."""
         if call.command != self._called:
             self._count_calls()
             self._called = call.command
@@ -446,6 +448,8 @@ cdef class Parser:
             )):
                 k = _RELAYED_WRITES
             elif (
+                # A direct read ends the input. Inline and inspected commands, which have another
+                # `Measure`, are always relayed.
                 size == measure.size and measure is self._measure and may_be_logged(call)
                 and not (self._writing or self._reads_first)
                 and self._read_directly(call, measure, data) == ADMITTED
@@ -453,6 +457,7 @@ cdef class Parser:
                 return ADMITTED
             writes, reads = self.relayed
             batch = <CBatch?>(writes if k == _RELAYED_WRITES else reads)
+            # Wait while the other batch of the relay, or a direct read, has unanswered commands.
             self._reads_first = self._writing != 0 and self._writing != k
             if self._waits(k, batch):
                 return HELD
@@ -695,6 +700,11 @@ cdef class Parser:
         return 0
 
     cdef int _end_run(self) except -1:
+        """End the current run, so that the next command gets a new item.
+
+        A *run* is a series of consecutive commands that share one item, such as writes to the same
+        batch. `_run` identifies it.
+        """
         self._run = 0
         self._names = self._row_keys = self._replies = None
         self._rides = None
@@ -708,6 +718,7 @@ cdef class Parser:
         cdef int64_t shape = _call if call.shape & 0xFF >= _call else call.shape
         cdef int64_t run = k + shape * 256  # the shape of a range can be negative
         cdef int i
+        # A command such as MGET has one reply for all its keys, so it never joins a run.
         if run != self._run or call.shape == _values or call.shape == _count:
             self._end_run()
             self._run = run
@@ -772,6 +783,7 @@ cdef class Parser:
         return outcome
 
     cdef int _fail(self, bytes what, object told=0) except -1:
+        """Add an ERROR item, and stop for good. Unless `told` is 0, the client gets that."""
         self._end_run()
         self._items.append((_ERROR, ReplyError(b"ERR Protocol error: " + what), told))
         self.stopped = _BROKEN

@@ -79,7 +79,7 @@ cpdef int count_unacknowledged(int fd) except -1:
 
 
 cdef bint _holds_input(ConnectionInput client_input, Py_ssize_t size) except -1:
-    """Return whether a stopped connection may need flow control for its input."""
+    """Return whether a connection whose parsing waits may need flow control for its input."""
     return client_input.awaits is not None and (
         client_input.parser.buffered() > 0 or size > _uncounted_bytes
         or client_input.memory.scarce
@@ -139,6 +139,7 @@ cdef class Socket:
         cdef Py_ssize_t sent
         if self.splits_next and size > 1:
             self.splits_next = False
+            # The rest follows only if the kernel has taken the first byte.
             return self._send(data, 1) and 1 + self._send(<const char *>data + 1, size - 1)
         sent = send(self.fd, data, <size_t>size, MSG_NOSIGNAL)
         if sent >= 0:
@@ -149,6 +150,7 @@ cdef class Socket:
         raise _error()
 
     cdef Py_ssize_t _send_encrypted(self, data) except -1:
+        """Encrypt and send `data`; return how much of the plaintext has left in whole batches."""
         cdef Py_ssize_t done = 0, size = len(data), left
         while True:
             if self._batch is None:
@@ -167,6 +169,7 @@ cdef class Socket:
                 return done
             self._batch = None
             done += self._batch_plaintext
+            # A call without data goes on until the messages of TLS itself have left.
             if done >= size and (size or not self.records.outgoing.pending):
                 return done
 

@@ -256,6 +256,7 @@ cdef object _hgetall(Key key, const Bulk *args, int count):
             if PyBytes_GET_SIZE(name) > key._pages.name_bytes:
                 raise SlowPath
             fields[name[HASHED:]] = key.returned(value)
+    # `items` stops early after limits.ROWS_FETCHED_BYTES of values.
     if len(fields) != <Py_ssize_t>tree.count():
         raise SlowPath
     return _read(key, fields)
@@ -413,9 +414,9 @@ cdef object _move(Key key, const Bulk *args, bint from_left, bint to_left):
     destination = key.open(LIST, is_first=False)
     value = bulk_of(element)
     destination.change_at(0 if to_left else <int64_t>destination.count(), &value, False)
+    # The cursor knows only one key, so it has to find each of the two again.
     key.move(&args[1])
     key.find()
-    # The cursor knows only one key, so it has to find each of the two again.
     key.store(source, LIST, None)
     key.move(&args[2])
     key.find()
@@ -741,7 +742,10 @@ register(b"ZCARD", 2, 2, _zcard)
 # Moves
 
 cdef object _copy_page(Key key, const Bulk *args, int count):
-    """`_ROW 4 name row` copies a page of another group: see `eraft.shardkv.types.pages`."""
+    """`_ROW 4 name row` copies a page of another group: see `eraft.shardkv.types.pages`.
+
+    4 is the kind of PAGE rows. Rows of any other kind take the slow path.
+    """
     if not (
         is_word(&args[1], b"4") and args[2].size == PAGE_NAME
         and key._rows.importing and key._rows.has_pages

@@ -74,6 +74,7 @@ cdef class Root:
     cdef readonly object type, old_expiry_ms
     cdef public Tree tree
     cdef public uint64_t field_expiry_ms
+    # Whether the key keeps its old version, so that the change makes no WATCH fail.
     cdef public bint keeps_version
     cdef uint64_t _old_field_expiry_ms, _old_version
     cdef int _kind
@@ -96,7 +97,10 @@ cdef class CursorView:
     cdef public int64_t reply_bytes, steps
     cdef readonly list notifications
     cdef Key _key
+    # Whether the command is a write, whether the cursor has gone to any key, and whether the
+    # command has called `count_draw`.
     cdef bint _writes, _has_moved, _has_drawn
+    # The work that the command may still do here, and the memory that `gather` has counted.
     cdef Py_ssize_t _left_bytes, _gathered_bytes
     cdef list _opened
     # The key whose row the cursor has read.
@@ -105,6 +109,7 @@ cdef class CursorView:
     # `_row`. If both are None, it is deleted.
     cdef bytes _changed_key, _value, _row
     cdef uint64_t _expiry_ms, _old_expiry_ms
+    # The keyspace notifications from `notify`, as names with row keys. `_save` sends them.
     cdef list _reports
 
     @property
@@ -201,6 +206,7 @@ cdef class CursorView:
         return True
 
     cdef bint _look_up(self, bytes row_key) except -1:
+        """Do as `_read`, and count the hit or miss."""
         cdef bint exists = self._read(row_key)
         if exists:
             self._key.hits += 1
@@ -209,6 +215,7 @@ cdef class CursorView:
         return exists
 
     cdef int _read_known(self, bytes row_key) except -1:
+        """Read the row of a key that has to exist; SlowPath if it does not."""
         if not self._read(row_key):
             raise SlowPath
         return 0
@@ -217,6 +224,7 @@ cdef class CursorView:
         return PyBytes_AS_STRING(self._key._row)[0] == PAGED_STRING
 
     cdef int _check_string(self) except -1:
+        """Raise SlowPath unless the present row holds a whole string, whose flags are 0."""
         if PyBytes_AS_STRING(self._key._row)[0] != 0:
             raise SlowPath
         return 0

@@ -19,9 +19,9 @@ cdef enum:
     # With these numbers of digits, a number and its power of ten stay below 2**128 when shifted.
     MAX_WHOLE_DIGITS = 15
     MAX_DECIMALS = 19
-    # Two mantissas whose exponents differ by so much can be aligned and added.
+    # Two mantissas whose exponents differ by at most this can be aligned and added.
     MAX_ALIGNMENT = 62
-    ZERO = 48
+    ZERO = 48  # the character "0"
 
 cdef struct Number:
     # Its value is mantissa / 2**shift.
@@ -34,10 +34,15 @@ cdef uint64_t _scale = 100000000000000000ULL
 
 
 cdef bytes add(const Bulk *first, const Bulk *second):
-    """Return the text of a sum; None if one of the numbers is not of the form -123.456."""
+    """Return the text of a sum, or None if `longdouble` has to compute it.
+
+    That is so if a number is not of the form -123.456, if it has too many digits, or if the two
+    differ too much in magnitude to be aligned.
+    """
     cdef Number a, b
     if not (_parse(first, &a) and _parse(second, &b)):
         return None
+    # A zero takes the shift of the other number, so that it can always be aligned.
     if not a.mantissa:
         a.shift = b.shift
     if not b.mantissa:

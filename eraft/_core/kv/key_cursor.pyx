@@ -43,7 +43,7 @@ from eraft.types import BUCKETS
 
 cdef enum:
     EXPIRY_BYTES = 8
-    OWNED = 1
+    OWNED = 1  # the byte in `served` of a bucket whose commands this group executes
     OF_FIELDS = 0x80  # `eraft.storage.rows.OF_FIELDS`
     RECENT_KEYS = 1024
     RECENT_KEY_BYTES = 256
@@ -87,6 +87,7 @@ cdef inline uint64_t _stored_ms(uint64_t expiry_ms) noexcept:
 
 
 cdef inline uint64_t _of_fields_ms(uint64_t expiry_ms) noexcept:
+    """Do as `_stored_ms` for the expiry time of hash fields, which has a step of its own."""
     return (expiry_ms + _fields_step_ms - 1) // _fields_step_ms * _fields_step_ms
 
 
@@ -350,11 +351,12 @@ cdef class Key:
                 if self.field_expiry_ms >= <uint64_t>INT64_MAX:  # a restore is still filling it
                     raise SlowPath
             self.hits += 1
-        elif may_be_paged(&self._pos):
+        elif may_be_paged(&self._pos):  # the key has expired, but its pages are not freed yet
             raise SlowPath
         else:
             self.value.size = 0
             self.misses += 1
+        # An unordered tree keeps the order of insertion as long as its root is its only page.
         cdef bint unordered = (kind == HASH and not self.field_expiry_ms) or kind == SET
         tree.load(self._pages, self._row, &self.value, unordered)
         return tree

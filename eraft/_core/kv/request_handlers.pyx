@@ -180,6 +180,7 @@ cdef list _execute_all(Key key, const Bulk *commands, Wrapper wrapper):
         pos += offset
     if replies is None and key.answers:
         replies = []
+    # Only a batch has this limit. For a transaction, the room stays at 1.
     room_bytes = <Py_ssize_t>limits.BATCH_REPLY_BYTES - weight(replies) if is_batch else 1
     try:
         while pos < end:
@@ -260,6 +261,7 @@ cdef object _batch(Key key, const Bulk *args, int count):
     # batch, followed by the replies to that batch.
     row_key, sequence = _named_key(key, BATCHES, &node), args[2].data[NODE_BYTES:args[2].size]
     row = key._unwritten.get(row_key) or key._rows.get(row_key)
+    # The row begins with the number, so this finds a batch that is no newer than the last one.
     if row is None or row >= sequence:
         raise SlowPath
     # If the batch brings its replies, they need not be made again.

@@ -29,7 +29,7 @@ cdef enum:
     ROOT_HEAD = 5  # its last byte is the size of the state
     PAGE_HEAD = 3
     TYPES = 8
-    DELETED = TYPES
+    DELETED = TYPES  # the index in `by_type` of the patterns that match deleted keys too
 
 
 def take(scan, Py_ssize_t max_rows, Py_ssize_t max_bytes):
@@ -68,6 +68,7 @@ def note_lengths(
     cdef bytes key, row
     cdef const unsigned char *name
     cdef Py_ssize_t at = len(prefix), items, floor
+    # -1 stands for all buckets without floors of their own. The twin explains floors.
     cdef list others = floors.get(-1)
     cdef bint has_floor[TYPES]
     cdef int number

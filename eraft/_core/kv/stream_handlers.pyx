@@ -36,7 +36,9 @@ cdef enum:
     ADDED_AT = 32
     # The max entries of one XREADGROUP here. They fit any reply and any memory budget.
     DELIVERED = 8
+    # The size of a group's value: its last delivered id, and its count of entries read.
     GROUP_BYTES = 24
+    # The size of a pending entry's time and count of deliveries, which its consumer's name follows.
     PENDING_BYTES = 16
     TIME_BYTES = 8
     # A section, a group and a consumer with a byte for the size of each, and an id.
@@ -82,7 +84,7 @@ cdef int64_t _trim(Key key, Tree tree, int64_t wanted, bytes last) except -1:
     """Apply `MAXLEN ~` with a positive length, and return how many entries go.
 
     Entries go in blocks, whose length depends on the size of the stream's last entry. `last` is the
-    value of that entry, or None to look it up.
+    value of that entry, or None to look it up. A `wanted` of INT64_MAX means no limit.
     """
     cdef int64_t first, excess, block = limits.TRIM_SLACK
     cdef uint64_t added
@@ -324,6 +326,7 @@ cdef int _add_pending(
     value.bulk = Bulk(&value.data[0], PENDING_BYTES)
     _add_name(&value, consumer, sized=False)
     tree.change(_pending_name(&name, group, consumer, entry_id), &_nothing)
+    # An entry that is pending already is left to Python.
     if not tree.change(_pending_name(&name, group, NULL, entry_id), &value.bulk):
         raise SlowPath
     return 0

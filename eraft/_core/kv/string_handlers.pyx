@@ -55,6 +55,8 @@ cdef uint64_t _expiry(Key key, const Bulk *text, uint64_t scale) except 0:
     return key.clock_ms + read_positive(text, TIME_DIGITS) * scale
 
 cdef struct Options:
+    # These two are words as `_word` returns them, or 0 if the command has none. The first is NX or
+    # XX, and the second EX, PX, KEEPTTL or PERSIST.
     uint64_t condition
     uint64_t time
     uint64_t expiry_ms
@@ -98,7 +100,8 @@ cdef object _set(Key key, const Bulk *args, int count):
     cdef object old = None
     cdef bint exists
     if count == 3:
-        key.set(&args[2], 0)  # an old expiry index entry may stay
+        # Without `find`, an old expiry index entry stays. `_EXPIRE` deletes it when it is due.
+        key.set(&args[2], 0)
         key.notify(b"set")
         return _ok
     if not _read_options(key, args, count, 3, &options):
@@ -323,6 +326,7 @@ register(b"MSETNX", 3, MAX_ARGS, _msetnx)
 
 
 cdef object _expire_at(Key key, uint64_t expiry_ms):
+    """Give the key an expiry time, or remove that with 0. Return 1, or 0 for a missing key."""
     if not key.find():
         return 0
     key.read_row()

@@ -95,7 +95,7 @@ cdef bint _holds(Key key, bytes row_key, condition) except -1:
     _go_to(key, row_key)
     if not isinstance(condition, tuple):
         return key.find() and key.open(condition.type.number).count() > 0
-    if condition.group is None:
+    if condition.group is None:  # XREAD, which has no consumer group
         raise SlowPath
     holds = has_new_entry(key, condition.group)
     key.write_pages()
@@ -225,7 +225,10 @@ cdef int _check_receipt(Key key, Ticket ticket) except -1:
 
 
 cdef int _take_notes(Key key, TicketIndex index) except -1:
-    """Take the usual notes: each is for one ticket, whose queue is marked already."""
+    """Make the tickets NOTED whose notes the last command has written.
+
+    Only the usual case is handled here: a note is for one ticket, whose queue is marked already.
+    """
     cdef Ticket ticket
     cdef list noted = key._rows.noted, tickets
     while noted:
@@ -289,6 +292,7 @@ cdef bint serve(Key key) except -1:
 
 
 cdef bint _has_to_wait(Key key, dict awaited, tuple conditions) except -1:
+    """Return whether none of the keys has an element for a new ticket."""
     for row_key, condition in conditions:
         # If tickets already wait for this consumer group, it has no new entry to look for.
         is_awaited = isinstance(condition, tuple) and condition in awaited.get(row_key, ())
@@ -314,6 +318,7 @@ cdef int _issue(Key key, TicketIndex index, tuple front, serial, Call call) exce
         expiry_ms = _expiry_of_first(key, call.sources)
         reply = _execute(key, index, call)
         return _settle(key, index, index.issue(front[0], front[1], serial, call), expiry_ms, reply)
+    # Python handles the limit of waited keys, and XREADGROUP with CLAIM, which sets `renewal_ms`.
     if index.keys + call.keys > limits.WAITED_KEYS or call.request.renewal_ms:
         raise SlowPath
     if runs_first:
@@ -368,6 +373,8 @@ cdef uint64_t _advance_session(Key key, const Bulk *head) except? 0:
     cdef uint64_t number = read_big_endian(head.data + NUMBER_AT, 8), evictions
     if row is None or len(row) != SESSION_BYTES:
         raise SlowPath
+    # The row has four numbers of 8 bytes: the front's start, the number of its last message, the
+    # count of evictions, and that count before the last message.
     session = row
     evictions = read_big_endian(session + 16, 8)
     if (

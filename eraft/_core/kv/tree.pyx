@@ -46,10 +46,11 @@ cdef enum:
     PREFIX = 7
     PAGE_KIND = 4
     GARBAGE_KIND = 12
+    # The values of `edge`: which item of the whole tree has changed. That decides where to split.
     FIRST = -1
     NEITHER = 0
     LAST = 1
-    LONG_ROW = 255
+    LONG_ROW = 255  # the first byte of the row of a long value
     ELEMENTS_PER_MEASURED_PAGE = 4
     # So many names of `remove_all` take as long as one element that the interpreter changes.
     NAMES_PER_ELEMENT = 4
@@ -244,6 +245,7 @@ cdef class Pages:
         return 0
 
     cdef uint64_t _allocate(self) except 0:
+        """Return a new page number. The bucket's row 0 has the next one, and the first is 1."""
         cdef bytes counter
         if self.next_number == 0:
             counter = self._get(0)
@@ -624,6 +626,7 @@ cdef class Tree:
         return 0
 
     cdef bint _is_too_large(self, bytes page) noexcept:
+        """Return whether a page has to be split: it is above the size, and has enough items."""
         return PyBytes_GET_SIZE(page) > self._pages._page_bytes and (
             length_of(bulk_of(page)) >= (3 if data_of(page)[0] else 2)
         )
@@ -698,7 +701,10 @@ cdef class Tree:
             self.removed += count
 
     cdef bytes _without(self, Bulk page, int64_t start, int64_t end, bint lazily):
-        """Return a page without the ranks from `start` to `end`, as far as it has them."""
+        """Return a page without the ranks from `start` to `end`, as far as it has them.
+
+        With `lazily`, subtrees that go as a whole become garbage without being read.
+        """
         cdef int height = page.data[0]
         cdef const unsigned char *begin = NULL
         cdef int64_t first, below
@@ -878,6 +884,7 @@ cdef bytes _extended_leaf(Tree tree, bytes leaf, object items):
 
 cdef bytes _split_root(Tree tree, bytes page, int edge):
     """Write the two parts of a root, and return the root above them."""
+    # These three bytes are the head of the new root: its height, and its count of 2 items.
     return bytes((data_of(page)[0] + 1, 0, 2)) + tree._split(bulk_of(page), edge, 0, &_no_name)
 
 

@@ -96,6 +96,7 @@ cdef struct Line:
     # The connection state that both threads share. The mutex is never held for a blocking call.
     pthread_mutex_t mutex
     int fd
+    # Whether the log writer must not send, because the event loop has unsent data or encrypts.
     bint held
     # The record layer of its wire, NULL without TLS.
     PyObject *records
@@ -125,7 +126,11 @@ cdef bint _send_encrypted(Line *line, const char *data, size_t size) noexcept wi
 
 
 cdef bint _answer(Line *line, const char *data, size_t size) noexcept nogil:
-    """Send an answer from the log writer's thread; return False if the event loop has to."""
+    """Send an answer from the log writer's thread; return False if the event loop has to.
+
+    If only a part can leave, the connection is shut down. An answer on a broken connection counts
+    as sent. So does one that was encrypted, because TLS records must leave in that order.
+    """
     cdef ssize_t sent = 0
     cdef pollfd room
     pthread_mutex_lock(&line.mutex)

@@ -205,6 +205,7 @@ cpdef bytes double_text(double value):
     while power <= digits:
         power = 10 * power
         count = count + 1
+    # A plain text has no exponent. `tens` is the power of ten of the last digit.
     cdef bint is_plain = -7 < tens <= 7 or (tens < 0 and abs(tens + count - 1) < 4)
     cdef int place = min(tens, 0) if is_plain else 1 - count
     while digits or place <= 0:  # from the last place to the first one

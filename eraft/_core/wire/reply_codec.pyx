@@ -23,6 +23,7 @@ from eraft.errors import ProtocolError
 
 cdef enum:
     MAX_DEPTH = 500
+    # The weights: of the header of a string or a container, of any other value, and of an error.
     HEADER_BYTES = 8
     OTHER_BYTES = 32
     ERROR_BYTES = 256

@@ -221,6 +221,7 @@ class ConnectionInput:
         """
         prefix = b""
         for kind, subject, detail in items:
+            # A negative number of a write batch stands for the open transaction.
             if kind == WRITES and subject < 0:
                 self._callbacks.on_queued(self, detail)
             elif kind in (WRITES, MIXED):
@@ -235,7 +236,9 @@ class ConnectionInput:
                 batch.enqueue(pending)
             elif kind == READS:
                 self._read_keys(subject, detail)
-            elif kind == ANSWERED:  # the client has sent EXEC already, so one send is enough
+            elif kind == ANSWERED:
+                # The client has sent EXEC already, so it does not wait for these replies. They
+                # leave in one send with the reply to EXEC, which is the next item.
                 prefix = subject
                 if detail:
                     self.session.watched = None

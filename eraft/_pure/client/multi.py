@@ -28,6 +28,7 @@ LogMessage: TypeAlias = Callable[[list[bytes], bytes], list[bytes] | None]
 _TOKEN_ARGS = 3
 _PUBLISH_ARGS = 3
 _NO_COMMAND = [b""], 0
+"""Stands in for the next command if the input has no complete one. It matches no name."""
 # Like Redis, these do not look at the byte after CR.
 _COUNT = re.compile(rb"\*([1-9]\d{0,17})\r.", re.DOTALL)
 _LENGTH = re.compile(rb"\$(0|[1-9]\d{0,17})\r.", re.DOTALL)
@@ -47,6 +48,7 @@ class Multi(NamedTuple):
     names: list[bytes]
     """The names of all commands that the client has sent."""
     args: list[bytes]
+    """The one command that goes into the log, such as `_EXEC key watched commands`."""
     bucket: int
     calls: list[Call]
     """The commands on keys."""

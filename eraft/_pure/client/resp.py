@@ -9,8 +9,8 @@ same group, or if such a write follows. Its reply is made when the entry is appl
 connection stays as it is without riding:
 
 - Nothing rides while other reads are unanswered, as no write is admitted then.
-- The log orders riding reads only within their group. So writes to other groups, and all commands
-  that are returned, wait until these reads are answered.
+- The log orders riding reads only within their group. So writes to other groups, and all
+  slow-path commands, wait until these reads are answered.
 - No read of a bucket rides while that moves. The group might reject the read, and execute a later
   write on another bucket. Reads from before the move are logged before its freeze.
 
@@ -131,6 +131,7 @@ _OWNED = 1
 """The state of a bucket that is served, and does not move."""
 
 _HEAD = re.compile(rb"(\*[1-9]\r\n\$\d\d?\r\n[A-Za-z0-9_.]+\r\n)\$(0|[1-9]\d{0,9})\r\n")
+"""A command up to the length of its first argument. Group 1 is a key of `CommandTable.heads`."""
 _NEXT = re.compile(rb"\r\n\$(0|[1-9]\d{0,9})\r\n")
 
 
@@ -163,7 +164,7 @@ class Parser(RequestReader):
             raise ValueError(f"admit has {len(admit)} bytes, not one for each of {BUCKETS} buckets")
         super().__init__(value_limit_bytes, command_limit_bytes, args_limit, inline_limit_bytes)
         self.fast = True
-        """Whether fast-path commands are admitted; if not, every command is returned."""
+        """Whether fast-path commands are admitted; if not, all take the slow path."""
         self.table = table
         """The fast-path commands that are admitted; may be replaced between calls."""
         self.redirects: dict[int, bytes] = {}
@@ -202,6 +203,7 @@ class Parser(RequestReader):
         self._is_last = False
         """Whether the input ends with the present command, which is not inline."""
         self._reads_first = False
+        """Whether earlier reads wait for a read index, so that no write may be admitted yet."""
         self._writing = self._riding = 0
         """`replies.writing` and `replies.riding`, updated for the commands of this call."""
 
@@ -313,7 +315,8 @@ class Parser(RequestReader):
     def _fast_run(self, data: bytes | bytearray, pos: int) -> int:
         """Admit fast-path commands while they are complete and canonical; return where they end.
 
-        Stop at any other command, or one beyond the limits: the general path handles it.
+        Stop at any other command, or one beyond the limits. `_parse` then reads that command
+        argument by argument, and it may still take the fast path.
         """
         heads = self.table.heads
         limit_bytes = min(self._limits.value_bytes, self._limits.command_bytes)
@@ -340,6 +343,7 @@ class Parser(RequestReader):
             call = Call(command, [key], command.form, command.copies, False)
             following = multi.commands_from(data, stop, self._limits)
             self._is_last = stop == len(data)
+            # The slice begins at the `$` of the key. `head` has the name in upper case.
             if not self._admit_call(call, head + data[start - len(size) - 3 : stop], following):
                 break
             pos = stop
@@ -496,7 +500,7 @@ class Parser(RequestReader):
         return [b"".join((prefix, _ROW_KEY.pack(bucket, crc32(it)), it)) for it in call.keys]
 
     def _enqueue(self, queue: WriteBatch, bucket: int, encoded: bytes, call: Call) -> bool:
-        """Append a fast-path command to the transaction; False if it has to be returned."""
+        """Append a fast-path command to the transaction; False for the slow path."""
         if (
             call.copies
             or self.queue_bucket not in (-1, bucket)

@@ -97,7 +97,8 @@ class Socket:
         self._acknowledged_bytes = 0
         """The last result of `count_acknowledged`, which is still needed after the close."""
         self.splits_next = False
-        """Whether the next write is to leave in two segments."""
+        """Whether the next write is to leave in two segments. Linux delays the ACK of one small
+        segment, but not that of two."""
         self.records: RecordLayer | None = None
         """Set if the client speaks TLS."""
         self._closing = False

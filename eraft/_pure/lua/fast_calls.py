@@ -25,7 +25,7 @@ class ChangedRows(Rows, Protocol):
 
 
 class FastCalls:
-    """Executes the commands that have a compiled handler, but for MSET and MSETNX of several keys.
+    """Executes the commands that have a compiled handler, except MSET and MSETNX of several keys.
 
     Args:
         write_set: The rows that the commands see and change. Its key index learns of a key

@@ -43,5 +43,6 @@ def double_text(number: float) -> bytes:
     digits = min(high // unit, max(-(-low // unit), (near + unit // 2) // unit))
     sign = "-" if number < 0 else ""
     value = Decimal(f"{sign}{digits}e{tens}")
+    # A plain text has no exponent. `tens` is the power of ten of the last digit.
     is_plain = -7 < tens <= 7 or (tens < 0 and abs(value.adjusted()) < 4)
     return format(value, "f" if is_plain else "e").encode()

@@ -14,6 +14,7 @@ from eraft.errors import ProtocolError
 
 __all__ = ["decode", "encode", "weight"]
 
+# The weights: of the header of a string or a container, of any other value, and of an error.
 _HEADER_BYTES = 8
 _OTHER_BYTES = 32
 _ERROR_BYTES = 256

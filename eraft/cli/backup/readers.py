@@ -21,6 +21,7 @@ def open_backup(name: str) -> Backup:
         return stream.Reader(sys.stdin.buffer)
     if Path(name).is_file():
         raise Damaged(f"{name} is not a directory; to read a streamed backup, give: - < {name}")
+    # A directory without a manifest may be an archive, or the parent of several backups.
     is_other = Path(name).is_dir() and not Path(name, backup_format.MANIFEST).exists()
     if is_other and Path(name, objects.LOG).is_dir():
         raise Damaged(f"{name} is no backup; `eraft archive extract` makes one from an archive")

@@ -115,7 +115,7 @@ def _restore(
     needs = Needs()
     now_ms = times.now_ms()
     _check_backup(nodes, backup, selection)
-    # A stream has its settings at its end.
+    # The settings are checked in advance only for a directory, as a stream has them at its end.
     if isinstance(backup, backup_format.Reader) and backup.accounts and not is_partial:
         restoring.check_settings(nodes, backup.accounts)
     is_read_twice = isinstance(backup, backup_format.Reader) or is_partial or args.shift_ttls

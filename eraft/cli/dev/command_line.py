@@ -44,8 +44,10 @@ def split(words: Sequence[str], own: Collection[str]) -> tuple[list[str], list[D
 
 def _is_value(word: str, group: list[str]) -> bool:
     """Return whether a word belongs to a directive. Its first value may look like a flag."""
-    if len(group) == 1 and group[0] != "save":  # Redis takes `--save --port 1` for `--save ""`
+    # Only `save` may stand without a value: Redis reads `--save --port 1` as `--save "" --port 1`.
+    if len(group) == 1 and group[0] != "save":
         return True
+    # `-` and `-h` are for argparse: a redis.conf on standard input, and the help.
     return not word.startswith("--") and word not in ("-", "-h")
 
 

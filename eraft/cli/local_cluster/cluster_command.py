@@ -184,8 +184,8 @@ def run_kill(args: argparse.Namespace) -> int:
 
 
 def run_restart(args: argparse.Namespace) -> int:
-    # Check before `changing` rewrites cluster.json. After a refusal, the earlier release must still
-    # be able to read that file.
+    # `check_release` refuses if other nodes still run an incompatible earlier release. It comes
+    # before `changing` rewrites cluster.json, which the earlier release must still be able to read.
     known = cluster_file.read(directory(args))
     others = [node for node in known.nodes if node is not known.node(args.name)]
     cluster_nodes.check_release(others)

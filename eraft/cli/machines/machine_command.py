@@ -144,6 +144,7 @@ def machine_rows(report: status_report.Status) -> list[dict[str, Any]]:
     """Return a row for each machine. For a machine that is down, the config table is used."""
     groups = report["groups"]
     leads = Counter(map(status_report.leader_of, groups))
+    # For each node that is down: the number of groups in which it has a replica.
     silent = Counter(node_id for group in groups for node_id in group["down"])
     members = [node for node in report["nodes"] if not node.get("removed")]
     rows = []

@@ -48,8 +48,8 @@ def run(args: argparse.Namespace) -> int:
     described = lookup.chosen(nodes, args)
     if args.library and not described:
         raise CommandFailed(lookup.not_known(args))
-    # The samples may not know a dead list that is new, or one of too many. The key of its queue is
-    # enough to find it.
+    # The nodes may not report a queue whose dead list is new, or is one of too many. The argument
+    # is then taken as the key of the queue, which is enough to find that list.
     queue = _queue_id(described) if described else unknown.refilled_by(args.queue, None)
     database = described["database"] if described else args.database or 0
     sources = dead_jobs.sources_of(layout_of(queue), standalone=standalone)

@@ -86,6 +86,7 @@ class _Search:
         """Whether some jobs in progress are stored nowhere, or in keys that the user may not
         read."""
         self.omits_dead = False
+        """Whether the user may not read the keys of the dead jobs."""
         self._has_moved = False
         """Whether the number of jobs has changed between two pages."""
         self._text: bytes = args.text
@@ -96,7 +97,7 @@ class _Search:
         self._where = nodes.first if is_relayed else table["nodes"][str(queue["node_id"])]["admin"]
 
     def jobs(self) -> Iterator[Status]:
-        """Yield each job once, although a push lets a search read some of them again."""
+        """Yield the jobs of all pages. After a push, a later page may have some of them again."""
         cursor = ""
         seen = set[bytes]()
         allowed = 0
@@ -114,6 +115,7 @@ class _Search:
                 if self._text and sys.stderr.isatty():
                     progress_line.show(f"searched {self.searched:,} of {self.total:,} jobs")
                 for job in page["jobs"]:
+                    # Only a search for a text skips repeated jobs, and only those that have an id.
                     if not (self._text and job["id"] and orjson.dumps(job) in seen):
                         seen.add(orjson.dumps(job))
                         yield job
