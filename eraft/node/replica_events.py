@@ -40,7 +40,7 @@ class ReplicaEvents:
 
     def on_lead_changed(self, gid: int) -> None:
         node = self._node
-        # `led` is True if the replica has become the leader, and False if it has stepped down.
+        # `led` is True while the replica leads, and False for any other role.
         if node.replicas[gid].led:
             node.counters["elections_won"] += 1
         if isinstance(node.replicas[gid], MetaReplica):

@@ -247,9 +247,11 @@ class ReplicaRules(ReplicaState):
                 # This tells the sender, perhaps a leader that was left behind, of the newer term.
                 self._reply(message, reject=True)
             return False
+        # A request with a `hint` belongs to a leadership transfer, which the leader itself wants.
         if kind in (PRE_VOTE, VOTE) and not message.hint and self._has_live_leader():
             self._refuse(message.sender, Reason.HEARS_LEADER, message.term)
             return False
+        # A pre-vote and its grant name a term that has not begun, so they do not change the term.
         if kind == PRE_VOTE:
             return True
         if kind == PRE_VOTE_REPLY and not message.reject:

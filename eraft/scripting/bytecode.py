@@ -97,6 +97,7 @@ class _Chunk:
         self._splices: Final[list[tuple[int, int, bytes]]] = []
         """Ranges of the dump and their replacements; they do not overlap."""
         self._edits = 0
+        """How many jumps and uses of `...` the rewritten vararg functions have together."""
 
     def encode(self) -> bytes:
         parts: list[bytes] = []

@@ -243,7 +243,9 @@ class Runtime:
         self._authorize: Authorize = _no_call
         self._protocol = 2
         self._words: list[Any] = []
+        """The first words of a long command, which Lua passes ahead in parts."""
         self._parts: list[Any] = []
+        """The flat list of a command's reply that Lua has yet to fetch, in reverse order."""
         self._logged = 0
         self._failure: BaseException | None = None
         python: dict[bytes, Callable[..., Any]] = {

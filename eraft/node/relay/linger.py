@@ -39,6 +39,7 @@ class Linger:
     """The shared delay of some senders. They send in the order of `senders`."""
 
     def __init__(self, turn: Turn) -> None:
+        # The turn keeps all that it has to drain by gid, so a `Linger` needs a stand-in.
         self.gid = turn.new_gid()
         self.senders: list[Lingering] = []
         self._turn = turn

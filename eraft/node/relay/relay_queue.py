@@ -100,6 +100,7 @@ class _Flight:
         self.leader = 0
         """The node that got the newest attempt; 0 if another attempt is due."""
         self.resend_s = now_s
+        """When the batch is sent again, unless the leader shows a sign of life before."""
         self.is_emptied = False
         """Whether further attempts carry no commands."""
         self.scripts: list[bytes] = []
@@ -248,6 +249,7 @@ class RelayQueue(Lingering):
     def send(self, may_begin: bool) -> None:
         """Begin the next batch if `may_begin`, or repeat the unanswered one if that is due."""
         if self._flight is None and not (may_begin and (self.batch.count or self._carryover)):
+            # The next waiter that joins the batch calls `wake` again.
             self.batch.rearm(0)
             return
         if self._flight is None:
@@ -432,6 +434,7 @@ class RelayQueue(Lingering):
         elif answer is Answer.PIECE and self._kind >= LONG_READS:
             self._on_piece(flight, data)
         else:
+            # The answer does not settle the batch, so another attempt is due.
             flight.leader = 0
             if answer is Answer.AGAIN:
                 self._route.redirect(parse_int(data) or 0)
@@ -495,6 +498,10 @@ class RelayQueue(Lingering):
             timings.front_writes.add(duration_s, count - reads)
 
     def _note_delay(self, delay_s: float) -> None:
+        """Count a wait for a fault against the timeout of the queued commands.
+
+        The delay is capped, so that their batch has the time for one attempt.
+        """
         longest_s = limits.HOLD_LONGEST_S - limits.RELAY_SILENT_S
         self._delay_s = max(self._delay_s, min(delay_s, longest_s))
 
@@ -511,6 +518,7 @@ class RelayQueue(Lingering):
             self._front.on_written(
                 self._database, flight.commands, flight.count, replies, flight.began_s
             )
+        # Resolving the waiters adds the riding reads of the batch to `counts.ridden`.
         counts = self._turn.counts
         ridden = counts.ridden
         if len(replies) == flight.count:

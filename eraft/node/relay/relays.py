@@ -76,6 +76,7 @@ class Relays:
         self.start = start
         self._random = random
         self._nonce = 0
+        """The random start number of the batches of reads, 0 until `start_of` has drawn it."""
         channel.handlers[frames.RELAYED] = self._on_frame
 
     def queue(self, database: int, kind: int) -> RelayQueue:

@@ -32,6 +32,7 @@ def merge(carryover: list[Run], is_optional: Callable[[Sender], bool]) -> None:
     stays if another write of its own connection follows: that may delete the job's other copy.
     """
     unreliable = {run.waiter.queue for run in carryover if is_optional(run.waiter)}
+    # By user and command: the id of the client that has sent the last copy, and its deadline.
     copies: dict[tuple[bytes, bytes], tuple[int, float]] = {}
     has_later_write: set[int] = set()
     for waiter, commands in reversed(carryover):
@@ -51,5 +52,6 @@ def merge(carryover: list[Run], is_optional: Callable[[Sender], bool]) -> None:
 
 def _is_push(command: bytes) -> bool:
     args, _ = apply.read_command(command, 0)
+    # The third item of an `_EXEC` has its watched keys. With any, its push may not take effect.
     is_unwatched = args[0] == transactions.EXEC and not args[2]
     return libraries.enqueues([*transactions.parts(args)] if is_unwatched else [args])

@@ -30,6 +30,8 @@ class LeaderContext:
         self.relays = relays
         self.monitors = monitors
         self.wait_for_batch = wait_for_batch
+        """Resumes a request once a full write batch has room again. If the flag is True, the
+        request is resumed before the others."""
         self.large_replies = ReplyQueue(do_nothing, do_nothing, server.memory)
         """Large replies that wait for their fronts count as the memory of this stand-in client."""
         # As with CLIENT NO-EVICT, the node never closes this client to free memory.

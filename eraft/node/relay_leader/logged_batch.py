@@ -43,6 +43,7 @@ class LoggedBatch(Request):
     def wait_for_room(self, admit: Callable[[], None]) -> None:
         """Call `admit` when the group's write batch, or the database, may have room again."""
         self._admit = admit
+        # With False, the batch is resumed after the clients that have sent little.
         self.context.wait_for_batch(self, False)
 
     def resume(self) -> None:

@@ -50,9 +50,11 @@ class ReadBatch(Request):
     _pieces: LargeReply | None = None
     """The reply in pieces, once it is complete."""
     _sent_bytes = 0
+    """The size of the pieces that are sent, which is the offset of the next one."""
 
     def begin(self, witness: Witness | None = None) -> None:
         """Ask for the read index, which the front's replica may confirm as a witness."""
+        # `read_request.py` explains the next three fields, which the replica needs of any read.
         self.after_writes = False
         self.reads_large = False
         self.barrier = 0

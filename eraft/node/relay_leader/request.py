@@ -51,6 +51,7 @@ class Request:
         self.deadline_s = turn.now_s + turn.answer_s
         self._term = self.shard.raft.term
         self._told_s = turn.now_s
+        """When the batch came, or when the front last got a sign of life."""
 
     @property
     def is_led(self) -> bool:

@@ -67,7 +67,7 @@ class WriteSetBatch(QueuedRequest):
         self._commands = commands
         session = Session(0, "relay:0", "relay:0", now_s, database=batch.database, standalone=True)
         self._named = {it[2] for it in self._commands if it[0] == _AS}
-        """For each command, the joined SHA1s of the scripts that the front has."""
+        """The distinct `sha1s` of the commands: the joined SHA1s of scripts that the front has."""
         share = partial(_share_script, batch, bytearray().join(self._named))
         self._caller = Caller(context.server, context.monitors, session, batch.front, share)
         self._user: bytes | None = None
@@ -175,6 +175,7 @@ class WriteSetBatch(QueuedRequest):
     ) -> None:
         """Set `request` and `calls` up for the next command. Reusing them saves allocations."""
         request.take(self._unwrap(args, data), None)
+        # Only the `_AS` of a script that may take a ticket has a serial number.
         if len(args) == _SERIAL_AT + 2 and args[0] == _AS:
             request.ticket = self._batch.front, self._batch.start, int(args[_SERIAL_AT])
         args = request.args
@@ -193,7 +194,11 @@ class WriteSetBatch(QueuedRequest):
         return encoded
 
     def _is_only_forgotten(self, watched: bytes, calls: ScriptCalls, data: WriteSet) -> bool:
-        """Return whether watched keys count as changed only because of a failover or a move."""
+        """Return whether watched keys count as changed only because of a failover or a move.
+
+        A new leader cannot tell from its rows whether an absent key has existed since the WATCH.
+        `absent_keys.py` asks the log instead.
+        """
         if not (has_absent_key(watched) and calls.changed(watched)):
             return False
         keys = Watched.decode(watched)

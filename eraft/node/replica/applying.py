@@ -89,6 +89,7 @@ class Applying:
         self._skipping = Skipping(setting, replica.gid, self._entries, self.applied)
         self._skips_up_to = self._skipping.last_index
         """The fast path cannot skip commands, so it is used only behind this index."""
+        # The setting names an index beyond the log, so the slow path has to check every entry.
         if self._skipping.ahead:
             self._skips_up_to = limits.COUNT_LIMIT
 
@@ -202,6 +203,7 @@ class Applying:
             times.waited = False
             if self.look_ahead is not None:
                 last = self.look_ahead(self.applied, last)
+        # This call continues an entry that an earlier turn has applied in part.
         resumes = rows.partial
         while self.applied < last and slice_bytes > 0 and budget.left_bytes > 0:
             if times.waited:
@@ -294,7 +296,7 @@ class Applying:
             host.outbox.send_frame(leader, frames.encode_frame(frames.DIGEST, report.encode()))
 
     def _is_ahead_of_skips(self, index: int) -> bool:
-        """Return whether an entry is newer than the start, and suspend the replica if it is.
+        """Return whether an entry is beyond the log that the replica started with; if so, suspend.
 
         This matters only if `skip_commands` names an index beyond the log: see `Skipping`.
         """

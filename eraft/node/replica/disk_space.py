@@ -88,6 +88,7 @@ class DiskSpace:
 
         The reserve has to be free now. The other marks are compared with `room_bytes`.
         """
+        # The room is at least 1, because 0 means that it is unknown.
         room_bytes = max(room_bytes, 1)
         before = self.refused_urgency
         self.free_bytes = free_bytes

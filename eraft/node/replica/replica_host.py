@@ -42,7 +42,10 @@ class ReplicaListener(Protocol):
         """Called at every tick while a replica leads its group."""
 
     def on_lead_changed(self, gid: int) -> None:
-        """Called when a replica has another role or follows another leader."""
+        """Called when a replica has another role or term, or follows another leader.
+
+        Except for a `ShardReplica`, it is also called when the replica begins or ceases to serve.
+        """
 
     def on_ownership_changed(self, gid: int) -> None:
         """Called when the group may have begun or ceased to take writes, or has other buckets."""

@@ -59,6 +59,7 @@ class Availability:
         self._gossip = gossip
         self._started_s = turn.now_s
         self._silent_ticks = 0
+        """For how many ticks in a row the condition of `cut_off` has held."""
         self._led_s = turn.now_s
         """When a leader of a data group was last known, or none was needed."""
         self._level_s = turn.now_s
@@ -66,7 +67,9 @@ class Availability:
         reached more leaders for several ticks.
         """
         self._level_ticks = 0
+        """For how many ticks in a row this node has not been behind another one."""
         self._lost_ticks = 0
+        """For how many ticks in a row `_level_s` has been at least limits.LOST_LEADER_S ago."""
         self._sound_s = turn.now_s
         """When this node last had no `fault`."""
 

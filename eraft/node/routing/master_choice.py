@@ -12,7 +12,8 @@ which then take effect twice.
   to do with Raft's. The newest claim wins, so an old master that returns causes no switch.
 - Without a claim, each node chooses by itself. A node that chooses itself makes the next claim,
   unless the others reach a node that it does not: that one may be the master.
-- A node that is not in touch with a data group names no new master, and makes no new claim.
+- A node is *in touch* if it hears the leader, or a majority, of at least one data group. Otherwise
+  it names no new master, and makes no new claim.
 - A node gives up its claim if it refuses clients, or has more broken links than another one.
 - Nodes in the best of the `leader-zones` are chosen first. A master gives up its claim for a node
   in a better zone only if that node is steady, see `LeaderZones`.
@@ -131,7 +132,9 @@ class MasterChoice:
         if is_claimed:
             self._claimed_s = self._turn.now_s
         claim = 0
+        # `links.better` has the nodes with fewer broken links than this one.
         is_unfit = bool(self._links.better)
+        # A node that refuses clients is not in `up`, so it does not choose itself.
         if not (is_unfit or self._yields(up)) and self._choose(up) == self._router.node_id:
             # If a claim exists, the choice of this node means that its own is the newest.
             claim = self.own.claim if is_claimed else self._next_claim()
@@ -141,7 +144,11 @@ class MasterChoice:
             self._gossip.announce_soon()
 
     def _yields(self, up: list[int]) -> bool:
-        """Return whether the nodes that would take over from this one are better, and steady."""
+        """Return whether this node has to leave the claim to a node in a better zone.
+
+        Any fit node of the best zone may be chosen next. So all of them have to be in
+        `zones.better`, which has the steady nodes in better zones than that of this node.
+        """
         zones = self._zones
         if not zones.better:
             return False

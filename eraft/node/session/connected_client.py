@@ -16,7 +16,9 @@ class ConnectedClient(Protocol):
     session: Session
     replies: ReplyQueue
     closed: bool
+    """Whether nothing more is taken from the client. Replies may still be sent."""
     output_full: bool
+    """Whether the socket's write buffer is full, because the client does not read its replies."""
 
     @property
     def input_bytes(self) -> int:
@@ -24,27 +26,41 @@ class ConnectedClient(Protocol):
 
     @property
     def idle(self) -> bool:
-        """Whether the client waits for nothing."""
+        """Whether no command is held or unanswered, and the output is not full."""
 
     @property
     def answered(self) -> bool:
-        """Whether all work for the client's input is done."""
+        """Whether the node owes the client no reply. A stopping node waits for that.
+
+        For an open connection, this is `idle`. For a closed one, only its pending replies count.
+        """
 
     @property
     def stopped(self) -> bool:
-        """Whether input has to wait."""
+        """Whether the shell has to pause reading from the socket.
+
+        That is so while the parser waits for an event, such as the reply to an earlier command,
+        while too many replies are pending, and after the connection is closed.
+        """
 
     def close(self, why: str, at_once: bool = False) -> None:
         """Close the connection, by default once all replies are sent."""
 
     def sync_session(self) -> None:
-        """Let the connection follow its session, and the mode of the cluster."""
+        """Update the parser after a change of the session, or of the cluster's mode.
+
+        The parser admits fast-path commands by itself, so it has its own copy of the database, the
+        transaction and the watched keys. This call also sets `Session.standalone`.
+        """
 
     def sync_subscriber(self) -> None:
-        """Let the connection follow the subscriptions and barriers of its session."""
+        """Turn the parser's fast path on or off, after a change of subscriptions or barriers.
+
+        This is the only part of `sync_session` that such a change affects.
+        """
 
     def evict(self, why: str, at_once: bool = False) -> None:
-        """Close the connection because of its cost, by default with an error as last reply."""
+        """Close the connection because of its memory. Unless `at_once`, send `why` as an error."""
 
     def on_users_changed(self) -> None:
         """Called when users have changed: their new permissions apply from now on."""

@@ -35,7 +35,11 @@ class LargeReply:
         return self._encoded.size_bytes
 
     def read(self, begin: Read, protocol: int) -> Generator[Any, None, Any]:
-        """Do a read. Return this object if it has the reply, otherwise a reply of one item."""
+        """Run a long read, and encode its reply.
+
+        Return this object if it holds the encoded reply. Otherwise return the reply itself, which
+        is a single item such as an error.
+        """
         encoder = ReplyEncoder(protocol, self._reserve)
         try:
             reply = yield from encoder.finish((yield from begin(encoder)))
@@ -48,6 +52,7 @@ class LargeReply:
         return self
 
     def _reserve(self, size_bytes: int) -> bool:
+        """Return whether the reply may grow to this size. If so, count that memory."""
         more_bytes = size_bytes - self._counted_bytes
         fits = size_bytes <= limits.REPLY_SIZE_BYTES or self._holder.has_room(more_bytes)
         if fits:
@@ -70,7 +75,10 @@ class LargeReply:
         return piece
 
     def send(self, turn: Turn, on_piece: OnBytes, on_end: OnBytes) -> None:
-        """Pass on a piece in each turn. `on_end` gets a reply of one piece, otherwise nothing."""
+        """Pass the reply on: one piece to `on_piece` in each turn, and then b"" to `on_end`.
+
+        A reply that fits into one piece goes to `on_end` at once instead.
+        """
         if self.size_bytes <= limits.REPLY_SLICE_BYTES:
             on_end(self.take())
         else:

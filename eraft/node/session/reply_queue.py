@@ -104,6 +104,7 @@ class ReplyQueue(pending_replies.Queue):
         """
         is_blocked = self.session is not None and self.session.blocked is not None
         if is_blocked and (head := self.head) is not None:
+            # This pending reply stands for 0 commands, and only holds a place for the data.
             pending = PendingReply(self, 0, 2, 0.0)
             self.add_before(head, pending)
         else:
@@ -201,7 +202,7 @@ class ClientMemory(base_classes.MemoryBase):
         self.full = False
         """Whether connections have to be evicted, as they hold too much together."""
         self.refused = False
-        """Whether a connection had to wait since this was reset."""
+        """Whether `admits` has made a connection wait since the shell last cleared this flag."""
         self.on_evicted = on_evicted
         """Called when a connection ends because of what it holds."""
         self._holders: dict[ReplyQueue, int] = {}

@@ -113,6 +113,7 @@ class Session(base_classes.SessionBase):
     notes_jobs: bool = False
     """Whether one of its jobs was noted; see `eraft.node.legacy.front_notes`."""
     sends_tokens: bool = False
+    """Whether the client has ever sent an idempotency token on this connection."""
     is_stale: bool = False
     """Whether it is older than a freeze of this node; see `eraft.node.thawing`."""
 
@@ -132,7 +133,9 @@ class Session(base_classes.SessionBase):
     def postponed(self, time_s: float) -> float:
         """Return a command's deadline or start, postponed by what is left of the patience.
 
-        A blocked command has all of it, however long ago it came.
+        The patience begins at `time_s`, but at the latest limits.HOLD_LONGEST_S after the client
+        was last active (`active_s`). So a command that gets its deadline late gets only the rest. A
+        blocked command has all of the patience, however long ago it came.
         """
         if self.blocked is not None:
             return time_s + self.patience_s

@@ -31,7 +31,9 @@ def note_all(turn: Turn, duration_s: float, commands: Iterable[tuple[object, lis
     of_clients = (
         (session, waiter, args) for waiter, args in commands if (session := session_of(waiter))
     )
+    # Only the last commands are added, as they would push the earlier ones out of the SLOWLOG.
     for session, waiter, args in deque(of_clients, maxlen=slow.room):
+        # A FLUSHALL has one waiter for the flushes of several groups, and is added only once.
         if args[0] not in flushes.NAMES or isinstance(waiter, PendingReply):
             note_slow(turn, duration_s, args, session)
         elif waiter not in slow.flushes:
@@ -47,6 +49,10 @@ def note_slow(turn: Turn, duration_s: float, args: list[bytes], session: Session
 
 
 def _as_sent(args: list[bytes], tag: bytes) -> list[bytes]:
+    """Return a logged command as its client has sent it, or [] if it is no known command.
+
+    A transaction is shown as EXEC, followed by its first command.
+    """
     if args[0] in INTERNAL:
         parts = (it for it in transactions.split(args[-1]) if it[0] != b"ERAFT.ONCE")
         first = _as_sent(next(parts, [b""]), tag)

@@ -10,9 +10,11 @@ class Tracker:
     redirect: int = 0
     """The id of the connection that gets its messages, 0 for its own."""
     prefixes: tuple[bytes, ...] = ()
-    """With BCAST there is at least one, and its reads do not matter."""
+    """The prefixes of BCAST, which has at least one. The client's reads are not tracked then."""
     opts_in: bool = False
+    """OPTIN: reads are tracked only after CLIENT CACHING."""
     opts_out: bool = False
+    """OPTOUT: reads are tracked except after CLIENT CACHING."""
     origin: int = 0
     """With NOLOOP, the random number that marks its writes in the log."""
     has_opted: bool = False
@@ -20,7 +22,8 @@ class Tracker:
     is_broken: bool = False
     """Whether a message has found the connection of `redirect` gone."""
     reading: list[bytes] = field(default_factory=list)
-    """The keys that its present command reads, until the reply has its place."""
+    """The keys that its present command reads. They enter the tracking table when the command's
+    reply gets its place in the reply queue."""
     has_read: bool = False
     """Whether `reading` had any keys when the last reply got its place."""
 

@@ -185,6 +185,7 @@ class Transaction:
         self._deferred_bytes += sum(len(arg) + _ARGUMENT_BYTES for arg in args)
 
     def _make_room(self, args: list[bytes]) -> None:
+        """Raise CommandError unless one more command fits. Also clear `cheap`."""
         if self.batch.count == limits.TRANSACTION_COMMANDS:
             raise CommandError(_TOO_MANY)
         if self.size_bytes + sum(map(len, args)) > limits.TRANSACTION_BYTES:

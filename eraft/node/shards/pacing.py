@@ -54,6 +54,8 @@ class Pacing:
         turn = self._turn
         journal = self._journal
         waiters = len(batch.waiters)
+        # The last condition ends the linger early: the entry can join a log record that is being
+        # filled, and has at least half of its share.
         if (
             waiters >= self.share
             or batch.count >= SHARE_COMMANDS

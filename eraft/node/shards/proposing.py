@@ -53,6 +53,7 @@ class Proposing(Proposer):
         """Whether the next entry may have commands for buckets that this group has given away."""
         self.outdated_index = 0
         """The index of the last entry that may have such commands."""
+        # When the next entry stops lingering: in `_lingers_for_half`, and after `linger_for_next`.
         self._linger_until_s = self._unhurried_until_s = 0.0
         self._removals = 0
         """How many expired keys may still be removed before the next tick."""

@@ -187,6 +187,7 @@ class ScriptQueue:
         calls = ScriptCalls(data, -1, shard.ownership.epoch_of)
         later: deque[QueuedRequest] = deque()
         overtaken = self._take_overtaken() if self._has_backlog else []
+        # Whether further scripts may run on this write set.
         usable = True
         last = None
         done = 0

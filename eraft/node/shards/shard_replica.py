@@ -50,9 +50,11 @@ class ShardReplica(ShardBase):
         # at the last tick.
         self._ownership = self._applied_at_tick = -1
         self._overloaded_until_s = -NEVER
+        """Until this time no request is late, because `_is_overloaded` has been true lately."""
         self.progress_s = -NEVER
         """When the leader was last seen to work off its queues."""
         self._progress = (0, 0, 0)
+        """At the last tick: the applied index, and the counts of deferred reads and script runs."""
         self.wake_at = NEVER
         """The applied index at which a move can resume."""
         self.loads = Loads(self.turn.now_s)

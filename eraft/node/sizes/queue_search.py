@@ -96,13 +96,16 @@ class QueueSearch:
         self._scan_index = inf
         """The same for the scan that is under way."""
         self._cursor = self._end
+        """The row key at which the scan goes on. It is `_end` while no scan is under way."""
         self._scan_patterns = _PATTERNS
         self._unexamined: list[bytes] = []
+        """The row keys that have matched a pattern, and whose queues are not looked up yet."""
         self._sampled: set[QueueId] = set()
         self._found: set[QueueId] = set()
         self._found_before: set[QueueId] = set()
         """The queues of the last period. Those that this one does not find are forgotten."""
         self._period_s = -inf
+        """When the present period began."""
         self._spared_strings: tuple[bytes, ...] = ()
         """The starts of the strings that must stay."""
         self._library_keys: _LibraryKeys | None = None

@@ -102,6 +102,7 @@ class SizedDatabase:
         self._measured_index = -1
         """The applied index for which `used_bytes` is exact."""
         self._measured_overlay_bytes = 0
+        """The size of the overlay at the last measure."""
         self._unmeasured_ticks = 0
         self._spare_rows = 0
         """The budget of this tick, in rows, for extra measures that may end a refusal sooner."""

@@ -72,8 +72,11 @@ class SizedDatabases:
         self._is_following = False
         """Whether the stored settings have been read. Any later size is a change by an operator."""
         self._is_changed = False
+        """Whether the set of databases with a size has changed since the last tick."""
         self._is_loading = False
+        """Whether the job of `_load` is running."""
         self._has_waiters = False
+        """Whether writes wait for credit, and have to be resumed."""
 
     def tick(self) -> None:
         """Follow the settings and the room on the disks."""

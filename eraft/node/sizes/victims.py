@@ -41,6 +41,7 @@ class Candidate(NamedTuple):
     """A key as the walk has met it. Candidates sort by age."""
 
     version: int
+    """The log index of the key's last write."""
     row_key: bytes
     flags: int
     expiry_ms: int
@@ -58,6 +59,7 @@ class Victims:
         self._unmeasured: deque[Candidate] = deque()
         """The victims whose sizes still lack their pages."""
         self._chosen: deque[Candidate] = deque()
+        """The measured victims that `take` has not returned yet."""
         self._round_rows = 0
         self._spared = 0
         """How many keys the walk has met since the last one that may be evicted."""

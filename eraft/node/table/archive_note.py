@@ -60,6 +60,7 @@ class ArchiveNote:
         self._flush = flush
         self._protocol = protocol
         self._kept = self.archived_ms, self.gap_ms
+        """The two times as they were last stored."""
         self._archiver = 0
         self._heard_s = -inf
         self._began_s = turn.now_s

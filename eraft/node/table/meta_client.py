@@ -46,7 +46,9 @@ class _Request:
     gone: Callable[[], bool]
     deadline_s: float
     send_s: float
+    """When the request is sent next."""
     reads: bool
+    """Whether the operation is a query, and so has no effect."""
 
 
 class MetaClient:

@@ -58,6 +58,7 @@ class MetaReplica(Replica):
         self._bootstrap = bootstrap
         self._authenticator = authenticator
         self._users = b""
+        """The row of the users that was last passed to the authenticator."""
         self._table: ConfigTable | None = None
         """The newest version, as far as applied."""
         self._newer: list[ConfigTable] = []
@@ -100,7 +101,7 @@ class MetaReplica(Replica):
         return answer(self.state_machine.query(self.rows, query))
 
     def _final_refusal(self, operation: Operation) -> str:
-        """Return why a node can never register, "" for any other operation."""
+        """Return why the node of a `Register` can never register, "" in all other cases."""
         if not isinstance(operation, Register):
             return ""
         return never_registers(self.state_machine.table(self.rows), operation.address)
@@ -110,11 +111,14 @@ class MetaReplica(Replica):
         if isinstance(operation, Recover) and self.host.leader_of(operation.gid):
             return f"group {operation.gid} has a leader: it needs no recovery"
         if isinstance(operation, Mode):
-            # Replicas of an earlier release would not cache the reply, and so would diverge.
+            # The state machine has the same check, but a refused `Mode` must not be logged. This
+            # release would store the error in the rows of the `RequestLog`. A replica whose release
+            # does not know `Mode` would store nothing, and so would diverge.
             return modes.refusal(self.state_machine.table(self.rows))
         protocol = self.state_machine.table(self.rows).protocol
         if isinstance(operation, operations.WatchQueue) and protocol < features.WATCHED_QUEUES:
             return "there are no named queues before `eraft upgrade finish`"
+        # `Replenish` gives a group back the replicas that it has lost in a drain.
         is_of_drains = isinstance(operation, operations.MachineChange | operations.Replenish)
         if is_of_drains and protocol < features.DRAINS:
             return "the config table records no drains before `eraft upgrade finish`"
@@ -154,6 +158,7 @@ class MetaReplica(Replica):
     def _note(self) -> None:
         """Queue the version of the table for the catalog, if the last entries have changed it."""
         table = self.state_machine.table(self.rows)
+        # The state machine returns the same object until the version changes.
         if table is not self._table:
             self._table = table
             self._newer.append(table)

@@ -29,6 +29,7 @@ class _Silence:
     """The start and the number of the front's last message."""
     duration_s: float = 0.0
     eviction: NoReply | None = None
+    """The waiter for the last `_EVICT` of this silence, which tells if that is still under way."""
 
 
 class Evictions:

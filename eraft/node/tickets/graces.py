@@ -102,6 +102,7 @@ class Grace:
         self.end_bytes = -1
         """The offset behind the reply in the socket's output; -1 until the kernel has it."""
         self.hung_up_s = -inf
+        """When the client's connection ended; -inf while it is open."""
         self.followed_s = inf
         """When the client popped again; inf if it has not."""
         self.is_dropped = False

@@ -183,6 +183,7 @@ class Request:
             self._close()
             server.channel.notify(Notice.REFUSED, self.head, bytes(refusal))
         elif shard.batch.full:
+            # With True, the message is resumed first, like a client that has sent little.
             server.wait_for_batch(self, True)
         else:
             bucket, _ = self._key

@@ -52,9 +52,12 @@ class Verdicts:
         self._relays = relays
         self._availability = availability
         self._pause = pause
+        # When a fault last closed connections, and when a cluster client last got an outage error.
         self._dismissed_s = self._cluster_error_s = -inf
         self._database_error_s: dict[int, float] = {}
+        """By database: when a standalone client last got an outage error from its stuck queues."""
         self._closed_s = inf
+        """When this node began to stop and took no more commands; inf before that."""
         self._ticked_s = turn.now_s
         self._thawed_s = -inf
         """When this node last went on after it had stood still for as long as a stall."""

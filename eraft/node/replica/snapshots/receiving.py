@@ -41,11 +41,13 @@ class _Incoming:
     transfer: Transfer
     sink: SnapshotSink
     asked_s: float
+    """When the last request was sent."""
     progress_s: float
     """When it last made progress."""
     again: bool = False
     """Whether a chunk was dropped, and is requested again at the next tick."""
     refusals: int = 0
+    """How many invalid chunks have come in a row."""
 
 
 class SnapshotReceiver:

@@ -51,6 +51,7 @@ class _Outgoing:
     heard_s: float
     offered_s: float
     requested: bool = False
+    """Whether the receiver has answered the offer with a request. No chunk is sent before."""
     in_flight: deque[tuple[int, int]] = field(default_factory=deque)
     """Number and size of the chunks that the receiver has not acknowledged."""
     sent_bytes: int = 0
@@ -77,6 +78,7 @@ class SnapshotSender:
         """The group and replica id of each peer that waits for a snapshot, the oldest first."""
         self._current: _Outgoing | None = None
         self._stalled = False
+        """Whether a stalled store has kept a snapshot from beginning, until `tick` or `retry`."""
         self._rate = Rate(limits.SNAPSHOT_BYTES_PER_S, SNAPSHOT_BURST_S, host.turn.now_s)
 
     @property
@@ -136,7 +138,11 @@ class SnapshotSender:
         return current.requested and not current.source.finished
 
     def advance(self) -> bool:
-        """Send at most one chunk; return whether more can be done in this turn."""
+        """Send at most one chunk; return whether more can be done in this turn.
+
+        After the last part of a split row, the sender waits for all acknowledgements. The next
+        chunk frees that row, and the receiver may still ask for a part of it again.
+        """
         if self._current is None and not (self._wanted and self._begin()):
             return False
         current = self._current
