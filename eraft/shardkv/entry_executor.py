@@ -186,6 +186,7 @@ class EntryExecutor:
         clock. If the next one has begun, `execute` goes on with it, and the rows are `partial`.
         """
         entry = self._entry
+        # Compiled code needs an unused `Entry` to fill in. An unused one has the index 0.
         if entry.index:
             entry = self._entry = self._new_entry(0, b"")
         self.not_owned = None
@@ -217,8 +218,8 @@ class EntryExecutor:
         """Execute commands of the entry that has begun; return whether all are done.
 
         This returns after `work_bytes` of work or a wait for the disk, however much of the entry is
-        left. Each reply is a `resp` value or a `NotOwned`. If that is within a command or a
-        transaction, the rows are `torn`.
+        left. If it stops within a command or a transaction, the rows are `torn`. Each reply is a
+        `resp` value or a `NotOwned`.
         """
         done = self._advance(replies, work_bytes)
         self.rows.torn = self._entry.steps is not None
@@ -375,7 +376,10 @@ class EntryExecutor:
         return execute_in_turns(function, data, args, row_key)
 
     def _is_fenced(self, bucket: int) -> bool:
-        """Return whether a bucket is served, but closed for the commands that are under way."""
+        """Return whether a bucket is behind a fence that stops the present commands.
+
+        The commands within `_REPLAY` and `_CHUNK` have a `served` of their own, and pass a fence.
+        """
         return bucket in self._ownership.fenced and self._entry.served is self._open
 
     def _reject_unowned(self, bucket: int, args: list[bytes]) -> NotOwned | resp.ReplyError | None:
@@ -411,7 +415,9 @@ class EntryExecutor:
             inner = Entry(self._entry.index, command, self._entry.served, 0)
             yield from self._execute_within(inner, replies)
         except Exception:
-            self.failed_at.clear()  # no entry has it: an operator skips the command before it
+            # A ticket's command is not in the entry, so an operator cannot skip it. Drop its
+            # offset, so that `failed_at` names the entry's command that has led to it.
+            self.failed_at.clear()
             raise
         data.tag = outer_tag
         return replies[0]

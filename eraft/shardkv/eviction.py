@@ -4,8 +4,6 @@
 
 The command deletes the key only if its last write is still that of the entry at index `version`.
 So a key survives if a client writes it after the leader has chosen it.
-
-A *cache database* is one that the setting `cache-databases` names.
 """
 
 from typing import Final

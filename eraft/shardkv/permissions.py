@@ -74,6 +74,7 @@ class _KeyRule(NamedTuple):
     prefix: bytes
     """The pattern up to its first special character."""
     rest: bytes
+    """The pattern from that character on."""
 
     @property
     def is_prefix(self) -> bool:
@@ -111,7 +112,9 @@ class Permissions:
         keys = user.merged_keys
         self._keys = [_key_rule(rule) for rule in keys]
         self.every_key = "~*" in keys
+        """Whether the user may read and write all keys."""
         self.reads_every_key = "%R~*" in keys
+        """Whether the user has the rule that allows reading all keys."""
         self._every_channel = "&*" in user.channels
         texts = (rule[1:].encode("latin-1") for rule in user.channels)
         self._channels = {text: Pattern(text) for text in texts}

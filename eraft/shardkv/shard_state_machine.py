@@ -246,6 +246,8 @@ class ShardStateMachine(EntryExecutor):
         inner.too_large = entry.too_large
         if entry.is_outermost:  # other clients' values must not take the room of its reply
             inner.left_bytes = max(inner.left_bytes, REPLY_PER_BYTE * len(args[3]))
+        # If the first command of `_EXEC_VALUE` meets a limit, nothing has happened yet, and the
+        # whole transaction is refused. An offset shows that compiled code is past that command.
         if args[0] == transactions.EXEC_VALUE and not inner.offset:
             value = yield from self._execute_first(inner)
             if is_limit_error(value):
@@ -367,12 +369,16 @@ class ShardStateMachine(EntryExecutor):
         return errors
 
     def _execute_at(self, clock_ms: int, tag: bytes, commands: bytes) -> Steps:
-        """Return the replies to commands that see another clock, which nothing else does."""
+        """Execute replayed commands with this clock and this tag, and return their replies.
+
+        Between two turns the log's own clock is put back, so that nothing else sees `clock_ms`.
+        """
         data = self._data
         own_ms = self.clock_ms
         replies = list[Any]()
         inner = Entry(self._entry.index, commands, self.ownership.served, 0)
         inner.left_bytes = limits.RELAY_RESERVED_BYTES
+        # The caller looks only for errors, so a value without room must not become one.
         inner.too_large = resp.OK
         with closing(self._execute_within(inner, replies)) as steps:
             is_done = False
@@ -397,7 +403,8 @@ class ShardStateMachine(EntryExecutor):
         inner, replies = entry.enter(commands)
         replies = replies or []
         rejected = self._reject_unowned(bucket, args)
-        # Behind a fence, a batch without replies still runs, and each of its commands is refused.
+        # `given` has the replies if the leader has already executed the batch on a write set.
+        # Behind a fence, a batch without them still runs, and each of its commands is refused.
         if rejected and (given or rejected is not fence.LOADING):
             return rejected
         known = batches.known_answer(self.rows, bucket, batch_id)
@@ -456,6 +463,7 @@ class ShardStateMachine(EntryExecutor):
         return pages.put_copy(self.rows, args, self._entry.served)
 
     def _forget(self, args: list[bytes]) -> Reply:
+        """`_FORGET`: delete all idempotency tokens, if all of them have expired."""
         self.tokens.forget(self.clock_ms)
         return resp.OK
 
@@ -551,6 +559,7 @@ class ShardStateMachine(EntryExecutor):
         return reply
 
     def _own(self, args: list[bytes]) -> Reply:
+        """`_OWN`: take buckets that have never been owned; see `ownership.own`."""
         reply = ownership.own(self.ownership, args)
         self.tickets.load()
         return reply

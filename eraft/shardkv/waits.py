@@ -48,7 +48,10 @@ class Condition(Hashable, Protocol):
 
     @property
     def can_end(self) -> bool:
-        """Whether an error of `holds` also ends the commands that were already waiting."""
+        """Whether an error of `holds` also ends the commands that were already waiting.
+
+        That is so only for XREADGROUP, whose consumer group may be deleted.
+        """
 
     def holds(self, rows: ReplicaRows, clock_ms: int, row_key: bytes) -> bool:
         """Return whether a command would get something; CommandError if it would fail."""

@@ -117,7 +117,10 @@ class WriteSet(Data):
         return WRITES[args[0]](self, args, codec.data_key(self.prefix, spec_of(args).key_of(args)))
 
     def notify(self, name: bytes, row_key: bytes) -> None:
-        """Count a notification. A SET whose time has passed has some, even if it changes no row."""
+        """Count a notification, which can be the only effect of a command.
+
+        A SET whose expiry time has passed notifies, even if it changes no row.
+        """
         super().notify(name, row_key)
         self.fast.notifications += 1
 

@@ -8,8 +8,9 @@ estimate to the free space that it measures.
 from collections import deque
 
 BORROWED_S = 2.0
-"""A file that is being written or deleted can distort a measurement. So the estimate uses the
-largest share that was measured within this time."""
+"""The time for which samples are kept, counted back from the last one that was taken while no
+compaction ran. A file that is being written or deleted can distort a sample, so the estimate starts
+from the largest of them."""
 
 
 class BorrowedSpace:

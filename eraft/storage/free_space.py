@@ -90,6 +90,8 @@ class FileSystem:
 
 def _subvolume(descriptor: int) -> Path | None:
     """Return where the kernel shows the quota of a file's subvolume, None if it is not btrfs."""
+    # The first ioctl puts the UUID of the file system into bytes 16 to 32 of `system`. The second
+    # puts the id of the subvolume at the start of `lookup`.
     system = bytearray(1024)
     lookup = bytearray(struct.pack("=QQ", 0, _BTRFS_TOP).ljust(4096, b"\0"))
     try:

@@ -16,7 +16,6 @@ it assumes the worst case.
 
 RocksDB keeps keys and small values in *table* files, and large values in *blob* files. A
 *tombstone* is its record of a deletion. A *large row* is one that is too large for the row cache.
-The disk is *short* if it has little free space left.
 """
 
 from bisect import bisect_left
@@ -53,8 +52,10 @@ class Usage(NamedTuple):
     """The disk space of a database."""
 
     tables: Sequence[dict[str, Any]]
+    """The table files, as RocksDB's `live_files` describes them."""
     blob_bytes: int
     dead_blob_bytes: int
+    """The part of `blob_bytes` that RocksDB knows to be garbage."""
     free_bytes: int
     is_urgent: bool = False
     """Whether the disk is so full that writes are refused, or soon will be."""
@@ -75,6 +76,7 @@ class _Region:
     tombstones: int = 0
     """The number of deletions since the region's last pass began."""
     rows: int = 0
+    """The number of rows that were written; see `_REMEMBERED_ROWS`."""
     size_bytes: int = 0
     """The total size of the `rows` that were written, with their keys."""
     keys: int = 0
@@ -125,7 +127,9 @@ class Garbage:
         """The garbage in the blob files before the last pass that copied blobs. Another such pass
         follows only if the garbage has shrunk since."""
         self._has_compacted = False
+        """Whether the last call of `plan` has begun a pass."""
         self._large_rows = 0
+        """The number of large rows now, 0 if it is unknown."""
         self._first_large_rows: int | None = None
         """The number of large rows when the last pass over all rows began, or when that number
         became known. None while it is unknown."""
@@ -201,7 +205,8 @@ class Garbage:
         self._dead_blob_bytes = dead_bytes if copies_blobs and not self.requested else inf
         if not self._has_compacted:
             return
-        # Blob files are freed only at the end, so the copies need room until then.
+        # Blob files are freed only at the end, so the copies need room until then. `fits` is
+        # the share of the live blobs that half of the free space can take.
         fits = usage.free_bytes / 2 / max(usage.blob_bytes - dead_bytes, 1)
         # Copy no blobs: the oldest values of a queue are the next ones to be deleted.
         if usage.is_urgent:
@@ -258,7 +263,10 @@ class Garbage:
         return [*zip([start, *(it + b"\0" for it in cuts)], [*cuts, end], strict=True)]
 
     def _may_fill_disk(self, usage: Usage) -> bool:
-        """Return whether the disk is short, and the changed rows may have left much garbage."""
+        """Return whether the disk is nearly full, and the changes may have left much garbage.
+
+        It assumes the worst: each change has made a row obsolete, and no blob is live any more.
+        """
         of_rows = min(self.changes / max(usage.total("num_entries"), 1), 1)
         max_bytes = of_rows * usage.total("size") + usage.blob_bytes - usage.dead_blob_bytes
         return usage.is_urgent and self.changes > 0 and max_bytes >= self._piece_bytes

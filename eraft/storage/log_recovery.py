@@ -67,7 +67,9 @@ class _Record:
     offset: int
     end: int
     position: int
+    """0 if the header is damaged."""
     durable: int
+    """The position up to which all records were durable when this one was written."""
     items: list[Item] | None
     """None if only the header is valid, or not even that."""
 

@@ -36,7 +36,7 @@ class LongestTrees:
         self.known: dict[bytes, Length] = {}
         """The length of each tracked tree as it was last noted, by the key of its row."""
         self.crowded = False
-        """Whether there are more trees than these, as far as is known."""
+        """Whether the last `prune` has raised a floor, so that shorter trees may be untracked."""
         self._prefix = data_prefix
         self._lowest = [int(number in types) for number in range(8)]
         """The initial floor of each of the 8 types: 1 if the type is tracked, 0 if it is not."""
@@ -62,7 +62,7 @@ class LongestTrees:
 
         Call this often: trees shrink, and the floors have to sink with them.
         """
-        # With so few trees none has to be forgotten, and unless it is `crowded` no floor is raised.
+        # With so few trees, none has to be forgotten. Only raised floors (`crowded`) have to sink.
         if len(self.known) < limits.LONGEST_KNOWN and not self.crowded:
             return
         classes = defaultdict(list)

@@ -144,14 +144,18 @@ class Overlay(RowState):
     def set_applied(self, index: int, term: int, clock_ms: int, digest: int | None = None) -> None:
         """Set how far the replica has applied; the host does this after each range.
 
-        Pass the `digest` behind that entry if the next one may have begun.
+        If the next entry may have begun, `self.digest` covers a part of it. Then pass the `digest`
+        as it was at the end of the entry at `index`.
         """
         if digest is None:
             digest = self.digest
         self.rows[self._applied_key] = layout.encode_applied(index, term, clock_ms, digest)
 
     def exceeds(self, count: int, size_bytes: int) -> bool:
-        """Return whether the rows that need an atomic batch have reached one of these bounds."""
+        """Return whether the unwritten rows have reached this number or this size.
+
+        Shadow pages do not count, because they can be spilled outside of the atomic batch.
+        """
         return len(self.rows) - len(self.shadows.sizes) >= count or self.size_hint >= size_bytes
 
     def release_shadows(self) -> None:

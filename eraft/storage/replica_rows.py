@@ -119,7 +119,7 @@ class ReplicaRows(Overlay):
         self.staging: staging.Staging | None = None
         """The staged write that is under way: no entry may be applied until it is done."""
         self.importing = False
-        """Whether the entry that is applied has rows of another group."""
+        """Whether the entry that is applied has rows that a move copies from another group."""
         self.notifier: KeyObserver | None = None
         """None while keyspace notifications are off."""
         self.changed: list[bytes | int] | None = None
@@ -160,6 +160,7 @@ class ReplicaRows(Overlay):
         self.draws = SimpleNamespace(count=0)
         """Counts the reads that have made a random choice. Write sets share this counter."""
         self._too_many_large = False
+        """Whether `large` was dropped at LARGE_ROWS, and so lacks some large rows."""
         self._meta_prefix = layout.prefix(generation, layout.META)
 
     @property
@@ -175,7 +176,7 @@ class ReplicaRows(Overlay):
         )
 
     def size_of(self, size: RangeSize) -> int:
-        """Return one of the `sizes`, with the unwritten rows."""
+        """Return the bytes that a range of `sizes` will have once the overlay is written."""
         return size.after(self.rows, self._ranges)
 
     def known_deadline_ms(self, key: bytes) -> int:
@@ -421,7 +422,10 @@ class ReplicaRows(Overlay):
             self.discard(key)
 
     def note_unwritten(self) -> None:
-        """Let `longest` and `matched` see the unwritten rows."""
+        """Let `longest` and `matched` see the unwritten rows, unless an entry is partly applied.
+
+        Otherwise they see rows only when these are written, which a busy queue puts off for long.
+        """
         if not self.partial:
             self._note(self.rows)
 

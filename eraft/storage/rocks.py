@@ -133,6 +133,7 @@ class RocksStore:
         """
         self.path = path
         self.stalls = 0
+        """The number of all batches that were refused with StoreStalled."""
         self._refusals = 0
         """The number of batches refused since the last accepted one."""
         self.token_filters = TokenFilters()
@@ -497,7 +498,7 @@ def _open_error(text: str) -> str:
 
 
 def lacks_filter(path: Path) -> bool:
-    """Whether the file is a table without a Bloom filter; it may have been deleted meanwhile."""
+    """Whether the file is a table without a Bloom filter; False if it was deleted meanwhile."""
     try:
         with path.open("rb") as file:
             file.seek(max(path.stat().st_size - _TAIL_BYTES, 0))

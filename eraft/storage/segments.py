@@ -1,7 +1,7 @@
 """Segments: the files that the write-ahead log is divided into.
 
-A segment is complete before it gets its name: its header and zeros are written and synced. So a
-crash never leaves a segment without a valid header, or one that is shorter than its header says.
+A segment is complete before it gets its name: it has its header and its full length, and is synced.
+So a crash never leaves a segment without a valid header, or one shorter than its header says.
 
 The name of the file is the segment's sequence, in 16 digits, and `.log`. The header has 4096 bytes,
 of which these are used (integers are little-endian):
@@ -16,10 +16,10 @@ belong to a valid record ends them. Behind it are zeros, or in a recycled file o
 A segment may be recycled once nothing in it is needed. It gets a new sequence and a new salt, so
 that the records of its earlier use are no longer valid.
 
-Each header names the oldest segment that was needed when that header was made. Recovery begins at
-the highest sequence that any header names. So a file may be removed or recycled only once the
-durable header of another segment says that it is not needed. A recycled file is renamed before its
-header is overwritten.
+Each header has an `oldest_sequence`: the oldest segment that was needed when that header was made.
+Recovery begins at the highest `oldest_sequence` of all headers. So a file may be removed or
+recycled only once the durable header of another segment says that it is not needed. A recycled file
+is renamed before its header is overwritten.
 
 `WriteAheadLog` plans each new segment as a `Preparation`, which `eraft.net.disk_work` runs in a
 thread.
@@ -94,8 +94,8 @@ class Preparation:
     files to remove, which no header refers to any longer.
 
     With `replaces`, the segment takes the place of an unused one with the same name. The old file
-    must not be removed first. After a crash, its header can be the only one that does not refer to
-    segments that are gone.
+    must not be removed first, because all other headers may have an `oldest_sequence` whose file is
+    gone. After a crash in between, recovery would then look for that file.
 
     `urgent` is for a segment that the log waits for, or soon will. Its disk space is reserved,
     not written, so records take longer to sync.
@@ -146,7 +146,8 @@ class Preparation:
         file = files.open(self.temporary) if recycled else files.create(self.temporary)
         try:
             file.pwrite(encode_header(self.header), 0)
-            # A recycled file needs no zeros, because its old records have another salt.
+            # A recycled file needs no zeros, because its old records have another salt. It is long
+            # enough, because the log recycles only a file of the same size.
             done = self.header.size_bytes if recycled else HEADER_BYTES
             if self.urgent:
                 file.reserve(self.header.size_bytes)
@@ -194,7 +195,7 @@ def open_segment(files: DiskFiles, sequence: int, store_id: str) -> tuple[Segmen
 
     Raises:
         LogCorrupt: the header is damaged, or the file is shorter than it says.
-        StorageError: it is of a newer format, or of another store.
+        StorageError: it has another format version, or is of another store.
     """
     file = files.open(segment_name(sequence))
     try:

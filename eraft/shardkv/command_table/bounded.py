@@ -45,6 +45,7 @@ def _trims_at_once(args: list[bytes]) -> bool:
 
 BOUNDED: Final[Mapping[bytes, bool | Callable[[list[bytes]], bool]]] = {
     **dict.fromkeys(_ALWAYS.split(), True),
+    # LREM removes its elements one by one, and a count of 0 means all of them.
     b"LREM": lambda args: 0 < abs(int(args[2])) <= FAST_ARGS,
     b"XADD": _trims_at_once,
     b"XTRIM": _trims_at_once,

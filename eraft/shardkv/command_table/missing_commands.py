@@ -6,6 +6,7 @@ in front, because clients look for them.
 
 from typing import Final
 
+# Each pair has the names of some commands, separated by blanks, and the advice for them.
 MISSING: Final = (
     (
         "MOVE SWAPDB",

@@ -167,7 +167,7 @@ class CommandSpec:
     def is_whole_in(self, protocol: int) -> bool:
         """Return whether a cluster with this version has all forms of the command.
 
-        All forms that `check_protocol` can refuse have come by features.REDIS_7_4.
+        No `check_protocol` refuses anything from features.REDIS_7_4 on.
         """
         has_forms = self.check_protocol is None or protocol >= features.REDIS_7_4
         return self.protocol <= protocol and has_forms
@@ -264,7 +264,10 @@ class CommandGroup:
     def script(
         self, line: str, since: str, summary: str, flag: str = "", **facts: Any
     ) -> Callable[[F], F]:
-        """Declare a command that runs a script: the number of its keys is its second argument."""
+        """Declare a command that runs a script: the number of its keys is its second argument.
+
+        `flag` is `readonly` for a command such as EVAL_RO, and otherwise empty.
+        """
         use = "RO access" if flag else "RW access update"
         flags = "noscript stale skip_monitor no_mandatory_keys"
         return self._declare(

@@ -20,6 +20,7 @@ from eraft.shardkv.types.keyspace import Data, Reply
 _NO_TIMEOUT: Final = error(b"timeout is not a float or out of range")
 _NEGATIVE: Final = error(b"timeout is negative")
 _SHORT_DIGITS: Final = 15
+"""A whole number of seconds with at most this many digits cannot overflow as milliseconds."""
 
 
 def to_timeout_ms(text: bytes) -> int:
@@ -92,6 +93,7 @@ def read_pop(args: list[bytes], ends: tuple[bytes, bytes]) -> tuple[Pop, int]:
 
 
 def _check_ends(args: list[bytes]) -> None:
+    """Raise the error for a wrong LEFT or RIGHT of BLMOVE at admission, before it waits."""
     for word in args[3:5]:
         lists.is_left(word)
 

@@ -139,6 +139,7 @@ class _Search:
     order: bytes = b""
     max_count: int | None = None
     takes_any: bool = False
+    """ANY: the search ends at `max_count` places, even if those are not the nearest."""
     stores: bytes = b""
     """STORE or STOREDIST."""
 

@@ -114,6 +114,7 @@ def pfmerge(data: Data, keys: list[bytes], _args: list[bytes]) -> Reply:
     old, expiry_ms = _find(data, keys[0]) or (hyperloglog.EMPTY, 0)
     new = hyperloglog.raise_to(old, registers, has_dense)
     if not has_dense:
+        # As in PFADD, the growth of a sparse sketch tells how many registers it has gained.
         data.add_work(abs(len(new) - len(old)) * _SPLIT_WORK_BYTES // 4)
     data.put(keys[0], new, expiry_ms, expiry_ms)
     data.notify(b"pfadd", keys[0])

@@ -104,6 +104,7 @@ class _Order:
 
     descending: bool = False
     by_bytes: bool = False
+    """ALPHA: compare the bytes of the elements, instead of their numbers."""
     unsorted: bool = False
     offset: int = 0
     max_count: int = -1

@@ -65,6 +65,7 @@ class Room:
     def __init__(self, max_entries: int = INT64_MAX) -> None:
         self.left_entries = max_entries
         self.entry_bytes = _ENTRY_FRAMING_BYTES
+        """The size that each entry takes in addition to its fields."""
         self._left_bytes = limits.ELEMENTS_REPLY_BYTES
 
     def take(self, strings: list[bytes]) -> bool:
@@ -134,6 +135,7 @@ class StreamRead:
         if word == b"BLOCK" and len(args) > 1:
             self.block_ms = _to_timeout_ms(args[1])
             return 2
+        # The default makes an unknown word a syntax error too.
         if len(args) < _GROUP_OPTIONS.get(word, INT64_MAX):
             raise CommandError(SYNTAX_ERROR)
         if not in_group:

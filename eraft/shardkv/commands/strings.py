@@ -203,6 +203,7 @@ def _set_expiring(
     old: Head,
     events: tuple[bytes, bytes] = (b"set", b"expire"),
 ) -> None:
+    """Set a key that expires, and report `events`. `old` is the head of the key so far."""
     store(data, key, value, expiry_ms, old)
     is_due = expiry_ms <= data.clock_ms  # Redis stores the key, and then finds it expired
     if is_due and old is None:
@@ -345,6 +346,7 @@ def getex(data: Data, key: bytes, *, time: LateTime | None = None, persist: bool
     if time is not None:
         expiry_ms = time.expiry_ms(data.clock_ms)
         if expiry_ms > data.clock_ms:
+            # An empty patch changes only the expiry time.
             data.patch(key, 0, b"", expiry_ms, old_expiry_ms)
             data.notify(b"expire", key)
         else:

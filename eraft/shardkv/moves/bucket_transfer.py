@@ -73,7 +73,7 @@ class Import:
     cursor: bytes = b""
     """Position of the present pass."""
     index: int = 0
-    """The highest applied index of the source that was seen."""
+    """The source's applied index when it read the last chunk."""
     flushed: int = 0
     """The index of the source's last flush for which the rows copied so far were deleted."""
     frozen: bool = False
@@ -193,7 +193,7 @@ class Moves:
         return handler(self, *numbers)
 
     def flushed(self, epoch: int) -> int:
-        """Return the index of the last FLUSHALL during an export, 0 if there was none."""
+        """Return the index of the last flush during an export, 0 if there was none."""
         return int(self._rows.meta(EXPORT_NAME + b"%d" % epoch) or 0)
 
     def on_flushed(self, index: int, first: int = 0, last: int = BUCKETS - 1) -> None:
@@ -462,7 +462,7 @@ def moves_buckets(payload: bytes) -> bool:
 
 
 def readable(name: bytes, row: bytes) -> bool:
-    """Whether a META row of this name can have this value."""
+    """Whether a META row of this name can have this value; ProtocolError for a bad `Import`."""
     if name.startswith(IMPORT_NAME):
         decode_import(row)
     return not name.startswith(EXPORT_NAME) or parse_int(row) is not None

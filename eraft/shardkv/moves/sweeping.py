@@ -25,7 +25,7 @@ class Sweeper:
         self._rows = rows
         self._ownership = ownership
         self._gone = -1
-        """`ownership.gone` when the last sweep began."""
+        """`ownership.gone` when the last sweep began. The -1 makes a sweep follow each start."""
         self._next = b""
         """The first entry that is still to be looked at; empty if no sweep is under way."""
 

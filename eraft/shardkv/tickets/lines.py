@@ -37,7 +37,8 @@ def find_ended(
 ) -> Iterator[tuple[Ticket, resp.ReplyError]]:
     """Look at the next few consumer groups; yield the tickets of those that are gone.
 
-    No replica may fill such a ticket, as a deletion signals nothing.
+    The deletion of a group or of its stream does not serve the tickets that wait for it. So this
+    search finds them, each with the error for its client.
 
     `index.ending` has the lines that wait for a consumer group. Each call rotates through a few.
     """

@@ -55,9 +55,10 @@ class Extent(IntEnum):
 
     WAITING = 0
     FILLED = 1
-    """The filled tickets too. Only moves that cannot be undone stay, or their front would ask for
-    the same move again."""
+    """The filled tickets too. Only that of a BLMOVE which cannot be undone stays, or its front
+    would ask for the same BLMOVE again."""
     ALL = 2
+    """Every ticket, even that of such a BLMOVE."""
 
 
 class Cause(IntEnum):

@@ -5,9 +5,9 @@
     SESSIONS   u16 bucket, u64 node -> u64 start, u64 number of the last message, u64 evictions,
                u64 evictions before that message
 
-A new ticket takes the lowest free slot of its bucket. With a name of its own, each job would leave
-a tombstone in the store. The digest does not cover replies, or no release could correct the text of
-an error.
+A *slot* here is only the number of a row, and no hash slot. A new ticket takes the lowest free slot
+of its bucket, so rows are reused. With a name of its own, each job would leave a tombstone in the
+store. The digest does not cover replies, or no release could correct the text of an error.
 
     _TICKET_ROW kind name [row]     copy or delete a row, for the group that gets its bucket
 """
@@ -47,9 +47,11 @@ class FrontSession(NamedTuple):
     """What a bucket knows of a front."""
 
     start: int = 0
+    """The start of the front's node to which the tickets belong."""
     number: int = 0
     """The number of its last message."""
     evictions: int = 0
+    """The count of evictions in that start: see `messages.RETURN`."""
     evictions_before: int = 0
     """The count of evictions before its last message was executed."""
 

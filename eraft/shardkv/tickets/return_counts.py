@@ -31,9 +31,11 @@ Ticket: TypeAlias = ticket_index.Ticket
 
 COUNTS: Final = b"eraft:returns"
 COUNTS_TTL_MS: Final = 24 * 3600 * 1000
-"""The hash expires so long after its last count, as jobs can also leave without a ticket."""
+"""The hash expires so long after its last count. That is needed because a job can also leave its
+queue without a ticket, and then no receipt deletes its count."""
 MAX_COUNTS = 10_000
-"""For the same reason, all counts begin anew once the hash has more fields."""
+"""The counts of such jobs are never deleted one by one. So all counts begin anew once the hash has
+more fields than this."""
 
 
 class DeadJob(NamedTuple):

@@ -68,7 +68,9 @@ def put_back(
 ) -> Steps:
     """Put elements back; False if their key has another type now, or would have expired.
 
-    `count` is called if they can return, and gives the elements that it has not set aside.
+    The result is also False for a BLMOVE whose element has left its destination, or whose source is
+    its destination. `count` is called if the elements can return, and gives those that it has not
+    set aside.
     """
     row_key = codec.data_key(data.prefix, found.key)
     exists = data.head(row_key) is not None

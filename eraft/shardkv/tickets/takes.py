@@ -6,8 +6,9 @@
 script's only write: ZREM, ZREMRANGEBYSCORE, or a pop that never waits. The ticket has the call and
 the reply of that pop. For a removal it has those of a ZPOPMIN, as members return with their scores.
 
-The ticket belongs to the session of its node, though no message has asked for it. So a later start
-begins its session here, and the command of an earlier start has no effect.
+The ticket belongs to the session of its node, though no `_TICKETS` message has asked for it. So
+`_TAKE` treats starts as such a message does. If it is from a later start of the node than the
+stored session, it begins a new session. If it is from an earlier start, it has no effect.
 """
 
 from __future__ import annotations
@@ -72,7 +73,8 @@ def popped(write: list[bytes], write_reply: Any, script_reply: Any) -> list[byte
         elements = write[2:]
     else:
         elements = [it[-1] for it in RETURNED[name](b"", write, write_reply).elements]
-    fits = len(call_of(b"", write)) <= limits.TICKET_CALL_BYTES // 2  # also with a tag
+    # Half of the limit leaves room for the tag of a database, which this call lacks.
+    fits = len(call_of(b"", write)) <= limits.TICKET_CALL_BYTES // 2
     return elements if fits and {*returned}.issuperset(elements) else []
 
 

@@ -74,7 +74,9 @@ class TicketTable:
         self._data = data
         self._execute = execute
         self._loaded = bytes(BUCKETS)
+        """1 for each bucket whose tickets are in `index`: `served` as of the last `load`."""
         self._stop_bytes = 0
+        """The value of `rows.work_bytes` at which the present work yields to the next turn."""
         self.load()
 
     def load(self) -> None:
@@ -98,8 +100,8 @@ class TicketTable:
     def count(self) -> tuple[int, int]:
         """Return how many tickets wait, and how many others have an element or a reply to send.
 
-        A move that stays has given its element to its destination, and does not count. Nor does a
-        task that has its note.
+        A LASTING ticket does not count: its BLMOVE has given the element to the destination. Nor
+        does a task that has its note.
         """
         states = [it.state for tickets in self.of_fronts.values() for it in tickets.values()]
         stored = states.count(_LASTING) + states.count(_NOTED)
@@ -110,7 +112,10 @@ class TicketTable:
         return lines.find_ended(self.index, self._rows, clock_ms)
 
     def popped(self, buckets: bytes) -> list[Popped]:
-        """Return the pops that an eviction would undo now, in its order; `buckets` as `served`."""
+        """Return the pops that an eviction would undo now, the latest first.
+
+        `buckets` has a 1 for each bucket whose tickets count.
+        """
         own = (self.index.of_bucket(it) for it in self.index.buckets() if buckets[it])
         filled = [it for tickets in own for it in tickets if it.state in _RETURNABLE]
         return [*map(self._popped, sorted(filled, key=attrgetter("place"), reverse=True))]
@@ -133,7 +138,9 @@ class TicketTable:
     def on_message(self, message: Message, issued: int | None = None) -> Steps:
         """Execute `_TICKETS` on a bucket that is served; return an `Answer`, or LATE.
 
-        If the compiled handler has begun, it has written the session and `issued` so many tickets.
+        `issued` is None unless the compiled handler has begun the message. That handler has then
+        written the session, and has issued this many of the new tickets. A repeat of the last
+        message changes nothing, and only gets its answer again.
         """
         head = message.head
         front = head.bucket, head.node
@@ -151,7 +158,8 @@ class TicketTable:
             last_number = session.number if is_same_start else 0
             evictions = session.evictions if is_same_start else 0
             if head.number != last_number + 1 or head.evictions > evictions:
-                # A recovery has lost the end of the log.
+                # The front has skipped a number, or knows of evictions that this log lacks. So a
+                # recovery has lost the end of the log, which counts as a further eviction.
                 self.records.use()
                 evictions = max(evictions, head.evictions) + RETURN
             # The tickets of an earlier start, or from before the recovery, are taken back.
@@ -165,6 +173,7 @@ class TicketTable:
         return Answer(session.evictions, kept, session.evictions_before)
 
     def _execute_lists(self, message: Message) -> Steps:
+        """Execute the lists of a message: first `new`, then `done` and `leave`, then `back`."""
         rows = self._rows
         bucket = message.head.bucket
         node = message.head.node
@@ -202,8 +211,9 @@ class TicketTable:
     def take(self, owner: takes.Owner, tag: bytes, write: list[bytes]) -> Steps:
         """Execute `_TAKE` on a bucket that is served.
 
-        The script's reply is made, so the pop comes before any return, and ENTRY_TICKET_BYTES does
-        not apply.
+        The leader has already made the script's reply, so the pop has to get the same elements
+        here. That is why it runs before the tickets of an earlier start return theirs, and why
+        limits.ENTRY_TICKET_BYTES does not stop it.
         """
         bucket, node, start, serial = owner
         last_start = self.records.session(bucket, node).start
@@ -290,7 +300,8 @@ class TicketTable:
         tickets = [it for it in matched if it.state is _UNNOTED]
         for ticket in tickets:
             yield from self.marks.on_note(ticket)
-        # An exchange can put one tag into several queues, and a note does not say which it is for.
+        # An exchange of Celery can put one delivery tag into several queues, and a note does not
+        # say which it is for. So a note confirms a ticket only if no other one has its tag.
         if len(tickets) == 1:
             yield from self._reset_counts(tickets[0])
             self.index.restate(tickets[0], _NOTED)
@@ -356,7 +367,9 @@ class TicketTable:
         lacks = self._rows.key_index.lacks
         try:
             for row_key, condition in call.conditions:
-                # Streams are slow to open, and nothing is there for a group with a waiter.
+                # Two shortcuts spare a read of the key. If a ticket already waits with the same
+                # condition of XREADGROUP, the stream has nothing new for that consumer group. And a
+                # pop gets nothing from a key that the key index lacks.
                 is_awaited = condition.can_end and condition in rows.awaited.get(row_key, ())
                 is_empty = is_awaited or (call.sources and lacks(row_key))
                 if not is_empty and waits.holds(rows, clock_ms, row_key, condition):
@@ -412,7 +425,8 @@ class TicketTable:
     ) -> Steps:
         """Delete tickets, and return their elements: those that were popped last come first.
 
-        Only a return that has one of the `causes` is counted.
+        Only a return that has one of the `causes` is counted. With `keeps_moves`, a BLMOVE that
+        cannot be undone keeps its ticket.
         """
         for ticket in sorted(tickets, key=attrgetter("place"), reverse=True):
             call = ticket.call

@@ -56,9 +56,10 @@ class Budget:
 
     @property
     def is_logged(self) -> bool:
-        """Whether the log has a budget. Until then, only each command's gathered elements count.
+        """Whether the log has a budget, as it does from features.GROUP_CONFIG on.
 
-        That is so from features.GROUP_CONFIG on. Before, `budget_bytes` is a fixed limit.
+        Before that, `budget_bytes` is a fixed limit, and only the elements that each command
+        gathers count against it.
         """
         return self._rows.protocol >= features.GROUP_CONFIG
 

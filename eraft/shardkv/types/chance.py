@@ -30,7 +30,7 @@ class Chance:
     def of_write(cls, view: View, row_key: bytes, length: int) -> "Chance":
         """Return the generator of a logged command on a collection, also on a write set.
 
-        The seed has no log index. It consists of the log's clock, the length and the key.
+        The seed consists of the log's clock, the length and the key, which all replicas share.
         """
         return cls(b"%d %d %b" % (view.clock_ms, length, view.name_of(row_key)))
 

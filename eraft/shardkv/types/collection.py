@@ -226,8 +226,8 @@ class Hashed(Collection):
         """Return the size that a scan for `count` fields counts for one field with its value.
 
         The size of the largest element serves as an estimate if `count` of those would fit. Before
-        features.MEASURED_ELEMENTS it always does: replicas of older releases count so, and all
-        replicas must store the same replies to relayed reads.
+        features.MEASURED_ELEMENTS that estimate is always used: replicas of older releases count
+        so, and all replicas must store the same replies to relayed reads.
         """
         bound_bytes = self._tree.largest_bytes + 1
         if (

@@ -99,7 +99,7 @@ class ExpiryIndex:
             self.expect(_of_fields_ms(expiry_ms))
 
     def expect(self, expiry_ms: int) -> None:
-        """Record that the expiry index has a new entry at this time."""
+        """Let `due` look again from this time on, because the index has a new entry there."""
         self.next_key = min(self.next_key, expiry_ms.to_bytes(_TIME_BYTES, "big"))
 
     def due(

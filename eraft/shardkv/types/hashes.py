@@ -162,7 +162,10 @@ class ExpiringHash(Hash):
             self._note_earliest()
 
     def remove_expired(self, max_count: int) -> None:
-        """Remove up to `max_count` expired fields, the earliest first; all if no other is left."""
+        """Remove up to `max_count` expired fields, the earliest first.
+
+        If all fields of the hash have expired, remove them all at once, however many they are.
+        """
         if self._expired and not self:
             self.clear()
             self._expired = self.root.field_expiry_ms = 0
@@ -207,6 +210,7 @@ class ExpiringHash(Hash):
         return int.from_bytes(name[len(_BY_TIME) : _FIELD_AT], "big")
 
     def _note_earliest(self) -> None:
+        """Set `root.field_expiry_ms` from the first item of the section `u`, 0 without one."""
         first = self._tree.rank_of(_BY_TIME)
         self.root.field_expiry_ms = self._time_at(first) if first < len(self._tree) else 0
 

@@ -147,7 +147,7 @@ class View:
         return self._rows.digest
 
     def count_draw(self) -> int:
-        """Count a read that draws at random, and return how many have done so before."""
+        """Count a read that draws at random; return the number of earlier ones, for its seed."""
         earlier: int = self._rows.draws.count
         self._rows.draws.count += 1
         return earlier
@@ -273,7 +273,7 @@ class View:
         return self._roots
 
     def end_command(self, succeeded: bool) -> None:
-        """Close the collections that the present command has opened."""
+        """Close the collections of the present command, and drop their changes if it has failed."""
         roots, self._roots = self._roots, None
         if roots is not None:
             self._rows.add_work(roots.pages.work_bytes)
@@ -363,6 +363,7 @@ class View:
         return value_type.memory_bytes(row_key, size_bytes)
 
     def _known(self, row_key: bytes) -> tuple[bytes, int]:
+        """Return the head of the row of a key that exists: the row or its header, and its size."""
         head = self._rows.head(row_key)
         assert head is not None, "the caller has seen its head"
         return head

@@ -161,7 +161,7 @@ def check_copy(args: list[bytes]) -> int:
 
 
 def put_copy(rows: ReplicaRows, args: list[bytes], served: bytearray) -> bytes:
-    """Execute `_ROW`."""
+    """Execute `_ROW`. It has an effect only within a `_CHUNK`, on a bucket of that import."""
     if len(args) not in (3, 4) or parse_int(args[1]) not in KINDS or len(args[2]) != _NAME.size:
         return _MALFORMED
     if rows.importing and served[_NAME.unpack(args[2])[0] % BUCKETS]:
@@ -238,6 +238,7 @@ class Garbage:
                 self._next = key
                 break
             if row is None:  # the scan has crossed many deleted rows
+                # That takes time too, so it is charged like the sweeps of a whole tick.
                 self.allowance -= limits.SWEPT_ROWS
                 continue
             bucket, number = _NAME.unpack(key[layout.PREFIX_BYTES :])
@@ -261,7 +262,10 @@ class Garbage:
         return min(len(children) * each, limits.SWEEP_ROWS)
 
     def sweep(self, args: list[bytes]) -> bytes:
-        """Execute `_SWEEP`: the children that are inner pages become rows of garbage themselves."""
+        """Execute `_SWEEP`: delete children of a row of garbage, up to about limits.SWEEP_ROWS.
+
+        The children that are inner pages become rows of garbage themselves.
+        """
         rows = self._rows
         bucket, number = map(parse_int, args[1:]) if len(args) == 3 else (None, None)
         if bucket is None or number is None or not 0 <= bucket < BUCKETS or number < 0:

@@ -29,6 +29,7 @@ AFTER = b"PX"
 TYPES: Final = {it.name: it for it in FORMS}
 _WITH_TIMES: Final = b"hash+ttl"
 _END_AT: Final = 4
+"""The index of MORE, LAST, PXAT or PX among the arguments."""
 _ARGUMENT_BYTES: Final = 16
 """The size of an argument without its data."""
 
@@ -60,7 +61,7 @@ class Piece(NamedTuple):
         value_type = HASH if has_times else TYPES.get(args[2].lower())
         # After MORE and LAST there is no time. This then reads that word, and gives 0.
         time_ms = parse_int(args[start - 1]) or 0
-        # Both forms came with the same protocol version.
+        # Hashes with expiring fields and paged strings came with the same protocol version.
         is_newer = has_times or value_type is PAGED_STRING
         if value_type is None or (is_newer and protocol < features.PAGED_STRINGS):
             raise ProtocolError(f"this program does not know the type {args[2][:20]!r}")

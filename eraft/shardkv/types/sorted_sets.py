@@ -3,8 +3,8 @@
     m, u32 crc32(member), member    -> score
     s, score, member                -> nothing
 
-A score is a double whose big-endian bytes sort as the numbers do: a positive one has its sign bit
-set, and a negative one all bits inverted. -0 is stored as 0.
+A score is a big-endian double, changed so that its bytes sort as the numbers do: a positive score
+gets its sign bit set, and a negative one gets all bits inverted. -0 is stored as 0.
 
 A *section* is the items whose names begin with the same letter. All of `m` comes before `s`, so the
 member of rank r has its item of `s` at rank `len(self) + r` of the tree.
@@ -29,12 +29,16 @@ _BATCH = 256
 """`remove_ranks` reads this many members at a time, if all members are short."""
 _MEMBER_AT = len(_BY_SCORE) + _BITS.size
 ORDERED_BYTES: Final = limits.ITEM_NAME_BYTES - _MEMBER_AT
-"""Among members with the same score, only this many first bytes decide the order."""
+"""Among members with the same score, only this many first bytes decide the order. If those are
+equal too, the SHA-256 in the shortened name of a long member decides: see `collection.py`."""
 _by_member = partial(primitives.hashed_name, _BY_MEMBER)
 
 
 class SortedSet(Hashed):
-    """Members in the order of their scores, and then of their bytes. No score is NaN."""
+    """Members in the order of their scores, and then of their first ORDERED_BYTES bytes.
+
+    No score is NaN.
+    """
 
     __slots__ = ()
 
@@ -45,6 +49,7 @@ class SortedSet(Hashed):
         return len(self._tree) // 2
 
     def __iter__(self) -> Iterator[bytes]:
+        # `name_of_item` takes the first of any pair, here the member of (member, score).
         return map(name_of_item, self.members(0, len(self)))
 
     def score(self, member: bytes) -> float | None:
@@ -130,8 +135,10 @@ class SortedSet(Hashed):
             tree.remove_ranks(0, length)
             for name in chain.from_iterable(self._by_score(0, left, shift=1)):
                 if len(name) > limits.ITEM_NAME_BYTES and self.view.budget.is_logged:
-                    # A long name gets a row of its own, which counts against the memory budget.
+                    # A long name gets a row of its own, which `gather` charges to the memory
+                    # budget. Older releases do not, so this waits until the log has a budget.
                     gather(self.view, len(name))
+                # Make the item of `m` from the name in `s`: one letter, the score and the member.
                 self._put(self._name(name[_MEMBER_AT:]), name[1:_MEMBER_AT])
         else:
             for names in self._by_score(length + rank, count, shift=-1):

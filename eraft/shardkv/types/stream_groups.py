@@ -149,9 +149,11 @@ class ConsumerGroup:
         return None if entries_read == UNKNOWN else wrapped(entries_added - entries_read)
 
     def _has_gap(self, first_id: int, last_id: int, next_id: int) -> bool:
-        """Return whether entries may be missing after `last_id`, so `entries_read` cannot count on.
+        """Return whether entries may be missing between `last_id` and the entry `next_id`.
 
-        The rule of Redis 7.0 overlooks entries that were trimmed, or deleted before `next_id`.
+        Then adding 1 to `entries_read` would be wrong. `first_id` is that of the stream's first
+        entry. The rule of Redis 7.0 overlooks entries that were trimmed, or deleted before
+        `next_id`.
         """
         deleted_id = self.stream.state.max_deleted_id
         if self.is_as_in_7_4:

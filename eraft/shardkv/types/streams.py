@@ -142,7 +142,7 @@ class Section:
             ranks = ranks[len(items) :]
 
     def ids(self, ranks: range) -> Iterator[int]:
-        """Yield the names of `items` that are ids."""
+        """Yield the ids at these ranks, in a section whose names are ids."""
         return (decode_id(name) for name, _ in self.items(ranks, values=False))
 
     def remove_ranks(self, ranks: range) -> None:
@@ -240,7 +240,7 @@ class Stream(Collection):
         self.set_state(entry_id, max_deleted_id, entries_added + 1)
 
     def remove(self, entry_id: int) -> bool:
-        """Remove an entry, which does not count as deleted; return whether it was there."""
+        """Remove an entry, but leave `max_deleted_id` as it is; return whether it was there."""
         return self._entries.remove(encode_id(entry_id))
 
     def delete(self, entry_id: int) -> bool:
@@ -252,5 +252,5 @@ class Stream(Collection):
         return True
 
     def trim(self, count: int) -> None:
-        """Remove the first entries, in logarithmic time. They do not count as deleted."""
+        """Remove the first entries, in logarithmic time. `max_deleted_id` stays as it is."""
         self._entries.remove_ranks(self._entries.ranks()[:count])

@@ -56,7 +56,7 @@ def overwrite(data: Data, key: bytes, head: Head, patches: Sequence[Patch], even
     """Change parts of a string, or create it. `event` is the keyspace notification, b"" for none.
 
     The patches are in ascending order. If the string stays plain, the gaps between them are
-    overwritten with zeros, so the caller must leave no other gaps.
+    overwritten with zeros. So for a plain string, a gap may lie only beyond its present end.
     """
     expiry_ms, old_bytes = head or (0, 0)
     last_offset, last_part = patches[-1]
