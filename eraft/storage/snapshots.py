@@ -116,7 +116,7 @@ class Cursor:
         return Cursor(self.number + 1, self.rows + len(keys), checksum, keys[-1])
 
     def after_part(self, size_bytes: int) -> "Cursor":
-        """Return the cursor after a chunk that ends no row."""
+        """Return the cursor after a chunk that ends no row: a part of a split row, or no data."""
         return replace(self, number=self.number + 1, offset=self.offset + size_bytes)
 
 

@@ -57,7 +57,7 @@ class Row:
 
 
 class LogEnd:
-    """The state of a group that nearly every record changes: hard state, last entry, last row."""
+    """The state of a group that nearly every record changes: hard state, last entry, index rows."""
 
     __slots__ = ("hard_state_payload", "last_index", "rows")
 

@@ -137,8 +137,10 @@ class WriteAheadLog:
         self._spare = recovered.spare
         self._oldest_sequence = recovered.oldest_sequence
         self._oldest_position = recovered.oldest_position
+        """The oldest segment that is not retired, and the position of its first record."""
         self._retired = recovered.retired
         self._compaction: Compaction | None = None
+        """The pass over all groups that is under way, which finds the segments to retire."""
         self._compaction_due = True
         self._copy_due = False
         """Whether the next compaction may copy entries. Each `release` allows that once."""
@@ -148,6 +150,7 @@ class WriteAheadLog:
         self._failing = False
         """Whether the last preparation has failed. Only the first failure in a row is logged."""
         self._retry_awaited = False
+        """Whether preparations pause after a failure, until `retry_preparation` is called."""
         self._leftover: list[str] = []
         """The files of failed preparations, which the next one removes."""
         self._prepared = 0

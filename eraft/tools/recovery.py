@@ -16,7 +16,7 @@ Survivors = dict[int, tuple[int, ...]]
 
 
 def check_reach(report: status_report.Status, chosen: list[int]) -> None:
-    """Refuse to give up replicas on nodes that run, and only cannot be reached from here."""
+    """Refuse to recover a `chosen` group if a running node of it cannot be reached from here."""
     for group in report["groups"]:
         if group["gid"] in chosen and group["unreached"]:
             raise CommandFailed(

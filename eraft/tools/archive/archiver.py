@@ -82,9 +82,11 @@ class Policy:
     """The flags of `eraft archive run`."""
 
     keep_ms: int | None
+    """How far back moments stay restorable. With None, nothing is ever deleted."""
     base_every_ms: int
     spool: str
     take_over: int | None
+    """The sequence of the archive's last object, if the operator lets a clone continue there."""
 
 
 class _Stored(NamedTuple):
@@ -105,6 +107,7 @@ class Archiver:
             self._spool = Spool(policy.spool)
         self._table = catalog.known(records.read_table(nodes.ask("STATUS", "TABLE")))
         self._users_revision = -1
+        """The newest revision of the users that was read from the metaserver, -1 before any."""
         self._users_due_ms: int | None = None
         """The time since which a node has had newer users than the recorder, or None."""
         self._users_read_s = -inf
@@ -123,10 +126,12 @@ class Archiver:
         self._compared: set[int] = set()
         """The groups whose logs were compared with the archive."""
         self._is_scrubbed = threading.Event()
+        """Set once the first search for lost objects has succeeded."""
         self._is_uploading = threading.Event()
         self._recorder: Recorder
         self._last_stored: Header
         self._last_sha256 = ""
+        """The header and the hash of the last log object that the store is known to have."""
 
     def _now_ms(self) -> int:
         """Return the Unix time. Steps of the wall clock after the start do not affect it."""
@@ -377,6 +382,7 @@ class Archiver:
             time.sleep(_TICK_S)
 
     def _learn(self, connection: admin.Connection) -> None:
+        """Tell a node the archive's progress once, and fetch its table and users if newer."""
         archived_ms, gap_ms = self._stored
         # The nodes must also see a lag while the first bases are being copied, or nobody would
         # notice that these never end. The same goes for new users that cannot be fetched.
@@ -501,7 +507,10 @@ class Archiver:
 
 
 def _introduce(connection: admin.Connection, node: NodeAddress) -> None:
-    """Tell a node the release of this archiver, for `eraft upgrade finish`."""
+    """Check that the right node answers, and tell it the release of this archiver.
+
+    `eraft upgrade finish` needs to know that release.
+    """
     if connection.json("STATUS")["store_id"] != node.store_id:
         raise CommandFailed(f"another node answers at {node.admin}")
     with suppress(admin.Unsupported):  # an earlier node, with which no upgrade can be finished

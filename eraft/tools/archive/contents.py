@@ -179,6 +179,7 @@ class Archive:
         return objects.writer_of(self._fetch(objects.log_name(self._users_at(time_ms))))
 
     def _users_at(self, time_ms: int) -> int:
+        """Return the sequence of the log object with the users of a moment, 0 if none has them."""
         return (self.first_with(lambda it: it.archived_ms >= time_ms) or self.newest).users
 
     # Searches

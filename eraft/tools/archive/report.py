@@ -29,6 +29,7 @@ class Loss(NamedTuple):
     gids: list[int]
     """The groups whose present state needs it."""
     log_objects: int = 0
+    """The length of the run. It is 0 for a piece, and for a run before the oldest log object."""
 
 
 def losses(archive: Archive, since: int) -> Iterator[Loss]:

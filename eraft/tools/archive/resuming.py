@@ -39,7 +39,10 @@ would knock again and again, until one knock went unanswered.
 """
 
 _Note: TypeAlias = dict[str, Any]
-"""See `ArchiveNote.described`."""
+"""A node's note, as `ArchiveNote.described` returns it. `archived_ms` is the last moment that the
+node was told of. `archiver` is the id of the archiver that has told it, `silent_s` ago. These two
+are None if no archiver has reported since the node started.
+"""
 
 
 def identity(url: str, header: Header) -> list[int]:

@@ -31,6 +31,7 @@ class _Item(NamedTuple):
     file: IO[bytes] | None = None
     start: int = 0
     end: int = 0
+    """The range of `file` that has the pickled object. `file` is None for one in memory."""
 
 
 class Spool:

@@ -92,6 +92,7 @@ class CommandSender:
         self.timeout_s = _RETRY_TIMEOUT_S
         """How long `request` retries."""
         self.on_retry: Callable[[str], None] = lambda _why: None
+        """Called with the reason before each retry."""
         self._pool = ThreadPoolExecutor(_THREADS)
 
     def close(self) -> None:
@@ -128,7 +129,7 @@ class CommandSender:
         return self._execute(commands, self.timeout_s)
 
     def set_unless_full(self, key: bytes) -> None:
-        """Make an empty string, but do not wait for a group whose disks are full."""
+        """Set a key to an empty string, but give up silently if its group's disks are full."""
         self._execute([Command(key, admin.encode("SET", key, ""))], self.timeout_s, "MISCONF")
 
     def wants_login(self) -> bool:
@@ -200,7 +201,10 @@ class CommandSender:
     def _execute(
         self, left: Sequence[Command], timeout_s: float, *tolerated: str
     ) -> dict[bytes, Any]:
-        """Execute commands in any order, or up to a `tolerated` error; return replies by key."""
+        """Execute commands in any order, and retry them for `timeout_s`; return replies by key.
+
+        An error with one of the `tolerated` codes ends the retries, without an exception.
+        """
         deadline_s = time.monotonic() + timeout_s
         full_deadline_s = inf
         replies: dict[bytes, Any] = {}

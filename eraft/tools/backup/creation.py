@@ -15,6 +15,7 @@ from eraft.tools.failures import CommandFailed
 from eraft.tools.terminal.progress_bar import ProgressBar
 
 CopyParts = Callable[[], tuple[Part, ...]]
+"""Writes the keys of each group, and returns the manifest's record of each group's file."""
 Copied = tuple[Manifest, Accounts | None]
 
 

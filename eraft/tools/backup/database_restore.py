@@ -174,6 +174,7 @@ class DatabaseRestore:
         return found.loaded != _FENCED
 
     def _clear(self) -> None:
+        """Delete the selected keys, and set the checkpoint to the start of the load."""
         clearing = replace(self._state, loaded=_CLEARING)
         if self._selection.match != _ALL:
             for batch in replay_request.batched(self._deletions()):
@@ -184,6 +185,7 @@ class DatabaseRestore:
         return (it.data for it in self._selection.deletions(self._nodes))
 
     def _refuse_keys(self) -> None:
+        """Raise CommandFailed if the database has any selected key."""
         if self._selection.match == _ALL:
             # A node that has just started cannot tell the number of keys yet.
             while self._keys == replay.UNCOUNTED:
@@ -218,6 +220,7 @@ class DatabaseRestore:
         self._set(fence.OPEN + secrets.token_hex(8).encode(), [])
 
     def _set(self, wanted: bytes, commands: list[bytes]) -> None:
+        """Execute commands, and set the fence to `wanted`; CommandFailed unless both succeed."""
         self.is_fenced = True  # if the request fails, its outcome is unknown
         error = self._request(self._value, wanted, commands)
         if self._value == replay.FAILED + wanted:

@@ -67,7 +67,10 @@ def current_table(nodes: Nodes) -> ConfigTable:
 
 @contextmanager
 def moves_held(nodes: Nodes, database: int | None = None) -> Iterator[None]:
-    """Hold new moves, and wait until the open ones are done, or that of a database."""
+    """Keep new moves from starting during the block, and first wait for the open ones to end.
+
+    With `database`, wait only for a move of that database.
+    """
     done = threading.Event()
 
     def is_moving() -> bool:
@@ -135,7 +138,10 @@ def _find_leaders(nodes: Nodes, only: int | None = None) -> dict[int, str]:
 def _begin_copy(
     nodes: Nodes, gid: int, check: Callable[[], None], *options: str | int
 ) -> tuple[admin.Connection, dict[str, Any]]:
-    """Return a connection with a copy, and its header. The node need not lead from then on."""
+    """Send COPY to the leader of a group; return the connection, and the header of the copy.
+
+    The node need not lead from then on. `check` raises if the caller has given up.
+    """
     check()
     connection = admin.Connection(_find_leaders(nodes, gid)[gid], answer_s=status_report.COUNT_S)
     try:

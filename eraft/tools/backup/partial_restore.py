@@ -51,6 +51,7 @@ clocks differ.
 
 
 def check_cluster(nodes: Nodes, selection: Selection) -> None:
+    """Raise unless the flags fit the cluster's mode, and the cluster can restore a part."""
     if (mode_of(nodes) == STANDALONE) == (selection.database is None):
         raise ConfigError(
             "in standalone mode, --match needs --database"
@@ -106,6 +107,7 @@ class PartialRestore:
     selection: Selection
     needs: Needs
     batches: Callable[[Selection], Iterator[list[Command]]]
+    """Reads the backup, and yields the commands of a selection."""
     replaces: bool
     is_dry: bool
 
@@ -188,7 +190,10 @@ def _database(nodes: Nodes, selection: Selection, *, is_dry: bool) -> Iterator[D
 def hinting(
     hint: str, applies: Callable[[], bool], caught: type[EraftError] = EraftError
 ) -> Iterator[None]:
-    """Add a hint to an interruption, and to an error after which it applies."""
+    """Add a hint to an interruption of the block, and to an error if `applies` returns True.
+
+    OtherRestore gets no hint, because it is about another run than this one.
+    """
     try:
         with if_interrupted(hint):
             yield

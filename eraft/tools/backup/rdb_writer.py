@@ -178,6 +178,7 @@ class RdbWriter:
         self.write(b"".join(rest))
 
     def _elements(self, last: Piece) -> Iterator[Element]:
+        """Yield the elements of all pieces, and set `ambiguous` if a stream entry calls for it."""
         for piece in self._pieces(last):
             for element in piece.elements():
                 if element[0] == ENTRY and any(len(it) in _AMBIGUOUS_BYTES for it in element):

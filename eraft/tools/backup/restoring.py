@@ -116,7 +116,7 @@ def whole(nodes: Nodes) -> Scope:
 
 
 def is_reserved(nodes: Nodes) -> bool:
-    """Return whether the cluster refuses clients for a restore, or may do so."""
+    """Return whether the cluster refuses clients for a restore; True if no node tells."""
     try:
         return bool(nodes.ask("STATUS")["reserved_for"])
     except EraftError:
@@ -144,7 +144,11 @@ def matching(nodes: Nodes, selection: Selection, *, replaces: bool) -> Scope:
 
 
 def check(nodes: Nodes, scope: Scope) -> Accounts:
-    """Return the users, unless the restore has to be refused before clients notice anything."""
+    """Return the users, and raise if the restore has to be refused. Nothing is changed.
+
+    A reservation is no obstacle if a run with the same scope has left it, or any run that was still
+    checking for keys.
+    """
     accounts = group_copies.copy_accounts(nodes)
     if not accounts.only:
         scope.check()

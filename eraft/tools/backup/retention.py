@@ -27,7 +27,10 @@ def backups(directory: Path) -> list[Path]:
 def prune(newest: Path, keep: int) -> list[Path]:
     """Delete the cluster's old backups beside `newest`, so that `keep` remain; return the deleted.
 
-    A directory that is not a complete backup stays, because it may be one that is being made.
+    `newest` is the backup of the whole cluster that was just made. It counts as one of `keep`,
+    which is at least 1. A directory that is not a complete backup stays, because it may be one that
+    is being made. Symbolic links, backups of a single database and those of other clusters stay
+    too, and do not count.
     """
     cluster_id = backup_format.read(newest).cluster_id
     others = [it for it in backups(newest.parent) if it != newest]
@@ -40,6 +43,7 @@ def prune(newest: Path, keep: int) -> list[Path]:
 
 
 def _cluster_of(directory: Path) -> str:
+    """Return the cluster id of a backup, or "" for a directory that `prune` must leave alone."""
     try:
         manifest = backup_format.read(directory)
     except Damaged:

@@ -43,7 +43,10 @@ class SizeLimits:
 
     @classmethod
     def of_cluster(cls, nodes: Nodes, only: int | None, *, keeps_keys: bool) -> SizeLimits:
-        """Return the present limits of one database, or of all for None."""
+        """Return the present limits of one database, or of all for None.
+
+        `keeps_keys` says that the present keys stay, and so count towards the sizes.
+        """
         try:
             databases = nodes.ask("STATUS", "USAGE")["databases"]
         except admin.Refused:  # early releases tell no usage, and have no sizes
@@ -59,7 +62,10 @@ class SizeLimits:
         return [at for at, it in self.sizes.items() if it.policy.evicts]
 
     def refuse_excess(self, lasting_bytes: Mapping[int, int]) -> None:
-        """Raise CommandFailed if keys without a TTL cannot fit. The figures are lower bounds."""
+        """Raise CommandFailed if keys without a TTL cannot fit.
+
+        `lasting_bytes` has a lower bound of their size, by database.
+        """
         for database, size in self.sizes.items():
             needed_bytes = lasting_bytes.get(database, 0)
             # These two policies never evict a key without a TTL.

@@ -11,13 +11,17 @@ from xml.sax.saxutils import escape
 WIDTH = 410
 """The width of a panel in pixels. Two fit into a README without being scaled."""
 _COLUMNS = 2
+# Sizes in pixels: the width of a label, and the heights of a bar's row, a panel's head and the
+# chart's title. `_VALUE` is the width of the number behind a bar.
 _LABEL = 130
 _ROW = 24
 _HEAD = 36
 _TITLE = 44
 _VALUE = 70
 _CHARS = 50
+"""The length of the longest bar of a text chart, in characters."""
 _NOTE = 18
+"""The height of a line of text below the panels, in pixels."""
 _COLOURS = ("#3b7fc4", "#d0554a", "#e09a3c", "#8a919c", "#8fb8dd", "#5fa377")
 _STYLE = (
     "<style>.page{fill:#fff} text{fill:#1f2328}"

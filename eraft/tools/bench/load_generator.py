@@ -34,6 +34,7 @@ from eraft.types import BUCKETS
 
 RETRY_DELAY_S = 0.01
 GIVE_UP_S = 30.0
+"""A refused command is sent again until this long after its window was first sent."""
 REFRESH_EVERY_S = 1.0
 DRAIN_S = 10.0
 """A run that is cancelled waits so long for the replies to the commands that it has sent."""
@@ -47,7 +48,7 @@ _SIMPLE = b"+-:_#,"
 Command = tuple[int, bytes, bytes | Callable[[bytes], bytes]]
 """The bucket, the encoded command, and a command that is sent after the reply, or b"".
 
-A function makes that command of the reply."""
+In place of that second command, there may be a function that makes it from the reply."""
 
 
 class Source(Protocol):
@@ -203,6 +204,7 @@ class LoadGenerator:
         self._left = requests
         self._seconds = seconds
         self._interval_s = pipeline / per_s
+        """The planned time from one window to the next, 0 without a rate."""
         self._started_s = self._planned_s = 0.0
         self._end_s = inf
         self._clients = [_Worker(self, pushes) if pushes else _Client(self) for _ in range(clients)]
@@ -211,7 +213,7 @@ class LoadGenerator:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def warm_up(self, seconds: float) -> None:
-        """Load before `run`, which gets the connections. Only errors are counted."""
+        """Send load for some seconds. `run` reuses the connections, and counts only the errors."""
         requests, self._left = self._left, None
         try:
             await self._load(seconds)

@@ -63,8 +63,11 @@ class Load:
     keys: int = 10_000
     value_bytes: int | None = None
     zipf: float | None = None
+    """The exponent of the keys' Zipf distribution; with 0, all keys are equally likely."""
     rate: int | None = None
+    """Operations per second. With None, the load runs as fast as it can."""
     requests: int | None = None
+    """If set, each measurement ends after so many operations, and `seconds` does not limit it."""
     seconds: float = DEFAULT_SECONDS
     warm_up: float | None = None
 

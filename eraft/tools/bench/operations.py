@@ -20,6 +20,7 @@ MAX_ZIPF: Final = 0.999
 _PRIME: Final = 2_654_435_761
 """Larger than any number of keys, so a multiplication by it permutes them."""
 _VALUE_OFFSETS: Final = 1 << 20
+"""A value is a slice of one block of random bytes, and begins at one of so many offsets."""
 _RATIO: Final = re.compile(r"([0-9]{1,9}):([0-9]{1,9})")
 
 
@@ -29,6 +30,7 @@ class Operation:
 
     command: bytes
     value: bool = False
+    """Whether a value follows the key."""
     reads: bool = True
     """Whether the keys have to be present."""
     key: bytes = b"key:%d"
@@ -37,6 +39,7 @@ class Operation:
     after_get: bool = False
     """Whether the command waits for a GET of its key. The two count as one operation."""
     ycsb: bool = False
+    """Whether the defaults of the value size and of the keys' distribution are those of YCSB."""
 
 
 OPERATIONS: Final = {

@@ -46,6 +46,7 @@ _OTHER_COMMANDS = ": try STATUS, "
 _UNANSWERED = "the metaserver did not answer in time"
 """The start of a released error that has no code."""
 UNREADABLE = "Protocol error"
+"""The start of the error for input that a node cannot parse. It then closes the connection."""
 EARLIER = "this node runs an earlier eraft, which does not know this command; upgrade it first"
 
 Reply = bytes | int | None | list["Reply"]

@@ -34,6 +34,7 @@ class Credentials:
     """The CA, the certificate and its key."""
     _tls_contents: dict[str, bytes] = field(default_factory=dict)
     _password_contents: dict[str, bytes] = field(default_factory=dict)
+    """By path: the contents of the files at the last `renew`, by which it notices a change."""
 
     def read_tls(self, ca_file: str, cert: str, key: str) -> None:
         """Load the TLS files."""

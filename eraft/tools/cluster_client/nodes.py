@@ -40,9 +40,10 @@ class Nodes:
         self.addresses[node_id] = self.addresses.pop(node_id)
 
     def know(self, node_id: int, where: str) -> None:
-        """Add a node that can be asked, unless its address is known without its id.
+        """Add a node that can be asked, unless its address is already listed under an unknown id.
 
-        A node that has replaced another one may have the same address.
+        An address under another real id is no obstacle: a node that has replaced another one may
+        have the same address.
         """
         # An id of 0 or below marks an address whose node is not known.
         if all(known != where or it > 0 for it, known in self.addresses.items()):

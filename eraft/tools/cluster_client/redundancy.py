@@ -22,6 +22,7 @@ LAG_S = 1.0
 def settled(gather: Callable[[], Status]) -> Status:
     """Return a report in which each node has `behind` (gids) and `cut_from` (node ids).
 
+    While a node lags or a group may be electing, `gather` is called again, for up to PATIENCE_S.
     If any of these lists is not empty, the report's `served` is False.
     """
     history: list[tuple[float, Status]] = []

@@ -252,6 +252,7 @@ def group_rows(nodes: list[Status], table: Status | None = None) -> list[Status]
                 "empty": bool(owners) and not needs_none,
                 "databases": databases.get(gid, []),
                 "awaits_buckets": gid in awaiting,
+                # A data group with the weight 0 gives up its buckets, and is then removed.
                 "leaving": gid in groups and gid > 0 and not groups[gid]["weight"],
                 "replicas": reported,
                 "wanted_replicas": wanted.get(gid, 0),
@@ -329,7 +330,7 @@ def ask_metaserver(nodes: Nodes, *words: str | bytes | int) -> Any:
 
 
 def why_silent(nodes: Nodes) -> str:
-    """Return the end of a sentence about the metaserver, if it has no leader."""
+    """Return the end of a sentence that says that the metaserver has no leader, or else ""."""
     with contextlib.suppress(EraftError):
         report = gather(nodes.addresses)
         if not any(

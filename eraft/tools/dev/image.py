@@ -28,7 +28,10 @@ def enter_redis_directory() -> None:
 
 
 def with_command(words: Sequence[str]) -> Sequence[str]:
-    """Return a container's command, in which Redis's image lets one leave out `redis-server`."""
+    """Return a container's command, with `redis-server` put before Redis's flags or a .conf file.
+
+    Redis's image lets one leave that word out.
+    """
     if not (words and is_inside()):
         return words
     from eraft.tools.dev import directive_table

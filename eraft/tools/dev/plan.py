@@ -31,6 +31,7 @@ class StartPlan:
     """Its `data_dir` is "" if the data is temporary."""
     endpoints: Endpoints
     has_admin: bool
+    """Whether the admin port opens. By default, it stays closed if no client can connect by TCP."""
     users: Users | None
     """The users that the directives declare. None if the stored users stay."""
     redis_directory: str
@@ -40,4 +41,6 @@ class StartPlan:
     log_level: str
     is_daemon: bool
     is_supervised: bool
+    """Whether systemd waits to be told that the node is ready."""
     remarks: list[str]
+    """Lines for the user about directives that do not have the effect that they have in Redis."""

@@ -146,6 +146,7 @@ class RedisSettings:
             self.last[name] = replace(directive, values=(self._read(name, value),))
 
     def _read(self, name: str, value: bytes) -> bytes:
+        """Return a valid value, or raise InvalidValue. A node's setting also goes to `live`."""
         if name in _READERS:
             return _READERS[name](value)
         if name == _OUTPUT:

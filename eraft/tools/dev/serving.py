@@ -44,6 +44,7 @@ class Start:
     plan: StartPlan
     as_json: bool
     as_redis: bool
+    """Whether the command is `eraft redis-server` or `eraft valkey-server`, and not `eraft dev`."""
     parent: int | None
     """The pid of the parent, if the node is to stop when that process ends."""
     daemon: Daemon | None
@@ -182,7 +183,10 @@ class Start:
         return "\n".join([*lines, "Ready to accept connections"] if self.as_redis else lines)
 
     async def _outlive_parent(self) -> None:
-        """Return once the parent has ended. No signal tells of a parent that is killed."""
+        """Return once the parent has ended, or never if `parent` is None.
+
+        It polls, because no signal tells of a parent that is killed.
+        """
         if self.parent is None:
             await asyncio.Event().wait()
         while os.getppid() == self.parent:

@@ -18,7 +18,9 @@ from eraft.storage.log_files import sync_directory
 def replaced(path: Path, mode: int = 0o666) -> Iterator[BinaryIO]:
     """Yield a file that durably replaces `path` if the block ends without an error.
 
-    A new file gets `mode`, less the umask. An existing file keeps its mode and owner.
+    A new file gets `mode`, less the umask. An existing file keeps its mode and owner. A pipe, a
+    device, or a file that no rename can replace is written in place, which is neither atomic nor
+    synced.
     """
     target = Path(os.path.realpath(path))
     if path.exists() and (not path.is_file() or _only_in_place(target)):  # such as a pipe

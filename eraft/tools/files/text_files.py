@@ -22,7 +22,7 @@ _WINDOWS = re.compile(r"[A-Za-z]:[\\/]")
 
 
 def as_utf8(data: bytes) -> bytes:
-    """Return text without its byte order mark, in UTF-8 whatever encoding the mark names.
+    """Return text without its byte order mark, in UTF-8, if it has a mark of `_ENCODINGS`.
 
     Notepad and PowerShell write such files. Text that is invalid in that encoding stays unchanged.
     """
@@ -64,9 +64,10 @@ def local(text: str) -> str:
 
 
 def path_beside(text: str, file: str) -> str:
-    """Return the path that a setting in a file means, wherever the program was started.
+    """Return the path that a setting in the settings file `file` means.
 
-    A relative one is first looked for in the working directory, then beside the file.
+    A relative path counts from the working directory. It counts from the directory of `file` only
+    if something exists at that path there, and nothing at that path in the working directory.
     """
     found = path(text)
     beside = os.path.join(os.path.dirname(os.path.abspath(file)), found)

@@ -61,12 +61,13 @@ class Destination:
         self.is_upgraded = True
         """Whether the cluster takes paged strings, and fields that expire."""
         self.on_send: Callable[[int], None] = lambda _size_bytes: None
+        """Called with the size of the commands that are sent, for a progress bar."""
         self._sender = sender
         self._mode = mode
         self.tags = tags_of(mode, only, into)
         """The prefix of stored keys for each of the source's databases that is imported."""
         self._skipped: bytes | None = None
-        """The key of a file whose further pieces are dropped."""
+        """A key of an export that had a piece which was too large. Its later ones are dropped."""
         self.database = 0
         self._batch: list[Command] = []
         self._batch_bytes = 0

@@ -119,7 +119,10 @@ def _entries(directory: Path) -> list[Path]:
 
 
 def is_part(path: Path, kind: Kind) -> bool:
-    """Return whether a file belongs to a manifest. Of a lone increment, only the name tells."""
+    """Return whether a file is a part of an append-only file that has a manifest.
+
+    A manifest beside it may list it. A file of commands also counts if it has the name of a part.
+    """
     if kind is Kind.COMMANDS and _PART.search(path.name):
         return True
     return path in _all_listed(it for it in _entries(path.parent) if kind_at(it) is Kind.MANIFEST)

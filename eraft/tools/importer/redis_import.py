@@ -138,10 +138,12 @@ class _Copier:
         self._ahead_ms = ahead_ms
         shift_ms = ahead_ms - source.clock_ahead_ms(lambda: connection.call("TIME"))
         self._shift_ms = shift_ms if abs(shift_ms) > limits.CLOCKS_AGREE_MS else 0
+        """What is added to the source's expiry times, so that they fit the cluster's clock."""
         # Redis has PEXPIRETIME only from version 7 on. A redirection also shows that it is known.
         (reply,) = self._ask_all([("PEXPIRETIME", "")])
         is_lacking = isinstance(reply, admin.Refused) and not servers.is_redirect(reply)
         self._expiry = "PTTL" if is_lacking else "PEXPIRETIME"
+        """The command that reads a key's expiry time."""
 
     def copy_all(self) -> Iterator[float]:
         """Copy the databases that the destination takes; yield the share that is done."""
@@ -196,7 +198,7 @@ class _Copier:
         self._destination.flush()
 
     def _read_strings(self, names: list[bytes]) -> list[bytes]:
-        """Return the keys that have other types, or are too large for one command."""
+        """Copy the small strings; return the keys of other types, and those of large strings."""
         small = list[bytes]()
         others = list[bytes]()
         for name, size in zip(names, self._ask_all([("STRLEN", it) for it in names]), strict=True):
@@ -252,6 +254,7 @@ class _Copier:
 
 
 def _unless_refused(reply: Any) -> Any:
+    """Return a reply of a pipeline, or raise it if it is an error."""
     if isinstance(reply, admin.Refused):
         if str(reply).startswith("NOPERM"):
             raise admin.Refused(f"{reply}, at the source: give its user `~* +@read`")

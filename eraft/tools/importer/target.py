@@ -40,6 +40,7 @@ class Target:
     sender: CommandSender
     mode: str
     is_upgraded: bool
+    """Whether the cluster takes paged strings, hash fields that expire, and replays."""
     only: int | None
     into: int | None
     report: ReportFile

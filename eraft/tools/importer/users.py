@@ -50,7 +50,10 @@ def as_user(rules: list[bytes]) -> User:
 
 
 def bring(users: dict[bytes, list[bytes]], nodes: Nodes, notes: set[str]) -> int:
-    """Add users to a cluster, and return how many it has taken. No password there is replaced."""
+    """Add users to a cluster; return how many of them it now has with the source's rules.
+
+    No password there is replaced. `notes` gets the reason for each user that is left out.
+    """
     known = dict(group_copies.copy_accounts(nodes).users)
     count = 0
     # `default` comes last: this command may have logged in as that user.

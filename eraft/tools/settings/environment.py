@@ -52,7 +52,10 @@ def _typed(name: str, setting: Setting) -> Any:
 
 
 def misspelt(names: Collection[str]) -> Iterator[str]:
-    """Yield a warning for each variable that resembles one of these settings, or the cluster's."""
+    """Yield a warning for each variable that resembles one of these settings.
+
+    A variable that names a setting of the whole cluster gets one too, as it has no effect.
+    """
     known = [*map(variable, names)]
     for given in sorted(os.environ.keys() - known - {f"\ufeff{it}" for it in known}):
         if given.startswith(_PREFIX) and (advice := misplaced(given.removeprefix(_PREFIX))):

@@ -35,6 +35,7 @@ class Written(NamedTuple):
     name: str
     data: bytes
     header: Header | None = None
+    """The header of a log object. It is None for a piece of a base."""
 
 
 class Recorder:
@@ -61,7 +62,9 @@ class Recorder:
         self._owners: set[int] = set()
         """The groups that have buckets, or are getting some."""
         self._unseen_ms = 0
-        """The recorder has missed tables before this time, in which any group may have buckets."""
+        """The time of the last config table before which the recorder has missed a version. Up to
+        then, any group may have had buckets.
+        """
 
     @property
     def sequence(self) -> int:

@@ -64,14 +64,16 @@ class _Source(NamedTuple):
 
 
 class _Head(NamedTuple):
-    """The state of the replica that answers."""
+    """The state of the replica that answers, from the JSON of its reply to LOG or BASE."""
 
     source: _Source
     applied: int
     digest: int
     time_ms: int
     offset_ms: int
+    """How far the group's clock is ahead of the wall clocks. `time_ms` is corrected by it."""
     fields: dict[str, Any]
+    """The whole JSON."""
 
 
 class Tailer:
@@ -98,9 +100,11 @@ class Tailer:
         """Whether a new history must begin with a base. A new group needs none: its log is whole.
         """
         self._is_caught_up = False
+        """Whether the last `fetch` has recorded all entries that its replica had applied."""
         self._has_skipped = False
         """Whether the replicas have skipped a command since the last base was begun."""
         self._chunks: list[bytes] = []
+        """The chunks of the base under way that no piece has yet."""
 
     @property
     def _track(self) -> Track:
@@ -241,6 +245,7 @@ class Tailer:
         self._lacking.clear()
 
     def _record(self, head: _Head, blob: bytes) -> None:
+        """Pass the next entries to the recorder, with the group's track after them."""
         track = self._track
         self.takes_over = False
         if (present_ms := max(head.time_ms, self._now_ms())) < track.time_ms - _STEP_MS:

@@ -31,7 +31,9 @@ from eraft.tools.terminal import progress_line
 from eraft.tools.terminal.progress_bar import ProgressBar
 
 _UNCHECKED_ARCHIVERS: Final = {"0.18.0": features.ARCHIVES, "0.24.0": features.ARCHIVED_REPLICAS}
-"""The releases that go on without the users if they cannot read them, with their protocols."""
+"""The releases whose archiver keeps running if it cannot read the cluster's users, and so may miss
+their changes. Each has the newest protocol version that it knows.
+"""
 
 
 def write_parts(directory: Path, shares: list[Share]) -> Iterator[Part]:

@@ -47,11 +47,13 @@ class Write(NamedTuple):
     position: Position
     """The position of the command, or of the start of the transaction or script that has it."""
     number: int
+    """The number of the command itself in its entry. `position` may have an earlier one."""
     database: int | None
     """None in cluster mode, and for all databases."""
     args: list[bytes]
     """The command as the client has sent it."""
     sender: flushes.Sender | None
+    """The sender that a logged flush names. It is None for other commands."""
     node: int
     """The node that has relayed it, 0 if that is unknown."""
 

@@ -59,8 +59,9 @@ class Moment:
     ends_ms: dict[int, int] = field(default_factory=dict)
     """By group: the time at which its archive ends, if that may be before the moment."""
     exact_gid: int = 0
-    """The group that is cut before a command."""
+    """The group that is cut before a command (`before`), 0 if all are cut at a time."""
     is_latest: bool = False
+    """Whether each group is replayed to the end of its archive (`latest`)."""
 
 
 class _Progress:
@@ -286,6 +287,7 @@ def _is_from(base: Base) -> Callable[[Base], bool]:
 
 
 def _why_lacking(scratch: Scratch, moment: Moment) -> Unrestorable:
+    """Return the error for buckets that no replayed group provides."""
     newest = scratch.archive.newest
     # Groups that were removed later come last, as they are less likely to have had the buckets.
     for gid in sorted(moment.lacking, key=lambda it: newest.track(it).is_removed):

@@ -63,6 +63,7 @@ class _Expected(StoreFailed):
 
 
 def _before_parsing(response_dict: dict[str, Any], **_: object) -> None:
+    """Refuse a truncated answer, and strip a listing down to its names, before boto3 parses it."""
     if isinstance(body := response_dict["body"], bytes):
         if len(body) < int(response_dict["headers"].get("content-length", 0)):
             raise HTTPError("the answer was cut off")  # boto3 would take it for an empty listing

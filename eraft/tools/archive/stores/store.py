@@ -14,7 +14,7 @@ class StoreRefused(StoreFailed):
 
 
 class StaleKeys(StoreRefused):
-    """The store refuses the keys in the environment, which only a new process can renew."""
+    """The store refuses the credentials in the environment, which only a new process can renew."""
 
 
 class Page(NamedTuple):
@@ -37,7 +37,7 @@ class Store(Protocol):
         """Store a whole object durably; return False, and change nothing, if it exists."""
 
     def read(self, name: str, tail_bytes: int = 0) -> bytes | None:
-        """Return an object, or else only its last `tail_bytes`; None if there is none."""
+        """Return an object, or its last `tail_bytes` if that is not 0; None if it is missing."""
 
     def list(self, folder: str, after: str, count: int) -> Page:
         """Return about `count` names after a name. A store that cannot seek returns them all."""

@@ -11,6 +11,7 @@ from typing import Final
 from eraft.errors import ConfigError
 
 _STRAY: Final = r"""^[\s'"`\u2018-\u201e]|[\s'"`\u2018-\u201e]$|\s#|[\0-\x1f\u200b\ufeff]"""
+"""Matches what a file of variables can leave in a value by mistake: see `_HAS_STRAY`."""
 _HAS_STRAY: Final = "has quotes, blanks, a comment, a line end or a byte order mark"
 _FLAWS: Final = {
     r"^$": "is empty, as after a byte order mark in a file of variables",

@@ -61,9 +61,11 @@ class Survey:
     users: list[list[bytes]] = field(default_factory=list)
     """The name and the rules of each."""
     psync_refusal: str = ""
+    """Why the source would refuse to replicate to an importer, "" if no reason is known."""
     types: Counter[str] = field(default_factory=Counter)
     """The number of scanned keys of each type."""
     largest: list[Sample] = field(default_factory=list)
+    """The largest scanned keys, as a heap."""
     too_large: list[Sample] = field(default_factory=list)
     """The first keys that eraft cannot hold."""
     large_strings: list[Sample] = field(default_factory=list)

@@ -44,6 +44,7 @@ class Acknowledger:
         self._connect = connect
         self._replicas = _promotable(info)
         self._looked_s = 0.0
+        """When the source was last asked for the offsets of its other replicas (`_replicas`)."""
         self._is_shutting_down = False
         self._asked = 0
         self._asked_s = 0.0

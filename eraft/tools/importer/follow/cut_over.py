@@ -51,6 +51,7 @@ class CutOver:
         self._writes = replayer.writes
         self._written_s = time.monotonic()
         self._different_s: float | None = None
+        """When the numbers of keys were first found to differ since the last write, or None."""
 
     def is_quiet(self) -> bool:
         """Return whether no client's write has been replayed for QUIET_S. Poll it."""

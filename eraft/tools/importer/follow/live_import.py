@@ -122,6 +122,7 @@ class LiveImport:
         self.replayer = target.replayer()
         self._how_to_end = how_to_end
         self._earlier_run = earlier.run if earlier and earlier.is_cut_over else None
+        """The run that was already cut over before this process waited for the lock, or None."""
         self._bar = ProgressBar("import")
         self._status = ""
         self._status_s = 0.0
@@ -309,7 +310,9 @@ class LiveImport:
     def _finish_earlier(self, *, may_begin: bool) -> bool:
         """Finish the cut-over of another process; return whether a new run may begin instead.
 
-        Only a command that has waited for it can vouch that the source got no writes since.
+        The cut-over counts as this command's success only if it happened while this command waited
+        for the lock. After an earlier one, the source may have got further writes. That raises
+        CommandFailed, unless `may_begin` is set and the cluster's databases are empty.
         """
         if self._progress.run != self._earlier_run:
             self._finish()

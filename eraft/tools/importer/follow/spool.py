@@ -66,6 +66,7 @@ class Progress:
     offset: int = -1
     """-1 until the snapshot is loaded."""
     database: int = 0
+    """The source's database that its stream has selected at `offset`."""
     spoiled: list[tuple[int, str, str, str]] = field(default_factory=list)
     """The keys that could not be replayed: database, key, and the two texts of the `Reason`."""
     losses: list[tuple[int, int, str, str, str]] = field(default_factory=list)
@@ -75,6 +76,7 @@ class Progress:
     # Database and key of the streams that had an XCLAIM. The cut-over corrects their groups.
     claimed: list[tuple[int, str]] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    """Remarks about data that is not imported, other than whole keys."""
     remarks: list[str] = field(default_factory=list)
     """Remarks on the cut-over, which both commands print. Unlike notes, they report no loss."""
     is_cut_over: bool = False

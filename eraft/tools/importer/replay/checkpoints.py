@@ -46,7 +46,10 @@ class _Batch:
 
 
 class _State(NamedTuple):
-    """A database's checkpoint, b"" if it has none, and its number of keys with that one."""
+    """A database's checkpoint, b"" if it has none, and its number of keys.
+
+    The checkpoint is stored as a key, and is included in that number.
+    """
 
     checkpoint: bytes
     keys: int

@@ -46,6 +46,7 @@ _WITHOUT_EFFECT: Final = frozenset(
 _BY_EXPIRY: Final = (*DELETIONS, b"HDEL")
 """A Redis sends these for what has expired, also when no client writes."""
 _RELATIVE: Final = frozenset((b"EXPIRE", b"PEXPIRE", b"SETEX", b"PSETEX"))
+"""The commands whose expiry time counts from the moment at which they run."""
 _LARGE_BYTES: Final = limits.COMMAND_SIZE_BYTES - limits.MIB
 _OTHER_DATABASE: Final = Reason(
     "that came from another database", "eraft lacks MOVE and COPY DB: use DUMP and RESTORE"
@@ -61,6 +62,7 @@ _POPS: Final[dict[bytes, tuple[bytes, Callable[[int], tuple[int, int]]]]] = {
     b"ZPOPMIN": (b"ZREMRANGEBYRANK", lambda count: (0, count - 1)),
     b"ZPOPMAX": (b"ZREMRANGEBYRANK", lambda count: (-count, -1)),
 }
+"""For a pop with a count: the command that removes the same elements, and its two ranks."""
 
 
 class Loss(NamedTuple):
@@ -85,7 +87,7 @@ class Replayer(Destination):
         self.spoiled: dict[Key, Reason] = {}
         self.on_spoiled: Callable[[Key, Reason], None] = lambda _key, _reason: None
         self.on_failure: Callable[[Failure, list[Loss]], None] = lambda _failure, _losses: None
-        """Called before the cluster forgets a failure."""
+        """Called for a failed batch, before its repair replaces the checkpoint that shows it."""
         self.fetched: dict[Key, bool] = {}
         """Spoiled keys that were read from the source since their last write; True if copied."""
         self.claimed: set[Key] = set()
@@ -255,13 +257,16 @@ class Replayer(Destination):
             self._write(args)
 
     def _delete(self, args: list[bytes]) -> None:
-        """Delete in parts. Only the last one has the write's offset, so a crash repeats all."""
+        """Send a DEL or UNLINK in parts.
+
+        Only the last part advances the checkpoint to the write's end, so a crash repeats all parts.
+        """
         for at in range(1, len(args), _DELETED_KEYS):
             self._is_partial = at + _DELETED_KEYS < len(args)
             self._write([args[0], *args[at : at + _DELETED_KEYS]])
 
     def _pop(self, args: list[bytes]) -> None:
-        """Remove the elements without a reply, which could be too large."""
+        """Rewrite a pop with a count as a removal by ranks, since its reply could be too large."""
         count = parse_int(args[2]) if len(args) == 3 else None
         if count is not None and count > 0:
             name, ranks = _POPS[args[0].upper()]

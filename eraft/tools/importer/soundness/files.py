@@ -167,7 +167,7 @@ def _compared(dump: Path, saved: _Moment, log: Path, written: _Moment) -> str:
 
 
 def _shown(time_s: float) -> str:
-    """A file system may have times beyond the calendar."""
+    """Return a time in UTC. It is capped, as a file system may have times beyond the calendar."""
     return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(min(time_s, 2**37)))
 
 
@@ -188,7 +188,10 @@ def _of_dump(path: Path) -> _Moment:
 
 
 def _of_snapshot(file: BinaryIO) -> _Moment:
-    """Redis notes the second of the snapshot. An export of eraft has no such time."""
+    """Return the time of a dump: the second that Redis has noted in it.
+
+    An export of eraft has no such time, so its modification time is used.
+    """
     changed_s = os.fstat(file.fileno()).st_mtime
     if created_s := _created_s(file):
         lag_s = changed_s - created_s

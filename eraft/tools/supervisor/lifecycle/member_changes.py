@@ -230,7 +230,10 @@ class Members:
             self.wait_completed()
 
     def wait_for_earlier_changes(self, sound: Collection[int]) -> None:
-        """Wait for the changes that are under way, if only `sound` nodes have to join."""
+        """Wait for the changes under way, if replicas are joining and all are on `sound` nodes.
+
+        Otherwise return at once: a replica on another node may never finish joining.
+        """
         joining = {
             replica["node_id"]
             for group in self.table()["groups"].values()

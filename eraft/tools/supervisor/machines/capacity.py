@@ -27,6 +27,7 @@ class Capacity:
     cpus_limit: str
     memory_bytes: int
     memory_limit: str
+    """The source of `memory_bytes` in words. If none is known, `memory_bytes` is COUNT_LIMIT."""
 
     def nodes(self, client_memory_bytes: int, cache_bytes: int = 0) -> int:
         """Return one node for every CPU, or as many as there is memory for; at least one."""

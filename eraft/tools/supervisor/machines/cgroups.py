@@ -68,7 +68,13 @@ def _upwards(own: list[str], top: list[str], mounted: Path, machine: Path) -> It
 
 
 def _found(own: list[str], above: int, mounted: Path, machine: Path) -> list[str]:
-    """Return the path of a group that a namespace hides, `above` levels below the mount point."""
+    """Return the path of the process's group below `mounted`, [] if it is not found there.
+
+    The root of the cgroup namespace lies at the depth `above` under the mount point, and `own` is
+    the group's path from that root. The namespace hides the names down to its root. So each
+    directory of that depth is tried, until `own` below it lists this process.
+    """
+    # This list has the process's id, or is empty if the file cannot be read.
     pid = [line.split()[0] for line in lines(machine / "proc/self/stat")]
     for hidden in mounted.glob("/".join("*" * above)):
         if {*pid} & {*lines(hidden.joinpath(*own, "cgroup.procs"))}:

@@ -173,7 +173,7 @@ def _learn_nodes(members: Members) -> set[int]:
 
 
 def too_few(members: Members, wanted: int) -> str:
-    """Return how many nodes serve, "" if those are enough."""
+    """Return a sentence if fewer than `wanted` nodes serve, or else ""."""
     count = len(_learn_nodes(members))
     return "" if count >= wanted else f"{count} of {wanted} nodes are serving"
 

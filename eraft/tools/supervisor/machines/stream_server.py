@@ -61,6 +61,7 @@ class StreamServer:
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._writers[writer] = None
+        # At the limit, the oldest connection gives way to the new one.
         if len(self._writers) > limits.MACHINE_CONNECTIONS:
             next(iter(self._writers)).transport.abort()
         try:

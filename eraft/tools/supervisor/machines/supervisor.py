@@ -288,6 +288,10 @@ class Supervisor:
             return str(error)
 
     async def _join(self, by: str, *, is_first: bool) -> bool:
+        """Ask the machine `by` for node ids, and store its plan; return False if it is to wait.
+
+        `is_first` says that all machines which are listed before `by` have answered.
+        """
         # Machines that join at the same time get different node ids only if they ask the same one.
         self._passed_over = 0 if is_first else self._passed_over + 1
         if 0 < self._passed_over <= MACHINE_JOIN_STEPS:

@@ -69,6 +69,7 @@ class Settings:
     """Where ca.crt, NAME.crt and NAME.key are, None without TLS."""
     password_digest: str = ""
     insecure: bool = False
+    """Whether other hosts may connect without TLS and without a password."""
     node_settings: dict[str, Any] = field(default_factory=dict)
     """Further settings of `eraft serve`, for all nodes."""
     group_per_node: bool = False
@@ -77,6 +78,7 @@ class Settings:
     listen: str = ""
     """The host at which all ports are open, "" for that in the list of machines."""
     loopback: bool = True
+    """Whether the nodes also listen on 127.0.0.1."""
     advertised: dict[str, str] = field(default_factory=dict)
     """By kind: the first node's port as reached through NAT. Further nodes add their index."""
     mode: str = ""

@@ -69,6 +69,7 @@ class WaitingPort:
             return _answer(http, error.error_status_hint, "this port speaks HTTP\n")
         if not isinstance(request, h11.Request):
             return b""
+        # Only /health succeeds while the machine waits, and not if it has lost its data.
         is_ok = request.target.partition(b"?")[0] == b"/health" and not self.wait.is_fault
         text = f"waiting: {self.wait.why}\n"
         if is_ok:
