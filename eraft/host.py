@@ -181,12 +181,14 @@ class Host(Generic[M]):
             node.setup = MemberSetup(member.goal, node.address, node.turn, node.meta)
         self._lead_changed = asyncio.Event()
         node.observers.on_leadership = self._lead_changed.set
+        # The node stops if an exception, even a SystemExit, may have left an entry half applied.
         node.observers.on_torn = server.shell.fail
         self._handlers = process_signals.handlers()
         self._run(directory)
         return self
 
     async def __aexit__(self, *_: object) -> None:
+        # A node that is `leaving` is stopping already. A second `stop` would cut that short.
         if not (self._has_ended or self._server.node.leadership.leaving):
             self._server.stop("the program ends")
         if not self._status.done():
@@ -350,8 +352,10 @@ class Host(Generic[M]):
         member_removal.check_removal(node.table, node_id, self.members())
         deadline_s = loop.time() + limits.MEMBER_REMOVAL_S
         while step := member_removal.next_removal_step(node.table, node_id):
+            # The others refuse a removed member, so its own table may never show the last step.
             if is_own and removal(node):
                 return
+            # A step is either a request to the metaserver, or a text that says what to wait for.
             obstacle = step if isinstance(step, str) else await self._ask_metaserver(step)
             if self._has_ended or loop.time() >= deadline_s:
                 why = STOPPED if self._has_ended else obstacle or "the config table is behind"
@@ -436,6 +440,7 @@ class Host(Generic[M]):
         return await self._retried(attempt, self._retry_s)
 
     async def _retried(self, attempt: Callable[[], Awaitable[T]], retry_s: float) -> T:
+        """Return the result of `attempt`, repeated for up to `retry_s` after each NotApplied."""
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + retry_s
         while True:

@@ -123,6 +123,8 @@ def _by_news_of_the_archiver(report: status_report.Status) -> Nodes:
         return not archive, inf if silent_s is None else silent_s
 
     answering = [it for it in report["nodes"] if "error" not in it]
+    # Nodes that were removed from the cluster come last. `asked` is the admin address at which a
+    # node has answered.
     answering.sort(key=lambda it: (it.get("removed", False), silence_s(it)))
     return Nodes({it["node_id"]: it["asked"] for it in answering})
 

@@ -92,11 +92,13 @@ def _leaves_doubt(error: Exception) -> bool:
 
 def refused(error: Exception) -> bool:
     """Return whether the node has redirected a command or knows no owner, without executing it."""
+    # redis-py raises this exact class once its own attempts are used up, and the clients allow it
+    # only one. Its subclasses stand for other errors.
     return type(error) is exceptions.ClusterError
 
 
 def unanswered(error: Exception) -> bool:
-    """Return whether a write may have been executed, now or when it was sent before.
+    """Return whether a write with a token has no final reply yet, and so is sent again.
 
     Every error that is not a reply counts, even RuntimeError and AttributeError: redis-py
     raises these if other threads lose their connections or read the slot map meanwhile.

@@ -110,7 +110,10 @@ class JobQueue(NamedTuple):
 
     @property
     def stuck_s(self) -> int | None:
-        """How long jobs have been unattended or abandoned; None below limits.QUEUE_STUCK_S."""
+        """How long jobs have been unattended or abandoned.
+
+        The result is None below limits.QUEUE_STUCK_S, and if the queue's alerts are switched off.
+        """
         return self.figures.stuck_s(self.abandoned, self.max_age_s)
 
     @property

@@ -159,7 +159,8 @@ class Problem:
     key: tuple[object, ...] = ()
     """Identifies the problem while its text changes."""
     subjects: tuple[int, ...] = (0,)
-    """The ids of the affected groups or nodes. The console keeps a start time for each."""
+    """The ids of the affected groups or nodes. The console keeps a start time for each. The default
+    is a placeholder, which gives the problem a single start time."""
     node_ids: tuple[int, ...] = ()
     """The nodes that have the problem. Only an answer of theirs shows that it is over."""
     elsewhere: bool = False
@@ -178,6 +179,7 @@ def find(state: State) -> list[Problem]:
     off = {it for it, node in state.nodes.items() if node.drained and not node.up} - _used(state)
     silent = {node_id for node_id, node in state.nodes.items() if not node.up} - off
     causes = _causes(state)
+    # The problem of the groups without a majority already names these nodes.
     told = causes[Cause.MISSING].node_ids if Cause.MISSING in causes else set()
     found = [
         *_closed(state),
@@ -289,6 +291,7 @@ def _causes(state: State) -> dict[Cause, _Leaderless]:
 
 
 def _unserved(state: State, causes: Mapping[Cause, _Leaderless]) -> Iterator[Problem]:
+    """Yield the problems of the groups without a leader: one for the data groups of each cause."""
     for why, groups in causes.items():
         cause = advice.without_leader(why, groups.node_ids, _machines(state))
         rejection = next(
@@ -338,6 +341,7 @@ def _waiting(state: State) -> Iterator[Problem]:
 
 
 def _refusing(state: State) -> Iterator[Problem]:
+    """Yield the groups that have a leader but take no writes, in one problem for each reason."""
     by_cause: dict[str, list[int]] = {}
     for gid, group in sorted(state.groups.items()):
         if group.leader and group.refuses and (group.ranges or group.in_use):
@@ -468,6 +472,7 @@ def _warned(state: State) -> Iterator[Problem]:
 
 
 def _moves(state: State) -> Iterator[Problem]:
+    """Yield the moves that make no progress, and a note if an operator has paused the moves."""
     by_cause: dict[tuple[int, int, str], list[BucketRange]] = {}
     for move in state.hanging:
         by_cause.setdefault((move.source, move.target, move.why), []).append(move.buckets)

@@ -47,7 +47,7 @@ Number = Annotated[int | None, optional(whole(0, U63))]
 
 
 class Group(NamedTuple):
-    """A consumer group of a stream."""
+    """A consumer group of a stream. `workers` and `stuck_s` have the same meaning as in `Queue`."""
 
     name: Name
     lag: int
@@ -134,6 +134,7 @@ class StoppedScript(NamedTuple):
     name: Name
     reason: Name
     stops: int
+    """How often they have been stopped recently."""
 
 
 class Disk(NamedTuple):

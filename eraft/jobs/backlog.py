@@ -34,6 +34,8 @@ class Backlog:
 
         `arrivals` counts the jobs that were added to the key. Only its increases matter.
         """
+        # `arrived` counts all jobs of this history. It begins with the `_first` ones, which were
+        # there already, and whose age is unknown.
         self.length = self.arrived = self._first = length
         self._arrivals = arrivals
         self._points = [(length, now_s)]

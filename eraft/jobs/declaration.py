@@ -149,6 +149,7 @@ class Library:
 
     name: ClassVar[str]
     patterns: ClassVar[tuple[KeyPattern, ...]] = ()
+    """The keys that may reveal a queue of this library. Those that match are passed to `find`."""
     anchors: ClassVar[tuple[KeyPattern, ...]] = ()
     """Keys that stay in place while jobs move between keys, for a library whose `patterns` match no
     such key. Many unrelated keys may match them too."""

@@ -33,6 +33,7 @@ class Letter:
     number: int
     message: Message | Frame
     takes_ms: int
+    """The duration of the whole journey, without the time for which the letter is held back."""
     way: list[tuple[int, int]]
     """The letter's path as points (time, milliseconds travelled), with even speed between them."""
     state: str = "travels"

@@ -27,6 +27,7 @@ TIMES_MS = {"delay": range(10, 1001), "timeout": range(100, 2001, ELECTION_TICKS
 
 
 def _delay(world: World, ms: int) -> None:
+    """Let messages take `ms` from now on, give or take a tenth."""
     world.slow(ms - ms // 10, ms + ms // 10)
 
 
@@ -81,6 +82,8 @@ def _click(part: str, size: int, groups: int) -> Click:
         numbers = tuple(map(int, arguments[1:].split("-")))
         # A highest number of 0 forbids an action: one group cannot move, and two cannot compact.
         highest = {"move": 0} if groups == 1 else {"move": groups, "compact": 0}
+        # `hold` takes the number of a message, which is limited only to six digits. The remaining
+        # actions take a node, or a time from `TIMES_MS`.
         most = {"hold": 999_999, **highest}.get(verb, size * groups)
         known = all(number in TIMES_MS.get(verb, range(1, most + 1)) for number in numbers)
         if known and len({*numbers}) == len(numbers) == count:

@@ -52,6 +52,7 @@ class Node:
         self.disk = EntryLog()
         """The entries after the snapshot."""
         self.x = ""
+        """The whole state machine: the applied value of x, or "" before the first write."""
         self._core = core
         self._config = Config(
             gid=gid,

@@ -51,6 +51,7 @@ class ShardWorld(World):
 
     group_count = 2
     beginning_ms = -500
+    """Before time 0, both groups elect their leaders and claim their first buckets."""
     nodes: Mapping[int, ShardNode]
 
     def _make_nodes(self, size: int, learners: int, random: Random) -> Mapping[int, Node]:
@@ -102,6 +103,7 @@ class ShardWorld(World):
             super()._deliver(message)
 
     def _redirect(self, node_id: int, request: Request) -> None:
+        # The client reaches the other node after the minimum delay of a message.
         self._clock.after(self._network.delay_ms[0], lambda: self.nodes[node_id].ask(request))
 
     def compact(self, *node_ids: int) -> None:
@@ -123,7 +125,10 @@ class ShardWorld(World):
         return self._progress[gid].states[SHOWN.index(BUCKET)]
 
     def until(self, gid: int, state: str) -> None:
-        """Let time pass until a group has the bucket of x in this state."""
+        """Let time pass until a group has the bucket of x in this state.
+
+        If that never happens, `wait` ends the scene at the world's time limit.
+        """
         while self.state(gid) != state:
             self.wait(1)
 
@@ -134,7 +139,8 @@ class ShardWorld(World):
         if shard.applied <= before.applied:
             return
         ownership = shard.state_machine.ownership
-        # The run has the bucket's state, and the epoch and the other group of its move.
+        # A *run* is a range of buckets in one state, here only the bucket of x. It has that state,
+        # and the epoch and the other group of the bucket's move.
         run = ownership.within(BUCKET, BUCKET)[0]
         record = shard.state_machine.imports.get(run.epoch, Import())
         states = tuple(State(ownership.states[bucket]).name.lower() for bucket in SHOWN)

@@ -267,10 +267,12 @@ class TableFields:
 
     version: int = 0
     opened: bool = False
+    """Whether the buckets have been assigned to the groups for the first time."""
     next_replica_id: Annotated[int, whole(1, U63)] = 1
     nodes: _ChangedNodes = field(default_factory=dict)
     groups: _ChangedGroups = field(default_factory=dict)
     buckets: _GroupRanges = ()
+    """The present owner of each range of buckets."""
     removed_nodes: Annotated[tuple[int, ...], _removed(limits.TABLE_REMOVED_NODES)] = ()
     moves: Annotated[tuple[Move, ...], _read_moves, Since(1)] = ()
     """All open moves, by epoch."""

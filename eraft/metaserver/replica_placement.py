@@ -55,9 +55,11 @@ class _Topology(NamedTuple):
     all_machines: Names = _NO_NAMES
 
     def machine(self, node: int) -> str | int:
+        """Return the machine of a node. A node without a known one is its own machine."""
         return self.machine_of.get(node) or self.all_machines.get(node) or node
 
     def zone(self, node: int) -> tuple[str, str | int]:
+        """Return a key for the zone of a node. A machine without a zone is its own zone."""
         zone = self.zone_of.get(node, "")
         return zone, "" if zone else self.machine(node)
 
@@ -150,7 +152,8 @@ def next_changes(
 ) -> list[Change]:
     """Return changes that bring each machine nearer to its share, at most one for each group.
 
-    First all groups get as many replicas as they can have, then replicas move.
+    First all groups get as many replicas as they can have, then replicas move, and finally the
+    metaserver loses a `surplus` one. Like `even_out`, this may change `groups` in place.
     """
     found: dict[int, Change] = {}
     for change in (
@@ -244,7 +247,10 @@ def even_out(
     zone_of: Names = _NO_NAMES,
     all_machines: Names = _NO_NAMES,
 ) -> list[Change]:
-    """Spread the replicas in `groups` over machines, zones and nodes; return the fewest moves."""
+    """Spread the replicas over machines, zones and nodes; return the fewest moves.
+
+    The moves are also carried out in `groups`, which is changed in place.
+    """
     found = []
     while (move := _best_move(groups, _Topology(machine_of, zone_of, all_machines))) is not None:
         gid, remove, add = move

@@ -199,6 +199,7 @@ class DiskWork:
             self._measure_space()
 
     def _tick_early(self) -> None:
+        """Run `tick` between two ticks of the node."""
         shell = self._shell
         if not shell.ended.done():
             shell.set_time()
@@ -212,7 +213,7 @@ class DiskWork:
         """Tell the node how much space is free, and how that is about to change.
 
         Running compactions will return the space that they have borrowed. Rows that are only in
-        memory will take space.
+        memory will take space. `is_compacted` says that no compaction runs, and none can begin.
         """
         node = self._shell.node
         store = self._store

@@ -110,6 +110,7 @@ class Shell:
         self._written: object = None
         """The segment of the last record."""
         self._descriptor = -1
+        """The file descriptor of that segment."""
         self._scheduled = False
         """Whether the node has a turn once this round of events is through."""
         self._linger_until_s = inf
@@ -283,7 +284,10 @@ class Shell:
             self.flush()
 
     def _hear(self) -> bool:
-        """Tell the node what the log writer has finished since the last time, if anything."""
+        """Tell the node what the log writer has finished since the last time.
+
+        Return False if it has finished nothing, or has failed.
+        """
         log_writer = self.log_writer
         if not log_writer.heard():
             return False

@@ -84,6 +84,8 @@ def add_output(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
+    # `served` decides the exit status. `settled` also clears it if a running node lags or lacks a
+    # connection, and the usage tells whether a database is being restored.
     report = redundancy.settled(lambda: find_status(args, count_keys=args.count_keys))
     report |= status_report.ask_usage(report)
     report["served"] = report["served"] and not report["restoring"]
@@ -180,6 +182,7 @@ def _problems(report: Status) -> list[tuple[Problem, int]]:
     found = [(it, 0) for it in problems.find(from_status.state(report))]
     found += usage_problems.find(status_report.NO_USAGE | report, report["mode"] == STANDALONE)
     found += ((it, 0) for it in size_problems.of_old_setting(report.get("databases", ())))
+    # A problem that is shown only AFTERWARDS is implied by another one while it lasts.
     present = [(problem, age_s) for problem, age_s in found if problem.shown != Shown.AFTERWARDS]
     return sorted(present, key=lambda it: [*Level].index(it[0].level))
 

@@ -101,12 +101,14 @@ def _count(number: int | None) -> str:
 
 
 def _oldest(queue: Status) -> str:
+    """Return the age of the oldest job, with `>=` if that job was there before the first sample."""
     if not (queue["waiting"] or queue["oldest_s"]):
         return "-"
     return (">=" if queue["oldest_predates_history"] else "") + duration(queue["oldest_s"])
 
 
 def _workers(queue: Status) -> str:
+    """Return the number of workers. If that is unknown, count the blocked commands as `idle`."""
     if queue["workers"] is None and queue["idle_workers"]:
         return f"{queue['idle_workers']:,} idle"
     return _count(queue["workers"])

@@ -117,6 +117,7 @@ def _recover(
     args: argparse.Namespace, report: status_report.Status, sources: dict[int, int]
 ) -> None:
     """Recover each group of `sources`, which maps its gid to the node that it restarts from."""
+    # `asked` is the admin address at which a node has answered.
     asked = {node["node_id"]: node.get("asked", "") for node in report["nodes"]}
     for gid, source in sources.items():
         accepted = "ACCEPT-TOTAL-LOSS" if args.anew else "ACCEPT-DATA-LOSS"

@@ -65,7 +65,7 @@ class Asynq(Library):
         name = queue.name or b""
         servers = or_unknown(read.once, _servers, b"") if len(name) < _SHORT_BYTES else None
         # A server's message has an entry for each of its queues: the name, and then the tag of the
-        # priority.
+        # priority. The modulo only keeps `%c` from failing for a long name, whose entry is unused.
         entry = b"%b%c%b" % (_FIRST_FIELD, len(name) % _SHORT_BYTES, name + b"\x10")
         workers = None if servers is None else sum(entry in it for it in servers)
         is_leased = read.call(b"ZCOUNT", base + b"lease", b"%d" % (read.now_ms // 1000), b"+inf")

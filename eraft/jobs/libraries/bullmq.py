@@ -151,6 +151,7 @@ def _is_report(write: Command) -> bool:
     name, key, *values = write
     if sum(map(len, write)) > limits.SMALL_WRITE_BYTES:
         return False
+    # The key of a job has the form PREFIX:QUEUE:ID, and that of its log adds `:logs`.
     if name == b"RPUSH":
         return key.endswith(b":logs") and key.count(b":") >= 3
     return name == b"HSET" and values[0] == b"progress" and key.count(b":") >= 2

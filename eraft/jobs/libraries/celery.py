@@ -78,6 +78,7 @@ class Celery(Library):
         if queue.name is None:
             return Layout(queue.prefix + b"*", (InHash(State.ACTIVE, queue.prefix + b"unacked"),))
         key = queue.prefix + queue.name
+        # The list of priority 0 has no suffix.
         keys = key, *(b"%b%b%d" % (key, queue.variant, priority) for priority in range(1, 10))
         return Layout(key, tuple(InList(State.WAITING, it) for it in keys))
 
@@ -157,6 +158,8 @@ def _bindings(read: Reader, key: bytes) -> list[tuple[bytes, bytes, bytes]]:
     found = []
     for binding in members(read, key, limits.QUEUES_REGISTERED):
         matches = (re.fullmatch(it, binding, re.DOTALL) for it in _BINDING_FORMS)
+        # A binding that is too long for three names and their separators is skipped before any
+        # pattern runs.
         if len(binding) <= 4 * limits.QUEUE_NAME_BYTES and (
             match := next(filter(None, matches), None)
         ):

@@ -79,7 +79,8 @@ class RQ(Library):
         is_paused = bool(read.call(b"EXISTS", queue.prefix + b"suspended"))
         # The hash of a dead worker expires: within 90 s if it was busy, and otherwise in minutes.
         states = [read.once(_state, it) for it in members(read, key, limits.QUEUE_WORKERS)]
-        # A worker keeps a job in this list between its pop and its start.
+        # A worker keeps a job in this list between its pop and its start. So a job that stays first
+        # in it for long is abandoned. The samples measure that time: see `Held`.
         popped = first_element(read, _key(queue, b"queue") + b":intermediate")
         held = {popped: int(bool(popped)), **expired(read, _key(queue, b"wip"))}
         # Only some of so many workers were read. Trust the count only if all of those live.

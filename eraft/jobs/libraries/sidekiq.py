@@ -153,6 +153,8 @@ class Sidekiq(Library):
         processes = read.once(_processes, queue.prefix)
         own = processes.all if queue.name is None else processes.by_queue.get(queue.name, [])
         held = or_unknown(_held(queue).count, read)
+        # A process without working lists keeps its jobs only in memory. A new one is not counted,
+        # because it may still register its lists.
         unprotected = sum(not (it.is_registered or it.is_new) for it in own)
         # A quiet process has been told to take no more jobs, so it does not attend a queue.
         if processes.is_whole:
@@ -216,6 +218,7 @@ class Sidekiq(Library):
         if name == b"RPUSH" and b"queue:" in key:
             return Urgency.EXCHANGE  # a worker that stops puts its jobs back
         is_large = len(payload) > limits.JOB_PARSED_BYTES
+        # A job with this field has failed before, so the write belongs to a retry.
         if b'"retry_count":' in payload and (is_large or "retry_count" in parsed(payload)):
             return Urgency.EXCHANGE
         if name == b"ZADD":
@@ -260,6 +263,7 @@ def _is_sidekiq(read: Reader, queue: QueueId) -> bool:
 
 def _split(key: bytes) -> tuple[bytes, bytes] | None:
     """Return the process and the queue of a working list, None for any other key."""
+    # The key has the form `eraft:working|PROCESS|QUEUE`.
     match key.split(b"|", 2):
         case _, process, queue:
             return process, queue

@@ -1,4 +1,7 @@
-"""Lessons on elections: votes, terms, split votes and the election timeout."""
+"""Lessons on elections: votes, terms, split votes and the election timeout.
+
+The times in the scenes are simulated milliseconds. A message usually takes about 30 of them.
+"""
 
 from eraft.learn.registry import lesson
 from eraft.learn.world import World
@@ -108,6 +111,7 @@ def split_vote(world: World) -> None:
     unlikely, and that is enough.
     """,
     "Press “Other random times”, and then Play. Does the same node become the leader?",
+    # This holds for the default seed and the next one, to which the button leads.
     answer="No, another node wins. Raft prefers no node. If the logs are equal, the node that times"
     " out first usually wins.",
     size=5,
@@ -153,6 +157,6 @@ def timeout(world: World) -> None:
     world.wait(40)
     world.stop(1)
     world.wait(1100)
-    world.slow()
+    world.slow()  # back to the usual delay
     world.until_leader()
     world.wait(120)

@@ -65,6 +65,7 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         self.full_buffers = 0
         """How often the connection has filled the receive buffer since it waited for others."""
         self._aborting = False
+        """Whether the next flush closes the connection at once, without its remaining replies."""
         self._discarded_bytes = 0
         self._reply_check: asyncio.TimerHandle | None = None
 
@@ -82,6 +83,7 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         self._ended()
 
     def _ended(self) -> None:
+        """Forget the connection and its conversation. A second call does nothing more."""
         self.traffic.forget(self)
         if self._reply_check is not None:
             # A pending timer would keep all objects of the connection alive, which slows down
@@ -106,6 +108,7 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         laddr = shown_address(self.transport.get_extra_info("sockname"))
         self.conversation = self.open_conversation(self._addr, laddr)
         self.open = True
+        # With more unsent replies than this, the transport calls `pause_writing`.
         self.transport.set_write_buffer_limits(high=limits.CLIENT_OUTPUT_BYTES // 64)
 
     @closes_on_error
@@ -136,7 +139,8 @@ class RespConnection(NodeConnection, sockets.Endpoint, asyncio.BufferedProtocol)
         traffic = self.traffic
         conversation = self.conversation
         waits_bytes = conversation.input_bytes
-        # A held command may be as large as this input.
+        # Count the memory if much input waits, or if a stopped conversation may hold much. Its held
+        # command is not among the waiting bytes, and may be as large as this input.
         large = size_bytes > limits.UNCOUNTED_BYTES
         if waits_bytes > limits.UNCOUNTED_BYTES or (
             conversation.stopped and (waits_bytes or large)

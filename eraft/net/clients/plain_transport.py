@@ -36,7 +36,11 @@ _RESETS_AT_CLOSE = struct.pack("ii", 1, 0)
 
 
 class PlainTransport(sockets.Socket):
-    """The methods of asyncio.Transport that `RespConnection` needs, on one client's socket."""
+    """The methods of asyncio.Transport that `RespConnection` needs, on one client's socket.
+
+    Two flags of the base class mark the end. `_closing` is set once the connection has begun to
+    close, while replies may still be sent. `_lost` is set once this object has given up the socket.
+    """
 
     connection: ClientConnection
     """This attribute is deleted when the connection is told that the socket is closed."""
@@ -212,6 +216,7 @@ class PlainTransport(sockets.Socket):
             if self._closing:
                 self._finish_when_acknowledged()
                 return
+        # As in asyncio, the connection resumes at a quarter of the limit at which it has paused.
         if self._full and self.unsent_bytes <= self._high_bytes // 4:
             self._full = False
             self.connection.resume_writing()

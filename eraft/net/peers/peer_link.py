@@ -80,6 +80,8 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         """Whether to do the opposite of what the config table says about the node's TLS. The table
         may be outdated, so this flips each time that all addresses have failed."""
         self.opened_ms = 0
+        """The wall time of the handshake, for CLUSTER LINKS. It is 0 while the link is down, and
+        on the bulk channel."""
         self._unanswered = False
         """Whether a TLS connection awaits the peer's HELLO. If it ends in that state, and this node
         has not hung up, the peer has probably refused this node's certificate."""
@@ -129,7 +131,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
         self.abort()
 
     def abort(self) -> None:
-        """End the connection; it is dialled again."""
+        """End the connection by this node's own decision; it is dialled again."""
         self._unanswered = False
         self._drop()
 
@@ -284,7 +286,7 @@ class PeerLink(NodeConnection, asyncio.Protocol):
             self._drop()
 
     def _drop(self) -> None:
-        """End the connection; if the peer has not answered, it is taken to have hung up."""
+        """End the connection. Unlike `abort`, this leaves `_unanswered` set, to blame the peer."""
         if self._transport is not None:
             self._transport.abort()
 

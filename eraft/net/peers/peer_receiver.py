@@ -119,7 +119,9 @@ class PeerReceiver(NodeConnection, asyncio.Protocol):
         self._host = "?"
         self._turn = shell.node.turn
         self.opened_ms = 0
+        """The wall time of the handshake, for CLUSTER LINKS; 0 before it."""
         self.heard_s = 0.0
+        """When data has last arrived. `abort_silent` goes by this time."""
         self._transport: asyncio.Transport
         self._deadline: asyncio.TimerHandle
 

@@ -20,6 +20,7 @@ _RELEASE: Final = re.compile(r"[\d.]*")
 _MODULES: Final = {"lupa": "lupa.lua51"}
 """The module that eraft needs of a package, where a build of the package may lack it."""
 _NOT_FOR_NODES: Final = ("msgpack", "redis")
+"""These dependencies are not checked: only clients, tools and replicated objects import them."""
 
 
 def check() -> None:

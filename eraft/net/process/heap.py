@@ -11,6 +11,7 @@ from eraft import limits
 
 HEAP_SPARE_BYTES = 16 * limits.MIB
 """malloc keeps up to this much free memory at the end of a heap, for reuse."""
+# The numbers of two parameters of `mallopt`, from glibc's malloc.h.
 _M_TRIM_THRESHOLD = -1
 _M_MMAP_THRESHOLD = -3
 

@@ -61,6 +61,7 @@ def _is_gid(text: bytes) -> bool:
 
 
 def _are_numbers(texts: list[bytes], *counts: int) -> bool:
+    """Return whether all texts are numbers that fit 63 bits, and their count is among `counts`."""
     return len(texts) in counts and all(it.isdigit() and len(it) < 19 for it in texts)
 
 
@@ -90,10 +91,12 @@ class AdminClient:
         self._watch = watch
         self._ends = addr, laddr
         self._user = b""
+        """The user that has logged in with AUTH, b"" before that."""
         self._node = node
         self._on_close = on_close
         self.replies = ReplyQueue(on_output, lambda why: on_close(why, True), node.service.memory)
         self.output_full = False
+        """Set by the shell while the operator reads too slowly. No command begins meanwhile."""
         self._waits = False
         """Whether the next command waits for the next turn."""
         self._copying = Copying(node, self._gone)
@@ -231,6 +234,7 @@ class AdminClient:
         elif name == b"BASE" and len(args) == 2 and _is_gid(args[1]):
             self._archiving.begin_base(int(args[1]), answer)
         elif name == b"LOG" and _are_numbers(args[1:], 2) and int(args[2]):
+            # The arguments are a gid, and the first index to read, which cannot be 0.
             self._archiving.read_log(int(args[1]), int(args[2]), answer, reply)
         elif name == b"ARCHIVER" and len(args) == 3 and _are_numbers(args[1:2], 1):
             answer(self._archiving.introduce(int(args[1]), args[2]))
@@ -294,7 +298,7 @@ class AdminClient:
         return None if self._certified else self._as_client()
 
     def _as_client(self) -> Account | None:
-        """Return the user that a client with the same login would be."""
+        """Return the user that a client with the same login would be, ignoring any certificate."""
         authenticator = self._node.authenticator
         if self._user:
             return authenticator.accounts.get(self._user)

@@ -179,6 +179,7 @@ class Archiving:
             "digest": digest,
             "clock_ms": max(asked_ms, clock_ms),
             "offset_ms": shard.clock_offset_ms,
+            # The commands that this replica leaves out because of the setting `skip_commands`.
             "skips": shard.applying.skipped(),
             "compacted": False,
         }

@@ -51,8 +51,10 @@ class Admission:
     ) -> None:
         """For a database with a size, `credit_bytes` limits the cost of the admitted commands."""
         self.cost_bytes = 0
+        """The estimated cost of the admitted commands. Those that the scanner takes count as 0."""
         self._max_cost_bytes = credit_bytes or limits.EXPENSIVE_WRITE_BYTES
         self.needs_write_set = False
+        """Whether the leader has to run the admitted commands on a write set first."""
         self.commands = commands
         self._shard = shard
         self._tag = tag
@@ -61,6 +63,7 @@ class Admission:
         self._reply_bytes = 0
         """The estimated size of the large values that the commands so far return."""
         self._is_weighed = self._shard.rows.protocol >= features.WEIGHED_REPLIES
+        """Whether the replicas stop a batch by themselves once its replies get too large."""
         self._is_expensive = False
         self._read: list[list[bytes]] = []
         """The admitted commands that were decoded here, as the scanner did not pass over them."""
@@ -87,6 +90,7 @@ class Admission:
 
     def _skip_cheap(self) -> None:
         """Admit the next commands for as long as the scanner finds them cheap."""
+        # A command may return values only if the replicas or a write set limit the replies.
         takes_values = self._is_weighed or self.needs_write_set
         max_values = self._left_bytes // _VALUE_BYTES if takes_values else 0
         values = self._scanner.skip_requests(self._shard.batch, max_values)

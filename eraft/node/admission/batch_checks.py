@@ -38,6 +38,7 @@ _SMALL_VALUES.large_rows = set()
 @cache
 def batch_commands() -> resp.CommandTable:
     """Return the scanner's table for batches of writes: fast-path commands and pub/sub messages."""
+    # A logged message has a key, the channel, the message and the number of its receivers.
     messages = (FastSyntax(name, b"kvvi", bounded=True) for name in pubsub.LOGGED)
     commands = (*fast_path_commands(), *messages)
     return resp.CommandTable(commands, inspectors=inspectors(), one_value=ONE_VALUE)
@@ -75,6 +76,7 @@ class Checker:
             raise ProtocolError(f"relay: this {args[0][:20]!r} is not for {self._tag.decode()}")
 
     def _is_request(self, args: list[bytes]) -> bool:
+        """Return whether a command, a transaction, or an `_ONCE` around either of them is valid."""
         writes = Kind.WRITE in self._kinds
         if args[0] == idempotency.ONCE and writes:
             # `given` is a reply to cache. Only the leader adds one, after it has run the request.
@@ -87,6 +89,7 @@ class Checker:
             return self._is_transaction(args)  # no `_ONCE` may contain one
         if args[0] == (transactions.EXEC if writes else transactions.READ):
             return self._is_transaction(args)
+        # WATCH is valid only in a batch of reads, and there only outside of a transaction.
         return self._is_command(args) and not (writes and args[0] == b"WATCH")
 
     def _is_transaction(self, args: list[bytes]) -> bool:
@@ -102,6 +105,7 @@ class Checker:
                 return False
 
     def _is_command(self, args: list[bytes]) -> bool:
+        """Return whether a single command is valid. A wrong syntax may also raise an error."""
         self.arguments += len(args)
         self._on_work(limits.PART_WORK_BYTES)
         if args[0] in pubsub.LOGGED and Kind.WRITE in self._kinds:
@@ -123,6 +127,7 @@ class Checker:
         # The front appends the client's identity to a flush, which the command's syntax lacks.
         validation.admit(spec, args[:1] if flushes.sender_of(args) else args)
         if spec.kind is Kind.KEYSPACE:
+            # An empty tag rules out FLUSHDB, which a batch of reads must not have.
             return scan.is_in_bucket(spec, self._tag if Kind.WRITE in self._kinds else b"")
         return self._are_tagged(validation.keys_of(spec, args))
 

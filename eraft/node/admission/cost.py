@@ -124,6 +124,7 @@ def _estimate_transaction(
 
     cost_bytes = 0
     for part in parts(args):
+        # Above this cost the transaction is expensive whatever follows, so the rest is skipped.
         if part[0] not in WITHOUT_ROWS and cost_bytes <= limits.TRANSACTION_WORK_BYTES:
             cost_bytes += estimate(part, size_now, count_of, is_paged)
             sizes.update(sizes_after(part, size_now))
