@@ -38,11 +38,11 @@ class ReplicaEvents:
             node.planner.tick(replica)
             node.replenisher.tick(node.table)
 
+    def on_elected(self) -> None:
+        self._node.counters["elections_won"] += 1
+
     def on_lead_changed(self, gid: int) -> None:
         node = self._node
-        # `led` is True while the replica leads, and False for any other role.
-        if node.replicas[gid].led:
-            node.counters["elections_won"] += 1
         if isinstance(node.replicas[gid], MetaReplica):
             node.replenisher.on_lead_changed()
         node.observers.on_leadership()

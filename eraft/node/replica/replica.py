@@ -489,7 +489,9 @@ class Replica:
         self.role_log.on_role_changed(change)
         self.led = change.role is Role.LEADER
         self.set_serving(self.led and self.applying.applied_term == change.term)
-        if change.role is not Role.LEADER:
+        if self.led:
+            self.host.listener.on_elected()
+        else:
             self.reads.drop()
             self.proposals.depose()
         self.host.listener.on_lead_changed(self.gid)

@@ -41,6 +41,9 @@ class ReplicaListener(Protocol):
     def on_leader_tick(self, gid: int) -> None:
         """Called at every tick while a replica leads its group."""
 
+    def on_elected(self) -> None:
+        """Called once for each election that a replica wins."""
+
     def on_lead_changed(self, gid: int) -> None:
         """Called when a replica has another role or term, or follows another leader.
 
