@@ -25,9 +25,9 @@ class Denial:
     """The command, key or channel; `AUTH` for a wrong password."""
     user: bytes
     client: bytes
-    """The connection of the first of these refusals, as CLIENT LIST shows it."""
+    """The connection of the last of these refusals, as CLIENT LIST shows it."""
     last_s: float
-    count: int = 1
+    count: int
 
 
 class AclLog:
@@ -56,11 +56,10 @@ class AclLog:
         user = user[: limits.DENIAL_BYTES]
         key = reason, context, subject, user
         found = self._found.pop(key, None)
-        if found is None or now_s - found.last_s > limits.DENIAL_S:
-            found = Denial(*key, client(), now_s, 0)
-        found.count += 1
-        found.last_s = now_s
-        self._found[key] = found
+        count = 1
+        if found is not None and now_s - found.last_s <= limits.DENIAL_S:
+            count += found.count
+        self._found[key] = Denial(*key, client(), now_s, count)
         if len(self._found) > limits.DENIALS:
             del self._found[next(iter(self._found))]
 

@@ -79,6 +79,15 @@ def test_the_leader_logs_the_call_of_a_script(
     assert {b"user=user", b"db=%d" % database(place)} <= {*entry[b"client-info"].split()}
 
 
+def test_the_entry_of_equal_denials_names_the_last_client(
+    place: Place, client: Conversation
+) -> None:
+    client.ask("INCR {k}own", "CLIENT SETNAME later", "INCR {k}own")
+    (entry,) = place.query(place.node_id, "ACL LOG")
+    assert entry[:2] == [b"count", 2]
+    assert b"name=later" in entry[entry.index(b"client-info") + 1].split()
+
+
 def test_the_entry_of_a_script_names_its_client_or_the_relay(
     place: Place, client: Conversation
 ) -> None:
