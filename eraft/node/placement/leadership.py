@@ -139,7 +139,8 @@ class Leadership:
             self._try_s = now_s + limits.LEADS_INTERVAL_S
             self._transfer_to_preferred()
         elif now_s >= self._due_s:
-            self._tried.clear()
+            if not self._zones.better:  # otherwise `_transfer_to_preferred` decides when to forget
+                self._tried.clear()
             self._due_s = self._next_s()
             self._balance()
 
@@ -203,8 +204,8 @@ class Leadership:
     def _transfer_to_preferred(self) -> None:
         """Transfer the groups to nodes in better zones.
 
-        Writes wait for as long as a transfer takes to fail. So a successor is asked again only once
-        `_tried` is cleared, which happens every limits.ZONE_RETRY_S, and at each balancing.
+        Writes wait for as long as a transfer takes to fail. So each successor is asked at most
+        once in limits.ZONE_RETRY_S.
         """
         if self._turn.now_s >= self._retry_s:
             self._retry_s = self._turn.now_s + limits.ZONE_RETRY_S

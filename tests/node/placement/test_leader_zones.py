@@ -254,8 +254,9 @@ def test_a_transfer_that_fails_is_seldom_repeated(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asked = failed_transfers(world, monkeypatch, "east,west")
-    world.tick(ticks(2 * limits.ZONE_RETRY_S))
-    assert 4 <= len(asked) <= 12
+    world.tick(ticks(6 * limits.ZONE_RETRY_S))
+    # Each of the two preferred replicas is asked once in each of these periods.
+    assert 2 * 5 <= len(asked) <= 2 * 7
 
 
 def test_a_replica_that_lags_is_not_asked_to_take_over(
