@@ -93,7 +93,10 @@ class Keeper:
         if status == -signal.SIGKILL and cgroups.oom_kills() > self._kills:
             self._kills += 1
             return "SIGKILL: the kernel killed it for lack of memory"
-        return signal.Signals(-status).name
+        try:
+            return signal.Signals(-status).name
+        except ValueError:  # real-time signals have no names
+            return f"signal {-status}"
 
 
 def _end_with_parent() -> None:

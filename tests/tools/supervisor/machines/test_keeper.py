@@ -15,3 +15,7 @@ def test_each_kill_for_memory_explains_one_end(monkeypatch: pytest.MonkeyPatch) 
     kills += 1
     assert "lack of memory" in keeper._why(-signal.SIGKILL)
     assert keeper._why(-signal.SIGKILL) == "SIGKILL"
+
+
+def test_a_signal_without_a_name_is_named_by_its_number() -> None:
+    assert Keeper()._why(-40) == "signal 40"
