@@ -79,18 +79,17 @@ class JournalFormatter(logging.Formatter):
 def start(log_format: str, level: int = logging.INFO, file: str = "") -> None:
     """Log to a file, which logrotate may replace, or for "" to standard error."""
     handler = WatchedFileHandler(file, encoding="utf-8") if file else logging.StreamHandler()
-    handler.setFormatter(formatter(log_format))
+    lines = _formatter(log_format)
+    handler.setFormatter(JournalFormatter(lines) if not file and _goes_to_journal() else lines)
     logger = logging.getLogger("eraft")
     logger.addHandler(handler)
     logger.setLevel(level)
 
 
-def formatter(log_format: str) -> logging.Formatter:
-    """Return the formatter for this process's standard error."""
+def _formatter(log_format: str) -> logging.Formatter:
     node = os.environ.get(SPEAKER, "")
     node = node if node.isdecimal() else ""
-    lines = JsonFormatter(node) if log_format == "json" else TextFormatter(node)
-    return JournalFormatter(lines) if _goes_to_journal() else lines
+    return JsonFormatter(node) if log_format == "json" else TextFormatter(node)
 
 
 def _goes_to_journal() -> bool:

@@ -85,3 +85,20 @@ def test_the_journal_learns_the_priority_of_each_line(tmp_path, log_format):
     assert {line[:3] for line in found[2:]} == {"<3>"}
     assert [line[:3] for line in found[:2]] == ["<6>", "<4>"]
     assert not any(line.startswith("<") for line in lines("file", False))
+
+
+@pytest.mark.slow
+def test_a_log_file_gets_no_priorities_although_the_journal_has_standard_error(tmp_path) -> None:
+    program = (
+        "import logging, sys; from eraft.tools.terminal import logs;"
+        "logs.start('text', file=sys.argv[1]); logging.getLogger('eraft').info('ready')"
+    )
+    with (tmp_path / "journal").open("w") as stream:
+        stat = os.fstat(stream.fileno())
+        subprocess.run(
+            [sys.executable, "-P", "-c", program, tmp_path / "log"],
+            stderr=stream,
+            env={**os.environ, "JOURNAL_STREAM": f"{stat.st_dev}:{stat.st_ino}"},
+            check=True,
+        )
+    assert (tmp_path / "log").read_text()[:4].isdecimal()
