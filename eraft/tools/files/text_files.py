@@ -16,7 +16,7 @@ _ENCODINGS: Final = (
     (codecs.BOM_UTF16_LE, "utf-16-le"),
     (codecs.BOM_UTF16_BE, "utf-16-be"),
 )
-_VARIABLE: Final = re.compile(r"\$(\w+|\{[^}]*\})")
+_VARIABLE: Final = re.compile(r"\$(\w+|\{[^}]*\})", re.ASCII)
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+://")
 _WINDOWS = re.compile(r"[A-Za-z]:[\\/]")
 
@@ -44,12 +44,12 @@ def path(text: str) -> str:
         return text
     if _WINDOWS.match(text):
         raise ConfigError(f"{text}: this is a Windows path; in WSL, C:\\ is /mnt/c/")
+    for variable in _VARIABLE.finditer(text):
+        if variable[1].strip("{}") not in os.environ:
+            raise ConfigError(f"{text}: the environment has no variable {variable[0]}")
     found = os.path.expandvars(os.path.expanduser(text))
     if found == "~" or found.startswith("~/"):
         raise ConfigError(f"{text}: this user has no home directory")
-    unknown = _VARIABLE.search(found)
-    if unknown:
-        raise ConfigError(f"{text}: the environment has no variable {unknown[0]}")
     return found
 
 

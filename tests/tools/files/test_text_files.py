@@ -48,6 +48,11 @@ def test_paths_are_those_of_a_shell(home):
     assert text_files.path("") == ""
 
 
+def test_a_dollar_sign_in_the_value_of_a_variable_is_no_variable(home, monkeypatch):
+    monkeypatch.setenv("HOME", "/home/a$b")
+    assert text_files.path("~/d") == text_files.path("${HOME}/d") == "/home/a$b/d"
+
+
 def test_what_earlier_versions_made_literally_is_still_used(home):
     os.makedirs("~/d")
     assert text_files.path("~/d") == "~/d"
