@@ -111,9 +111,8 @@ def split_vote(world: World) -> None:
     unlikely, and that is enough.
     """,
     "Press “Other random times”, and then Play. Does the same node become the leader?",
-    # This holds for the default seed and the next one, to which the button leads.
-    answer="No, another node wins. Raft prefers no node. If the logs are equal, the node that times"
-    " out first usually wins.",
+    answer="Only by chance. Raft prefers no node. If the logs are equal, the node that times out"
+    " first usually wins.",
     size=5,
     leader=1,
     pre_vote=False,
