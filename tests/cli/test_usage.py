@@ -123,6 +123,11 @@ def test_help_lists_each_command_once_under_its_heading(cli):
         assert f"usage: eraft {command} " in cli(command, "--help").out
 
 
+def test_help_has_the_summaries_of_all_commands_in_one_column(cli):
+    starts = re.findall(r"^  \w[\w-]+  +", cli("--help").out, re.MULTILINE)
+    assert len({len(it) for it in starts}) == 1
+
+
 def test_help_suggests_standalone_mode(cli):
     assert "eraft cluster start --dir ./try --mode standalone" in cli("--help").out
 

@@ -159,6 +159,11 @@ def test_a_job_has_the_details_that_its_library_stores(library: str) -> None:
     assert shown(library, state, element, keys) == expected
 
 
+@pytest.mark.parametrize("eta", ["2027-01-15T13:30:00+05:30", "2027-01-15T04:30:00-03:30"])
+def test_the_zone_of_a_time_counts_with_its_sign_and_its_minutes(eta: str) -> None:
+    assert shown("celery", State.WAITING, celery(eta=eta), {})["due_ms"] == T_MS
+
+
 @pytest.mark.parametrize("value", ["soon", -1, 1e300, float("nan"), [1], {}])
 def test_a_value_that_makes_no_sense_hides_no_other_detail(value: object) -> None:
     job = dramatiq(eta=value, retries=value, requeue_timestamp=value)

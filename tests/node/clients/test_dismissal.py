@@ -22,6 +22,14 @@ def test_a_node_that_is_cut_off_closes_idle_and_blocked_connections() -> None:
     assert world.connect(alone).ask("RPUSH jobs 1", "LLEN jobs") == b":1\r\n:1\r\n"
 
 
+def test_clients_are_dismissed_in_the_tick_that_finds_the_node_cut_off() -> None:
+    world = opened(mode="standalone")
+    client = world.connect(1)
+    world.isolate(1)
+    world.until(lambda: world.nodes[1].availability.refuses_clients)
+    assert client.closed
+
+
 def test_cluster_mode_closes_nothing() -> None:
     world = opened()
     client = world.connect(1)

@@ -81,6 +81,16 @@ def test_a_quarantined_node_gets_nothing(world, monkeypatch):
     assert nodes_of(world) == [1, 2]
 
 
+def test_a_group_waits_while_its_replica_on_the_watching_node_is_quarantined(world):
+    transfer(world, 0, 2)
+    world.start(4)
+    world.checks.diverged.add(2)
+    with world.acting(2) as node:
+        node.replicas[1].isolation.suspend("it has failed")
+    world.tick(WAIT_TICKS + 100)
+    assert (world.leader(0), nodes_of(world)) == (2, [1, 2])
+
+
 def test_the_next_leader_goes_on(world):
     world.start(4)
     world.tick(WAIT_TICKS // 2)
