@@ -184,7 +184,8 @@ def vital(voters: Collection[int], names: Mapping[int, str]) -> list[str]:
     """Return the machines or zones whose loss would leave these voters without a majority.
 
     `names` maps each node of the cluster to its machine or its zone. If the whole cluster is on one
-    machine or in one zone, the result is empty, because no placement could survive that loss.
+    machine or in one zone, the result is empty, because no placement could survive that loss. For
+    that test, the nodes without a name count together as one further machine or zone.
     """
     counts = Counter(names.get(node_id, "") for node_id in voters)
     found = sorted(name for name, count in counts.items() if name and 2 * count >= len(voters))
@@ -192,7 +193,10 @@ def vital(voters: Collection[int], names: Mapping[int, str]) -> list[str]:
 
 
 def has_three(names: Mapping[int, str]) -> bool:
-    """Return whether there are enough machines or zones for a group to survive the loss of any."""
+    """Return whether there are three machines or zones, so that a group can survive losing any.
+
+    Nodes without a name do not count.
+    """
     return len({*names.values()} - {""}) > 2
 
 

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 from eraft.jobs.reader import or_unknown
 
 _MAX_MS: Final = 253_402_300_800_000
-"""The end of the year 9999. A browser cannot show every later time."""
+"""The end of the year 9999. Later times are rejected, as a browser cannot show some of them."""
 _MAX_ATTEMPTS: Final = 2**31
 _ISO_TIME: Final = re.compile(
     rb"(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)"

@@ -75,7 +75,7 @@ class Recording:
             return self._facts(node, "stopped", node.hard_state, node.disk)
         state = HardState(raft.term, raft.vote, raft.commit)
         facts = self._facts(node, raft.role.value, state, raft.log)
-        facts["x"] = node.x
+        facts["x"] = node.x  # the whole state machine of a lesson is this one variable
         # In a joint configuration there are two lists: the old voters and the new ones.
         facts["voters"] = [half for half in (raft.conf.outgoing, raft.conf.voters) if half]
         if raft.role is not Role.LEADER and raft.conf.votes(node.id):
@@ -108,7 +108,8 @@ class Recording:
             "until": self._clock.now_ms,
             "size": len(self._nodes),
             "frames": self._frames,
-            # A message that has ended before time 0 belongs to the unseen first election.
+            # A message that has ended before time 0 belongs to the unseen first election. The last
+            # point of its `way` begins with the time of its end.
             "messages": [
                 _letter(letter) for letter in self._network.letters if letter.way[-1][0] >= 0
             ],
@@ -126,6 +127,7 @@ def _letter(letter: Letter) -> Facts:
         "from": message.sender,
         "to": message.to,
         **message_fields.describe(message),
+        # This `Frame` is no frame of the recording, but a message between two groups about a move.
         "term": 0 if isinstance(message, Frame) else message.term,
         "takes": letter.takes_ms,
         "way": letter.way,

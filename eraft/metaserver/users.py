@@ -36,6 +36,7 @@ _BAD_HASH: Final = (
 
 def read_texts(value: object, where: str) -> tuple[str, ...]:
     """Return a JSON array of non-empty strings whose characters are all in Latin-1."""
+    # Each string has at least one byte, so the limit on a user's bytes also bounds their number.
     found = schema.sequence(value, where, limits.USER_SIZE_BYTES)
     for item in found:
         if not isinstance(item, str) or not item or max(item) > "\xff":
@@ -306,4 +307,5 @@ _SETTING_FIELDS = {
     it.attribute: Annotated[it.annotation, schema.Since(it.protocol)]
     for it in CLUSTER_SETTINGS.values()
 }
+"""For the codec: the type and the first protocol version of each field from `ClusterSettings`."""
 _ACCOUNTS = schema.Codec(Accounts, **_SETTING_FIELDS)

@@ -1,4 +1,4 @@
-"""Execution of Lua scripts, one after the other, in a runtime that lives until one is stopped.
+"""Execution of Lua scripts, one after the other, in a runtime that lives until one is interrupted.
 
 The node uses only the class `Lua`. It owns a `Runtime`, and replaces that when a script has been
 interrupted. `Runtime` is the Python side of `sandbox.lua`: it caches compiled scripts, passes
@@ -108,6 +108,8 @@ class Lua:
     ) -> None:
         """`count_time` is called after each script, with its CPU time in seconds.
 
+        Its default, `float`, has no effect.
+
         With a `pace`, this runs long scripts: the pace limits their time, and they get more memory.
         """
         self.last_s = 0.0
@@ -149,7 +151,7 @@ class Lua:
         `RequestError` or `Stopped`.
 
         `limit_s` lowers the time limit for this script. `authorize` answers `redis.acl_check_cmd`,
-        and by default allows everything.
+        and by default allows everything, because `bool` is true for any command.
 
         Raises:
             Stopped: the script met a limit that Redis does not have. It cannot catch that.
@@ -243,7 +245,7 @@ class Runtime:
         self._authorize: Authorize = _no_call
         self._protocol = 2
         self._words: list[Any] = []
-        """The first words of a long command, which Lua passes ahead in parts."""
+        """The first words of a command with many words, which Lua passes ahead in parts."""
         self._parts: list[Any] = []
         """The flat list of a command's reply that Lua has yet to fetch, in reverse order."""
         self._logged = 0
@@ -259,6 +261,9 @@ class Runtime:
             b"set_protocol": self._set_protocol,
         }
         callbacks = {name: calls.leave(method) for name, method in python.items()}
+        # `new_command` is a factory, with which sandbox.lua makes `redis.call` and `redis.pcall`.
+        # These execute a command through `any_command`. But in compiled code, they pass a short
+        # command straight to `target`, and its reply through `_convert`.
         callbacks[b"new_command"] = calls.leave_for_commands(self._convert)
         box = load_sandbox(self._lua, callbacks, guard, calls, self.memory_bytes)
         self._box = {name: calls.enter(function) for name, function in box.items()}
@@ -402,6 +407,7 @@ class Runtime:
 
     # The methods below are called from Lua. They must not raise, because a script could catch the
     # exception. So they store it in `_failure`, and `_enter` raises it once Lua has stopped.
+    # `_all_words` and `_make_room` are only their helpers, and do raise.
 
     def renew(self) -> float:
         """Return the seconds of a long script's next slice, 0 to stop the script."""
@@ -412,7 +418,7 @@ class Runtime:
             return 0
 
     def _take_words(self, before: float, *args: Any) -> None:
-        """Buffer some words of a long command. `before` is the number of words before them."""
+        """Buffer a part of a command's many words. `before` is the number of words before them."""
         self._words[int(before) :] = args
 
     def _all_words(self, before: float, args: tuple[Any, ...]) -> list[bytes]:
@@ -509,7 +515,7 @@ class Runtime:
 
     def _make_room(self, size_bytes: int) -> None:
         """Raise `Interrupted` if Lua has no memory for the values that it is about to get."""
-        free = self.memory_bytes - size_bytes
+        free = self.memory_bytes - size_bytes  # the values fit if Lua uses no more than this now
         if self._lua.get_memory_used() > free:
             self._enter(b"collect_garbage", ())
             if self._lua.get_memory_used() > free:

@@ -18,7 +18,10 @@ EVICTED: Final = b"evicted"
 
 
 def discard(rows: ReplicaRows, data: Data, key: bytes, version: int | None) -> bytes | None:
-    """Execute `_DISCARD`; return EVICTED, or None if the key is gone or was written since."""
+    """Execute `_DISCARD`; return EVICTED, or None if the key is gone or was written since.
+
+    `version` is None if the logged argument is not a number. It then matches no key.
+    """
     row_key = codec.data_key(data.prefix, key)
     # The head is a pair: the row, perhaps without its large value, and the row's whole size.
     if (head := rows.head(row_key)) is None:

@@ -1,7 +1,7 @@
 """HyperLogLog sketches, for PFADD, PFCOUNT and PFMERGE in `eraft.shardkv.commands.hyperloglogs`.
 
 These commands hash each element, or visit all 16,384 registers, which is slow in the interpreter. A
-sketch is copied only when its first register changes.
+call copies a sketch only when it first has to change a register.
 
 The twin `eraft._pure.kv.hyperloglog` documents the interface and the format.
 """
@@ -18,6 +18,7 @@ cdef enum:
     COUNT = 1 << INDEX_BITS
     HEADER = 16
     DENSE_BYTES = HEADER + (COUNT >> 2) * 3
+    # A sparse sketch becomes dense if it would outgrow this size. Logs depend on it.
     SPARSE_BYTES = 3000
     ENCODING_AT = 4
     OUTDATED_AT = 15
@@ -26,7 +27,9 @@ cdef enum:
     MAX_SPARSE_VALUE = 32
     MAX_VALUE_RUN = 4
     MAX_SHORT_RUN = 64
+    # After a change, this many runs are checked for a merge with the next. Logs depend on it.
     JOINED_RUNS = 5
+    # SHIFT, SEED and FACTOR are the constants of the hash function, MurmurHash64A.
     SHIFT = 47
 
 cdef uint64_t SEED = 0xADC83B19ULL, FACTOR = 0xC6A4A7935BD1E995ULL
@@ -197,6 +200,7 @@ cdef bytes _encode(const Sketch *sketch):
 
 
 cdef uint64_t _murmur(const unsigned char *pos, Py_ssize_t left) noexcept nogil:
+    """Return the MurmurHash64A of `left` bytes. The calls of `memcpy` assume little-endian."""
     cdef uint64_t state = SEED ^ <uint64_t>left * FACTOR, word
     while left >= 8:
         memcpy(&word, pos, 8)

@@ -2,10 +2,10 @@
 
 That is a whole transaction from MULTI to EXEC, as most clients send it, or a command with an
 idempotency token. In cluster mode the parser admits a transaction of bounded fast-path commands
-with a write among them, whose first command may return one value instead. It also admits a token
-with a fast-path write that returns no value. In standalone mode it admits only transactions, whose
-keys get the tag of their database. These may also publish, and need not be bounded: the leader
-checks that when it gets them.
+with a write among them. The first command need not be bounded if it returns just one value. The
+parser also admits a token with a fast-path write that returns no value. In standalone mode it
+admits only transactions, whose keys get the tag of their database. These may also publish, and need
+not be bounded: the leader checks that when it gets them.
 `eraft.shardkv.transactions` and `idempotency` say what the log has.
 """
 
@@ -117,6 +117,7 @@ def _transaction(
         elif call and not call.is_bounded(args):
             if not tag:
                 return None
+            # Undo a choice of `_EXEC_VALUE`, whose later commands all have to be bounded.
             wrapper = b"_EXEC"
         if call:
             calls.append(call)
@@ -135,7 +136,7 @@ def _transaction(
     bucket = _bucket_of(table, calls, tag)
     if bucket < 0 or args[0].upper() != b"EXEC" or len(args) > 1:
         return None
-    if all(call.shape for call in calls):  # without a write it is not logged
+    if all(call.shape for call in calls):  # all are reads, so there is nothing to log
         return None
     return Multi(
         [b"MULTI", *names, b"EXEC"],
@@ -150,6 +151,7 @@ def _transaction(
 def _once(table: CommandTable, args: Sequence[bytes], end: int) -> Multi | None:
     _, key, token, *command = args
     call = table.find(command)
+    # Only a read has a `shape`. The command has to be a write that returns no value.
     if call is None or call.shape or call.values or not 0 < len(token) <= limits.TOKEN_BYTES:
         return None
     if len(encode_command([*args])) > limits.CACHED_ROW_BYTES:
@@ -165,7 +167,11 @@ def _once(table: CommandTable, args: Sequence[bytes], end: int) -> Multi | None:
 
 
 def _bucket_of(table: CommandTable, calls: list[Call], tag: bytes = b"") -> int:
-    """Return the bucket of all keys; -1 if they have several, or if one is not covered."""
+    """Return the bucket of all keys, or -1 for the slow path.
+
+    The result is -1 if the keys are in several buckets, or if the user's key patterns in `table`
+    do not cover one of them.
+    """
     keys = [key for call in calls for key in call.keys]
     buckets = {bucket_of(tag or key) for key in keys}
     fast = all(map(table.allows, calls))

@@ -157,6 +157,8 @@ def _encode(reply: Reply, protocol: int) -> bytes:
 
 
 def _encode_list(reply: Sequence[Reply], protocol: int) -> bytes:
+    # RESP3 sends `NamedPairs` as a map, and RESP2 sends `Pairs` as one flat array. In the other
+    # protocol, each of them is an ordinary array of pairs.
     if type(reply) is (NamedPairs if protocol == 3 else Pairs):
         return _encode_flat(reply, is_map=protocol == 3, protocol=protocol)
     mark = b"~" if type(reply) is Set and protocol == 3 else b"*"

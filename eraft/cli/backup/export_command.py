@@ -64,6 +64,7 @@ def run(args: argparse.Namespace) -> int:
     if args.file.endswith(".rdb") and not args.rdb:
         print(f"eraft: {args.file} will not be an RDB file: add --rdb", file=sys.stderr)
     nodes = all_nodes(args)
+    # The bar counts the bytes, and so it also enforces the rate limit. The default of 0 means none.
     bar = ProgressBar("export", bytes_per_s=args.bytes_per_s)
     mode = mode_of(nodes)
     libraries = [] if args.without_functions else libraries_of(nodes)

@@ -24,12 +24,15 @@ def recover(
 ) -> None:
     """Restart a group from this node alone, if that is possible and the group has no leader.
 
-    With `anew`, the group restarts without any data, because no node has a replica of it.
+    With `anew`, the group restarts without any data, because no node has a replica of it. This
+    module checks that only for this node, and `eraft recover` checks the others.
     """
     why = _refusal(node, gid, anew=anew)
     if why:
         on_answer({"error": f"node {node.node_id} cannot recover {name_of(gid)}: {why}"})
     elif gid != METASERVER_GID:
+        # A quarantined replica, in `node.quarantines`, may be the survivor. `_refusal` rejects only
+        # the quarantine of the whole node, which is `node.quarantined`.
         replica_id = 0 if anew else (node.quarantines.get(gid) or node.replicas[gid]).replica_id
         node.meta.request(Recover(gid, node.node_id, replica_id), on_answer, gone)
     else:

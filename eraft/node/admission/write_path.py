@@ -2,7 +2,8 @@
 
 `classify` chooses a `WritePath`. Whether a request is safe without a write set depends on its
 arguments alone. Estimates come from rows that unapplied writes may still change, so they must not
-affect any result. They only decide how many writes share an entry.
+affect any result. They decide how many writes share an entry, and they send an expensive
+transaction through a write set.
 
 `clients/cluster/key_commands.py` and `batch_admission.py` call `classify`. The parser and the
 relay's scanner skip it for the most frequent writes, all of which it would find cheap.
@@ -49,7 +50,11 @@ class Estimate(NamedTuple):
 
     @property
     def reply_bytes(self) -> int:
-        """The room that the reply needs. Small values may grow until the write is applied."""
+        """The room that the reply needs.
+
+        `cost_bytes` includes the present size of the values that the reply returns. Each value gets
+        some more room, because a small one may grow until the write is applied.
+        """
         return self.cost_bytes + self.values * limits.CACHED_ROW_BYTES if self.values else 0
 
 
@@ -71,6 +76,7 @@ def classify(shard: ShardReplica, args: list[bytes], is_small: bool = False) -> 
     if is_small or name == replay.REPLAY:
         return _NO_COST
     is_compound = name in INTERNAL
+    # Only the commands of clients have estimates, alone or in a wrapper, and only if they use rows.
     if name in WITHOUT_ROWS or not (is_compound or name in ALL_COMMANDS):
         return _NO_COST
     if is_compound and _may_meet_limit(args):
@@ -92,15 +98,26 @@ def add_to_batch(
 
 
 def book(shard: ShardReplica, args: list[bytes], estimate: Estimate) -> None:
-    """Record the values that a write will make, for estimates before the rows show them."""
+    """Record the large values that a write will leave, for the estimates of later writes.
+
+    The rows show these values only once the write is applied.
+    """
+    # Even a cheap write can move a large value to another key, as RENAME does. That key is then
+    # *filled*. The cost is 0 only if `classify` has made no estimate.
     if estimate.cost_bytes:
         shard.expensive.note_filled_keys(args)
+    # A write can also create or enlarge values. Their sizes are noted only on the other two paths,
+    # so later estimates may miss what a cheap write adds, which is little.
     if estimate.path is not _CHEAP:
         shard.expensive.note_sizes(args)
 
 
 def _is_lone_command(request: list[bytes]) -> bool:
-    """Return whether a request is an `_ONCE` with one command. A limit refuses that as a whole."""
+    """Return whether a request is an `_ONCE` around one command, and not around a transaction.
+
+    A single command that meets a limit has no effect, so it needs no write set. An `_ONCE` never
+    contains an `_EXEC_VALUE`.
+    """
     return request[0] == idempotency.ONCE and next(split(request[-1]))[0] != EXEC
 
 

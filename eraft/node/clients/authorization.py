@@ -18,7 +18,8 @@ def authorize(connection: Connection, spec: CommandSpec, args: list[bytes]) -> N
     """Raise CommandError if the connection's user may not call a command."""
     if spec.name in INTERNAL:
         for part in parts(args):
-            # The commands without keys, such as PING, were authorized when they were queued.
+            # Every part was authorized when it arrived, so this is a second check. It leaves out
+            # the few commands that touch no data, such as PING.
             if part[0] not in KEYLESS:
                 authorize(connection, spec_of(part), part)
         return

@@ -34,8 +34,8 @@ class LogSpace:
         budget = self._budget
         log.retention_bytes = budget.retained_bytes(free_bytes + log.size_bytes)
         self._flushing.fit(log.retention_bytes)
-        # This is the highest mark of the disk budget, below which the node gives up more than old
-        # segments.
+        # `move_mark_bytes` is the highest mark of the disk budget. With less free space, the node
+        # gives up more than old segments: no buckets move to it, and its caches take no data.
         is_short = free_bytes < budget.move_mark_bytes
         if is_short and log.is_oversized and not self._awaits_flush:
             self._awaits_flush = True

@@ -45,7 +45,7 @@ from eraft.shardkv.shard_state_machine import NotOwned
 from eraft.shardkv.waits import BLOCKING_COMMANDS, BlockingRequest
 
 LOOKS = 64  # the max number of lines whose keys are probed in a tick
-POP_OUTCOME_S = 7.5  # the extra time for which a pop awaits its outcome if its leader is deposed
+POP_OUTCOME_S = 7.5  # the extra time for which a pop under way awaits its outcome after `recall`
 
 
 class PollingClaimant(Claimant, Protocol):
@@ -76,7 +76,7 @@ class Line(dict["Poller", None]):
 
 
 class Polling:
-    """The pollers of a node. `is_paused` tells whether CLIENT PAUSE stops writes, or reads."""
+    """The pollers of a node. `is_paused(is_write)` tells whether CLIENT PAUSE stops a command."""
 
     def __init__(self, router: Router, relays: Relays, is_paused: Callable[[bool], bool]) -> None:
         self.router = router
@@ -183,7 +183,7 @@ class Poller:
         args = claimant.stored
         pending = claimant.pending
         turn = connection.turn
-        # The client may be gone, or no longer authorized. That call has then cancelled this poller.
+        # The client may be gone, or no longer authorized. `takes_reply` then cancels this poller.
         if not claimant.takes_reply():
             return
         if claimant.follows_leader:
@@ -256,7 +256,7 @@ class Poller:
 class Attempt:
     """The waiter for one execution."""
 
-    count = 1
+    count = 1  # the number of commands, and so of replies, that this waiter stands for
 
     def __init__(self, origin: Poller, pending: PendingReply, turn: Turn) -> None:
         self.deadline_s = turn.now_s + turn.answer_s
@@ -293,7 +293,7 @@ class PopAttempt(Attempt):
     """One execution of a blocking write, in a group that this node leads."""
 
     _taken = _is_prolonged = False
-    """Whether it is in a write batch or in the log, and whether its leader is deposed."""
+    """Whether it is in a write batch or in the log, and whether its deadline was prolonged."""
 
     def submit(self, shard: ShardReplica, args: list[bytes]) -> None:
         """Add the write to the write batch of its group, or to the expensive writes."""
@@ -333,7 +333,8 @@ class RelayedAttempt(Attempt, NeedsOutcome):
 class ReadAttempt(CommandRead):
     """One execution of a blocking read.
 
-    Its reply is sent whole, and not in pieces, because pub/sub messages may overtake it.
+    Its reply is sent whole. Pub/sub messages do not wait for this reply, so one of them could
+    otherwise land between two pieces.
     """
 
     __slots__ = ("origin", "pieces")
@@ -357,10 +358,13 @@ class ReadAttempt(CommandRead):
 
 
 class Look(LoneRead):
-    """A linearizable `probe`, at a replica here or as the waiter for a relayed `_LOOK`."""
+    """A linearizable `probe`, at a replica here or as the waiter for a relayed one.
+
+    The relayed command is `_LOOK`, whose constant is `relay_frames.PROBE`.
+    """
 
     __slots__ = ("_bucket", "_on_seen", "_request", "queue")
-    count = 1
+    count = 1  # as in `Attempt`
 
     def __init__(
         self, turn: Turn, bucket: int, request: BlockingRequest, on_seen: Callable[[Any], None]

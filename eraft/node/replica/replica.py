@@ -10,6 +10,9 @@ and reads through the hooks at the end of this file.
 A `Ready` is one batch of the core's output. Its *token* is a sequence number, by which the journal
 later tells the core that the write is durable. `turn.touch` schedules `drain` for a replica, and
 `turn.apply_later` schedules `apply`.
+
+In the steady state, the *fast path* (`raft/fast_path.py`) does without a `Ready`. A leader takes it
+in `replicate`. A follower takes it for its leader's appends, after `enable_fast_path`.
 """
 
 from __future__ import annotations
@@ -94,7 +97,8 @@ class Replica:
         """The term of the last known leader, or else the term at the start. A higher term in the
         core means that an election is under way."""
         self.election_waits = False
-        """Whether the next tick does not count for the election timeout."""
+        """Whether the next tick does not count for the election timeout. `node/ticking.py` sets
+        this to give an election more time on slow disks."""
         self.reserved = False
         """Whether a long script has reserved the next entry, so that no other may be proposed."""
         # Until this time, no request counts as late: see `extend_deadlines`.
@@ -263,6 +267,7 @@ class Replica:
                 self.reads.behind_writes.append(read)
                 return
             if self.proposals.pending:
+                # The read must also wait until the newest proposed entry is applied.
                 read.barrier = self.proposals.pending[-1].index
         self.reads.collecting.append(read)
         self.reads.on_first()
@@ -414,6 +419,8 @@ class Replica:
         if self.retired:
             return
         if self.applying.is_behind():
+            # An entry that is partly applied goes on even if the overlay is full, because until
+            # its end the rows belong to no applied index.
             if self.rows.partial or not self.overlay_full:
                 self.applying.advance()
             if not self.led and self.overlay_full:
@@ -453,6 +460,7 @@ class Replica:
         journal = self._journal
         if ready.token:
             if ready.restored is not None:
+                # The hard state is logged together with the switch to the snapshot's generation.
                 assert ready.hard_state is not None, "it goes with the switch"
                 self.installer.persist(ready.hard_state)
             elif ready.hard_state is not None:

@@ -1,8 +1,9 @@
 """The order in which waiting tickets are served. Each waits in a *line* for each of its conditions.
 
-Between two commands no ticket waits beside an element. `rows.signalled` has the awaited keys that a
-command has written. Replicas differ in its order, and in needless signals, as compiled code signals
-less. Neither matters: the oldest ticket whose condition holds is served, until there is none.
+After each command, all tickets that can be served are served. A command *signals* the awaited keys
+that it writes, by adding them to `rows.signalled`. Replicas may signal keys in different orders,
+and those without compiled code signal more keys needlessly. Neither changes the result: the oldest
+ticket whose condition holds is served, until there is none.
 """
 
 from __future__ import annotations
@@ -21,7 +22,11 @@ from eraft.storage.replica_rows import ReplicaRows
 
 
 def ready(rows: ReplicaRows, clock_ms: int, served: Container[Ticket] = ()) -> Iterator[Ticket]:
-    """Yield the tickets that are to be served, as keys were signalled; see `ticket_index.ready`."""
+    """Yield the tickets that can be served at the signalled keys, oldest first.
+
+    Before it asks for the next ticket, the caller executes this one. It then takes the ticket out
+    of its lines, or adds it to `served`, whose tickets are skipped.
+    """
     return ticket_index.ready(rows, partial(_holds, rows, clock_ms), served)
 
 
@@ -51,4 +56,5 @@ def find_ended(
             for ticket in line:  # its client knows the key without the tag of its database
                 yield ticket, waits.GroupGone(awaited[0], gone.group, ticket.call.tag).reply
         except CommandError as end:
+            # Unlike a pop, a waiting XREADGROUP ends at any error, such as a key of another type.
             yield from ((ticket, end.reply) for ticket in line)

@@ -1,7 +1,8 @@
 """The directives of Redis and Valkey, by what `eraft dev` does with each.
 
 A directive is *honoured*, is accepted as *needless* with a remark, or is *refused*, which prevents
-the start. `redis_settings.py` looks them up here.
+the start. `redis_settings.py` looks them up here. A name can match several tables. A refusal then
+comes first, unless the value is harmless, and an honoured directive is never needless.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ HONOURED: Final = (
     *("port", "bind", "protected-mode", "unixsocket", "unixsocketperm", "unixsocketgroup"),
     *("requirepass", "user", "aclfile", "acl-pubsub-default"),
     *("loglevel", "logfile", "pidfile", "daemonize", "supervised", "include"),
+    # These say where and how `redis_data.py` reads the files that a Redis has left.
     *("dir", "dbfilename", "appenddirname", "appendfilename", "aof-load-truncated"),
     *("maxclients", "proto-max-bulk-len", "client-output-buffer-limit"),
 )

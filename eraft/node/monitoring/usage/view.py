@@ -32,6 +32,7 @@ def name_for(queue: Queue | StoppedScript, reader: Permissions | None) -> str | 
     """
     name = queue.name.encode("latin-1")
     # A long name was cut for the report, so it cannot be checked against a user's key patterns.
+    # The cut adds a checksum, which leaves such a name longer than the limit.
     is_whole = len(name) <= limits.QUEUE_NAME_BYTES
     if reader is None or reader.every_key or reader.reads_every_key:
         return text_of(queue.name)
@@ -53,7 +54,10 @@ def of_cluster(
     *,
     standalone: bool = True,
 ) -> dict[str, Any]:
-    """Return the JSON of the samples of all nodes, which are by node id. See `of_limits` too."""
+    """Return the JSON of the samples of all nodes, which are by node id.
+
+    `limited` is the result of `of_limits`.
+    """
     # After an election two nodes may tell of the same key for a moment.
     keys = {(it.database, it.name): it for usage in usages.values() for it in usage.queues}
     ordered = sorted(keys.values(), key=lambda it: (it.stuck_s is None, -it.length))
@@ -96,10 +100,14 @@ def of_limits(
 
 
 def of_stopped(found: Iterable[StoppedScript], reader: Permissions | None) -> list[dict[str, Any]]:
-    """Return the JSON of the keys whose scripts keep failing. Hidden ones count as one key."""
+    """Return the JSON of the keys whose scripts keep failing.
+
+    Hidden keys with the same database and reason appear as one key, with the highest count.
+    """
     # A former leader reports the same keys. After this sort, the highest count wins.
     ranked = sorted(found, key=lambda it: it.stops)
     stops = {(it.database, name_for(it, reader), text_of(it.reason)): it.stops for it in ranked}
+    # The fields are `database`, `name`, `reason` and `stops`, in this order.
     return [dict(zip(StoppedScript._fields, (*it, stops[it]), strict=True)) for it in stops]
 
 

@@ -1,7 +1,8 @@
 """Membership changes of a running cluster, with quorum checks and progress output.
 
 The groups' leaders do the work: this module sends META commands, and waits. After a failure
-each method can be called again, and resumes from the present state.
+each method can be called again, and resumes from the present state. The exception is `join`, which
+makes a further group if the first call has taken effect.
 
 The config table has the `replicas` that a group should have. Those in `joining` are not voters yet,
 and those in `leaving` may still be members. To *drain* a machine is to move all replicas off it,
@@ -40,7 +41,7 @@ DELETION_S = 10.0
 """How long to wait for a drained node to delete a replica that has left its group."""
 
 NEW_NODE = 0
-"""The id that stands for a node that does not exist yet."""
+"""The id that stands for a node that does not exist yet. It is only for checks and plans."""
 
 
 class Members:
@@ -166,7 +167,8 @@ class Members:
             )
         found = self.wait_led(gid)
         sound = {it["node_id"] for it in found["replicas"] if not it.get("quarantined")}
-        # `unreached` has the nodes that run, and only cannot be reached from here.
+        # `unreached` has the nodes that run, and only cannot be reached from here. Node `add`
+        # is taken to be sound without a check: it may not even exist yet (`NEW_NODE`).
         sound |= {*found["unreached"], add}
         after = {node_id for node_id in (*replicas, add) if node_id not in (remove, None)}
         alive = after & sound
@@ -286,7 +288,9 @@ class Members:
 
     def forget(self, node_id: int) -> None:
         """Remove a node from the config table, if it is still there."""
-        if len(self.nodes.addresses) > 1:  # a removed node reaches the metaserver no more
+        # A removed node no longer reaches the metaserver. So stop asking it, unless there is no
+        # other node to ask.
+        if len(self.nodes.addresses) > 1:
             self.nodes.addresses.pop(node_id, None)
         if str(node_id) in self.table()["nodes"]:
             self.ask("FORGET", node_id)
