@@ -16,8 +16,9 @@ _MAX_MS: Final = 253_402_300_800_000
 """The end of the year 9999. Later times are rejected, as a browser cannot show some of them."""
 _MAX_ATTEMPTS: Final = 2**31
 _ISO_TIME: Final = re.compile(
-    rb"(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)"
-    rb"(?P<fraction>\.\d{1,9})?(?:Z|(?P<sign>[+-])(?P<hours>\d\d):(?P<minutes>\d\d))?"
+    rb"(\d{4})-(\d\d)-(0[1-9]|[12]\d|3[01])T([01]\d|2[0-3]):([0-5]\d):([0-5]\d)"
+    rb"(?P<fraction>\.\d{1,9})?"
+    rb"(?:Z|(?P<sign>[+-])(?P<hours>[01]\d|2[0-3]):(?P<minutes>[0-5]\d))?"
 )
 _FRAME: Final = b'\n  File "'
 """The start of a frame in a traceback of Python. All lines of a frame are indented."""

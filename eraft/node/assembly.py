@@ -495,7 +495,6 @@ def _quarantine_all(node: Node, why: str) -> None:
     node.turn.to_drain.clear()
     node.turn.lingering.clear()
     node.sending.close()
-    node.observers.on_leadership()
 
 
 # Callbacks by which a part reaches those that are made after it

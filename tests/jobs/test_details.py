@@ -164,6 +164,13 @@ def test_the_zone_of_a_time_counts_with_its_sign_and_its_minutes(eta: str) -> No
     assert shown("celery", State.WAITING, celery(eta=eta), {})["due_ms"] == T_MS
 
 
+@pytest.mark.parametrize(
+    "eta", ["2027-01-99T13:30:00", "2027-01-15T99:30:00", "2027-01-15T13:30:00+05:99"]
+)
+def test_a_time_that_no_clock_shows_is_left_out(eta: str) -> None:
+    assert "due_ms" not in shown("celery", State.WAITING, celery(eta=eta), {})
+
+
 @pytest.mark.parametrize("value", ["soon", -1, 1e300, float("nan"), [1], {}])
 def test_a_value_that_makes_no_sense_hides_no_other_detail(value: object) -> None:
     job = dramatiq(eta=value, retries=value, requeue_timestamp=value)
