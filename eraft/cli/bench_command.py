@@ -61,7 +61,8 @@ that reads, or a ratio, it writes as many keys as --keys says. It deletes its ke
 also after an error or Ctrl-C.
 
 With --tls-ca, the clients connect to the TLS ports. In standalone mode, they use database 0,
-on the node that leads it.
+on the node that leads it. If that database has a size, the benchmark's keys count against it,
+so a cache may evict your keys for them.
 
 Each client waits for the replies to one pipeline before it sends the next. After MOVED,
 TRYAGAIN or CLUSTERDOWN, it sends the command again and counts a retry. Latency is measured
@@ -163,6 +164,8 @@ def run(args: argparse.Namespace) -> int:
     for path in filter(None, (args.json, args.chart)):  # now, not after a long run
         if not Path(path).parent.is_dir():
             raise ConfigError(f"cannot write {path}: there is no directory {Path(path).parent}")
+        if Path(path).is_dir():
+            raise ConfigError(f"cannot write {path}: it is a directory")
     if args.compare:
         if args.impl:
             raise ConfigError("--compare measures both implementations: leave --impl out")

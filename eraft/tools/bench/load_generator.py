@@ -207,6 +207,8 @@ class LoadGenerator:
         """The planned time from one window to the next, 0 without a rate."""
         self._started_s = self._planned_s = 0.0
         self._end_s = inf
+        self.is_denied = False
+        """Whether the user lacks the right to a command. That ends the warm-up and the run."""
         self._clients = [_Worker(self, pushes) if pushes else _Client(self) for _ in range(clients)]
         self._free: deque[tuple[_Client, float]] = deque()
         """The clients without a window, each with the time since when."""
@@ -281,7 +283,7 @@ class LoadGenerator:
         """Give the windows that are due to free clients, or end the run."""
         while self._free and not self._all_done.done():
             now_s = time.perf_counter()
-            if self._left == 0 or now_s >= self._end_s:
+            if self._left == 0 or now_s >= self._end_s or self.is_denied:
                 if len(self._free) == len(self._clients):
                     # At a fixed rate, the last window has its whole interval like the others.
                     self.outcome.elapsed_s = max(now_s, self._planned_s) - self._started_s
@@ -378,6 +380,8 @@ class _Client:
         elif code in RETRIED:
             self.retry([command], f"{code.decode()} for {GIVE_UP_S:g} s")
         else:
+            if code == b"NOPERM":
+                self._generator.is_denied = True
             self.failed(line.decode(errors="replace"), 1)
 
     def retry(self, commands: list[Command], why: str, delay_s: float = RETRY_DELAY_S) -> None:

@@ -92,6 +92,8 @@ def measure(status: status_report.Status, load: Load, impl: str | None) -> Repor
     """Load the cluster that has this status, delete the keys of the load, and return the report."""
     nodes = measurable([node for node in status["nodes"] if "error" not in node], impl)
     require_majorities(status)
+    if status["mode"] == STANDALONE:
+        warn_of_size(status)
     if not load.ops:
         load = replace(load, ops=STANDALONE_OPS if status["mode"] == STANDALONE else DEFAULT_OPS)
     topology = topology_of(status, nodes)
@@ -127,6 +129,17 @@ def require_majorities(status: status_report.Status) -> None:
                 f"{reports.are_down(group['down'])}, so group {group['gid']} has no leader:"
                 " see `eraft status`"
             )
+
+
+def warn_of_size(status: status_report.Status) -> None:
+    """Warn if the benchmark's keys will compete with others for the room in database 0."""
+    databases = status_report.ask_usage(status)["databases"]
+    if any(it["database"] == 0 and it.get("limit") for it in databases):
+        print(
+            "eraft: database 0 has a size, and the benchmark's keys count against it. So it may"
+            " evict your keys, or refuse your writes.",
+            file=sys.stderr,
+        )
 
 
 def nodes_down(before: status_report.Status) -> list[int]:
@@ -237,6 +250,8 @@ class Bench:
         self._is_interrupted = False
         self._returns_until_s = 0.0
         """Until this time, a job that a worker has popped may return to its list."""
+        self._popped_at: set[str] = set()
+        """The nodes through which the workers have popped their last jobs."""
         ycsb = any(it.ycsb for it in on_keys(load.ops))
         self.value_bytes = load.value_bytes or (
             operations.YCSB_VALUE_BYTES if ycsb else VALUE_BYTES
@@ -268,6 +283,10 @@ class Bench:
         time.sleep(max(self._returns_until_s - time.monotonic(), 0))
         try:
             self._keys.delete(self._topology)
+            if self._popped_at - {self._node_of_jobs()}:
+                # That node may have died after the load, before it has confirmed the last pops.
+                time.sleep(RETURN_S)
+                self._keys.delete(self._topology)
         except EraftError as error:
             progress_line.clear()
             left = f"keys whose names contain {self._keys.name} may be left"
@@ -275,6 +294,10 @@ class Bench:
         else:
             progress_line.clear()
             self.are_keys_deleted = True
+
+    def _node_of_jobs(self) -> str:
+        """Return the node that gets the commands of the queues."""
+        return self._topology.owners[hashing.bucket_of(jobs.TAG.encode())]
 
     async def _measure_all(self) -> list[dict[str, Any]]:
         names = self._load.ops
@@ -299,8 +322,9 @@ class Bench:
             self._topology, encoder, numbers, FILL_CLIENTS, FILL_PIPELINE, keys, None
         )
         await with_progress("fill", generator, generator.run())
-        if generator.outcome.errors:
-            raise CommandFailed(f"the keys could not be written: {dict(generator.outcome.errors)}")
+        if errors := generator.outcome.errors:
+            counted = "; ".join(f"{count:,} x {why}" for why, count in errors.items())
+            raise CommandFailed(f"the keys could not be written: {counted}")
 
     async def _measure(self, name: str, chance: Random) -> dict[str, Any]:
         zipf = self._load.zipf
@@ -318,6 +342,7 @@ class Bench:
                 # A job that returns after the deletion would create its list again.
                 until_s = time.monotonic() + (RETURN_S if generator.has_failures else CONFIRMED_S)
                 self._returns_until_s = max(self._returns_until_s, until_s)
+                self._popped_at.add(self._node_of_jobs())
         after = self._times()
         nodes_s = [used_s - before.nodes_s[pid] for pid, used_s in after.nodes_s.items()]
         own_s = after.own_s - before.own_s

@@ -240,6 +240,7 @@ def test_a_file_that_cannot_be_written_is_refused_before_the_run(tmp_path):
     result = eraft("bench", "--compare", "--json", tmp_path / "missing" / "figures.json")
     assert result.returncode == 2
     assert f"there is no directory {tmp_path / 'missing'}" in result.stderr
+    assert "it is a directory" in eraft("bench", "--compare", "--chart", tmp_path).stderr
 
 
 def test_a_traced_build_is_refused():

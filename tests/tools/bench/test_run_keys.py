@@ -1,5 +1,6 @@
 """`eraft bench` in standalone mode: its queue, a node that is down, and the keys that it leaves."""
 
+import os
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -9,7 +10,8 @@ from redis import Redis
 
 from eraft._impl import TRACED
 from eraft.tools.bench.jobs import JOBS
-from eraft.tools.bench.load_generator import StandaloneTopology
+from eraft.tools.bench.load_generator import LoadGenerator, StandaloneTopology
+from eraft.tools.bench.measuring import Bench, Load
 from eraft.tools.bench.operations import NAMES
 from eraft.tools.bench.run_keys import RunKeys
 from tests.cli.local import ERAFT, WAIT_S, eraft, wait_until
@@ -20,7 +22,8 @@ pytestmark = [pytest.mark.system, pytest.mark.skipif(TRACED, reason="a traced bu
 OTHERS = {b"key:0": b"a", b"counter:0": b"b", b"{bench}:list": b"c", b"key:eraft-bench-1:0": b"d"}
 """Keys that look like those of a benchmark."""
 REQUESTS = 50
-SHORT = ("--requests", REQUESTS, "--clients", 4, "--keys", 20)
+CLIENTS = 4
+SHORT = ("--requests", REQUESTS, "--clients", CLIENTS, "--keys", 20)
 
 
 @pytest.fixture(scope="module")
@@ -84,6 +87,43 @@ def test_a_run_that_fails_deletes_its_keys(cluster: Cluster, client: Redis, tmp_
     assert contents(client) == OTHERS
 
 
+def test_a_user_who_may_not_push_is_told_after_the_first_window(cluster, client, tmp_path) -> None:
+    result = as_user(cluster, client, tmp_path, "-lpush", "list")
+    assert (result.returncode, f"ERROR {CLIENTS} x NOPERM" in result.stdout) == (1, True)
+
+
+def test_a_size_of_database_0_gets_a_warning(cluster: Cluster, client: Redis) -> None:
+    client.config_set("database-sizes", "0=16mb:allkeys")
+    try:
+        wait_until(lambda: client.info("memory")["maxmemory"], "the database has its size")
+        result = eraft("bench", "--dir", cluster.directory, "--ops", "set", *SHORT)
+    finally:
+        client.config_set("database-sizes", "")
+    assert (result.returncode, "database 0 has a size" in result.stderr) == (0, True)
+
+
+def test_jobs_that_return_after_the_load_are_deleted(cluster, client, monkeypatch) -> None:
+    """The workers' node dies just after the last reply, so it never confirms their last jobs."""
+    leader = cluster.wait_for_leader(1)
+    names = [leader, *(it for it in cluster.names() if it != leader)]
+    topology = StandaloneTopology(cluster.node(it)["client"] for it in names)
+    pid = cluster.node(leader)["pid"]
+    run = LoadGenerator.run
+
+    async def run_and_kill(generator: LoadGenerator) -> None:
+        await run(generator)
+        os.kill(pid, signal.SIGKILL)
+
+    monkeypatch.setattr(LoadGenerator, "run", run_and_kill)
+    Bench(Load(ops=["list"], clients=CLIENTS, requests=REQUESTS), topology, []).run()
+    with Redis.from_url(cluster.url(names[1])) as survivor:
+        wait_until(
+            lambda: not any(cluster.node_status(it)["tickets"] for it in names[1:]),
+            "the jobs have returned",
+        )
+        assert {*survivor.keys()} == {*OTHERS}
+
+
 def test_keys_that_cannot_be_deleted_are_named(cluster: Cluster, client: Redis, tmp_path) -> None:
     result = as_user(cluster, client, tmp_path, "-del", "set")
     (name,) = {it.split(b":")[1].decode() for it in contents(client).keys() - OTHERS}
@@ -100,7 +140,7 @@ def test_the_benchmark_loads_database_0(cluster: Cluster, client: Redis, tmp_pat
 def as_user(cluster: Cluster, client: Redis, path, rule: str, ops: str):
     """Run the benchmark as a user who may use only its prefixes, and lacks one command."""
     user = rule.removeprefix("-")
-    keys = ("~key:*", "~counter:*", "~hits:*")
+    keys = ("~key:*", "~counter:*", "~hits:*", "~{bench}:*")
     client.execute_command("ACL", "SETUSER", user, "on", ">secret", *keys, "+@all", rule)
     (path / "password").write_text("secret")
     login = ("--user", user, "--password-file", path / "password")
