@@ -139,7 +139,8 @@ def _details(library: Library, job: Stored) -> Reads[tuple[dict[str, Any], int]]
     error = None
     if details.error:
         is_cut = len(details.error) > _ERROR_BYTES
-        error = quoting.printable(details.error[:_ERROR_BYTES]) + ("..." if is_cut else "")
+        lines = details.error[:_ERROR_BYTES].split(b"\n")
+        error = "\n".join(map(quoting.printable, lines)) + ("..." if is_cut else "")
     shown = details._asdict() | {"due_ms": due_ms or details.due_ms, "error": error}
     return shown, _size_of(replies)
 

@@ -20,9 +20,13 @@ _ISO_TIME: Final = re.compile(
     rb"(?P<fraction>\.\d{1,9})?"
     rb"(?:Z|(?P<sign>[+-])(?P<hours>[01]\d|2[0-3]):(?P<minutes>[0-5]\d))?"
 )
-_FRAME: Final = b'\n  File "'
-"""The start of a frame in a traceback of Python. All lines of a frame are indented."""
-_UNINDENTED: Final = re.compile(rb"\n(?! )")
+_CHAINING: Final = re.compile(
+    rb"\n\n(?:During handling of the above exception|The above exception was).*:\n\n"
+)
+"""The line by which Python separates the tracebacks of chained exceptions."""
+_EXCEPTION: Final = re.compile(rb"^(?:  \| )?(?!Traceback \()(?=\S)", re.MULTILINE)
+"""The start of the first line that is neither a traceback's heading nor part of an indented frame.
+The lines of an exception group begin with a bar."""
 
 
 class Details(NamedTuple):
@@ -73,7 +77,7 @@ def count(value: Any) -> int | None:
 
 
 def exception_in(traceback: bytes) -> bytes | None:
-    """Return the end of a traceback of Python, which has the exception and its message."""
-    _, frame, rest = traceback.rpartition(_FRAME)
-    exception = _UNINDENTED.split(rest, maxsplit=1)[-1] if frame else traceback
-    return exception.strip() or None
+    """Return the end of a traceback of Python, which has the last exception and its message."""
+    last = _CHAINING.split(traceback)[-1]
+    # The search goes forwards, because the message may quote the frames of another traceback.
+    return _EXCEPTION.split(last, maxsplit=1)[-1].strip() or None

@@ -3,6 +3,7 @@
 import json
 import zlib
 from base64 import b64encode
+from traceback import format_exception
 from typing import Any
 
 import pytest
@@ -22,7 +23,7 @@ TRACEBACK = (
     'Traceback (most recent call last):\n  File "a.py", line 1, in f\n    g()\n'
     '  File "a.py", line 2, in g\n    raise ValueError\nValueError: no id\n  given\n'
 )
-EXCEPTION = r"ValueError: no id\x0a  given"
+EXCEPTION = "ValueError: no id\n  given"
 ASYNQ_MESSAGE = b'\n\x05email\x12\x02{}"\x01q0\x02:\tsmtp down@\x88\x0eX\x80\xa4\xa7\xda\x06'
 
 Keys = dict[str, Any]
@@ -183,7 +184,22 @@ def test_a_job_that_cannot_be_parsed_is_shown_without_details() -> None:
 
 def test_a_huge_traceback_of_rq_is_not_decompressed() -> None:
     keys = rq_keys(TRACEBACK + "x" * 100_000)
-    assert shown("rq", State.FAILED, b"7", keys) == RQ_TIMES | {"retries_left": 0}
+    assert "too long" in shown("rq", State.FAILED, b"7", keys)["error"]
+
+
+@pytest.mark.parametrize("is_chained", [False, True])
+@pytest.mark.parametrize(
+    ("error", "start"),
+    [
+        (RuntimeError(f"it has failed:\n{TRACEBACK}"), "RuntimeError: it has failed:\nTraceback"),
+        (ExceptionGroup("many", [KeyError(1)]), "ExceptionGroup: many"),
+    ],
+)
+def test_the_error_is_the_exception_that_the_job_has_raised(error, start, is_chained) -> None:
+    with pytest.raises(type(error)) as raised:
+        raise error from (OSError("earlier") if is_chained else None)
+    keys = rq_keys("".join(format_exception(raised.value)))
+    assert shown("rq", State.FAILED, b"7", keys)["error"].startswith(start)
 
 
 @pytest.mark.parametrize("message", [b"\x08", b"\x08" + b"\xff" * 20, b"\x0d\x00\x00\x00\x00"])

@@ -34,6 +34,7 @@ from eraft.shardkv.urgency import Urgency
 _ENQUEUING: Final = (b"SADD", b"HSET", b"EXPIRE", b"PERSIST", b"LPUSH", b"RPUSH")
 _TRACEBACK_BYTES: Final = 64 * limits.KIB
 """A longer traceback is not decompressed to its end, so the error of its job stays unknown."""
+_TOO_LONG: Final = b"(the traceback is too long to be shown)"
 
 
 class RQ(Library):
@@ -140,7 +141,7 @@ def _error_in(results: list[Any]) -> bytes | None:
     compressed = b64decode(fields[b"exc_string"][:_TRACEBACK_BYTES])
     decompressor = zlib.decompressobj()
     traceback = decompressor.decompress(compressed, _TRACEBACK_BYTES)
-    return exception_in(traceback) if decompressor.eof else None
+    return exception_in(traceback) if decompressor.eof else _TOO_LONG
 
 
 def _key(queue: QueueId, kind: bytes) -> bytes:

@@ -80,7 +80,7 @@ function jobItem(it) {
     make("p", make("b", it.name), " ", make("span.key", it.id), " ",
       make("small", { title: it.key }, STATES[it.state] ?? it.state, `, ${count(it.size_bytes)} bytes`)),
     life(it),
-    it.error && make("p.gone", it.error),
+    it.error && make("p.raised", it.error),
     it.why && make("p.soft", whyDead(it)),
     make("pre", it.text));
 }

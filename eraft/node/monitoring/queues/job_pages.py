@@ -26,7 +26,10 @@ FIELDS = ("database", "library", "queue", "state", "text", "cursor")
 """The fields of a request. The first three name a queue, as the list of queues shows it."""
 _ADVICE = {
     b"NOPERM": ": to see jobs, a user needs `+select +@read` and the keys of the queue",
-    b"WRONGTYPE": ": another program has replaced a key of the queue, so ask for each state alone",
+    b"WRONGTYPE": (
+        ": another program has replaced a key of the queue or of a job; to see the jobs of the"
+        " other states, ask for each state alone"
+    ),
 }
 
 
