@@ -56,8 +56,10 @@ function problem(it, found) {
   const now = found.time_ms;
   const about = it.buckets.length ? `${parts(it, it.buckets, found).replace(/^./, (first) => first.toUpperCase())}. ` : "";
   const since = [it.since_start ? "since before " : "since ", time(it.since_ms, now)];
+  // A problem whose start is not known, such as a forecast, always begins now.
+  const age = now > it.since_ms && make("span.soft", since, `, ${duration(now - it.since_ms)}`);
   return make("article", { class: it.level },
-    make("h3", prose(it.what), " ", make("span.soft", since, `, ${duration(now - it.since_ms)}`)),
+    make("h3", prose(it.what), " ", age),
     (about || it.why) && make("p", about, prose(it.why)),
     it.todo && make("p", make("b", "Next: "), nextStep(it, found)));
 }
