@@ -46,26 +46,29 @@ INTERNALS="$NOTES docs/internals"
 MANUAL="$NOTES README.md docs"
 # Only pytest reads these. tests/test_imports.py checks that nothing imports a test.
 TESTS="tests/test_*.py tests/*/test_*.py tests/sim/mutations"
+# The files that a new run of the benchmarks rewrites, apart from benchmarks.md.
+FIGURES="README.md docs/figures bench/counts/recorded.toml"
+EXCUSES=tests/clients/suites/excuses
 
 unread=(
     [system]="$BULLMQ $INTERNALS"
     [timed]="$BULLMQ $INTERNALS"
-    [counts]="$BULLMQ $MANUAL $TESTS"
+    [counts]="$BULLMQ $MANUAL $TESTS $EXCUSES"
     [pure]="$BULLMQ"
-    [seeds]="$BULLMQ $MANUAL $TESTS"
+    [seeds]="$BULLMQ $MANUAL $TESTS $FIGURES $EXCUSES"
     [clients]="$BULLMQ $NOTES docs/internals/[!b]*" # a test compares a table with benchmarks.md
-    [restless]="$INTERNALS $TESTS"
+    [restless]="$INTERNALS $TESTS $FIGURES"
     [servers]="$BULLMQ"
-    [lowest]="$BULLMQ $INTERNALS"
+    [lowest]="$BULLMQ $INTERNALS $FIGURES $EXCUSES"
     [newest]="$BULLMQ"
     [containers]="$BULLMQ $INTERNALS"
-    [moves]="$BULLMQ $INTERNALS $TESTS"
-    [operator]="$BULLMQ $INTERNALS $TESTS"
-    [drain]="$BULLMQ $INTERNALS $TESTS"
-    [spec]="$BULLMQ *.md bench deploy eraft examples $TESTS"
-    [mutations]="$BULLMQ $MANUAL" # its copies of the tree have no manual
-    [sanitize]="$BULLMQ $INTERNALS"
-    [fuzz]="$BULLMQ $INTERNALS $TESTS"
+    [moves]="$BULLMQ $INTERNALS $TESTS $FIGURES $EXCUSES"
+    [operator]="$BULLMQ $INTERNALS $TESTS $FIGURES $EXCUSES"
+    [drain]="$BULLMQ $INTERNALS $TESTS $FIGURES $EXCUSES"
+    [spec]="$BULLMQ *.md bench deploy eraft examples $TESTS $FIGURES $EXCUSES"
+    [mutations]="$BULLMQ $MANUAL $FIGURES $EXCUSES" # its copies of the tree have no manual
+    [sanitize]="$BULLMQ $INTERNALS $FIGURES $EXCUSES"
+    [fuzz]="$BULLMQ $INTERNALS $TESTS $FIGURES $EXCUSES"
 )
 
 # Get the machine ready for these steps, so that none of them fails after hours for lack of a tool.
