@@ -120,6 +120,7 @@ def run(directory: Path, seed: int, length_s: float, wanted: list[Fault]) -> Rep
         AssertionError: buckets did not arrive, an application got an error without a fault, or one
             of the reasons of `run.run`.
     """
+    libraries = available()  # this may download them, which the cluster's network does not allow
     with ChaosCluster(directory, *FLAGS) as cluster:
         addresses = [node.client for node in cluster.nodes]
         fill(addresses, FILLED_BYTES // VALUE_BYTES)
@@ -129,7 +130,7 @@ def run(directory: Path, seed: int, length_s: float, wanted: list[Fault]) -> Rep
             addresses,
             directory / "clients.log",
             seed,
-            names=available(),
+            names=libraries,
             prefix=tuple(cluster.network.prefix(CLIENTS)),
         )
         steps = Steps(cluster, raw, stock, Random(seed), wanted or FAULTS)
