@@ -14,6 +14,7 @@ from eraft.shardkv.types.budget import EXCEEDED
 from tests.compat.record_batches import TAG, batch, encoded
 from tests.compat.recorded import admitted, once, transaction
 from tests.shardkv.group import Group, encode
+from tests.shardkv.ticket_front import Front
 
 NOW, BEFORE = features.WEIGHED_REPLIES, features.WEIGHED_REPLIES - 1
 LARGE = b"x" * limits.LARGE_REPLY_BYTES
@@ -54,6 +55,16 @@ def test_a_batch_stops_behind_the_reply_that_uses_its_room(monkeypatch, is_inter
         shorter = group_of()
         shorter.entry(batch(1, 1, 2, b"".join(commands[:count])))
         assert group.rows.digest == follower.rows.digest == shorter.rows.digest
+
+
+def test_a_batch_weighs_the_jobs_that_return_in_its_entry(monkeypatch):
+    front = Front()
+    front.execute("RPUSH", TAG + b"l", LARGE)
+    front.send("BLPOP $l 0")
+    monkeypatch.setattr(limits, "BATCH_REPLY_BYTES", len(LARGE))
+    ranges = batch(1, 1, 1, encoded("LRANGE #l 0 -1") * 5)
+    _, replies = front.entry(front.message(back=[front.serial]), ranges)
+    assert reply_codec.decode(replies) == [[LARGE]]
 
 
 @pytest.mark.parametrize("write", ["INCR #n", "INCRBYFLOAT #n 1"])
