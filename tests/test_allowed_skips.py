@@ -93,6 +93,7 @@ def test_the_release_check_tells_each_step_to_the_project_s_pytest(tmp_path: Pat
     script = f"""
         source {ROOT}/ci/steps.sh
         results=results
+        logs=results
         git init --quiet
         unset PYTEST_DISABLE_PLUGIN_AUTOLOAD
         check_lowest() {{
