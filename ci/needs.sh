@@ -78,8 +78,11 @@ lacks_history() {
 
 # BullMQ's suite is optional, as tests/allowed_skips.toml says. But a checkout that is named has to work.
 lacks_bullmq() {
-    [ -z "${ERAFT_BULLMQ_SOURCE:-}" ] || [ -x "$ERAFT_BULLMQ_SOURCE/node_modules/.bin/vitest" ] ||
-        echo "BullMQ's tools in ERAFT_BULLMQ_SOURCE: run \`yarn install && yarn pretest\` there"
+    local source=${ERAFT_BULLMQ_SOURCE:-}
+    [ -n "$source" ] || return 0
+    # The tests of BullMQ's child processes start the compiled files.
+    [ -x "$source/node_modules/.bin/vitest" ] && [ -e "$source/dist/cjs/classes/main.js" ] ||
+        echo "a built BullMQ in ERAFT_BULLMQ_SOURCE: run \`yarn install && yarn build\` there"
 }
 
 lacks_disk() {

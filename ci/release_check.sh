@@ -13,7 +13,7 @@ PATH=$PATH:/usr/local/go/bin
 # The flags of the calling make must not reach the steps. With -i, for example, all would pass.
 unset MAKEFLAGS
 
-steps=(system timed counts pure seeds clients restless servers lowest newest containers moves operator drain spec mutations sanitize fuzz)
+steps=(system timed counts pure seeds clients restless bullmq servers lowest newest containers moves operator drain spec mutations sanitize fuzz)
 
 downloading="system clients restless servers lowest newest containers moves drain fuzz"
 
@@ -24,7 +24,8 @@ needs=(
     [pure]="root"
     [seeds]=""
     [clients]="disk root loop micromamba go npm maven history"
-    [restless]="disk root bullmq"
+    [restless]="disk root"
+    [bullmq]="disk root bullmq"
     [servers]="disk micromamba"
     [lowest]=""
     [newest]="disk root newest_python"
@@ -57,7 +58,8 @@ unread=(
     [pure]="$BULLMQ"
     [seeds]="$BULLMQ $MANUAL $TESTS $FIGURES $EXCUSES"
     [clients]="$BULLMQ $NOTES docs/internals/[!b]*" # a test compares a table with benchmarks.md
-    [restless]="$INTERNALS $TESTS $FIGURES"
+    [restless]="$BULLMQ $INTERNALS $TESTS $FIGURES $EXCUSES/bullmq.toml"
+    [bullmq]="$INTERNALS $TESTS $FIGURES"
     [servers]="$BULLMQ"
     [lowest]="$BULLMQ $INTERNALS $FIGURES $EXCUSES"
     [newest]="$BULLMQ"
@@ -112,10 +114,12 @@ END
 
 prepare_timed() { ask_for_idle timed; }
 
-prepare_restless() {
-    ask_for_idle restless
+prepare_restless() { ask_for_idle restless; }
+
+prepare_bullmq() {
+    ask_for_idle bullmq
     [ -n "${ERAFT_BULLMQ_SOURCE:-}" ] ||
-        echo "warning: ERAFT_BULLMQ_SOURCE names no checkout, so the step restless will skip BullMQ's suite"
+        echo "warning: ERAFT_BULLMQ_SOURCE names no checkout, so the step bullmq will skip BullMQ's suite"
 }
 
 ask_for_idle() { echo "note: the step $1 needs an idle machine; the load is $(cut -d ' ' -f 1 /proc/loadavg)"; }
@@ -143,7 +147,16 @@ check_seeds() { make sim SEEDS=180; }
 
 check_clients() { make test-clients; }
 
-check_restless() { .venv/bin/python -m tests.clients.suites; }
+check_restless() {
+    local suite status=0
+    for suite in redis-py rq celery; do
+        .venv/bin/python -m tests.clients.suites "$suite" || status=1
+    done
+    return "$status"
+}
+
+# BullMQ's suite has the most tests that a delay can fail. As a step of its own, it is repeated alone.
+check_bullmq() { .venv/bin/python -m tests.clients.suites bullmq; }
 
 check_servers() {
     use_newer_servers

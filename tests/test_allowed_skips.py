@@ -110,9 +110,9 @@ def test_the_release_check_tells_each_step_to_the_project_s_pytest(tmp_path: Pat
 def test_a_program_that_is_no_pytest_obeys_the_list_too(monkeypatch, capsys) -> None:
     report_skip("go-redis", "go is not installed")
     assert capsys.readouterr().out == "SKIPPED go-redis: go is not installed\n"
-    monkeypatch.setenv(STEP_VARIABLE, "restless")
+    monkeypatch.setenv(STEP_VARIABLE, "bullmq")
     report_skip("tests/clients/suites::bullmq", "ERAFT_BULLMQ_SOURCE names no checkout")
-    with pytest.raises(SystemExit, match="restless forbids"):
+    with pytest.raises(SystemExit, match="bullmq forbids"):
         report_skip("go-redis", "go is not installed")
 
 
