@@ -15,6 +15,7 @@ member's calls that wait for a change of some rows.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextvars import Context
 from itertools import chain
 from typing import Any, NamedTuple
 
@@ -120,7 +121,8 @@ class ObjectMachine:
         """Run a call on the present rows and time, without changing them."""
         with Transaction(self._rows, self.clock_ms) as transaction:
             try:
-                return self._run(request, transaction)
+                # Context variables, such as the precision of `decimal`, differ between members.
+                return Context().run(self._run, request, transaction)
             except Wait as wait:
                 return Run(Outcome.of_wait(wait.timeout_s), transaction, until=wait.until)
             except (CannotApply, MemoryError, StorageError):
@@ -135,6 +137,7 @@ class ObjectMachine:
         call = Call.decode(request)
         for guard in map(Call.decode, call.guards):
             self._invoke(guard, self._method(guard), transaction)
+            transaction.discard()  # A read may have changed its copies of values in place.
         method = self._method(call)
         transaction.is_read_only = not method.writes
         outcome = Outcome.of_value(self._invoke(call, method, transaction))

@@ -43,7 +43,7 @@ class Outcome(NamedTuple):
     def of_error(cls, error: Exception) -> Outcome:
         kind = type(error)
         args = [*error.args] if _fits([*error.args]) else [_text_of(error)]
-        attributes = {name: it for name, it in vars(error).items() if _fits([name, it])}
+        attributes = {name: it for name, it in vars(error).items() if _fits({name: it})}
         described = [kind.__module__, kind.__qualname__, args, attributes]
         return cls(_ERROR + encoding.encode(described), error)
 
@@ -79,7 +79,8 @@ class Outcome(NamedTuple):
 def _fits(value: object) -> bool:
     """Return whether a part of an exception can be stored."""
     try:
-        data = encoding.encode(value)
+        # The part is stored inside a list, which counts for the limit on nesting.
+        data = encoding.encode([value])
         encoding.decode(data)
     except (TypeError, ValueError):
         return False

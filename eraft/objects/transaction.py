@@ -105,6 +105,10 @@ class Transaction:
 
     # For the machine
 
+    def discard(self) -> None:
+        """Empty the buffers. The call still watches the rows that it has read."""
+        self._states.clear()
+
     def changes(self) -> Changes:
         """Return the changed rows. TypeError or ValueError if a value cannot be stored."""
         changes = Changes({}, [], [])
@@ -124,7 +128,7 @@ class Transaction:
     def __exit__(self, *_: Any) -> None:
         """Release the scans. A failure of the disk is raised even if the method has caught it."""
         self._is_closed = True
-        self._states.clear()
+        self.discard()
         for scan in self._scans:
             scan.close()
         if self._storage_error is not None:

@@ -1,6 +1,7 @@
 """What a method sees and does, and what its caller gets."""
 
 import datetime
+import decimal
 import random
 import subprocess
 import sys
@@ -67,6 +68,34 @@ async def test_a_caller_gets_the_result_or_the_exception_which_discards_the_chan
     assert await account.deposit.aio(0) == (5, "")
     assert await Account(member, "bob").deposit.aio(1) == (1, "")
     assert member.follower().digest == member.rows.digest  # with another address in the error
+
+
+async def test_a_method_does_not_see_the_context_of_the_task_that_runs_it(run):
+    await run(lambda self: self.state.update(third=decimal.Decimal(100) / 3))
+    with decimal.localcontext(prec=4):
+        assert run.member.follower().digest == run.member.rows.digest
+
+
+async def test_an_exception_reaches_its_caller_however_deeply_its_parts_are_nested(run):
+    nested = 0
+
+    def reject(self):
+        error = ValueError(nested)
+        error.document = nested
+        raise error
+
+    for _ in range(1100):
+        nested = [nested]
+        with pytest.raises(ValueError):
+            await run(reject)
+
+
+async def test_a_guard_changes_only_its_copy_of_a_value(run):
+    await run(lambda self: self.state.update(slots=[1, 2]))
+    Runs.functions = (lambda self: self.state["slots"].remove(1),)
+    with Runs(run.member, "name").reading.guard():
+        await Counter(run.member, "other").add.aio()
+    assert await run(content) == [("slots", [1, 2])]
 
 
 async def test_objects_of_other_names_or_classes_have_their_own_state():
