@@ -28,7 +28,7 @@ cdef class Shell:
     cdef Turn _node_turn
     cdef Journal _journal
     cdef Outbox _outbox
-    cdef object _loop, _clients, _written, _descriptor, _linger_timer
+    cdef object _loop, _context, _clients, _written, _descriptor, _linger_timer
     cdef double _linger_until_s, _freeze_s
 
     @cython.locals(last_ms=cython.longlong, last_s=double, passed_s=double)

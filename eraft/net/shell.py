@@ -22,6 +22,7 @@ import logging
 import os
 import time
 from collections.abc import Callable, Sized
+from contextvars import copy_context
 from math import inf
 from typing import Final, Protocol
 
@@ -96,6 +97,9 @@ class Shell:
         self.traffic = traffic
         self.log_writer = wal_writer.LogWriter(os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC))
         self._loop = asyncio.get_running_loop()
+        self._context = copy_context()
+        """The context of all turns. A program's state machine must not see the context variables of
+        whichever task has asked for the turn, because other members do not see them."""
         self.ended: asyncio.Future[bool] = self._loop.create_future()
         """A future, done when the node has to stop: True after a request, False after an error."""
         self.wires: dict[int, wal_writer.Wire] = {}
@@ -312,7 +316,7 @@ class Shell:
         """Let the node have a turn once this round of events is through."""
         if not self._scheduled:
             self._scheduled = True
-            self._loop.call_soon(self._turn)
+            self._loop.call_soon(self._turn, context=self._context)
 
     def expect_input(self) -> None:
         """Schedule a turn for input that is about to be passed in.

@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from contextvars import ContextVar
 
 import pytest
 
@@ -31,6 +32,29 @@ async def test_a_wrong_number_of_replies_fails_only_the_caller(tmp_path):
                 with pytest.raises(BadReply, match=f"is applied, but .* appended {count} replies"):
                     await host.propose(GID, b"%d" % count, forward=True)
         assert [await it.propose(GID, b"1", forward=True) for it in (one, two)] == [5, 6]
+
+
+async def test_a_state_machine_does_not_see_the_context_of_a_caller(tmp_path):
+    variable, seen = ContextVar("variable"), set()
+
+    class Looking(Total):
+        def apply(self, *args):
+            seen.add(variable.get())
+            super().apply(*args)
+
+    async def keep_reading(host):
+        variable.set("of a caller")
+        while True:
+            await host.read(GID, lambda *_: seen.add(variable.get()))
+
+    variable.set("of the start")
+    async with member(tmp_path, 1, free_peers(1), Looking) as host:
+        await host.ready()
+        reader = asyncio.create_task(keep_reading(host))
+        for _ in range(50):
+            await host.propose(GID, b"1")
+        reader.cancel()
+    assert seen == {"of the start"}
 
 
 async def test_a_blocked_event_loop_is_named_in_the_log(tmp_path, caplog):
