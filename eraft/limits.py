@@ -1930,6 +1930,11 @@ DEAD_RECORDS = 128
 # as its TTL.
 BURST_LOCK_SHARE = 0.95
 
+# During a burst of due jobs, the leader counts at most this much time between two extensions of the
+# locks. A lock of BullMQ's default duration does not survive a longer gap, such as a freeze, and a
+# lock that was taken after the gap must not be extended for it.
+BURST_GAP_S = 30.0
+
 # During a burst of due jobs, the leader extends at most this many locks of one queue. If more jobs
 # are in progress, only the oldest locks are extended.
 BURST_LOCKS = 10_000

@@ -104,12 +104,14 @@ class BullMQ(Library):
         base = _base(queue)
         active = base + b"active"
         count = min(read.call(b"LLEN", active), limits.BURST_LOCKS)
-        locks = []
+        job_ids = []
         for first in range(-count, 0, _IDS_PER_READ):  # The oldest jobs are at the end.
             last = min(first + _IDS_PER_READ, 0) - 1
-            job_ids = read.call(b"LRANGE", active, b"%d" % first, b"%d" % last)
-            locks += [_lock(base, it) for it in job_ids]
-        return [*dict.fromkeys(locks)]  # A lock that is extended twice would never expire.
+            job_ids += read.call(b"LRANGE", active, b"%d" % first, b"%d" % last)
+        # An application's own keys can pass for a queue. But only a worker stores `processedOn`.
+        oldest = job_ids[-limits.QUEUE_WORKERS :]
+        has_worker = any(read.call(b"HEXISTS", base + it, b"processedOn") for it in oldest)
+        return [_lock(base, it) for it in job_ids] if has_worker else []
 
     def summary(self, element: bytes, body: Any) -> Job:
         return Job(element, body[0] or b"", b" ".join(filter(None, body[1:])))

@@ -28,6 +28,7 @@ def with_queues(mode: str = "standalone", due_in_s: int = -1, jobs: int = 10_000
 
 def take(site: Site, base: str, job: str = "job", lock_ms: int = LOCK_MS) -> None:
     site.do(f"LPUSH {base}active {job}", f"SET {base}{job}:lock token PX {lock_ms}")
+    site.do(f"HSET {base}{job} processedOn 1")
 
 
 def promote(site: Site, seconds: int, jobs: int = 1000) -> None:
@@ -83,8 +84,46 @@ def test_the_lock_of_a_dead_worker_expires_even_if_the_burst_goes_on(monkeypatch
 def test_a_job_without_a_lock_or_without_a_ttl_is_left_as_it_is() -> None:
     site = with_queues()
     site.do(f"LPUSH {MAIL}active stalled eternal", f"SET {MAIL}eternal:lock token")
+    site.do(f"HSET {MAIL}eternal processedOn 1")
     promote(site, 4)
     assert site.do(f"PTTL {MAIL}stalled:lock", f"PTTL {MAIL}eternal:lock") == b":-2\r\n:-1\r\n"
+
+
+def test_keys_that_only_look_like_a_queue_keep_their_ttls() -> None:
+    site, shop = with_queues(), "shop:{q}orders:"
+    site.do(f"INCR {shop}id", f"LPUSH {shop}active 42")
+    site.tick(3 * SAMPLE)
+    promote(site, 2)
+    site.do(f"SET {shop}42:lock token PX {LOCK_MS}")
+    promote(site, 5)
+    assert used_ms(site, shop, "42") >= 5000
+
+
+def test_a_lock_gets_no_long_freeze_back_that_it_has_not_lived_through() -> None:
+    site = with_queues()
+    promote(site, 3)
+    site.do(encode("EVAL", PROMOTE, 1, MAIL + "delayed", 1000))
+    clocks = site.world.clocks
+    site.world.clocks = lambda node: (clocks(node)[0] + 3_600_000, clocks(node)[1] + 3600)
+    site.client = site.world.connect(site.world.leader(1))
+    take(site, MAIL)
+    promote(site, 1)
+    site.tick(5 * SECOND)
+    assert -1000 * limits.BURST_GAP_S < used_ms(site, MAIL) < 0
+
+
+def test_a_queue_that_is_known_by_several_names_gets_each_extension_once() -> None:
+    site, base, jobs = with_queues(), "bull:a:b:", 3000
+    for it in ("bull:x:", base):
+        site.do(f"INCR {it}id", f"HSET {it}waiting opts 1", f"LPUSH {it}wait waiting")
+    site.do(encode("LPUSH", base + "active", *range(jobs)), f"HSET {base}0 processedOn 1")
+    site.tick(3 * SAMPLE)
+    site.admin("META", "WATCH", 0, "a:b", 60)
+    site.tick(4 * SAMPLE)
+    promote(site, 2)
+    site.do(*(f"SET {base}{it}:lock token PX {LOCK_MS}" for it in range(jobs)))
+    promote(site, 7)
+    assert -1000 < used_ms(site, base, "0") < 2000
 
 
 def test_the_oldest_locks_are_extended_in_a_queue_with_more_than_the_limit() -> None:

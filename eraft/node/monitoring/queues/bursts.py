@@ -83,7 +83,7 @@ class Bursts:
         """Extend the locks if there was a burst since the last look. Yield after each read."""
         shard = self._shard
         readers = self._readers_at(shard.now_ms)
-        elapsed_s = shard.turn.now_s - self._looked_s
+        elapsed_s = min(shard.turn.now_s - self._looked_s, limits.BURST_GAP_S)
         self._looked_s = shard.turn.now_s
         # Each probe asks for a due job that was a thousand places from the front at the last look.
         # If that job has left the schedule, there was a burst.
@@ -104,13 +104,20 @@ class Bursts:
     def _extend_locks(self, readers: Readers, extension_ms: int) -> Iterator[None]:
         """Extend the locks of all queues: their workers wait for the same scripts."""
         shard = self._shard
+        # A lock that is extended twice would never expire. A queue can list a job twice, and can
+        # itself be known by several names.
+        seen: set[bytes] = set()
         for (database, library, _), queue in [*self._queues.known()]:
             read = readers(database)
             for lock in or_unknown(LIBRARIES[library].locks, read, queue.id) or ():
+                stored_key = read.stored_key(lock)
+                if stored_key in seen:
+                    continue
+                seen.add(stored_key)
                 expiry_ms = or_unknown(read.call, b"PEXPIRETIME", lock) or 0
                 # Skip a lock that is gone, and all locks while the batch or the disks are too full.
                 if expiry_ms > 0 and not (shard.batch_overfull or shard.refusal_of_all):
-                    self._extend(read.stored_key(lock), expiry_ms + extension_ms)
+                    self._extend(stored_key, expiry_ms + extension_ms)
                 yield
             yield
 
