@@ -15,7 +15,7 @@ from eraft import limits
 from eraft.errors import StorageError
 from eraft.node.replica.isolation import CannotApply
 from eraft.objects import Counter, Dict, Queue, Replicated, layout, read, write
-from tests.objects.in_memory import START_MS, InMemory
+from tests.objects.in_memory import START_MS, InMemory, settle
 
 
 class Runs(Replicated):
@@ -96,6 +96,16 @@ async def test_a_guard_changes_only_its_copy_of_a_value(run):
     with Runs(run.member, "name").reading.guard():
         await Counter(run.member, "other").add.aio()
     assert await run(content) == [("slots", [1, 2])]
+
+
+async def test_a_wait_discards_the_changes(run):
+    def method(self):
+        self.state["half"] = 1
+        self.wait(timeout_s=0)
+
+    with pytest.raises(TimeoutError):
+        await run(method)
+    assert await run(content) == []
 
 
 async def test_objects_of_other_names_or_classes_have_their_own_state():
@@ -238,6 +248,21 @@ async def test_a_method_cannot_use_the_programs_own_objects_or_keep_its_state(ru
         await run(lambda _: Counter(run.member, "visits").add())
 
 
+async def test_a_method_that_has_read_only_the_length_is_woken_by_a_new_key():
+    class Gate(Dict):
+        @read
+        def filled(self):
+            return len(self.state) or self.wait()
+
+    member = InMemory(Gate)
+    gate = Gate(member, "gate")
+    waiting = await member.waiting(gate.filled.aio())
+    await gate.set.aio("a", 1)
+    await settle()
+    assert waiting.done()
+    assert waiting.result() == 1
+
+
 async def test_a_read_of_the_time_logs_an_entry_and_no_other_read_does(run):
     assert await run(lambda self: self.now) == START_MS / 1000
     run.member.pass_time(2.5)
@@ -245,6 +270,15 @@ async def test_a_read_of_the_time_logs_an_entry_and_no_other_read_does(run):
     await run(content, writes=False)
     assert len(run.member.log) == entries
     assert await run(lambda self: self.now, writes=False) == START_MS / 1000 + 2.5
+
+
+async def test_a_read_that_would_wait_gets_the_present_time(run):
+    def method(self):
+        return "due" if self.now > START_MS / 1000 else self.wait(timeout_s=0)
+
+    await run(content)
+    run.member.pass_time(1)
+    assert await run(method, writes=False) == "due"
 
 
 async def test_a_failure_of_the_disk_is_not_hidden_by_a_method(run, monkeypatch):

@@ -137,6 +137,16 @@ async def test_a_call_that_is_cancelled_before_its_batch_is_not_sent():
     assert await calls[2] == 101
 
 
+async def test_a_call_that_is_cancelled_before_a_repeat_leaves_the_others_their_results():
+    member, counter = await opened()
+    member.faults.append(LOST_REPLY)
+    calls = [asyncio.ensure_future(counter.add.aio(it)) for it in (1, 10)]
+    while member.faults:
+        await asyncio.sleep(0)
+    calls[0].cancel()
+    assert await calls[1] == 11
+
+
 async def test_a_removed_member_refuses_at_once():
     member, counter = await opened()
     member.faults.append((MemberRemoved("removed"), False))

@@ -208,6 +208,14 @@ async def test_a_claimed_item_comes_back_unless_it_is_acknowledged():
     assert await queue.size.aio() == 0
 
 
+async def test_a_claimed_item_does_not_hold_up_a_newer_one():
+    queue = Queue(InMemory(), "jobs")
+    await queue.put.aio("claimed")
+    await queue.claim.aio(lease_s=10)
+    await queue.put.aio("newer")
+    assert await queue.get.aio(timeout_s=0) == "newer"
+
+
 @pytest.mark.parametrize("seconds", [-1, nan, inf])
 async def test_a_queue_refuses_wrong_times_and_keeps_its_items(seconds):
     queue = Queue(InMemory(), "jobs")
@@ -238,6 +246,16 @@ async def test_a_lock_passes_on_only_after_its_lease_and_with_a_higher_token():
     await lock.release.aio(second)
     assert not member.keys(layout.ITEMS)
     assert await lock.try_acquire.aio(10) > second
+
+
+async def test_a_released_token_is_refused_before_the_next_waiter_has_moved_up():
+    lock = Lock(InMemory(), "door")
+    token = await lock.try_acquire.aio(lease_s=10)
+    await lock._join.aio(10)
+    await lock.release.aio(token)
+    for call in (lock.check, lock.renew, lock.release):
+        with pytest.raises(LockLost):
+            await call.aio(token)
 
 
 async def test_waiters_get_a_lock_in_their_order_even_if_one_gives_up():

@@ -15,9 +15,12 @@ local due = redis.call('ZRANGE', KEYS[1], 0, ARGV[1] - 1)
 return redis.call('ZREM', KEYS[1], unpack(due))"""
 
 
-def with_queues(mode: str = "standalone", due_in_s: int = -1, jobs: int = 10_000) -> Site:
+def with_queues(
+    mode: str = "standalone", due_in_s: int = -1, jobs: int = 10_000, database: int = 0
+) -> Site:
     """Return a cluster that knows two queues, of which the first has delayed jobs."""
     site = Site(mode)
+    site.do(f"SELECT {database}")
     score = (site.world.nodes[1].turn.wall_ms + 1000 * due_in_s) << 12
     site.do(encode("ZADD", MAIL + "delayed", *(it for n in range(jobs) for it in (score, n))))
     for base in (MAIL, OTHER):
@@ -70,6 +73,13 @@ def test_no_lock_is_extended_unless_a_thousand_due_jobs_leave(due_in_s: int, job
     assert used_ms(site, MAIL) >= 5000
 
 
+def test_a_backlog_in_another_database_is_no_burst() -> None:
+    site = with_queues(database=3)
+    take(site, MAIL)
+    promote(site, 5, jobs=100)
+    assert used_ms(site, MAIL) >= 5000
+
+
 def test_the_lock_of_a_dead_worker_expires_even_if_the_burst_goes_on(monkeypatch) -> None:
     monkeypatch.setattr(limits, "BURST_LOCK_SHARE", 0.5)
     site = with_queues()
@@ -79,6 +89,27 @@ def test_the_lock_of_a_dead_worker_expires_even_if_the_burst_goes_on(monkeypatch
     assert site.do(f"EXISTS {MAIL}job:lock") == b":1\r\n"
     promote(site, 3)
     assert site.do(f"EXISTS {MAIL}job:lock") == b":0\r\n"
+
+
+def test_an_extension_does_not_undo_a_renewal_that_it_has_not_seen() -> None:
+    site = with_queues("cluster")
+    take(site, MAIL)
+    for tick in range(4 * SECOND):
+        lock_ms = (tick + 2) * LOCK_MS
+        site.do(f"PEXPIRE {MAIL}job:lock {lock_ms}")
+        assert int(site.do(f"PTTL {MAIL}job:lock")[1:]) > lock_ms - 1000
+        if tick % SECOND == 0:
+            site.do(encode("EVAL", PROMOTE, 1, MAIL + "delayed", 1000))
+        site.tick(1)
+
+
+def test_the_lock_of_a_job_that_is_listed_twice_is_extended_once() -> None:
+    site = with_queues()
+    promote(site, 2)
+    take(site, MAIL)
+    site.do(encode("LPUSH", MAIL + "active", *range(2000), "job"))
+    promote(site, 5)
+    assert 0 < used_ms(site, MAIL) < 2000
 
 
 def test_a_job_without_a_lock_or_without_a_ttl_is_left_as_it_is() -> None:
