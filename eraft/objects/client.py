@@ -16,6 +16,7 @@ method may also wait `until` a time of the group's clock, which is the time of t
 from __future__ import annotations
 
 import asyncio
+import inspect
 from collections.abc import Awaitable, Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -24,7 +25,7 @@ from math import inf
 from typing import Any, Final, Protocol, TypeVar
 
 from eraft.errors import MemberRemoved, NotApplied, NotLeader, OutcomeUnknown
-from eraft.objects import guards
+from eraft.objects import encoding, guards
 from eraft.objects.bridge import Bridge
 from eraft.objects.entries import TICK, Call
 from eraft.objects.machine import ObjectMachine, ObjectMachines, Run
@@ -153,7 +154,7 @@ class Client:
         # Equal writes share a line, in which only the first one watches the rows (see `Lines`). A
         # read gets a line of its own, because one change can satisfy any number of reads. So does a
         # guarded write, because its guard can end while the other calls still wait.
-        line = request if writes and not guards.active(self) else object()
+        line = self._line_of(request) if writes and not guards.active(self) else object()
         with self._lines.joined(line) as place:
             while outcome.waits:
                 limit_s = outcome.timeout_s
@@ -163,6 +164,14 @@ class Client:
                 request = self._with_present_guards(request)
                 outcome = await self._attempt(request, writes)
         return outcome
+
+    def _line_of(self, request: bytes) -> bytes:
+        """Return what equal calls have in common. Their timeouts may differ, as for a deadline."""
+        call = Call.decode(request)
+        function = self.classes[call.class_name]._methods[call.method].function
+        arguments = inspect.signature(function).bind(None, *call.args, **call.kwargs).arguments
+        arguments.pop("timeout_s", None)
+        return encoding.encode([call.class_name, call.object_name, call.method, dict(arguments)])
 
     def _with_present_guards(self, request: bytes) -> bytes:
         """Return the call without the guards whose `with` blocks have ended while it waited."""

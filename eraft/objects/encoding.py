@@ -75,6 +75,11 @@ def decode(data: bytes) -> Any:
     )
 
 
+def copy(value: object) -> Any:
+    """Return a value as the receiver of its bytes would get it."""
+    return decode(encode(value))
+
+
 def _extend(value: object) -> object:
     """Return a value that MessagePack lacks in a form that it has."""
     if type(value) is tuple:

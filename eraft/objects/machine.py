@@ -125,10 +125,15 @@ class ObjectMachine:
                 return Context().run(self._run, request, transaction)
             except Wait as wait:
                 return Run(Outcome.of_wait(wait.timeout_s), transaction, until=wait.until)
-            except (CannotApply, MemoryError, StorageError):
+            except (CannotApply, MemoryError, StorageError, KeyboardInterrupt, SystemExit):
                 raise
             except Exception as error:
                 return Run(Outcome.of_error(error), transaction)
+            except BaseException as signal:
+                # The caller would take a CancelledError, for example, for its own cancellation.
+                failure = RuntimeError(f"the method has raised {type(signal).__name__}")
+                failure.__cause__ = signal
+                return Run(Outcome.of_error(failure), transaction)
 
     def _run(self, request: bytes, transaction: Transaction) -> Run:
         # The empty call only serves to bring the group's time forward.
@@ -136,8 +141,8 @@ class ObjectMachine:
             return Run(Outcome.of_value(None), transaction)
         call = Call.decode(request)
         for guard in map(Call.decode, call.guards):
-            self._invoke(guard, self._method(guard), transaction)
-            transaction.discard()  # A read may have changed its copies of values in place.
+            with transaction.reading():
+                self._invoke(guard, self._method(guard), transaction)
         method = self._method(call)
         transaction.is_read_only = not method.writes
         outcome = Outcome.of_value(self._invoke(call, method, transaction))

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, nullcontext
 from functools import lru_cache, partial, update_wrapper
 from math import isfinite
 from typing import (
@@ -29,7 +29,7 @@ from typing import (
 )
 
 from eraft import limits
-from eraft.objects import determinism, guards, layout
+from eraft.objects import determinism, encoding, guards, layout
 from eraft.objects.bridge import Bridge
 from eraft.objects.entries import Call
 from eraft.objects.state import State
@@ -235,7 +235,7 @@ class BoundMethod(Generic[P, R]):
         route = self._target._route
         method = self._method
         if isinstance(route, Transaction):
-            return method.function(self._target, *args, **kwargs)
+            return self._call_within(route, args, kwargs)
         request = self._request(args, kwargs, guards.active(route))
         result: R = route.bridge.run(partial(route.call, request, method.writes))
         return result
@@ -255,6 +255,15 @@ class BoundMethod(Generic[P, R]):
         if self._method.writes:
             raise TypeError(f"only a method with @read can be a guard, not {self._method.name}")
         return guards.Guard(self._target._remote, self._request(args, kwargs, []))
+
+    def _call_within(
+        self, transaction: Transaction, args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> R:
+        """Run the method for another one. As in a program's call, the two share no values."""
+        args, kwargs = encoding.copy([args, kwargs])
+        with nullcontext() if self._method.writes else transaction.reading():
+            result: R = encoding.copy(self._method.function(self._target, *args, **kwargs))
+        return result
 
     def _request(
         self, args: tuple[Any, ...], kwargs: dict[str, Any], guarding: list[bytes]

@@ -36,10 +36,12 @@ class Storage(Protocol):
     # waits, a change there wakes it.
     def watch(self, row_key: bytes) -> None: ...
     def check_writable(self) -> None: ...
+    # Called before a method gets a value that it can change in place.
+    def protect(self, item: Item) -> None: ...
 
 
-@dataclass(slots=True)
-class _Item:
+@dataclass(slots=True, eq=False)
+class Item:
     """An item that the call has used."""
 
     stored: bytes | None
@@ -59,7 +61,7 @@ class State(MutableMapping[Any, Any]):
         self._storage = storage
         self._prefix = layout.ITEMS + object_id
         self._length_key = layout.LENGTHS + object_id
-        self._items: dict[bytes, _Item] = {}
+        self._items: dict[bytes, Item] = {}
         """The buffer: the items that the call has used, by the keys of their rows."""
         self._growth = 0
         """How many items the call has added, less those that it has deleted."""
@@ -67,13 +69,13 @@ class State(MutableMapping[Any, Any]):
         """Whether all stored rows are to be deleted as a range, before the other changes."""
 
     def __getitem__(self, key: Any) -> Any:
-        value = self._item(key).value
+        value = self._value_of(self._item(key))
         if value is _ABSENT:
             raise KeyError(key)
         return value
 
     def get(self, key: Any, default: Any = None) -> Any:
-        value = self._item(key).value
+        value = self._value_of(self._item(key))
         return default if value is _ABSENT else value
 
     def __setitem__(self, key: Any, value: Any) -> None:
@@ -132,7 +134,12 @@ class State(MutableMapping[Any, Any]):
         for row_key, stored in self._rows(start, end):
             item = self._items.get(row_key) or self._load(row_key, stored)
             if item.value is not _ABSENT:
-                yield item.key, item.value
+                yield item.key, self._value_of(item)
+
+    def _value_of(self, item: Item) -> Any:
+        if isinstance(item.value, _MUTABLE):
+            self._storage.protect(item)
+        return item.value
 
     def _rows(self, start: bytes, end: bytes) -> Iterator[tuple[bytes, bytes | None]]:
         """Yield the row keys of a range, each with its stored row.
@@ -153,7 +160,7 @@ class State(MutableMapping[Any, Any]):
     def _stored(self, row_key: bytes) -> bytes | None:
         return None if self._is_cleared else self._storage.get(row_key)
 
-    def _item(self, key: Any) -> _Item:
+    def _item(self, key: Any) -> Item:
         row_key = self._prefix + keys.encode(key)
         if len(row_key) > limits.OBJECT_KEY_BYTES:
             raise ValueError(
@@ -162,7 +169,7 @@ class State(MutableMapping[Any, Any]):
         self._storage.watch(row_key)
         return self._items.get(row_key) or self._load(row_key, self._stored(row_key))
 
-    def _load(self, row_key: bytes, stored: bytes | None) -> _Item:
+    def _load(self, row_key: bytes, stored: bytes | None) -> Item:
         item = self._items[row_key] = _decoded(stored)
         return item
 
@@ -179,11 +186,11 @@ class State(MutableMapping[Any, Any]):
         return changes
 
 
-def _decoded(stored: bytes | None) -> _Item:
-    return _Item(None) if stored is None else _Item(stored, *encoding.decode(stored))
+def _decoded(stored: bytes | None) -> Item:
+    return Item(None) if stored is None else Item(stored, *encoding.decode(stored))
 
 
-def _row_of(item: _Item) -> bytes | None:
+def _row_of(item: Item) -> bytes | None:
     if item.value is _ABSENT:
         return None
     row = encoding.encode([item.key, item.value])

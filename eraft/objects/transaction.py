@@ -7,11 +7,12 @@ returns. Methods of other objects that the method calls share its transaction.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from eraft.errors import StorageError
 from eraft.objects import encoding, layout
-from eraft.objects.state import State
+from eraft.objects.state import Item, State
 from eraft.storage.hosted_rows import ReplicaRows
 from eraft.storage.replica_rows import MergedScan
 
@@ -48,6 +49,8 @@ class Transaction:
         """The last id that `new_id` has returned in this call, 0 if there is none."""
         self._is_closed = False
         self._storage_error: StorageError | None = None
+        self._originals: dict[Item, Any] | None = None
+        """Within `reading`: the values of the items that hold a copy for the read method."""
         self.is_read_only = True
         self.uses_time = False
         self.watched: set[bytes] = set()
@@ -76,7 +79,26 @@ class Transaction:
         self._last_id += 1
         return self._last_id
 
+    @contextmanager
+    def reading(self) -> Iterator[None]:
+        """Run a read method that shares the buffer with another method, and must not change it."""
+        outer = self.is_read_only, self._originals
+        originals: dict[Item, Any] = {}
+        self.is_read_only = True
+        self._originals = originals
+        try:
+            yield
+        finally:
+            for item, value in originals.items():
+                item.value = value
+            self.is_read_only, self._originals = outer
+
     # For states
+
+    def protect(self, item: Item) -> None:
+        if self._originals is not None and item not in self._originals:
+            self._originals[item] = item.value
+            item.value = encoding.copy(item.value)
 
     def get(self, row_key: bytes) -> bytes | None:
         try:
@@ -105,10 +127,6 @@ class Transaction:
 
     # For the machine
 
-    def discard(self) -> None:
-        """Empty the buffers. The call still watches the rows that it has read."""
-        self._states.clear()
-
     def changes(self) -> Changes:
         """Return the changed rows. TypeError or ValueError if a value cannot be stored."""
         changes = Changes({}, [], [])
@@ -128,7 +146,7 @@ class Transaction:
     def __exit__(self, *_: Any) -> None:
         """Release the scans. A failure of the disk is raised even if the method has caught it."""
         self._is_closed = True
-        self.discard()
+        self._states.clear()
         for scan in self._scans:
             scan.close()
         if self._storage_error is not None:

@@ -54,7 +54,7 @@ class Watchers:
 
 
 class Lines:
-    """The waiting writes that are exactly alike, such as those of the workers of one queue.
+    """The waiting writes that are alike, such as those of the workers of one queue.
 
     Only the first call of a line watches the rows. Otherwise one new item would make all of them
     run and log their calls, and all but one would wait again. A call that leaves its line wakes the

@@ -1,5 +1,6 @@
 """What a method sees and does, and what its caller gets."""
 
+import asyncio
 import datetime
 import decimal
 import random
@@ -96,6 +97,74 @@ async def test_a_guard_changes_only_its_copy_of_a_value(run):
     with Runs(run.member, "name").reading.guard():
         await Counter(run.member, "other").add.aio()
     assert await run(content) == [("slots", [1, 2])]
+
+
+async def test_an_inner_call_shares_no_values_with_its_caller(run):
+    def method(self):
+        batch = [1, 2]
+        Queue(self, "batches").put(batch)
+        batch.clear()
+        Dict(self, "tags").set("ann", [])
+        Dict(self, "tags").get("ann").append("new")
+        Dict(self, "tags").setdefault("ann", []).append("new")
+
+    await run(method)
+    assert await Queue(run.member, "batches").get.aio() == [1, 2]
+    assert await Dict(run.member, "tags").get.aio("ann") == []
+
+
+async def test_a_read_changes_nothing_when_a_write_calls_it():
+    class Slots(Replicated):
+        @read
+        def last(self):
+            return self.state["free"].pop(), next(self.state.range())[1].pop()
+
+        @read
+        def assign(self):
+            self.state["free"] = []
+
+        @write
+        def fill(self):
+            free = self.state["free"] = [1, 2, 3]
+            assert self.last() == (3, 2)
+            with pytest.raises(RuntimeError, match="only a method with @write"):
+                self.assign()
+            free.append(4)
+            self.state["is_filled"] = True
+            return self.state["free"]
+
+    assert await Slots(InMemory(Slots), "name").fill.aio() == [1, 2, 3, 4]
+
+
+@pytest.mark.parametrize("kind", [asyncio.CancelledError, GeneratorExit, BaseException])
+async def test_an_exception_outside_of_exception_fails_only_its_call(run, kind):
+    def method(self):
+        self.state["half"] = 1
+        raise kind
+
+    with pytest.raises(RuntimeError, match=f"has raised {kind.__name__}"):
+        await run(method)
+    assert await run(content) == []
+
+
+async def test_waiting_calls_share_a_line_whatever_their_timeouts():
+    member = InMemory()
+    queue = Queue(member, "jobs")
+    workers = [await member.waiting(queue.get.aio(100 + it)) for it in range(30)]
+    reads = member.reads
+    for job, worker in enumerate(workers):
+        await queue.put.aio(job)
+        assert await worker == job
+    assert member.reads - reads < 5 * len(workers)
+
+
+async def test_a_dict_is_reversed_by_its_keys(run):
+    def method(self):
+        letters = Dict(self, "letters")
+        letters.update({0: "a", 1: "b"})
+        return [*reversed(letters)]
+
+    assert await run(method) == [1, 0]
 
 
 async def test_a_wait_discards_the_changes(run):

@@ -111,3 +111,6 @@ class Dict(Replicated, Generic[K, V], name="eraft.Dict"):
 
     def __iter__(self) -> Iterator[K]:
         return iter(self.keys())
+
+    def __reversed__(self) -> Iterator[K]:
+        return reversed(self.keys())
