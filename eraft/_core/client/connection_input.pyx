@@ -124,9 +124,10 @@ cdef class ConnectionInput:
             self.parser.keep(data, size)
             self._callbacks.wait_for_turn(self)
             return 0
-        # The twin explains the reservation, and `Parser.parse` there lists the kinds of items.
+        # The parser reserves room for the values in replies, until all commands are answered.
         if len(self.replies) == 0:
             self.parser.reserved_bytes = 0
+        # Use up that room, so that commands that return values take the slow path.
         if self.memory.scarce:
             self.parser.reserved_bytes += _max_reserved_bytes
         items = self.parser.take(data, size, self.reads > 0)
@@ -134,6 +135,7 @@ cdef class ConnectionInput:
         budget.left_bytes -= self.parser.inspections * _inspection_bytes
         if items:
             self.admit(items)
+        # A connection that has lost its socket has no parser any more.
         if self.parser is not None and self.parser.stopped and self.parser.buffered():
             self._callbacks.parse_input(self)
         return 0
@@ -147,6 +149,7 @@ cdef class ConnectionInput:
         cdef tuple item
         cdef WriteBatch batch
         cdef PendingReply pending
+        # `Parser.parse` in `eraft._pure.client.resp` lists the kinds of items and their fields.
         for item in items:
             kind = item[0]
             # A negative number of a write batch stands for the open transaction.
@@ -172,6 +175,8 @@ cdef class ConnectionInput:
             elif kind == _READS:
                 self._read_keys(item[1], item[2])
             elif kind == _ANSWERED:
+                # These replies to MULTI and the queued commands leave in one send with the reply
+                # to EXEC, which is the next item.
                 prefix = item[1]
                 if item[2]:
                     self.session.watched = None
@@ -210,6 +215,8 @@ cdef class ConnectionInput:
 
     cpdef bint begin_read(self) except -1:
         cdef Py_ssize_t reads = self.reads
+        # Any pending reply that is not for a read may be for a write. A read also waits for writes
+        # if the unanswered read before it does.
         self._after_writes = len(self.replies) > reads or (self._after_writes and reads > 0)
         self.reads += 1
         return self._after_writes

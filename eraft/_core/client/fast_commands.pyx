@@ -3,7 +3,8 @@
 `eraft.shardkv` builds a table from the declarations of the commands that a user may call.
 `CommandTable.find` matches a measured command against it, and describes the command in a `Call`.
 The parser, the scanner of relayed commands and the calls of scripts all decide by that description
-whether a command may skip the checks in Python.
+whether a command may skip the checks in Python. A read *rides* if it goes through the log together
+with the writes of its pipeline.
 
 The twin `eraft._pure.client.fast_commands` documents the interface.
 """
@@ -58,6 +59,7 @@ cdef class _Pattern:
     cdef bint matches(self, const unsigned char *key, Py_ssize_t size) noexcept:
         cdef uint64_t state = 1
         cdef Py_ssize_t i
+        # Redis has a rule of its own for the empty key, which is left to the slow path.
         if not 0 < size <= self.key_bytes or not _begins(key, size, self.prefix):
             return False
         for i in range(PyBytes_GET_SIZE(self.prefix), size):
@@ -120,7 +122,8 @@ cdef class CommandTable:
         return bool(self._prefixes or self._patterns) and self.covers(word.data, word.size, rights)
 
     cdef bint allows(self, const Call *call, Measure measure, const unsigned char *data) except -1:
-        cdef int rights = call.command.rights | (READ if call.copies else 0), at
+        cdef int rights = call.command.rights | (READ if call.copies else 0)
+        cdef int at
         for at in call.key_at[:call.keys]:
             if not self.covers(data + measure.offsets[at], measure.sizes[at], rights):
                 return False
@@ -133,7 +136,8 @@ cdef class CommandTable:
         self, const Call *call, Measure measure, const unsigned char *data
     ) except -2:
         """Return the bucket of all keys; -1 if they have several, or if one is not covered."""
-        cdef int bucket = -1, i
+        cdef int bucket = -1
+        cdef int i
         cdef Py_ssize_t at, size
         for i in range(call.keys):
             at = measure.offsets[call.key_at[i]]
@@ -151,7 +155,8 @@ cdef class CommandTable:
         """
         cdef Word arg = Word(data + measure.offsets[0], measure.sizes[0])
         cdef const FastCommand *fast
-        cdef Py_ssize_t count = measure.args - 1, i, rest
+        cdef Py_ssize_t count = measure.args - 1
+        cdef Py_ssize_t i, rest
         cdef unsigned char kind
         if arg.size == 0:
             return False
@@ -214,6 +219,7 @@ cdef bint appends(const Call *call) noexcept:
 
 cdef bint is_bounded(const Call *call, Measure measure, const unsigned char *data) except -1:
     rule = <object>call.command.bounded
+    # An option that makes the command copy the old value, such as SET's GET, makes it unbounded.
     if rule is False or call.copies != call.command.copies:
         return False
     return rule is True or rule(
@@ -234,6 +240,8 @@ cdef bint may_be_large(
     """Return whether the value of one of a command's keys may be large."""
     cdef int at
     cdef bint whole = takes_whole(call)
+    # `large_rows` is empty if no value is large, and None while any value may be. In both cases
+    # the answer needs no row keys.
     if not (whole or batch.large_rows):
         return batch.large_rows is None
     for at in call.key_at[:call.keys]:
@@ -270,8 +278,11 @@ cdef object inspect(inspector, list args, FastCommand *fast, Call *call, bint in
 
 cdef int _describe(command, FastCommand *fast) except -1:
     """Fill `fast` from a `FastSyntax`, except for the options. `fast` borrows its strings."""
-    cdef bytes name = command.name, kinds = command.kinds
-    fast.name, fast.text, fast.kinds = _word(name), <PyObject *>name, _word(kinds)
+    cdef bytes name = command.name
+    cdef bytes kinds = command.kinds
+    fast.name = _word(name)
+    fast.text = <PyObject *>name
+    fast.kinds = _word(kinds)
     fast.repeats = command.repeats
     fast.shape = command.form
     fast.copies = command.copies
@@ -293,7 +304,9 @@ cdef bint is_named(Measure measure, const unsigned char *data, bytes name) noexc
 
 cdef bint _read_range(Measure measure, const unsigned char *data, Call *call) noexcept:
     """Put start and end of a GETRANGE into its reply shape; return whether they fit."""
-    cdef int64_t start = 0, end = 0
+    cdef int64_t start = 0
+    cdef int64_t end = 0
+    # `find` has checked that both arguments are integers.
     read_number(data + measure.offsets[2], measure.sizes[2], &start)
     read_number(data + measure.offsets[3], measure.sizes[3], &end)
     call.shape = eraft_range_shape(_range, start, end)
@@ -341,7 +354,8 @@ cdef inline Word _word(bytes text) noexcept:
 
 cdef inline unsigned int _hash(Word word) noexcept:
     """Return the chain of a name, whatever its case, in the hash table."""
-    cdef unsigned int first = word.data[0] & 0xDF, last = word.data[word.size - 1] & 0xDF
+    cdef unsigned int first = word.data[0] & 0xDF
+    cdef unsigned int last = word.data[word.size - 1] & 0xDF
     return (first * 5 + last * 11 + <unsigned int>word.size * 37) % HEADS
 
 
@@ -387,6 +401,7 @@ cdef inline bint _fits(unsigned char kind, const unsigned char *arg, Py_ssize_t 
         return size <= 32 and _is_fraction(arg, size)
     if kind == b"b":
         return size == 1 and (arg[0] == b"0" or arg[0] == b"1")
+    # The remaining kind is `i`, whose 18 digits do not include the sign.
     if size > 0 and arg[0] == b"-":
         return size <= 19 and read_number(arg, size, &number)
     return size <= 18 and read_number(arg, size, &number)

@@ -72,6 +72,8 @@ cdef Outcome _find(
     if not PyBytes_Check(row):
         raise TypeError(f"a row is bytes, not {type(row).__name__}")
     pos = <const unsigned char *>PyBytes_AS_STRING(row)
+    # The first byte is 0 for a string in one row. Its lower four bits describe any other value, and
+    # the upper four announce further fields. An empty row is left for `check_row` to reject.
     if PyBytes_GET_SIZE(row) and pos[0] > (TYPE_BITS if any_type else 0):
         return OTHER
     check_row(pos, PyBytes_GET_SIZE(row))
@@ -159,7 +161,9 @@ cpdef bytes encode(
     cdef Outcome outcome
     cdef PyObject *made
     cdef unsigned char *pos
-    cdef Py_ssize_t i, hits = 0, limit_bytes = ERAFT_LINE_BYTES
+    cdef Py_ssize_t i
+    cdef Py_ssize_t hits = 0
+    cdef Py_ssize_t limit_bytes = ERAFT_LINE_BYTES
     if not 0 <= start <= stop <= len(rows):
         raise ValueError(f"rows {start} to {stop} of {len(rows)}")
     if not VALUE <= kind <= COUNT:

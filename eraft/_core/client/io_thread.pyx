@@ -91,7 +91,8 @@ cdef class IoThread:
 
     cpdef int64_t submit(self, int fd, bytes data, sender, bytes replies) except -1:
         cdef int64_t number = self._submitted + 1
-        cdef Py_ssize_t index = number % self._capacity, size = len(data)
+        cdef Py_ssize_t index = number % self._capacity
+        cdef Py_ssize_t size = len(data)
         cdef Send *it = &self._ring[index]
         # Complete the older send that has this index of the ring.
         self.settle(number - self._capacity)
@@ -132,7 +133,8 @@ cdef class IoThread:
         return 0
 
     def settle_all(self):
-        cdef int64_t number, newest = self._submitted
+        cdef int64_t number
+        cdef int64_t newest = self._submitted
         for number in range(newest, max(self._settled, newest - self._capacity), -1):
             self.settle(number)
         self._settled = newest
@@ -150,7 +152,8 @@ cdef class IoThread:
 
     @cython.cdivision(True)
     def _run(self):
-        cdef int64_t number = 0, announced = 0
+        cdef int64_t number = 0
+        cdef int64_t announced = 0
         with nogil:
             pthread_setname_np(pthread_self(), b"eraft-io")  # for `top -H`
             while announced >= 0:

@@ -6,7 +6,8 @@ passes through Python. ERAFT.ONCE becomes one `_ONCE` in the same way.
 
 A transaction is logged as `_EXEC_VALUE` instead if its first command returns one value, which may
 be large, and all its other commands are bounded. Unlike an `_EXEC`, it is refused as a whole if its
-entry has no room left for a large reply.
+entry has no room left for a large reply. A command is *bounded* if its arguments alone prove that
+its reply is short and that no limit fails it.
 
 `tag` is the tag of the client's database in standalone mode, where every request is relayed to its
 leader. It is empty in cluster mode.
@@ -47,9 +48,12 @@ cdef int append_tagged(
     WriteBatch batch, bytes tag, const Call *call, Measure measure, const unsigned char *data
 ) except -1:
     """Append a measured command in canonical form, with the tag before each of its keys."""
-    cdef size_t size = <size_t>measure.size, tag_size = <size_t>len(tag), own
+    cdef size_t size = <size_t>measure.size
+    cdef size_t tag_size = <size_t>len(tag)
+    cdef size_t own
     cdef unsigned char *pos
-    cdef int i, keys = 0
+    cdef int i
+    cdef int keys = 0
     for i in call.key_at[:call.keys]:
         own = <size_t>measure.sizes[i]
         size += eraft_bulk_bytes(tag_size + own) - eraft_bulk_bytes(own)
@@ -133,6 +137,7 @@ cdef class Multi:
         self.name = b"EXEC"
         self.names.append(self.name)
         self.replies = b"+OK\r\n" + b"+QUEUED\r\n" * self._inner.count
+        # The empty argument is for the watched keys, which `write` fills in.
         self._args = [b"_EXEC_VALUE" if self._begins_with_value else b"_EXEC", self._args[0], b""]
         return True
 
@@ -142,7 +147,8 @@ cdef class Multi:
         """Read the command of ERAFT.ONCE; return whether it takes the fast path."""
         cdef const unsigned char *key = data + measure.offsets[1]
         cdef const unsigned char *token = data + measure.offsets[2]
-        cdef Py_ssize_t key_size = measure.sizes[1], token_size = measure.sizes[2]
+        cdef Py_ssize_t key_size = measure.sizes[1]
+        cdef Py_ssize_t token_size = measure.sizes[2]
         cdef Py_ssize_t start = measure.offsets[2] + token_size + 2
         cdef bytes command
         if not 0 < token_size <= _max_token_bytes or measure.size > _max_bytes:

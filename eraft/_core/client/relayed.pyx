@@ -69,7 +69,8 @@ cdef class Scanner:
     cpdef Py_ssize_t skip_cheap(
         self, WriteBatch batch, Py_ssize_t max_values, bint only_bounded=False
     ) except -1:
-        cdef Py_ssize_t values = 0, own
+        cdef Py_ssize_t values = 0
+        cdef Py_ssize_t own
         cdef int bucket = eraft_bucket(self._tag, <size_t>len(self._tag))
         while self._read():
             own = values_of(&_call)
@@ -85,7 +86,8 @@ cdef class Scanner:
         return values
 
     cpdef Py_ssize_t skip_requests(self, WriteBatch batch, Py_ssize_t max_values) except -1:
-        cdef Py_ssize_t values = 0, own
+        cdef Py_ssize_t values = 0
+        cdef Py_ssize_t own
         while True:
             values += self.skip_cheap(batch, max_values - values)
             own = self._skip_transaction(batch, max_values - values)
@@ -108,6 +110,7 @@ cdef class Scanner:
         if not (has_value or begins_with(&rest, b"*4\r\n$5\r\n_EXEC\r\n")):
             return -1
         end = read_args(rest.data, rest.data + rest.size, _args, &count)
+        # Behind the name come a key that names the bucket, the watched keys, and the commands.
         if end == NULL or not begins_with(&_args[1], self._tag):
             return -1
         if _args[3].size > _max_bytes:
@@ -141,13 +144,15 @@ cdef class Scanner:
         Counts counts not None, Py_ssize_t limit_bytes, epoch_of=None,
     ):
         cdef RowFinder finder = RowFinder.__new__(RowFinder)
-        cdef Py_ssize_t work_bytes = 0, run_keys = RUN_KEYS
+        cdef Py_ssize_t work_bytes = 0
+        cdef Py_ssize_t run_keys = RUN_KEYS
         cdef Key key = None
         cdef bytes data
         cdef bint is_fast
         finder.open(rows)
         while work_bytes < limit_bytes:
             is_fast = self._read() and _call.shape != 0
+            # With `epoch_of`, a command that is no fast-path read may still be a WATCH.
             if not is_fast and (epoch_of is None or self.offset == len(self._commands)):
                 break
             # The shapes below CALL need only rows. All others need a compiled handler.
@@ -179,11 +184,14 @@ cdef class Scanner:
         Counts counts,
     ):
         """Answer the present command from its rows, and the next ones that have its shape."""
-        cdef int bucket = eraft_bucket(_args[1].data, <size_t>_args[1].size), at
-        cdef bytes prefix = finder.rows.data_prefix, data = None
+        cdef int bucket = eraft_bucket(_args[1].data, <size_t>_args[1].size)
+        cdef int at
+        cdef bytes prefix = finder.rows.data_prefix
+        cdef bytes data = None
         cdef Py_ssize_t start = self.offset
         cdef int64_t shape = _call.shape
-        cdef list keys = [], found
+        cdef list keys = []
+        cdef list found
         # A command such as MGET has one reply for all its keys, so no other can join it.
         if count_replies(shape, 2) == 1:
             run_keys = 1
@@ -193,6 +201,7 @@ cdef class Scanner:
             self.offset += _measure.size
         found = finder.find(keys)
         if found is not None:
+            # `reply_codec` encodes replies of these shapes as RESP3, whatever the client speaks.
             data = encode_rows(found, 0, len(found), shape, clock_ms, now_ms, 3, counts)
         if data:
             self.count += count_replies(shape, len(keys))
@@ -243,10 +252,12 @@ cdef class Scanner:
         cdef const unsigned char *start = <const unsigned char *>PyBytes_AS_STRING(self._commands)
         cdef const unsigned char *end = start + len(self._commands)
         cdef const Bulk *key
-        cdef int count = 0, i
+        cdef int count = 0
+        cdef int i
         if not 0 <= self.offset < end - start:
             return False
-        _start = start = start + self.offset
+        start += self.offset
+        _start = start
         end = read_args(start, end, _args, &count)
         if end == NULL or end - start > _max_bytes or count > FAST_ARGS:
             return False
@@ -271,6 +282,7 @@ cdef class Scanner:
         """Let an inspector describe the present command in `_call`; return whether it has."""
         global _syntax
         cdef bytes name = (<const char *>_args[0].data)[:_args[0].size]
+        # The canonical name of a subcommand is `COMMAND|SUBCOMMAND`.
         inspector = self._table.inspectors.get(name.partition(b"|")[0])
         if inspector is None or self._inspections <= 0:
             return False

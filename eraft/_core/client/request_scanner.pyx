@@ -123,6 +123,8 @@ cdef class Measure:
         cdef const unsigned char *pos = eraft_read_length(data + 1, data + size, &count)
         cdef Py_ssize_t end
         if pos == NULL:
+            # The line is incomplete, malformed or unusual, as with a negative count. The byte
+            # behind its CR has to be there, but need not be an LF.
             end = self._line_end(data, size, b"\r", b"too big mbulk count string")
             if end < 0 or end + 1 == size:
                 return INCOMPLETE

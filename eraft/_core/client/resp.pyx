@@ -334,6 +334,7 @@ cdef class Parser:
         self, Measure measure, const unsigned char *data, Py_ssize_t size
     ) except -1:
         cdef int outcome
+        # A command given to `remember` yields that very list, which the caller recognizes by `is`.
         if measure.size == len(self._repeated_bytes) and not memcmp(
             data, PyBytes_AS_STRING(self._repeated_bytes), <size_t>measure.size
         ):
@@ -397,6 +398,7 @@ cdef class Parser:
         bucket = self.table.bucket_of(call, measure, data)
         if bucket < 0:
             return GENERAL
+        # The number is 0 if this node has no write batch for the bucket.
         k = self._admit[bucket]
         if self.queue is not None:
             if k == 0 or call.copies or not self._queues(bucket):
@@ -442,6 +444,8 @@ cdef class Parser:
             return GENERAL
         if batch is None:
             k = _RELAYED_READS
+            # A write has no reply shape. A read rides if the connection's unanswered commands are
+            # in the batch of writes, or if there are none and a write follows in the input.
             if not call.shape or (may_be_logged(call) and (
                 self._writing == _RELAYED_WRITES if self._writing
                 else self._finds_write(ANY_BATCH, data + measure.size, size - measure.size)
@@ -476,11 +480,13 @@ cdef class Parser:
         self, const Call *call, Measure measure, const unsigned char *data
     ) except -1:
         """Admit a read as in cluster mode, if this node leads the database."""
+        # In standalone mode, `queue_bucket` is the bucket of the connection's database.
         cdef int bucket = self.queue_bucket
         cdef Py_ssize_t k = self._admit[bucket] if 0 <= bucket < _buckets else 0
         cdef CBatch batch = self._batches[k] if 0 < k < len(self._batches) else None
         if batch is None:
             return GENERAL
+        # The row key needs the tag, so `_read` gets a tagged copy of the command.
         _tagged.clear()
         append_tagged(_tagged, self.tag, call, measure, data)
         _following.clear()
@@ -498,6 +504,7 @@ cdef class Parser:
         cdef Calls calls
         cdef CBatch batch
         cdef Py_ssize_t k, size_bytes
+        # MULTI is a single word, so a longer command can only qualify as ERAFT.ONCE.
         if measure.args > 1 and not self.admits_tokens:
             return GENERAL
         log_message = self.log_message if self.tag else None
@@ -534,6 +541,7 @@ cdef class Parser:
             self.watched = b""
         self._written(k, command.name)
         self._writing = k
+        # `_parse` advances by this size, which has to cover the whole request.
         measure.size = size
         return ADMITTED
 
@@ -579,7 +587,9 @@ cdef class Parser:
         const unsigned char *data,
     ) except -1:
         """Append a fast-path write to its write batch, unless it is much work or has to wait."""
-        cdef Py_ssize_t i, values = 0 if k == QUEUE else values_of(call)
+        cdef Py_ssize_t i
+        # A queued command reserves nothing: EXEC admits the transaction as a whole.
+        cdef Py_ssize_t values = 0 if k == QUEUE else values_of(call)
         if measure.size > _cheap_bytes:
             return GENERAL
         if (call.copies or values) and may_be_large(call, batch, bucket, measure, data):
@@ -592,6 +602,7 @@ cdef class Parser:
         self._reserve(batch, values)
         if appends(call):
             self._may_append(measure.size)
+        # Later commands have to know that these values may be large, before this write is applied.
         if measure.size > _large_bytes and batch.large_rows is not None:
             for i in range(call.keys):
                 batch.large_rows.add(row_key(
@@ -649,7 +660,8 @@ cdef class Parser:
         self, Py_ssize_t k, const unsigned char *data, Py_ssize_t size
     ) except -1:
         """Return whether the input has reads that may ride and then a write, all for batch k."""
-        cdef Measure measure = _following, own = self._measure
+        cdef Measure measure = _following
+        cdef Measure own = self._measure
         cdef const unsigned char *end = data + size
         cdef Call call
         cdef int bucket
@@ -682,6 +694,7 @@ cdef class Parser:
         measure.copy(data, call.command.name.data, batch.room(measure.size))
         self._reserve(batch, values_of(call))
         self._written(k, <object>call.command.text)
+        # The first riding read turns the WRITES item of its run into a MIXED one.
         if self._rides is None:
             self._rides = {}
             self._items[len(self._items) - 1] = (_MIXED, k, (self._names, self._rides))

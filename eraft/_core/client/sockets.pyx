@@ -129,6 +129,7 @@ cdef class Socket:
     def take_back(self, bytes data not None, bytes replies not None, Py_ssize_t sent):
         self.written_bytes -= len(data) - sent
         if self.records is not None:
+            # Plaintext counts as sent only once all of its records have left.
             self._batch = data
             self._batch_sent = sent
             self._batch_plaintext = len(replies)
@@ -137,6 +138,7 @@ cdef class Socket:
 
     cdef Py_ssize_t _send(self, const void *data, Py_ssize_t size) except -1:
         cdef Py_ssize_t sent
+        # Linux delays the ACK of one small segment, but not that of two.
         if self.splits_next and size > 1:
             self.splits_next = False
             # The rest follows only if the kernel has taken the first byte.
@@ -151,7 +153,9 @@ cdef class Socket:
 
     cdef Py_ssize_t _send_encrypted(self, data) except -1:
         """Encrypt and send `data`; return how much of the plaintext has left in whole batches."""
-        cdef Py_ssize_t done = 0, size = len(data), left
+        cdef Py_ssize_t done = 0
+        cdef Py_ssize_t size = len(data)
+        cdef Py_ssize_t left
         while True:
             if self._batch is None:
                 piece = data
@@ -305,10 +309,12 @@ cdef class Sockets:
             fd = self._events[i].data.fd
             events = self._events[i].events
             socket = self._sockets.get(fd)
+            # Either the I/O thread reports a short send, or an earlier event has closed the socket.
             if socket is None:
                 if fd == SHORT_SEND:
                     self.thread.settle_all()
                 continue
+            # The socket is writable or broken, and a send will tell which.
             if events & ~EPOLLIN:
                 socket.on_writable()
                 if fd not in self._sockets:
@@ -317,6 +323,7 @@ cdef class Sockets:
                 if socket.records is None:
                     self._receive(socket)
                 else:
+                    # Decryption cannot be put off as parsing can, so the sockets share a limit.
                     self._receive_encrypted(socket, min(_batch_bytes, _round_bytes // count))
 
     cdef int _receive(self, Socket socket) except -1:

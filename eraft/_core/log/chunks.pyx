@@ -1,8 +1,9 @@
 # cython: cdivision=True
 """A byte buffer in chunks of equal size, in which `entry_log` keeps its entries.
 
-Appending never moves existing bytes, and dropping bytes at either end frees
-memory. Positions only grow; the caller knows which of them are in use.
+Appending never moves existing bytes, and dropping bytes at either end frees memory. A byte keeps
+its position when earlier bytes are dropped. Positions that were dropped at the end are written
+again. No method checks its bounds: the caller knows which positions are in use.
 """
 
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
@@ -75,6 +76,8 @@ cdef class Chunks:
         cdef size_t before = (start - self._origin) // _CHUNK
         cdef size_t kept = (end - self._origin + _CHUNK - 1) // _CHUNK
         cdef size_t i
+        # An empty range keeps no chunk, even if it lies inside one. The next chunk then begins at
+        # `start`, which need not be a multiple of the chunk size.
         if start == end:
             before = kept = 0
         for i in range(kept, self._count):

@@ -126,11 +126,13 @@ cdef class MatchTable:
         cdef Voter *voter = self._voter(replica_id)
         if voter == NULL:
             return self._committed
-        old, new = voter.match, PyLong_AsLongLongAndOverflow(index, &overflow)
+        old = voter.match
+        new = PyLong_AsLongLongAndOverflow(index, &overflow)
         if overflow > 0:
             raise ValueError(f"replica {replica_id}: index {index} is out of range")
         if new > old:
             voter.match = new
+            # Only a replica that passes the commit index can move it.
             if old <= self._committed < new:
                 self._update()
         return self._committed

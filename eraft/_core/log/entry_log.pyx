@@ -96,6 +96,7 @@ cdef Py_ssize_t _walk(
     """
     cdef Py_ssize_t offset = 0
     cdef Py_ssize_t count = 0
+    # No entry may have term 0, and starting at 1 lets the check of the order reject that too.
     cdef uint64_t previous = 1
     cdef Header header
     while offset < total:

@@ -165,6 +165,7 @@ cdef tuple _scan(
         return _bad(_BAD_HEADER, offset)
     body = data + offset + _HEADER_BYTES
     if _checksum(body, header.length, salt) != header.body_checksum:
+        # The header has passed its own checksum, so its positions can be trusted.
         return _BAD_BODY, header.position, header.durable, [], offset
     items = _items(body, header.length, header.count)
     if items is None:

@@ -159,6 +159,7 @@ cdef class Wire:
             raise MemoryError
         pthread_mutex_init(&self._line.mutex, NULL)
         self._line.records = NULL if records is None else <PyObject *>records
+        # If `dup` raises, `__dealloc__` must not close descriptor 0.
         self._line.fd = -1
         self._line.fd = os.dup(fd)
 
@@ -192,6 +193,7 @@ cdef class Wire:
             elif len(frames) == 1:
                 frame = frames[0]
             else:
+                # Joining the frames would copy them, so the link sends them.
                 return False
             sent = self.send(frame)
             if sent < len(frame):
@@ -299,7 +301,8 @@ cdef void *_run(void *data) noexcept nogil:
     cdef Request *request
     cdef Answer *answer
     cdef uint64_t done = 0
-    cdef int error = 0, i
+    cdef int error = 0
+    cdef int i
     cdef bint sent
     cdef uint64_t one = 1
     while True:
@@ -325,6 +328,8 @@ cdef void *_run(void *data) noexcept nogil:
                 sent &= answer.sent
             eraft_store(&shared.durable, request.position)
             eraft_store(&shared.done, done)
+            # A quiet request whose answers have all left does not wake the event loop, unless
+            # `heard` has cleared the flag first.
             if sent and eraft_load(&shared.quiet):
                 shared.done_s = _now_s()
                 if eraft_clear(&shared.quiet):
@@ -455,7 +460,9 @@ cdef class LogWriter:
 
     cdef int _release(self) except -1:
         """Release the data of requests that are written, or never will be."""
-        cdef uint64_t durable = eraft_load(&self._shared.done), done = durable
+        # Both numbers count requests. `Shared.durable`, in contrast, is a position in the log.
+        cdef uint64_t durable = eraft_load(&self._shared.done)
+        cdef uint64_t done = durable
         cdef int index
         if eraft_load(&self._shared.error):
             # The thread no longer reads any data, not even of requests submitted meanwhile.
@@ -472,6 +479,7 @@ cdef class LogWriter:
         cdef Request *request = &self._shared.queue[index]
         cdef object answers = <object>request.kept
         cdef int i
+        # This drops the reference that `submit` took. The local variable has one of its own.
         Py_DECREF(answers)
         for i in range(request.answers):
             if durable and not request.answer[i].sent:

@@ -74,7 +74,8 @@ cdef class FastCalls:
             pos = eraft_write_bulk(pos, words[i].data, <size_t>words[i].size)
             measure.offsets[i] = <int>(pos - 2 - words[i].size - start)
             measure.sizes[i] = <int>words[i].size
-        measure.size, measure.args = <Py_ssize_t>size, count
+        measure.size = <Py_ssize_t>size
+        measure.args = count
         return True
 
     cdef object _execute(
@@ -86,7 +87,8 @@ cdef class FastCalls:
         A write is appended to `writes`, in its logged form. A read-only script passes None.
         """
         cdef Measure measure = self._measure
-        cdef WriteBatch encoded = self._encoded, logged = self._logged
+        cdef WriteBatch encoded = self._encoded
+        cdef WriteBatch logged = self._logged
         cdef Key key = self._key
         cdef Bulk[FAST_ARGS] bulks
         cdef const Command *command
@@ -105,7 +107,9 @@ cdef class FastCalls:
             syntax = inspect(table.inspectors[name], _texts(words, count), &inspected, &call, True)
             if syntax is None or syntax.name != name or call.keys == 0:
                 return _left
-        name, keys, is_write = <object>call.command.text, call.keys, not call.shape
+        name = <object>call.command.text
+        keys = call.keys
+        is_write = not call.shape
         if call.key_at[keys - 1] != keys:  # the loop below needs the keys to come first
             return _left
         if not table.allows(&call, measure, encoded.data()):
@@ -131,6 +135,7 @@ cdef class FastCalls:
             if existing is not None and key.find():
                 existing.append(text_of(&bulks[at]))
         if existing is not None:
+            # Moving again clears the expiry time that `find` has left in the cursor.
             key.move(&bulks[1])
         key.reply_bytes = _max_bytes
         try:
@@ -174,7 +179,8 @@ cdef class FastCalls:
 cdef class CallsBase:
     def __call__(self, list args not None):
         cdef Bulk[FAST_ARGS] words
-        cdef int count = len(args) if len(args) <= FAST_ARGS else 0, i
+        cdef int count = len(args) if len(args) <= FAST_ARGS else 0
+        cdef int i
         for i in range(count):
             words[i] = bulk_of(<bytes?>args[i])
         return self.call(words, count, args)
@@ -195,7 +201,9 @@ cdef class CallsBase:
         if reply is _left:
             reply = self.call_declared(_texts(words, count) if args is None else args)
         elif not self.key:
+            # `_execute` has checked that the first argument is a key of the script's bucket.
             self.key = text_of(&words[1])
+        # Each reply is stored until a command has written, so that of the first write remains.
         if is_before_writes:
             self.write_reply = reply
         return reply

@@ -62,7 +62,8 @@ cdef object _taken(lua_State *lua, int pos):
 
 cdef tuple _all_taken(lua_State *lua, int first):
     """Return the values of Lua's stack from that index on."""
-    cdef int count = lua_gettop(lua) - first + 1, pos
+    cdef int count = lua_gettop(lua) - first + 1
+    cdef int pos
     cdef tuple values = PyTuple_New(count)
     for pos in range(count):
         value = _taken(lua, first + pos)
@@ -105,7 +106,8 @@ cdef PyObject *_call_short(lua_State *lua, void *offered, int *failed) noexcept:
     """Execute a short command for Lua; return NULL if it has to take the slow path."""
     global _result
     cdef Calls calls = <Calls><PyObject *>offered
-    cdef int count = lua_gettop(lua), i
+    cdef int count = lua_gettop(lua)
+    cdef int i
     cdef unsigned char[_SHORT_WORDS][ERAFT_LINE_BYTES] lines
     cdef Bulk[_SHORT_WORDS] words
     cdef Py_ssize_t size_bytes = 0
@@ -120,8 +122,10 @@ cdef PyObject *_call_short(lua_State *lua, void *offered, int *failed) noexcept:
         return NULL
     try:
         try:
+            # None stands for the list of arguments, which `call` makes only for the slow path.
             reply = (<CallsBase>target).call(words, count, None)
         except BaseException as failure:
+            # `_convert` takes a command's exception as well. Only its own errors set `failed`.
             reply = failure
         _result = calls._convert(reply)
     except BaseException as error:
@@ -142,7 +146,8 @@ cdef class _Entry:
 
     def __call__(self, *values):
         cdef lua_State *lua = self._lua
-        cdef int top = lua_gettop(lua), count
+        cdef int top = lua_gettop(lua)
+        cdef int count
         try:
             if eraft_lua_call(lua, self._number, values) != 0:
                 text = _taken(lua, -1)
@@ -192,9 +197,11 @@ cdef class Calls:
     def leave(self, function):
         self._offered.append(function)
         eraft_lua_offer(<void *><PyObject *>function)
+        # With False, `eraft_lua_wrap` returns a Lua function that calls the offered object.
         return self._wrap(False)
 
     def leave_for_commands(self, convert):
         self._convert = convert
         eraft_lua_offer(<void *><PyObject *>self)
+        # With True, `eraft_lua_wrap` returns `new_command`, with which Lua makes a `redis.call`.
         return self._wrap(True)

@@ -307,6 +307,7 @@ cdef class FrameReader:
                 raise ProtocolError("frame of 0 bytes")
             if self._head_size < _HEAD:
                 return frames
+            # The length and the checksum cover the byte of the kind as well as the body.
             size = header.length - 1
             part = min(end - data, size - self._body_size)
             self._add_to_body(data, part, size)

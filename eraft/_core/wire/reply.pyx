@@ -170,9 +170,15 @@ cdef uint64_t _grisu2(double value, int *tens) except 0:
 
     This is Loitsch's Grisu2, as Redis 7.4 uses it. `eraft._pure.wire.doubles` explains the steps.
     """
-    cdef int twos = 0, scale, shift
-    cdef uint128 middle = <uint64_t>(frexp(value, &twos) * 2.0**64), unit, one = 1
-    cdef uint64_t power, first, last, half = 1ULL << max(10, -1011 - twos)
+    cdef int twos = 0
+    cdef int scale, shift
+    cdef uint128 middle = <uint64_t>(frexp(value, &twos) * 2.0**64)
+    cdef uint128 unit
+    cdef uint128 one = 1
+    cdef uint64_t power, first, last
+    # `half` is half of the step to the next double, and `below` the same towards the previous one.
+    # At a power of two, the step down is only half as large as the step up.
+    cdef uint64_t half = 1ULL << max(10, -1011 - twos)
     cdef uint64_t below = 512 if middle == one << 63 and half == 1024 else half
     scale, power, shift = scaling(twos)
     cdef uint128 low = (((middle - below) * power + (one << 63)) >> 64) + 1
@@ -196,12 +202,16 @@ cdef uint64_t _grisu2(double value, int *tens) except 0:
 
 cpdef bytes double_text(double value):
     cdef unsigned char[32] text
-    cdef int tens = 0, count = 1, start = 32
+    cdef int tens = 0
+    cdef int count = 1
+    cdef int start = 32
     if not 0 < abs(value) < INFINITY:
         return b"%g" % value
     if abs(value) <= 2.0**62 and value == <double><long long>value:  # as most scores are
+        # This writes an integer of RESP, and cuts off its ":" and its CR LF.
         return text[1:eraft_write_number(text, b":", <uint64_t>abs(value), value < 0) - text - 2]
-    cdef uint64_t digits = _grisu2(abs(value), &tens), power = 10
+    cdef uint64_t digits = _grisu2(abs(value), &tens)
+    cdef uint64_t power = 10
     while power <= digits:
         power = 10 * power
         count = count + 1
@@ -275,6 +285,7 @@ cpdef bytes encode(list replies, Py_ssize_t start, Py_ssize_t stop, int protocol
     if not 0 <= start <= stop <= len(replies):
         raise ValueError(f"replies {start} to {stop} of {len(replies)}")
     _check(protocol)
+    # Replies that are all OK, as to a pipeline of SETs, have a known size and need no buffer.
     while i < stop and replies[i] is _ok:
         i += 1
     if i == stop:

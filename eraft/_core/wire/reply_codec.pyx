@@ -28,7 +28,8 @@ cdef enum:
     OTHER_BYTES = 32
     ERROR_BYTES = 256
 
-cdef object _ok = OK, _error = ReplyError
+cdef object _ok = OK
+cdef object _error = ReplyError
 cdef object _no_array = NO_ARRAY
 cdef dict _marks = {Set: b"~", Pairs: b"&", NamedPairs: b"@"}
 cdef dict _lines = {
@@ -114,6 +115,7 @@ cdef class _Reader:
         mark = self.pos[0]
         self.pos += 1
         body = eraft_read_length(self.pos, self.end, &count)
+        # `eraft_read_length` takes no sign and at most 18 digits, so other integers go to `_lines`.
         if body == NULL or mark not in b":$=*~&@%":
             return _lines[mark](self.line())
         self.pos = body

@@ -32,8 +32,10 @@ cdef class RecordLayer:
         self._take = self.outgoing.read
 
     cpdef bytes encrypt(self, data):
-        cdef Py_ssize_t at = 0, size = len(data)
+        cdef Py_ssize_t at = 0
+        cdef Py_ssize_t size = len(data)
         cdef list records
+        # A write may take only a part of the data, because a client can ask for small records.
         if 0 < size <= _piece_bytes:
             at = self._write(data)
         if at == size:
@@ -58,7 +60,9 @@ cdef class RecordLayer:
         return PyBytes_FromStringAndSize(PyByteArray_AS_STRING(buffer), size)
 
     cdef Py_ssize_t decrypt_from(self, const char *data, Py_ssize_t size, buffer) except -1:
-        cdef Py_ssize_t at = 0, filled = 0, piece
+        cdef Py_ssize_t at = 0
+        cdef Py_ssize_t filled = 0
+        cdef Py_ssize_t piece
         while not self.ended:
             piece = min(size - at, _piece_bytes)
             self._feed(PyBytes_FromStringAndSize(data + at, piece))
