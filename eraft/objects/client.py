@@ -151,10 +151,12 @@ class Client:
     async def _wait_and_repeat(
         self, request: bytes, writes: bool, outcome: Outcome, began_s: float
     ) -> Outcome:
+        request = self._with_present_guards(request)
         # Equal writes share a line, in which only the first one watches the rows (see `Lines`). A
         # read gets a line of its own, because one change can satisfy any number of reads. So does a
         # guarded write, because its guard can end while the other calls still wait.
-        line = self._line_of(request) if writes and not guards.active(self) else object()
+        shares_line = writes and not guards.active(self)
+        line = self._line_of(request, outcome.timeout_s) if shares_line else object()
         with self._lines.joined(line) as place:
             while outcome.waits:
                 limit_s = outcome.timeout_s
@@ -165,12 +167,17 @@ class Client:
                 outcome = await self._attempt(request, writes)
         return outcome
 
-    def _line_of(self, request: bytes) -> bytes:
-        """Return what equal calls have in common. Their timeouts may differ, as for a deadline."""
+    def _line_of(self, request: bytes, timeout_s: float | None) -> bytes:
+        """Return what equal calls have in common. Their timeouts may differ, as for a deadline.
+
+        `timeout_s` is what the method has passed to `wait`. An argument of that name with another
+        value is no timeout, and may decide whether the call can go on.
+        """
         call = Call.decode(request)
         function = self.classes[call.class_name]._methods[call.method].function
         arguments = inspect.signature(function).bind(None, *call.args, **call.kwargs).arguments
-        arguments.pop("timeout_s", None)
+        if arguments.get("timeout_s") == timeout_s:
+            arguments.pop("timeout_s", None)
         return encoding.encode([call.class_name, call.object_name, call.method, dict(arguments)])
 
     def _with_present_guards(self, request: bytes) -> bytes:

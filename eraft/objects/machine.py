@@ -14,8 +14,10 @@ member's calls that wait for a change of some rows.
 
 from __future__ import annotations
 
+from asyncio import CancelledError
 from collections.abc import Iterable, Mapping
 from contextvars import Context
+from functools import partial
 from itertools import chain
 from typing import Any, NamedTuple
 
@@ -125,14 +127,15 @@ class ObjectMachine:
                 return Context().run(self._run, request, transaction)
             except Wait as wait:
                 return Run(Outcome.of_wait(wait.timeout_s), transaction, until=wait.until)
-            except (CannotApply, MemoryError, StorageError, KeyboardInterrupt, SystemExit):
+            except (CannotApply, MemoryError, StorageError):
                 raise
             except Exception as error:
                 return Run(Outcome.of_error(error), transaction)
-            except BaseException as signal:
-                # The caller would take a CancelledError, for example, for its own cancellation.
-                failure = RuntimeError(f"the method has raised {type(signal).__name__}")
-                failure.__cause__ = signal
+            except (CancelledError, GeneratorExit) as error:
+                # The caller would take these for its own cancellation. Any other BaseException is
+                # not caught: it may come from a signal handler, and thus on this member only.
+                failure = RuntimeError(f"the method has raised {type(error).__name__}")
+                failure.__cause__ = error
                 return Run(Outcome.of_error(failure), transaction)
 
     def _run(self, request: bytes, transaction: Transaction) -> Run:
@@ -141,8 +144,7 @@ class ObjectMachine:
             return Run(Outcome.of_value(None), transaction)
         call = Call.decode(request)
         for guard in map(Call.decode, call.guards):
-            with transaction.reading():
-                self._invoke(guard, self._method(guard), transaction)
+            transaction.read(partial(self._invoke, guard, self._method(guard), transaction))
         method = self._method(call)
         transaction.is_read_only = not method.writes
         outcome = Outcome.of_value(self._invoke(call, method, transaction))

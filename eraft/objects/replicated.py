@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager
 from functools import lru_cache, partial, update_wrapper
 from math import isfinite
 from typing import (
@@ -261,8 +261,8 @@ class BoundMethod(Generic[P, R]):
     ) -> R:
         """Run the method for another one. As in a program's call, the two share no values."""
         args, kwargs = encoding.copy([args, kwargs])
-        with nullcontext() if self._method.writes else transaction.reading():
-            result: R = encoding.copy(self._method.function(self._target, *args, **kwargs))
+        call = partial(self._method.function, self._target, *args, **kwargs)
+        result: R = encoding.copy(call() if self._method.writes else transaction.read(call))
         return result
 
     def _request(

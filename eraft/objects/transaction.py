@@ -6,15 +6,16 @@ returns. Methods of other objects that the method calls share its transaction.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import Any, NamedTuple
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple, TypeVar
 
 from eraft.errors import StorageError
 from eraft.objects import encoding, layout
 from eraft.objects.state import Item, State
 from eraft.storage.hosted_rows import ReplicaRows
 from eraft.storage.replica_rows import MergedScan
+
+T = TypeVar("T")
 
 
 class Wait(BaseException):
@@ -50,7 +51,7 @@ class Transaction:
         self._is_closed = False
         self._storage_error: StorageError | None = None
         self._originals: dict[Item, Any] | None = None
-        """Within `reading`: the values of the items that hold a copy for the read method."""
+        """Within `read`: the values of the items that hold a copy for the read method."""
         self.is_read_only = True
         self.uses_time = False
         self.watched: set[bytes] = set()
@@ -79,15 +80,16 @@ class Transaction:
         self._last_id += 1
         return self._last_id
 
-    @contextmanager
-    def reading(self) -> Iterator[None]:
+    def read(self, method: Callable[[], T]) -> T:
         """Run a read method that shares the buffer with another method, and must not change it."""
+        # This is no `contextmanager`, because that assigns to the exception that passes through it.
+        # A method's exception may be a frozen dataclass.
         outer = self.is_read_only, self._originals
         originals: dict[Item, Any] = {}
         self.is_read_only = True
         self._originals = originals
         try:
-            yield
+            return method()
         finally:
             for item, value in originals.items():
                 item.value = value

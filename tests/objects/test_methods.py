@@ -8,6 +8,7 @@ import subprocess
 import sys
 import time
 from contextlib import suppress
+from dataclasses import dataclass
 from uuid import uuid4
 
 import pytest
@@ -136,8 +137,8 @@ async def test_a_read_changes_nothing_when_a_write_calls_it():
     assert await Slots(InMemory(Slots), "name").fill.aio() == [1, 2, 3, 4]
 
 
-@pytest.mark.parametrize("kind", [asyncio.CancelledError, GeneratorExit, BaseException])
-async def test_an_exception_outside_of_exception_fails_only_its_call(run, kind):
+@pytest.mark.parametrize("kind", [asyncio.CancelledError, GeneratorExit])
+async def test_a_cancellation_that_a_method_raises_fails_only_its_call(run, kind):
     def method(self):
         self.state["half"] = 1
         raise kind
@@ -145,6 +146,76 @@ async def test_an_exception_outside_of_exception_fails_only_its_call(run, kind):
     with pytest.raises(RuntimeError, match=f"has raised {kind.__name__}"):
         await run(method)
     assert await run(content) == []
+
+
+async def test_the_exception_of_a_signal_handler_is_not_taken_for_a_result(monkeypatch):
+    class Shutdown(BaseException):
+        pass
+
+    def interrupted(self):
+        raise Shutdown
+
+    member = InMemory(Runs)
+    monkeypatch.setattr(Runs, "functions", (interrupted,))
+    with pytest.raises(Shutdown):
+        member.machine.run(Runs(member, "name").writing._request((), {}, []))
+
+
+async def test_a_frozen_exception_leaves_an_inner_read_and_a_guard():
+    @dataclass(frozen=True)
+    class Closed(Exception):
+        why: str
+
+    class Shop(Replicated):
+        @read
+        def check(self):
+            raise Closed("night")
+
+        @write
+        def order(self):
+            self.check()
+
+    member = InMemory(Shop)
+    shop = Shop(member, "name")
+    with pytest.raises(Closed):
+        await shop.order.aio()
+    with shop.check.guard(), pytest.raises(Closed):
+        await Counter(member, "visits").add.aio()
+
+
+async def test_a_call_does_not_wait_behind_one_whose_argument_only_looks_like_a_timeout():
+    class Gate(Dict):
+        @write
+        def enter(self, timeout_s):
+            if timeout_s > self.state.get("waited_s", 0):
+                self.wait()
+
+    member = InMemory(Gate)
+    gate = Gate(member, "name")
+    late = await member.waiting(gate.enter.aio(30))
+    early = await member.waiting(gate.enter.aio(1))
+    await gate.set.aio("waited_s", 2)
+    await settle()
+    assert (early.done(), late.done()) == (True, False)
+    late.cancel()
+
+
+async def test_a_guard_that_has_ended_before_its_call_waits_holds_up_nobody():
+    class Gate(Replicated):
+        @read
+        def until_open(self):
+            self.wait()
+
+    member = InMemory(Gate)
+    queue = Queue(member, "jobs")
+    with Gate(member, "name").until_open.guard():
+        worker = asyncio.create_task(queue.get.aio())
+        await asyncio.sleep(0)  # The call has taken its guard, and has no outcome yet.
+    await settle()
+    await queue.put.aio("job")
+    await settle()
+    assert worker.done()
+    assert worker.result() == "job"
 
 
 async def test_waiting_calls_share_a_line_whatever_their_timeouts():
