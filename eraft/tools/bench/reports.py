@@ -30,7 +30,7 @@ def draw(report: Report) -> str:
         for name, title in CHARTED.items()
         if report["operations"][0][name] is not None
     ]
-    return chart.draw(summary(report), panels)
+    return chart.draw(summary(report), panels, remarks(report))
 
 
 def summary(report: Report) -> str:
@@ -171,8 +171,12 @@ def comparison_table(both: dict[str, Report]) -> list[str]:
         f"{both[COMPILED]['nodes']} nodes, {_load(both[COMPILED])}",
         "",
         *layout.columns(COMPARED_TITLES, rows),
-        *(f"{title}, {line}" for impl, title in IMPLS.items() for line in remarks(both[impl])),
+        *_remarks_on_both(both),
     ]
+
+
+def _remarks_on_both(both: dict[str, Report]) -> list[str]:
+    return [f"{title}, {line}" for impl, title in IMPLS.items() for line in remarks(both[impl])]
 
 
 def describe_comparison(both: dict[str, Report]) -> list[str]:
@@ -196,4 +200,5 @@ def draw_comparison(both: dict[str, Report]) -> str:
         for pure, compiled in _pairs(both)
         for name in ("ops_per_s", "nodes_cpu_us_per_op")
     ]
-    return chart.draw(f"{both[COMPILED]['nodes']} nodes, {_load(both[COMPILED])}", panels)
+    title = f"{both[COMPILED]['nodes']} nodes, {_load(both[COMPILED])}"
+    return chart.draw(title, panels, _remarks_on_both(both))

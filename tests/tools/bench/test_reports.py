@@ -46,6 +46,12 @@ def test_a_report_says_what_limits_its_figures(figures, remark):
     assert reports.remarks(report(rate_per_s=5)) == []
 
 
+def test_a_chart_says_that_a_node_is_down():
+    degraded = report() | {"nodes_down": [2]}
+    assert "node 2 is down" in reports.draw(degraded)
+    assert "node 2 is down" in reports.draw_comparison({"cython": report(), "python": degraded})
+
+
 @pytest.mark.parametrize(("cpu_us", "result"), [(2.5, "is 4.0 times as fast"), (0, "too short")])
 def test_a_comparison_ends_with_the_ratio_of_cpu_times(cpu_us, result):
     both = {"cython": report(nodes_cpu_us_per_op=cpu_us), "python": report()}
