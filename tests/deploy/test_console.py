@@ -152,6 +152,13 @@ def check_an_axis_has_one_unit(browser: Browser) -> None:
     assert browser.ask("labels(axis([2e4, 1e6], true), true)") == ["10 ms", "100 ms", "1,000 ms"]
 
 
+def check_a_time_has_its_date_and_year_where_they_differ(browser: Browser) -> None:
+    shown = "time(+new Date('{}T12:00'), +new Date('2027-03-05T18:00')).textContent"
+    assert browser.ask(shown.format("2027-03-05")) == "12:00:00"
+    assert browser.ask(shown.format("2027-01-05")) == "Jan 5, 12:00:00"
+    assert browser.ask(shown.format("2026-03-05")) == "Mar 5, 2026, 12:00:00"
+
+
 def check_upgrades_are_told(browser: Browser) -> None:
     assert "eraft upgrade" not in browser.text
     assert "different versions" in with_change(browser, "it.nodes[1].version = '9.0'")
@@ -178,6 +185,7 @@ def test_an_operator_sees_what_is_served_and_what_to_do(cluster: Cluster, browse
     check_dead_jobs_are_shown(cluster, browser)
     check_queues_are_shown(cluster, browser)
     check_an_axis_has_one_unit(browser)
+    check_a_time_has_its_date_and_year_where_they_differ(browser)
     check_upgrades_are_told(browser)
     check_links_use_tls_where_needed(browser)
     with cluster.client() as client:

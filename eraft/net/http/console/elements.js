@@ -48,6 +48,7 @@ const prose = (text) => text.split("`").map((part, n) => (n % 2 ? make("code", p
 // The formatters are slow to create, so they are created only once.
 const NUMBER = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const DAY = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
+const DATE = new Intl.DateTimeFormat("en", { year: "numeric", month: "short", day: "numeric" });
 const TIME = { hour: "2-digit", minute: "2-digit", hourCycle: "h23" };
 const MINUTE = new Intl.DateTimeFormat("en", TIME);
 const SECOND = new Intl.DateTimeFormat("en", { ...TIME, second: "2-digit" });
@@ -75,10 +76,14 @@ function duration(ms) {
   return `${Math.floor(h / 24)} days`;
 }
 
-// A time of day, with its date unless that is today. The tooltip has it in UTC, as the logs do.
+// A time of day, with its date unless that is today, and with its year unless that is this year.
+// The tooltip has it in UTC, as the logs do.
 function time(ms, now) {
-  const utc = new Date(ms).toISOString(), day = DAY.format(ms);
-  return make("time", { datetime: utc, title: utc }, day === DAY.format(now) ? "" : `${day}, `, clock(ms));
+  const utc = new Date(ms).toISOString();
+  const isToday = DATE.format(ms) === DATE.format(now);
+  const isThisYear = new Date(ms).getFullYear() === new Date(now).getFullYear();
+  const day = (isThisYear ? DAY : DATE).format(ms);
+  return make("time", { datetime: utc, title: utc }, isToday ? "" : `${day}, `, clock(ms));
 }
 
 function listed(words, max) {
