@@ -2,10 +2,11 @@
 
 A write set is a layer of changed rows in memory, above the replica's rows. Commands see it as they
 will see the keys when the next entry is applied, but the replica itself stays unchanged. So the
-leader learns the replies and the writes of a request, and can still refuse it without any effect.
-`node/execution/write_sets.py` runs requests on it.
+leader learns the replies and the writes of a request, and can still refuse it without changing a
+key. `node/execution/write_sets.py` runs requests on it.
 
-The *key index* is a table in memory with the row keys and their expiry times.
+The *key index* is a table in memory with the row keys and their expiry times. A *ticket* is the
+logged form of a blocked command, such as a BRPOP that waits for a push.
 """
 
 from typing import cast
@@ -79,10 +80,10 @@ class WriteSet(Data):
 
     @property
     def copy_limit_bytes(self) -> int:
-        """By how much the changed rows may exceed the commands that change them.
+        """The maximum size of the changed rows, beyond the size of the commands themselves.
 
-        A short command such as COPY can make a large row. The memory budget does not count a
-        copied string when the entry is applied, so the write set has to limit it.
+        A short command such as COPY can make a large row. When replicas apply the entry, their
+        memory budget does not count a copied string. So the leader has to limit such copies here.
         """
         return max(self.rows.budget_bytes, limits.LARGEST_VALUE_BYTES + limits.MIB)
 
@@ -133,15 +134,19 @@ class WriteSet(Data):
     def note_absences(self, keys: list[bytes]) -> None:
         """Save since when a transaction's watched keys are absent, before the transaction runs.
 
-        `absent` has, for each watched key that is missing, the index since which it has not been
-        deleted. Its keys are row keys that are cut off behind their hash.
+        WATCH of a missing key has to notice if that key is created and deleted again. So `absent`
+        notes a log index at which the key was missing, and any deletion of the key removes that
+        note. The keys of `absent` are row keys that are cut off behind their hash.
         """
         absent = self.rows.key_index.absent
         hashed = (codec.data_key(self.prefix, key)[: layout.NAME_OFFSET] for key in keys)
         self.absences = {it: absent[it] for it in hashed if it in absent}
 
     def restore_absences(self) -> None:
-        """Undo the transaction's own deletions of absent watched keys, so that it can run again."""
+        """Put back the notes that the transaction has removed, so that it can run again.
+
+        Otherwise its second run would take its own deletions for those of another client.
+        """
         self.rows.key_index.absent.update(self.absences)
 
     def size_of(self, row_key: bytes) -> int:

@@ -29,8 +29,8 @@ from eraft.shardkv.errors import CommandError, parse_int
 from eraft.shardkv.transactions import KEYLESS
 
 _SCRIPT = Kind.SCRIPT
-# An empty batch for the scanner, which knows of no large values. With it, the scanner passes over
-# all well-formed fast-path commands.
+# The scanner asks a batch which values are large, and stops at a command on such a value. This
+# batch has none, so the scanner passes over all well-formed fast-path commands.
 _SMALL_VALUES = resp.WriteBatch(b"", 0)
 _SMALL_VALUES.large_rows = set()
 
@@ -86,7 +86,8 @@ class Checker:
                 return False
             args = decode_command(command)
         elif args[0] == transactions.EXEC_VALUE and writes:
-            return self._is_transaction(args)  # no `_ONCE` may contain one
+            # This form of `_EXEC` is valid only by itself, and never inside of an `_ONCE`.
+            return self._is_transaction(args)
         if args[0] == (transactions.EXEC if writes else transactions.READ):
             return self._is_transaction(args)
         # WATCH is valid only in a batch of reads, and there only outside of a transaction.
@@ -117,7 +118,8 @@ class Checker:
         if args[0] == transactions.REPLY and len(args) == 2:
             reply_codec.decode(args[1])
             return True
-        spec = validation.lookup([args[0].partition(b"|")[0], *args[1:]])  # also a subcommand
+        # The name of a subcommand arrives as `XGROUP|CREATE`, but the lookup begins with `XGROUP`.
+        spec = validation.lookup([args[0].partition(b"|")[0], *args[1:]])
         # A few server commands, such as PING, may be in a transaction whatever the `kinds` are.
         if spec.name != args[0] or spec.kind not in self._kinds:
             return args[0] in KEYLESS
@@ -127,7 +129,7 @@ class Checker:
         # The front appends the client's identity to a flush, which the command's syntax lacks.
         validation.admit(spec, args[:1] if flushes.sender_of(args) else args)
         if spec.kind is Kind.KEYSPACE:
-            # An empty tag rules out FLUSHDB, which a batch of reads must not have.
+            # A batch of reads must not have FLUSHDB, which `is_in_bucket` allows only with a tag.
             return scan.is_in_bucket(spec, self._tag if Kind.WRITE in self._kinds else b"")
         return self._are_tagged(validation.keys_of(spec, args))
 

@@ -3,7 +3,9 @@
 `ShardReplica` completes `ShardBase` with the leader's queues, which `proposing.py` turns into
 entries. It overrides the hooks of `Replica` to apply an entry over several turns, to serve small
 reads in compiled code, and to pass on writes whose bucket has moved away. It also tells a busy
-group from a broken one: while the group makes progress, its requests do not time out.
+group from a broken one. Requests do not time out while the leader works off its queues (`is_busy`),
+while a long command delays them (`has_long_work`), or while followers answer but their disks are
+slow (`_is_overloaded`).
 
 The *log's clock* is the time of the last applied entry, by which keys expire. A command's deadline
 is `Turn.answer_s` after its arrival, so the statistics compute its wait from that deadline.
@@ -64,7 +66,8 @@ class ShardReplica(ShardBase):
         self._slow_reads.tick()
         # The sweeper deletes the expiry index entries of buckets that have moved away.
         self.state_machine.sweeper.advance()
-        # The parser asks the batch which values may be large, as it must not admit their copies.
+        # The parser asks the batch which values may be large. A command that would return or copy
+        # such a value is too much work for the fast path.
         self.batch.large_rows = self.rows.large_rows
         self.batch.may_be_paged = self.expensive.may_be_paged
         # These two formats of the store are used only once no node can go back to an older release.
@@ -152,9 +155,10 @@ class ShardReplica(ShardBase):
         return self.has_long_work or self.turn.now_s < self._overloaded_until_s
 
     def _probe_disk(self) -> None:
-        """Log an entry while a committed one waits for its rows.
+        """Log an empty entry while a committed one waits for rows that the disk is slow to read.
 
         The node notices a hanging disk by a sync that does not finish, so the log must not be idle.
+        No entry is needed while a sync is under way, and none is logged while the disks are full.
         """
         is_stuck = self._applied_at_tick == self.applied < self.raft.commit
         self._applied_at_tick = self.applied
@@ -212,12 +216,12 @@ class ShardReplica(ShardBase):
             self._slow_reads.note(reads)
         self.loads.on_reads(reads, turn.now_s)
         if self.host.table.mode == databases.STANDALONE:
+            # `front_reads` counts the reads that clients of this node have sent straight to its
+            # replica, past the relay. Those are the `PendingRead`s, which all small reads are.
             for read in others:
                 # mypy believes that no `Read` is a `PendingRead`, but `FastPathReads` is both.
                 if not isinstance(read, connection_input.PendingRead):  # type: ignore[unreachable]
                     count -= 1
-            # In standalone mode, the remaining reads are those that clients of this node have sent
-            # straight to its replica, past the relay.
             turn.timings.front_reads.add(waited_s, count)
 
     def read_behind_clock(self, read: Any) -> None:

@@ -2,7 +2,7 @@
 
 Redis adds with C's `long double` and prints 17 decimals. The result must be the same on every
 replica, whatever the machine, and equal to that of Redis, so it is computed with integers. A number
-is (mantissa, exponent): its value is mantissa * 2**exponent with |mantissa| < 2**64. It is rounded
+is (mantissa, exponent): its value is mantissa * 2**exponent with |mantissa| <= 2**64. It is rounded
 to nearest, ties to even (IEEE 754-2008, 4.3.1).
 """
 
@@ -24,13 +24,17 @@ _TOP_EXPONENT = 16384
 _DECIMALS = 17
 _SCALE = 10**_DECIMALS
 _DECIMAL_CHARS = b"0123456789+-.eE"
-_GREATEST_DIGITS = 4_940
-"""A number whose first digit is further than this from the point is out of range."""
+_GREATEST_DIGITS = 5_004
+"""A number whose first digit is further than this from the point is certainly out of range, so it
+is refused before any arithmetic. Numbers reach from about 1e-4951 to 1e4932."""
 _EXACT: Final = Context(prec=2 * TEXT_LIMIT)
 """A context so precise that the longest text times any needed power of two is not rounded."""
 _POWER_STEP: Final = 256
 """Powers of two are cached only for multiples of this exponent, so that the cache stays small."""
-_POWER_DIGITS: Final = 6
+_SPARE_BITS: Final = 10
+"""`_nearest` only estimates the bits of a number, so it keeps this many beyond the precision."""
+_HEX_EXPONENT_DIGITS: Final = 6
+"""The maximum number of digits behind the `p` of a hexadecimal number, without leading zeros."""
 
 
 def parse(text: bytes) -> Number | None:
@@ -100,7 +104,7 @@ def _parse_decimal(digits: bytes) -> Number | None:
         return None
     if not value:
         return (0, 0)
-    if abs(value.adjusted()) > _GREATEST_DIGITS + _PRECISION_BITS:
+    if abs(value.adjusted()) > _GREATEST_DIGITS:
         return None
     return _nearest(value)
 
@@ -111,7 +115,7 @@ def _parse_hex(digits: bytes) -> Number | None:
     power = 0
     if has_power:
         unsigned = power_text[1:] if power_text[:1] in (b"+", b"-") else power_text
-        magnitude = parse_digits(unsigned, _POWER_DIGITS)
+        magnitude = parse_digits(unsigned, _HEX_EXPONENT_DIGITS)
         if magnitude is None:
             return None
         power = -magnitude if power_text[:1] == b"-" else magnitude
@@ -137,9 +141,9 @@ def _nearest(value: Decimal) -> Number | None:
     A long value stays decimal: the time to convert it to an int would grow with the square of its
     length.
     """
-    # Scale by a power of two so that the whole part has more bits than the precision. 3.322 is
-    # log2(10).
-    steps = (value.adjusted() * 3322 // 1000 - _PRECISION_BITS - 10) // _POWER_STEP
+    bits = value.adjusted() * 3322 // 1000  # 3.322 is log2(10).
+    # Scale by a power of two so that the whole part has more bits than the precision.
+    steps = (bits - _PRECISION_BITS - _SPARE_BITS) // _POWER_STEP
     if steps > 0:
         quotient, rest = _EXACT.divmod(value, _power_of_two(steps))
         whole = int(quotient)

@@ -54,7 +54,10 @@ def path(text: str) -> str:
 
 
 def local(text: str) -> str:
-    """Return the path that a flag means, which eraft may create: so a URL is refused."""
+    """Return the path that a flag means, and refuse a URL.
+
+    eraft may create that path. For `s3://bucket/file`, it would make a directory named `s3:`.
+    """
     if _URL.match(text):
         raise ConfigError(
             f"{text}: eraft takes only local files, not URLs. Give - instead, and pipe to or from"
@@ -66,8 +69,9 @@ def local(text: str) -> str:
 def path_beside(text: str, file: str) -> str:
     """Return the path that a setting in the settings file `file` means.
 
-    A relative path counts from the working directory. It counts from the directory of `file` only
-    if something exists at that path there, and nothing at that path in the working directory.
+    A relative path counts from the working directory. If it names nothing from there, but does name
+    something from the directory of `file`, it counts from that directory. An empty directory counts
+    as nothing.
     """
     found = path(text)
     beside = os.path.join(os.path.dirname(os.path.abspath(file)), found)
